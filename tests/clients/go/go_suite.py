@@ -3,11 +3,12 @@
 
 Usage: go_suite.py [--server PATH/TO/keeld] [--only NAME] [--instances N]
 
-keelctl must be beside the server. The fleet has 1,000 instances on 100 clients, unless --instances says otherwise. Its case prints
-how long each step takes, and asserts no time."""
+keelctl must be beside the server. The fleet has 1,000 instances, unless --instances says otherwise, and 100 of them share a client.
+Its case prints how long each step takes, and asserts no time. 10,000 instances need two idle cores."""
 
 import hashlib
 import json
+import math
 import pathlib
 import subprocess
 import sys
@@ -24,6 +25,7 @@ SUITE = Suite("go", extra=[STEADY_LEADER])
 SERVER = option("--server", "build/bin/keeld")
 GO = Language("go", pathlib.Path(SERVER).resolve().parent)
 INSTANCES = int(option("--instances", "1000"))
+INSTANCES_PER_CLIENT = 100
 PREFIX = "shop/"
 REPORTS = f"__keel/instances/{PREFIX}"
 PERCENT = 10
@@ -53,7 +55,8 @@ class Fleet:
         self.switches = 0  # that all steps so far should have caused
         self.running = ["old"] * INSTANCES
         self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-            [GO.folder / "out/fleet", "--endpoints", ",".join(member.endpoint for member in cluster.members), "--instances", str(INSTANCES)],
+            [GO.folder / "out/fleet", "--endpoints", ",".join(member.endpoint for member in cluster.members),
+             "--instances", str(INSTANCES), "--clients", str(math.ceil(INSTANCES / INSTANCES_PER_CLIENT))],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT)
 
     def __enter__(self):

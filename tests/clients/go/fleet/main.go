@@ -83,7 +83,7 @@ func (s *state) print() {
 func main() {
 	endpoints := flag.String("endpoints", "", "addresses of the members, separated by commas")
 	instances := flag.Int("instances", 1000, "number of instances")
-	clients := flag.Int("clients", 100, "number of clients, which the instances share")
+	clients := flag.Int("clients", 10, "number of clients, which the instances share")
 	flag.Parse()
 
 	s := &state{Running: make([]string, *instances)}

@@ -3,7 +3,7 @@ find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 find_package(GTest REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 
-keel_program(client_live_test SOURCES live_test.cc sharding_live.cc transaction_live.cc undo_model_live.cc
+keel_program(client_live_test SOURCES live_test.cc config_live.cc sharding_live.cc transaction_live.cc undo_model_live.cc
              DEPS keel_client LINKS GTest::gtest GTest::gtest_main)
 keel_program(client_load
              SOURCES load_main.cc load_coroutines.cc load_locks.cc load_once.cc load_silence.cc load_watch.cc

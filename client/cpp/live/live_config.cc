@@ -83,13 +83,17 @@ class ConfigFollower::State {
 
   // Finds the first version. Returns whether the cluster has answered.
   Result<bool> Load() {
-    const Status status = RetryFor(kStartTimeout, &worker_.waiter(),
-                                   [this](Milliseconds left) { return Refresh(left); });
+    Status status = RetryFor(kStartTimeout, &worker_.waiter(),
+                             [this](Milliseconds left) { return Refresh(left); });
+    if (current() != nullptr) return true;
+    const std::optional<CacheFile::Entries> entries = cache_.Read();
+    // The cluster may only be slow, and without a cache there is nothing to gain from giving up.
+    if (!entries.has_value() && status.code() == Code::kDeadlineExceeded)
+      status = Refresh(std::nullopt);
     if (current() != nullptr) return true;
     if (IsLastingFailure(status)) return status;
     const std::string context = "cannot load the config " + options_.prefix;
     const Status failure = status.ok() ? FailedPrecondition(rejected().value().reason) : status;
-    const std::optional<CacheFile::Entries> entries = cache_.Read();
     if (!entries.has_value()) return failure.WithContext(context);
     const Offer cached = Offer::FromCache(*entries);
     const Result<Builder>& verdict = Judge(cached);

@@ -1,5 +1,7 @@
 #include "tools/keelctl/render/inputs.h"
 
+#include <algorithm>
+
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -21,15 +23,21 @@ Status NotInCache(const std::string& key) {
 Result<const client::Resolver*> ServiceLists::Find(const std::string& name,
                                                    client::Milliseconds timeout) {
   used_.insert(name);
-  if (!resolvers_.contains(name)) {
+  // A signal cannot interrupt Resolve, so a long wait consists of several short ones.
+  for (client::Milliseconds left = timeout; !resolvers_.contains(name);
+       left -= client::kStartTimeout) {
     const interrupt::BlockedSignals blocked_in_new_thread;
-    KEEL_ASSIGN_OR_RETURN(client::Resolver resolver,
-                          client::Resolver::Resolve(
-                              client_, name,
-                              {.cache_directory = cache_directory_,
-                               .on_change = [this](const auto& /*list*/) { has_changed_ = true; },
-                               .start_timeout = timeout}));
-    resolvers_.emplace(name, std::move(resolver));
+    if (interrupt::StopRequested()) return Cancelled("interrupted");
+    Result<client::Resolver> resolver = client::Resolver::Resolve(
+        client_, name,
+        {.cache_directory = cache_directory_,
+         .on_change = [this](const auto& /*list*/) { has_changed_ = true; },
+         .start_timeout = std::min(left, client::kStartTimeout)});
+    if (resolver.ok()) {
+      resolvers_.emplace(name, *std::move(resolver));
+    } else if (left <= client::kStartTimeout || client::IsLastingFailure(resolver.status())) {
+      return resolver.status();
+    }
   }
   return &resolvers_.at(name);
 }

@@ -235,10 +235,10 @@ const config = {
     const before = { port: '80', spare: 'x' };
     await putConfig('web/eu/', before);
     await other.put('__keel/schemas/tree/web/eu/', '{"properties":{"port":{"maximum":65535}}}');
-    await putDraft('web/eu/', { port: '81' }, { version: 'forged', note: ATTACK, proposer: 'boss' });
+    await putDraft('web/eu/', { port: ATTACK }, { version: 'forged', note: ATTACK, proposer: 'boss' });
     const page = await openAs('root', 'releases?name=web/eu/');
     await page.see('The keys of the draft were changed by hand.');
-    await page.see(ATTACK_SHOWN, page.locator('.draft'));
+    for (const part of ['.draft .facts', '.draft ins']) await page.see(ATTACK_SHOWN, page.locator(part));
     await putDraft('web/eu/', { port: '81' }, { base: 'older' });
     await page.see('The promoted keys have changed since this draft was proposed.');
     await page.click('Withdraw');

@@ -80,11 +80,12 @@ export function escapeBytes(bytes) {
   });
 }
 
-// Makes one line of a text from others, in which no invisible character can hide or reorder words.
-export function printable(text, lengthMax = 200) {
-  const line = text.slice(0, lengthMax).toWellFormed().replace(/[\t\n\r]+/g, ' ');
-  return line.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (each) => escapeBytes(encodeUtf8(each))) + (text.length > lengthMax ? '…' : '');
-}
+// Invisible characters in a text from others could hide or reorder its words.
+export const escapeInvisible = (line) => line.replace(/(?!\t)[\p{C}\p{Zl}\p{Zp}]/gu, (each) => escapeBytes(encodeUtf8(each)));
+
+// Makes one short line of such a text.
+export const printable = (text, lengthMax = 200) =>
+  escapeInvisible(text.slice(0, lengthMax).toWellFormed().replace(/[\t\n\r]+/g, ' ')) + (text.length > lengthMax ? '…' : '');
 
 export function unescapeBytes(text) {
   return encodeUtf8(text).replace(/\\\\|\\x([0-9a-f]{2})/gi, (_, hex) => (hex ? String.fromCharCode(parseInt(hex, 16)) : '\\'));

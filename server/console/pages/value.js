@@ -1,5 +1,5 @@
 // Shows values and the differences between them: JSON formatted, text as it is, and other bytes in hex.
-import { decodeUtf8, escapeBytes, formatBytes, formatCount, hexOf, t, toArray } from './text.js';
+import { decodeUtf8, escapeBytes, escapeInvisible, formatBytes, formatCount, hexOf, t, toArray } from './text.js';
 import { button, copyButton, download, fill, h } from './ui.js';
 
 // Larger values are cut, because a browser takes seconds to lay out a megabyte.
@@ -135,7 +135,7 @@ export function diff(before, after) {
   const tags = { added: 'ins', removed: 'del', same: 'div', skipped: 'div.skipped' };
   return h('div.diff',
     lines.length > 0 && h('pre.code', { tabindex: lines.length > 12 && 0 },
-      lines.slice(0, DIFF_LINES_MAX).map(([sign, line]) => h(tags[sign], line))),
+      lines.slice(0, DIFF_LINES_MAX).map(([sign, line]) => h(tags[sign], escapeInvisible(line)))),
     lines.length > DIFF_LINES_MAX && h('p.cut', t('{count} more lines', { count: formatCount(lines.length - DIFF_LINES_MAX) })),
     lines.length === 0 && cut < 0 && h('p.cut', t('The value is the same.')),
     cut >= 0 && cutNote(sides[cut].shownBytes, [before, after][cut].size ?? [before, after][cut].bytes.length));

@@ -90,8 +90,8 @@ class Resolver::State {
   using Clock = Waiter::Clock;
 
   Status Load() {
-    const Status status = RetryFor(ClampDuration(options_.start_timeout), &worker_.waiter(),
-                                   [this](Milliseconds left) { return List(left); });
+    Status status = RetryFor(ClampDuration(options_.start_timeout), &worker_.waiter(),
+                             [this](Milliseconds left) { return List(left); });
     if (status.ok()) {
       Confirm();
       Publish();

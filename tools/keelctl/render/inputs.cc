@@ -76,7 +76,8 @@ Result<schema::Keys> RenderInputs::List(const std::string& prefix) {
   if (!keys.ok()) return NoteFailure(keys.status());
   std::erase_if(*keys, [&](const auto& entry) { return IsInConfig(prefix + entry.first); });
   read_[kCachedList + prefix] = "";
-  for (const auto& [rest, value] : *keys) read_[kCachedKey + prefix + rest] = value;
+  const std::string cached_prefix = kCachedKey + prefix;
+  for (const auto& [rest, value] : *keys) read_[cached_prefix + rest] = value;
   if (options_.prefix.starts_with(prefix)) {
     for (const auto& [name, value] : config)
       (*keys)[options_.prefix.substr(prefix.size()) + name] = value;

@@ -54,7 +54,7 @@ Printed PrintServiceInstances(const Style& style, const InstancesByAddress& inst
     std::vector<std::string> pairs;
     JsonObject labels;
     for (const auto& [name, value] : instance.labels) {
-      pairs.push_back(Printable(name + "=" + value));
+      pairs.push_back(Printable(std::string(name).append("=").append(value)));
       labels.Text(name, value);
     }
     table.rows.push_back({Printable(address), std::to_string(instance.weight), Join(pairs, ",")});

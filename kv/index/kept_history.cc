@@ -119,6 +119,15 @@ Result<KvError> ChangeKeepRules(const KeepHistoryOp& op, Revision compacted, Eng
   return KvError::kNone;
 }
 
+Status RaiseKeepRules(Revision since, Engine* engine, WriteBatch* batch) {
+  KEEL_ASSIGN_OR_RETURN(KeepRules all, KeepRules::Load(engine, nullptr));
+  for (KeepRule& rule : all.rules) {
+    if (rule.since.revision < since) rule.since = {.revision = since};
+  }
+  if (!all.rules.empty()) SaveKeepRules(all, batch);
+  return {};
+}
+
 Result<KeptQueues> LoadKeptQueues(Engine* engine, const EngineSnapshot* snapshot) {
   KeptQueues queues;
   KEEL_RETURN_IF_ERROR(ReadStateRecord(engine, snapshot, kKeptQueuesName, [&](ByteReader* reader) {

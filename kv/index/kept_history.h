@@ -48,6 +48,9 @@ struct KeepRules {
 [[nodiscard]] Result<KvError> ChangeKeepRules(const KeepHistoryOp& op, Revision compacted,
                                               Engine* engine, WriteBatch* batch);
 
+// Lets no kept history begin before the revision. The engine must have all earlier commands.
+Status RaiseKeepRules(Revision since, Engine* engine, WriteBatch* batch);
+
 struct KeptQueue {
   HistoryStart removed;  // the newest revision that has left the queue
   Revision newest;       // the newest one that has entered it

@@ -9,6 +9,7 @@
 
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
 
 namespace keel::kv {
@@ -37,7 +38,7 @@ bool IsAllowedInStandby(const Command& command) {
   return std::holds_alternative<CopyOp>(op) || std::holds_alternative<PromoteOp>(op) ||
          std::holds_alternative<CompactOp>(op) || std::holds_alternative<AlarmOp>(op) ||
          std::holds_alternative<ArchiveMarkOp>(op) || std::holds_alternative<SessionOpenOp>(op) ||
-         std::holds_alternative<SessionCloseOp>(op);
+         std::holds_alternative<SessionCloseOp>(op) || std::holds_alternative<KeepHistoryOp>(op);
 }
 
 std::string Standby::NameKey(std::string_view rest) const {
@@ -59,7 +60,7 @@ Status Standby::Load() {
   return reader.AtEnd() ? Status() : UndecodableRecord(NameKey());
 }
 
-void Standby::SaveState(const SourceUpdate& update) {
+Status Standby::SaveState(const SourceUpdate& update) {
   const StandbyState old = state_.value_or(StandbyState());
   state_ = {
       .source_id = update.source_id,
@@ -78,6 +79,9 @@ void Standby::SaveState(const SourceUpdate& update) {
   StoreState& store = *parts_.store;
   store.compacted = std::max(store.compacted, std::min(state_->compacted, store.revision));
   store.has_compacted |= !store.compacted.IsNone();
+  if (!old.is_loading && !update.is_loading) return {};
+  // The first copy lacks the changes that its source has compacted.
+  return RaiseKeepRules(store.compacted, parts_.engine, &parts_.pending->batch());
 }
 
 Result<std::string> Standby::TakeParts(uint64_t count) {
@@ -131,7 +135,7 @@ Result<KvError> Standby::Copy(const CopyOp& op, LeaseApplier leases, bool is_ful
   }
   KEEL_RETURN_IF_ERROR(CopyLeases(*update, &leases));
   KEEL_RETURN_IF_ERROR(CopyChanges(&*update, &leases));
-  SaveState(*update);
+  KEEL_RETURN_IF_ERROR(SaveState(*update));
   return KvError::kNone;
 }
 

@@ -61,7 +61,7 @@ class Standby {
   [[nodiscard]] Result<bool> ContinuesHistory(const SourceUpdate& update);
   Status CopyLeases(const SourceUpdate& update, LeaseApplier* leases);
   Status CopyChanges(SourceUpdate* update, LeaseApplier* leases);
-  void SaveState(const SourceUpdate& update);
+  Status SaveState(const SourceUpdate& update);
 
   const Parts parts_;
   std::optional<StandbyState> state_;

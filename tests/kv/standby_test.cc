@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/read/key_history.h"
 #include "kv/snapshot/history_reader.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/store/compactor.h"
@@ -83,6 +84,20 @@ void CopyHistory(StoreWorld* source, StoreWorld* standby, Prng* prng) {
     ASSERT_TRUE(Compactor(&standby->engine()).Step(standby->store().state().compacted, 3).ok());
     ASSERT_TRUE(standby->store().blocks().Rebuild(&standby->engine()).ok());
   }
+}
+
+TEST(Standby, KeptHistoryBeginsWhereTheFirstCopyDoes) {
+  StoreWorld source;
+  for (int i = 0; i < 10; ++i) source.Put("app/a", std::to_string(i));
+  source.Apply(CompactOp{Revision(8)});
+  StoreWorld standby;
+  ASSERT_EQ(standby.Apply(KeepHistoryOp{.prefix = "app/", .versions = 99}).error, KvError::kNone);
+  BecomeStandby(&standby);
+  Prng prng(1);
+  ASSERT_NO_FATAL_FAILURE(CopyHistory(&source, &standby, &prng));
+  EXPECT_EQ(HistoryExtent::Of(*standby.store().view(), {"app/a", ""}).value().start.revision,
+            Revision(8));
+  EXPECT_EQ(standby.Apply(KeepHistoryOp{.prefix = "more/", .versions = 1}).error, KvError::kNone);
 }
 
 TEST(Standby, ACopyAnswersLikeItsSourceAtEveryRevision) {

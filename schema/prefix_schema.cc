@@ -31,7 +31,8 @@ std::optional<Violation> CheckJsonText(const Schema& schema, std::string_view te
 std::optional<Violation> CheckYamlText(const Schema& schema, std::string_view text,
                                        Budget* budget) {
   budget->Spend(2 * text.size());
-  Result<std::vector<Value>> documents = ParseYaml(text, {}, budget);
+  Result<std::vector<Value>> documents =
+      ParseYaml(text, {.budget = budget, .converts_numbers = true});
   if (!documents.ok()) {
     return Violation{.rule = "#",
                      .problem = "must be YAML: " + std::string(documents.status().message())};

@@ -3,11 +3,14 @@
 #include <yaml.h>
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <map>
 #include <optional>
 #include <set>
 #include <utility>
 
+#include "base/numbers.h"
 #include "base/text.h"
 
 namespace keel::schema {
@@ -24,21 +27,48 @@ std::string YamlText(const yaml_char_t* text) {
   return text == nullptr ? "" : reinterpret_cast<const char*>(text);
 }
 
-// Only JSON's numbers count as numbers, so that 0755 and 1_000 stay as they are written.
-Value ReadPlainScalar(const std::string& text) {
+// Returns the JSON for a number in one of YAML's other spellings, or nothing.
+std::optional<std::string> ConvertNumber(std::string_view written) {
+  const std::string sign = written.starts_with('-') ? "-" : "";
+  if (written.starts_with('-') || written.starts_with('+')) written.remove_prefix(1);
+  if (written.find_first_of(".0123456789") != 0) return std::nullopt;
+  std::string text = LowerCase(written);
+  if (text == ".inf") return sign + "1e999";
+  std::erase(text, '_');
+  const int base = text.starts_with("0x")   ? 16
+                   : text.starts_with("0o") ? 8
+                   : text.starts_with("0b") ? 2
+                                            : 10;
+  const char* const end = text.data() + text.size();
+  if (base != 10) {
+    uint64_t whole = 0;
+    const auto [stop, error] = std::from_chars(text.data() + 2, end, whole, base);
+    return stop == end && error == std::errc() ? std::optional(sign + std::to_string(whole))
+                                               : std::nullopt;
+  }
+  const std::optional<double> number = ParseNumber<double>(text);
+  if (!number.has_value()) return std::nullopt;
+  std::array<char, 32> digits{};
+  return sign +
+         std::string(digits.data(), std::to_chars(digits.begin(), digits.end(), *number).ptr);
+}
+
+Value ReadPlainScalar(const std::string& text, bool converts_numbers) {
   if (text.empty()) return {.as_string = std::make_shared<const Value>(Value::String(""))};
   if (text == "~" || text == "null" || text == "Null" || text == "NULL") return {};
   if (text == "true" || text == "True" || text == "TRUE") return Value::Bool(true);
   if (text == "false" || text == "False" || text == "FALSE") return Value::Bool(false);
   const bool is_number =
       text.find_first_not_of("0123456789+-.eE") == std::string::npos && ParseJson(text).ok();
-  return is_number ? Value::Number(text) : Value::String(text);
+  if (is_number) return Value::Number(text);
+  const std::optional<std::string> converted =
+      converts_numbers ? ConvertNumber(text) : std::nullopt;
+  return converted.has_value() ? Value::Number(*converted) : Value::String(text);
 }
 
 class YamlReader {
  public:
-  YamlReader(std::string_view text, const JsonLimits& limits, Budget* budget)
-      : limits_(limits), budget_(budget) {
+  YamlReader(std::string_view text, const YamlOptions& options) : options_(options) {
     yaml_parser_initialize(&parser_);
     yaml_parser_set_encoding(&parser_, YAML_UTF8_ENCODING);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()),
@@ -95,13 +125,13 @@ class YamlReader {
 
   bool CountValues(size_t count) {
     values_ += count;
-    return values_ <= limits_.values_max &&
-           (budget_ == nullptr || budget_->Spend(count * kYamlStepsPerValue));
+    return values_ <= options_.limits.values_max &&
+           (options_.budget == nullptr || options_.budget->Spend(count * kYamlStepsPerValue));
   }
 
   Status CountCopy(const Anchor& anchor, size_t depth) {
     const bool fits = CountValues(anchor.size_bytes / kYamlBytesPerValue) &&
-                      depth + anchor.height <= limits_.depth_max;
+                      depth + anchor.height <= options_.limits.depth_max;
     return fits ? Status() : Error("the aliases expand to too much data");
   }
 
@@ -115,7 +145,7 @@ class YamlReader {
 
   // Reads the node that begins with the current event.
   Result<Value> ReadNode(size_t depth) {
-    if (depth > limits_.depth_max) return Error("too many levels of nesting");
+    if (depth > options_.limits.depth_max) return Error("too many levels of nesting");
     if (!CountValues(1)) return Error("too many values");
     if (event_.type == YAML_ALIAS_EVENT) {
       const auto found = anchors_.find(YamlText(event_.data.alias.anchor));
@@ -148,7 +178,8 @@ class YamlReader {
     }
     const bool is_string =
         tag.empty() ? scalar.style != YAML_PLAIN_SCALAR_STYLE : tag == "!" || tag == YAML_STR_TAG;
-    return is_name || is_string ? Value::String(std::move(text)) : ReadPlainScalar(text);
+    return is_name || is_string ? Value::String(std::move(text))
+                                : ReadPlainScalar(text, options_.converts_numbers);
   }
 
   Result<Value> ReadList(size_t depth) {
@@ -196,8 +227,7 @@ class YamlReader {
     return Value::Map(std::move(members));
   }
 
-  const JsonLimits limits_;
-  Budget* const budget_;
+  const YamlOptions options_;
   yaml_parser_t parser_{};
   yaml_event_t event_{};
   std::map<std::string, Anchor> anchors_;
@@ -206,8 +236,7 @@ class YamlReader {
 
 }  // namespace
 
-Result<std::vector<Value>> ParseYaml(std::string_view text, const JsonLimits& limits,
-                                     Budget* budget) {
+Result<std::vector<Value>> ParseYaml(std::string_view text, const YamlOptions& options) {
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
   if (text.empty()) return std::vector<Value>();
   size_t directives = 0;
@@ -218,7 +247,7 @@ Result<std::vector<Value>> ParseYaml(std::string_view text, const JsonLimits& li
     if (may_begin_line && ++directives > kTagDirectivesMax)
       return InvalidArgument("too many %TAG directives");
   }
-  return YamlReader(text, limits, budget).ReadDocuments();
+  return YamlReader(text, options).ReadDocuments();
 }
 
 }  // namespace keel::schema

@@ -10,10 +10,17 @@
 
 namespace keel::schema {
 
+struct YamlOptions {
+  // The copies that aliases make count for these two. The budget may be null.
+  JsonLimits limits;
+  Budget* budget = nullptr;
+  // Numbers that JSON cannot spell, such as 0x10 and +5, are converted. Otherwise they are strings.
+  bool converts_numbers = false;
+};
+
 // Returns the documents of the text, or INVALID_ARGUMENT with the line. A value that is left out is
-// null, with an empty as_string. The copies that aliases make count for the limits, and for the
-// budget if there is one.
-[[nodiscard]] Result<std::vector<Value>> ParseYaml(std::string_view text, const JsonLimits& limits,
-                                                   Budget* budget = nullptr);
+// null, with an empty as_string.
+[[nodiscard]] Result<std::vector<Value>> ParseYaml(std::string_view text,
+                                                   const YamlOptions& options);
 
 }  // namespace keel::schema

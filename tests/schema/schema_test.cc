@@ -48,6 +48,11 @@ TEST(Schema, ChecksEachDocumentOfAYamlValue) {
   EXPECT_EQ(YamlError(schema, R"({"port": 3})"), "");
   EXPECT_THAT(YamlError(schema, "port: 1\n---\nport: 100"),
               HasSubstr("at /port must be at most 99"));
+  for (const std::string number :
+       {"+100", "0x64", "0o144", "1_00", "0100", "100.", ".1e3", ".inf"}) {
+    EXPECT_THAT(YamlError(schema, "port: " + number), HasSubstr("must be at most 99")) << number;
+  }
+  EXPECT_EQ(YamlError(schema, "port: 100.0.0.1"), "");
   EXPECT_THAT(YamlError(schema, "# nothing"), HasSubstr("must be of type"));
   EXPECT_THAT(YamlError(schema, "a: 1\n b: 2"), HasSubstr("must be YAML: line 2"));
 }

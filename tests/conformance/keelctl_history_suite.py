@@ -205,7 +205,7 @@ def undo_warns_of_a_prefix_without_a_slash_and_leaves_signals_to_its_main_thread
     contains(run(cluster, *undo, "--prefix=app"), warning)
     contains(keelctl(cluster, *undo, "--prefix=app", "-w", "json").stderr, warning)
     for prefix in ("app/", "apple", "ap", ""):
-        check("Warning" not in run(cluster, *undo, f"--prefix={prefix}"), f"no warning for {prefix!r}")
+        check("also covers" not in run(cluster, *undo, f"--prefix={prefix}"), f"no warning for {prefix!r}")
     with await_question(cluster, "--prefix=app/", "--to-revision", good) as asking:
         masks = {int(task.name): int((task / "status").read_text().split("SigBlk:")[1].split()[0], 16)
                  for task in pathlib.Path(f"/proc/{asking.pid}/task").iterdir()}
@@ -293,6 +293,7 @@ def undo_takes_a_word_that_ends_in_a_slash_for_a_prefix(cluster):
     good = put(cluster, "app/k", "1")
     put(cluster, "app/k", "2")
     fails(cluster, CODES["arguments"], "end a prefix with /", "undo", "app", "--to-revision", good, "--yes")
+    contains(run(cluster, "undo", "app/", "--to-time=1h", "--dry-run"), "this undo only deletes")
     run(cluster, "undo", "app/", "--to-revision", good, "--yes")
     equal(contents(cluster, "app/"), {"app/k": "1"})
 
@@ -346,6 +347,7 @@ def limits_of_kept_history_are_lowered_only_after_a_question(cluster):
     config.write_text("k: 0")
     contains(keelctl(cluster, "apply", "-f", str(config), "--prefix=app/").stderr, "--keep-history 365d")
     config.write_text("k: 1")
+    run(cluster, "history", "keep", "app/", "--for=1d")
     equal(keelctl(cluster, "apply", "-f", str(config), "--prefix=app/", "--keep-history=7d", "-m", "one").stderr, "")
     equal([(one["prefix"], one["for_ms"]) for one in as_json(cluster, "history", "keep")], [("app/", 7 * 86_400_000)])
     contains(run(cluster, "history", "app/"), ": one\n")
@@ -355,6 +357,7 @@ def limits_of_kept_history_are_lowered_only_after_a_question(cluster):
     fails(cluster, CODES["error"], 'overlaps "app/"', "history", "keep", "app/db/", "--versions=1")
     fails(cluster, CODES["error"], "add --yes", "history", "keep", "app/", "--versions=2", stdin="")
     equal(len(history(cluster, "app/")), 6)
+    contains(keelctl(cluster, "history", "").stderr, 'Ask for "app/"')
     run(cluster, "history", "keep", "app/", "--versions=2", "--yes")
     wait_for("older changes are deleted", lambda: history(cluster, "app/") == [("app/k", "4", "5"), ("app/k", "3", "4")])
     fails(cluster, CODES["error"], f"begins at revision {int(last) - 2}", "undo", "app/", "--to-revision=2", "--yes")

@@ -112,6 +112,20 @@ def a_rejection_stops_the_release(cluster):
 
 
 @SUITE.case
+def a_candidate_whose_instances_stop_goes_no_further(cluster):
+    prepare(cluster)
+    report(cluster, "a", NEW)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait", "--soak=1h"))
+    await_release(cluster)
+    run(cluster, "del", "__keel/instances/shop/@a")
+    contains(process.communicate(timeout=120)[0], "1 of 1 chosen instances have stopped, perhaps because of the candidate\nThe release was aborted")
+    report(cluster, "a", NEW)
+    run(cluster, *start_arguments(cluster, NEW, "--percent=100", "--wait", "--soak=0"))
+    run(cluster, "del", "__keel/instances/shop/@a")
+    fails(cluster, "have stopped", "rollout", "promote", "shop/")
+
+
+@SUITE.case
 def a_promotion_fails_after_any_change_of_the_prefix(cluster):
     for change in (["put", "shop/mode", "slow"], ["del", "shop/mode"], ["put", "shop/new", "x"]):
         prepare(cluster, "--prune")
@@ -121,6 +135,7 @@ def a_promotion_fails_after_any_change_of_the_prefix(cluster):
         contains(run(cluster, "rollout", "status", "shop/"), "were changed after the release")
         run(cluster, "rollout", "abort", "shop/")
     run(cluster, *start_arguments(cluster, NEW, "--percent=10"))
+    contains(keelctl(cluster, "apply", "--prefix=shop/", "-f", file_of(cluster, NEW), "--dry-run").stderr, "has a release")
     run(cluster, "put", "__keel/candidates/shop/limit", "7")
     fails(cluster, "changed by hand", "rollout", "promote", "shop/", "--force")
 
@@ -151,6 +166,8 @@ def a_start_is_refused_for_a_broken_schema_an_overlap_or_a_lease(cluster):
     for first, second in (("a/", "a/"), ("b/", "b/c/"), ("c/d/", "c/")):
         run(cluster, "rollout", "start", first, "--percent=1", "-f", file_of(cluster, NEW))
         fails(cluster, f'"{first}" has a release already', "rollout", "start", second, "--percent=1", "-f", file_of(cluster, NEW))
+    run(cluster, "rollout", "propose", "e/", "-f", file_of(cluster, NEW))
+    fails(cluster, '"e/" has a draft', "rollout", "propose", "e/f/", "-f", file_of(cluster, NEW))
     run(cluster, "put", "d/lock", "x", "--ttl=1h")
     fails(cluster, "has a lease or a TTL", "rollout", "start", "d/", "--percent=1", "-f", file_of(cluster, NEW))
     fails(cluster, "has no release", "rollout", "abort", "d/")

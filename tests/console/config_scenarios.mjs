@@ -200,7 +200,7 @@ const config = {
     await bob.see(`Then ${first.length.toLocaleString('en')} of 10,000 instances get the candidate.`);
     await bob.confirm('Start');
     const { base_revision, ...release } = await record('__keel/releases/shop/');
-    assert.deepEqual(release, { ...head, releaser: 'bob', targets: [{ percent: 10, labels: {} }] });
+    assert.deepEqual(release, { ...head, releaser: 'bob', targets: [{ percent: 10, labels: {} }], chosen: first.length });
     assert.equal(base_revision + 1, Number((await other.read('__keel/releases/shop/')).mod_revision));
     assert.deepEqual(await Promise.all(['shop/', '__keel/candidates/shop/', '__keel/drafts/shop/'].map(readConfig)), [before, after, {}]);
 

@@ -129,7 +129,8 @@ std::optional<Release> Release::Parse(std::string_view json) {
                     .base_revision = Revision(std::max<int64_t>(object.Number("base_revision"), 0)),
                     .note = object.Text("note"),
                     .proposer = object.Text("proposer"),
-                    .releaser = object.Text("releaser")};
+                    .releaser = object.Text("releaser"),
+                    .chosen = static_cast<uint64_t>(std::max<int64_t>(object.Number("chosen"), 0))};
     for (const JsonObject& target : object.Objects("targets")) {
       const int64_t percent = std::clamp<int64_t>(target.Number("percent"), 0, 100);
       release.targets.push_back(
@@ -150,7 +151,8 @@ std::string Release::Encode() const {
                     {"targets", list},
                     {"note", note},
                     {"proposer", proposer},
-                    {"releaser", releaser}});
+                    {"releaser", releaser},
+                    {"chosen", chosen}});
 }
 
 std::optional<InstanceReport> InstanceReport::Parse(std::string_view json) {

@@ -65,6 +65,8 @@ export const CHINESE = {
   'Check the round trips to the leader.': '检查到领导者的往返时间。',
   'Checks': '校验对象',
   'Choose a folder or a key': '请选择文件夹或键',
+  '{name} has a release. Its instances will not get this change, so abort it first.': '{name} 正在发布。参与发布的实例不会收到这次修改，请先中止发布。',
+  'Chosen instances that have stopped: {count}': '已选中但已停止的实例：{count}',
   'Chosen instances that have not reported it yet: {count}': '已选中但尚未上报此版本的实例：{count}',
   'Chosen instances that run it': '已在运行它的选中实例',
   'Clear the alarm': '解除告警',

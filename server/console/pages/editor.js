@@ -1,9 +1,10 @@
 // Creates, edits and deletes keys, and adds to counters. No write overwrites a change that the user has not seen.
 import { call, rangeOfKey, writeIfUnchanged, writeOperation, writeOrFail } from './api.js';
 import { loadEditor, valueEditor } from './code.js';
+import { findRelease } from './rollout.js';
 import { schemaVerdict } from './schemas.js';
 import { escapeBytes, formatTime, fromBase64, t, unescapeBytes } from './text.js';
-import { confirmDanger, dialog, field, fill, h, input, noteField, toast, whenIdle } from './ui.js';
+import { confirmDanger, dialog, field, fill, h, input, note, noteField, toast, whenIdle } from './ui.js';
 import { diff, isJson, textOf } from './value.js';
 
 const UNITS_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -25,7 +26,7 @@ function ttlField(kv) {
 // Edits the key `kv`, or without it creates one whose name begins with `name`. Resolves to the
 // saved key, or to null.
 export async function editKey(name, kv) {
-  await loadEditor();
+  const [released] = await Promise.all([findRelease(name).catch(() => null), loadEditor()]);
   const original = fromBase64(kv?.value);
   const [verdict, changes, conflict] = [h('div', { role: 'status' }), h('div', h('small', t('Nothing has changed.'))), h('div')];
   let seen = { key: name, kv }; // the state of the key that the user knows
@@ -57,6 +58,7 @@ export async function editKey(name, kv) {
     throw new Error(t('Somebody has changed this key meanwhile, as shown above. Save again to overwrite that change.'));
   };
   const content = [
+    released && note('warn', t('{name} has a release. Its instances will not get this change, so abort it first.', { name: escapeBytes(released) })),
     keyInput && field(t('Key'), keyInput),
     h('div.sides', value.element, h('div', h('h3', t('Changes')), verdict, changes)),
     h('div.sides', noteField(), ttlField(kv)),

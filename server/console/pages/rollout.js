@@ -55,6 +55,12 @@ export async function listPrefixes(signal) {
   return prefixes;
 }
 
+// Returns the prefix of a release that covers the key, as far as the user may know.
+export async function findRelease(key) {
+  const ranges = [...key.matchAll(/\//g)].map(({ index }) => rangeOfKey(RELEASES + key.slice(0, index + 1)));
+  for await (const { keys } of readNames(ranges.slice(0, 8).filter(mayReadAll), 1)) if (keys[0]) return keys[0].slice(RELEASES.length);
+}
+
 // `values` maps names to bytes. The id is the longer form of the version, by which keelctl names a draft.
 function toConfig(values) {
   const sized = (bytes) => `${bytes.length}:${bytes}`;
@@ -69,7 +75,7 @@ const toDraft = (json) =>
   ({ version: asText(json.version), base: asText(json.base), note: asText(json.note), proposer: asText(json.proposer) });
 const toTarget = (json) => ({ percent: asWhole(asObject(json).percent), labels: asLabels(json.labels) });
 const toRelease = (json) => ({
-  ...toDraft(json), json, releaser: asText(json.releaser), baseRevision: asWhole(json.base_revision),
+  ...toDraft(json), json, releaser: asText(json.releaser), baseRevision: asWhole(json.base_revision), chosen: asWhole(json.chosen),
   targets: (json.targets ?? []).map(toTarget),
 });
 
@@ -154,8 +160,11 @@ export function objections({ release, reports }) {
   if (!reports) return { unknown: t('Your roles may not read the reports of the instances.') };
   const rejecting = reports.filter(({ rejected }) => rejected === release.version).length;
   const hasAnswered = ({ version, rejected }) => version === release.version || rejected === release.version;
-  const pending = reports.filter((report) => isChosen(report, release.targets) && !hasAnswered(report)).length;
+  const chosen = reports.filter((report) => isChosen(report, release.targets));
+  const pending = chosen.filter((report) => !hasAnswered(report)).length;
+  const stopped = 2 * chosen.length <= release.chosen ? release.chosen - chosen.length : 0;
   return {
+    ...(stopped > 0 && { stopped: t('Chosen instances that have stopped: {count}', { count: formatCount(stopped) }) }),
     ...(rejecting > 0 && { rejecting: t('Instances that have rejected the candidate: {count}', { count: formatCount(rejecting) }) }),
     ...(pending > 0 && { pending: t('Chosen instances that have not reported it yet: {count}', { count: formatCount(pending) }) }),
   };
@@ -169,6 +178,7 @@ export const operationsFor = (folder, before, after) =>
 const putRecord = (key, record) => writeOperation({ key, value: encodeUtf8(JSON.stringify(record)) });
 const isAsRead = ({ range, revision, kvs }) => isUnchanged(range, revision, kvs.size);
 const targetJson = ({ percent, labels }) => ({ percent, labels: Object.fromEntries(labels) });
+const countChosen = (reports, targets) => (reports ?? []).filter((report) => isChosen(report, targets)).length;
 const userName = () => (cluster.auth_enabled ? session.user : '');
 const cut = (text, bytesMax) => decodeUtf8(encodeUtf8(text).slice(0, bytesMax), true);
 
@@ -187,7 +197,7 @@ export async function propose({ prefix, parts, promoted }, values, note) {
 
 export const withdraw = ({ parts }) => commit(isAsRead(parts.draft), [deleteOperation(parts.draft.range)]);
 
-export async function start({ prefix, revision, parts, promoted, draft, candidate }, target, note) {
+export async function start({ prefix, revision, parts, promoted, draft, candidate, reports }, target, note) {
   const around = [...prefix.slice(0, -1).matchAll(/\//g)].map(({ index }) => rangeOfKey(RELEASES + prefix.slice(0, index + 1)));
   const overlapping = [...around, rangeOfPrefix(RELEASES + prefix)];
   for await (const { keys: [key] } of readNames(overlapping, 1)) {
@@ -197,7 +207,7 @@ export async function start({ prefix, revision, parts, promoted, draft, candidat
   await checkWrites(parts.promoted.range, operationsFor(prefix, promoted.values, draft.config.values));
   const record = {
     version: draft.version, base: promoted.version, base_revision: revision, targets: [targetJson(target)], note,
-    proposer: draft.proposer, releaser: userName(),
+    proposer: draft.proposer, releaser: userName(), chosen: countChosen(reports, [target]),
   };
   const isFree = overlapping.map((range) => ({ ...encodeRange(range), target: 'COUNT', count: 0 }));
   await commit([...[parts.promoted, parts.draft, parts.candidate].flatMap(isAsRead), ...isFree], [
@@ -215,7 +225,8 @@ const includes = (wide, narrow) =>
 export function widen(state, target) {
   const { json, targets } = state.release;
   if (targets.some((old) => includes(old, target))) throw new Error(t('These instances already get the candidate.'));
-  const record = { ...json, targets: [...targets.filter((old) => !includes(target, old)), target].map(targetJson) };
+  const wider = [...targets.filter((old) => !includes(target, old)), target];
+  const record = { ...json, targets: wider.map(targetJson), chosen: countChosen(state.reports, wider) };
   return commit([isSameRelease(state)], [putRecord(RELEASES + state.prefix, record)]);
 }
 

@@ -181,6 +181,10 @@ export function dialog({ title, content, action, submit, kind = 'primary', style
   // A held Enter would submit again, and so accept a warning before anyone has read it.
   const onkeydown = (event) => {
     if (event.key === 'Enter' && event.repeat && event.target.type !== 'textarea') event.preventDefault();
+    else if (event.key === 'Enter' && (event.ctrlKey || event.metaKey) && event.target.type === 'text') {
+      event.preventDefault();
+      form.requestSubmit();
+    }
   };
   const form = h('form', { onsubmit, onkeydown }, h('h2', title), h('div.content', content), problem, h('footer', cancel, confirm));
   const element = h(`dialog.${style}`, { 'aria-label': title }, form);

@@ -34,7 +34,7 @@ inline constexpr std::array<Flag, 10> kApplyFlags = {{
     {"split", 0, FlagKind::kSwitch, "false",
      "use several transactions if the changes do not fit into one"},
     {"keep-history", 0, FlagKind::kDuration, "0",
-     "keep the history of the prefix for this long, such as 365d, unless it is kept already"},
+     "keep the history of the prefix for at least this long, such as 365d"},
 }};
 inline constexpr std::string_view kApplyDetails =
     "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"

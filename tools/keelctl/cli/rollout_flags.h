@@ -20,17 +20,23 @@ inline constexpr Flag kRolloutWaitFlag = {
     "wait until the chosen instances run the candidate; abort if one rejects it"};
 inline constexpr Flag kRolloutTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "1m",
                                              "with --wait, also abort after this time"};
+inline constexpr Flag kRolloutSoakFlag = {
+    "soak", 0, FlagKind::kDuration, "1s",
+    "with --wait, watch the instances for this long; a crash shows after 10s"};
 inline constexpr Flag kDespiteRejectionFlag = {
     "force", 0, FlagKind::kSwitch, "false",
-    "go on although instances have rejected the candidate, or do not run it yet"};
+    "go on although instances have rejected the candidate, have stopped, or do not run it yet"};
 
 inline constexpr std::array<Flag, 1> kRolloutPrefixFlags = {kRolloutPrefixFlag};
-inline constexpr std::array<Flag, 2> kRolloutAbortFlags = {kRolloutPrefixFlag, kNoteFlag};
+inline constexpr std::array<Flag, 2> kRolloutAbortFlags = {
+    {kRolloutPrefixFlag,
+     {"note", 'm', FlagKind::kText, "",
+      "the reason, which the history of __keel/releases/ shows"}}};
 inline constexpr std::array<Flag, 3> kRolloutPromoteFlags = {kRolloutPrefixFlag,
                                                              kDespiteRejectionFlag, kNoteFlag};
-inline constexpr std::array<Flag, 6> kRolloutWidenFlags = {
-    kRolloutPrefixFlag, kPercentFlag,        kChosenLabelFlag,
-    kRolloutWaitFlag,   kRolloutTimeoutFlag, kDespiteRejectionFlag};
+inline constexpr std::array<Flag, 7> kRolloutWidenFlags = {
+    kRolloutPrefixFlag,  kPercentFlag,     kChosenLabelFlag,     kRolloutWaitFlag,
+    kRolloutTimeoutFlag, kRolloutSoakFlag, kDespiteRejectionFlag};
 inline constexpr std::array<Flag, 7> kRolloutProposeFlags = {{
     kRolloutPrefixFlag,
     kConfigFileFlag,
@@ -40,7 +46,7 @@ inline constexpr std::array<Flag, 7> kRolloutProposeFlags = {{
     kConfigDepthFlag,
     {"force", 0, FlagKind::kSwitch, "false", "replace the draft of another user"},
 }};
-inline constexpr std::array<Flag, 12> kRolloutStartFlags = {{
+inline constexpr std::array<Flag, 13> kRolloutStartFlags = {{
     kRolloutPrefixFlag,
     kConfigFileFlag,
     {"draft", 0, FlagKind::kText, "", "release the draft with this id, which rollout status shows"},
@@ -48,6 +54,7 @@ inline constexpr std::array<Flag, 12> kRolloutStartFlags = {{
     kChosenLabelFlag,
     kRolloutWaitFlag,
     kRolloutTimeoutFlag,
+    kRolloutSoakFlag,
     kNoteFlag,
     {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the candidate, but write nothing"},
     kConfigPruneFlag,

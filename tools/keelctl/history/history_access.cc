@@ -1,6 +1,5 @@
 #include "tools/keelctl/history/history_access.h"
 
-#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -105,10 +104,13 @@ ExitCode Confirm(const Context& context, std::string_view question) {
   return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
 }
 
-Result<bool> IsHistoryKept(const client::History& history, const std::string& prefix) {
+Result<std::optional<client::KeepRequest>> FindKeptPrefix(const client::History& history,
+                                                          const std::string& prefix) {
   KEEL_ASSIGN_OR_RETURN(const std::vector<client::KeptPrefix> all, history.ListKept({}));
-  return std::ranges::any_of(
-      all, [&](const client::KeptPrefix& kept) { return prefix.starts_with(kept.limits.prefix); });
+  for (const client::KeptPrefix& kept : all) {
+    if (prefix.starts_with(kept.limits.prefix)) return std::optional(kept.limits);
+  }
+  return std::optional<client::KeepRequest>();
 }
 
 }  // namespace keel::ctl

@@ -50,7 +50,8 @@ class HistoryAccess {
 [[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
 // Asks the user, and returns kSuccess if the answer is yes.
 [[nodiscard]] ExitCode Confirm(const Context& context, std::string_view question);
-// Returns whether the history of all keys under the prefix is kept beyond compactions.
-[[nodiscard]] Result<bool> IsHistoryKept(const client::History& history, const std::string& prefix);
+// Returns the limits that keep the history of all keys under the prefix, if there are any.
+[[nodiscard]] Result<std::optional<client::KeepRequest>> FindKeptPrefix(
+    const client::History& history, const std::string& prefix);
 
 }  // namespace keel::ctl

@@ -73,7 +73,7 @@ Status RolloutState::CheckDraft(const StoredConfig& draft) const {
     return FailedPrecondition(name + " has no draft: write one with keelctl rollout propose");
   }
   const std::optional<client::Draft> parsed = client::Draft::Parse(draft.head->value);
-  if (!parsed.has_value() || parsed->version != draft.version() ||
+  if (!parsed.has_value() || parsed->version != draft.version() || draft.values.empty() ||
       draft.newest_put > draft.head->mod_revision) {
     return FailedPrecondition("the keys of the draft for " + name +
                               " were changed by hand: propose it again");
@@ -89,10 +89,10 @@ std::vector<client::Change> RolloutState::ChangesTo(const client::ConfigValues& 
                           ToKeys(promoted.prefix, values));
 }
 
-std::vector<client::KeyRange> ListOuterReleases(const std::string& prefix) {
+std::vector<client::KeyRange> ListOuterKeys(const char* family, const std::string& prefix) {
   std::vector<client::KeyRange> keys;
   for (size_t end = prefix.find('/'); end + 1 < prefix.size(); end = prefix.find('/', end + 1)) {
-    keys.push_back(client::KeyRange::One(client::ReleaseKey(prefix.substr(0, end + 1))));
+    keys.push_back(client::KeyRange::One(family + prefix.substr(0, end + 1)));
   }
   return keys;
 }
@@ -157,13 +157,13 @@ Uptake Rollout::CountUptake(const client::Release& release,
                             const std::vector<client::InstanceReport>& reports) const {
   Uptake uptake;
   for (const client::InstanceReport& report : reports) {
+    const bool rejects = report.rejected.has_value() && report.rejected->version == release.version;
+    if (rejects) uptake.rejecting.push_back(report);
     if (!release.Chooses(prefix_, report.instance)) continue;
     ++uptake.chosen;
-    if (report.rejected.has_value() && report.rejected->version == release.version) {
-      uptake.rejecting.push_back(report);
-    } else if (report.version == release.version) {
+    if (report.version == release.version) {
       ++uptake.running;
-    } else {
+    } else if (!rejects) {
       uptake.silent.push_back(report.instance.name);
     }
   }
@@ -187,7 +187,7 @@ Status Rollout::CheckSchemas(const RolloutState& state, const client::ConfigValu
 
 // The candidates of two such releases would share keys.
 Status Rollout::CheckNoOtherRelease(const RolloutState& state, client::Txn* guards) const {
-  std::vector<client::KeyRange> ranges = ListOuterReleases(prefix_);
+  std::vector<client::KeyRange> ranges = ListOuterKeys(client::kReleasesPrefix, prefix_);
   ranges.push_back(client::KeyRange::Prefix(client::ReleaseKey(prefix_)));
   for (const client::KeyRange& range : ranges) {
     KEEL_ASSIGN_OR_RETURN(
@@ -198,6 +198,19 @@ Status Rollout::CheckNoOtherRelease(const RolloutState& state, client::Txn* guar
     if (got.kvs.empty()) continue;
     const std::string other = got.kvs.front().key.substr(client::ReleaseKey("").size());
     return FailedPrecondition(Quote(other) + " has a release already: promote or abort it first");
+  }
+  return {};
+}
+
+// A user who may not read an outer draft can still spoil it, but nobody can start it then.
+Status Rollout::CheckNoOuterDraft() const {
+  for (const client::KeyRange& key : ListOuterKeys(client::kDraftsPrefix, prefix_)) {
+    const auto got = client::Kv(client_).Get({.range = key, .keys_only = true});
+    if (got.status().code() == Code::kPermissionDenied) continue;
+    KEEL_RETURN_IF_ERROR(got.status());
+    if (got->kvs.empty()) continue;
+    return FailedPrecondition(Quote(key.begin.substr(client::DraftKey("").size())) +
+                              " has a draft, which covers these keys: start or withdraw it first");
   }
   return {};
 }

@@ -53,8 +53,9 @@ struct RolloutState {
   std::optional<client::Release> release;  // nothing also if its key cannot be parsed
 };
 
-// Returns the keys of the releases of all prefixes around this one.
-[[nodiscard]] std::vector<client::KeyRange> ListOuterReleases(const std::string& prefix);
+// Returns the keys of the releases or drafts of all prefixes around this one.
+[[nodiscard]] std::vector<client::KeyRange> ListOuterKeys(const char* family,
+                                                          const std::string& prefix);
 
 class Rollout {
  public:
@@ -76,6 +77,7 @@ class Rollout {
   [[nodiscard]] Status CheckSchemas(const RolloutState& state,
                                     const client::ConfigValues& values) const;
   [[nodiscard]] Status CheckNoOtherRelease(const RolloutState& state, client::Txn* guards) const;
+  [[nodiscard]] Status CheckNoOuterDraft() const;
 
   // These return the revision of their transaction, or ABORTED if keys have changed meanwhile.
   [[nodiscard]] Result<Revision> Propose(const StoredConfig& old_draft, const client::Draft& draft,

@@ -95,6 +95,8 @@ struct Release {
   std::string note;
   std::string proposer;
   std::string releaser;
+  // The number of running instances that the targets chose at the last step.
+  uint64_t chosen = 0;
 
   // Returns whether any target gives the candidate to `instance`.
   [[nodiscard]] bool Chooses(std::string_view prefix, const Instance& instance) const;

@@ -147,6 +147,7 @@ void CheckAlarms(const Case& c) {
               .what = "member " + Hex(alarm.memberid()) + " has raised NOSPACE",
               .meaning = "writes that need space are refused; deletes still work",
               .advice = "delete keys (`keelctl tree` shows which are large), compact, defragment, "
+                        "shorten kept history (`keelctl history keep`), "
                         "free disk space or raise --quota-backend-bytes; then `keelctl alarm "
                         "disarm`"});
     }

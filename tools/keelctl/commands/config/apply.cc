@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "keel/changes.h"
 #include "keel/kv.h"
+#include "keel/releases.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
@@ -205,17 +206,33 @@ Result<std::string> KeepOrOfferHistory(Context& context) {
   const std::string prefix = AsDirectory(flags.Text("prefix"));
   if (prefix.empty() || flags.Switch("dry-run")) return std::string();
   const client::History history(&context.calls().client());
-  const Result<bool> is_kept = IsHistoryKept(history, prefix);
+  const auto kept = FindKeptPrefix(history, prefix);
   if (!flags.IsSet("keep-history")) {
-    if (is_kept.value_or(true)) return std::string();
+    if (!kept.ok() || kept->has_value()) return std::string();
     return "The history of " + Printable(prefix) +
            " ends at the next compaction, by default after an hour. To keep it, add --keep-history "
            "365d.";
   }
-  KEEL_RETURN_IF_ERROR(is_kept.status());
-  const client::KeepRequest keep{prefix, ToMilliseconds(flags.DurationUs("keep-history"))};
-  if (!*is_kept) KEEL_RETURN_IF_ERROR(history.Keep(keep).status());
+  KEEL_RETURN_IF_ERROR(kept.status());
+  client::KeepRequest limits = kept->value_or(client::KeepRequest{.prefix = prefix});
+  const client::Milliseconds age = ToMilliseconds(flags.DurationUs("keep-history"));
+  if (std::exchange(limits.age, age) >= age) return std::string();
+  if (limits.prefix != prefix) {
+    return FailedPrecondition("the history is kept as a part of " + Quote(limits.prefix) +
+                              ", for a shorter time: change that with keelctl history keep");
+  }
+  KEEL_RETURN_IF_ERROR(history.Keep(limits).status());
   return std::string();
+}
+
+void WarnOfRelease(Context& context) {
+  const std::string prefix = AsDirectory(context.flags().Text("prefix"));
+  const auto release = client::Kv(&context.calls().client()).Get(client::ReleaseKey(prefix));
+  if (!release.ok() || !release->has_value()) return;
+  context.terminal().Note("Warning: " + Printable(prefix) +
+                          " has a release, whose instances do not get these changes: run keelctl "
+                          "rollout abort --prefix " +
+                          Printable(prefix));
 }
 
 }  // namespace
@@ -251,6 +268,7 @@ ExitCode RunApply(Context& context) {
   };
   const ExitCode code = context.Print(
       Show(context.style(), {[&] { return ApplyText(context, *plan, report); }, json}));
+  if (!plan->changes.empty()) WarnOfRelease(context);
   if (!offer->empty() && !plan->changes.empty() && context.style().format != Format::kJson)
     context.terminal().Note(*offer);
   return code;

@@ -79,6 +79,17 @@ Result<client::DiffRequest> BoundsOf(const Context& context) {
   return bounds;
 }
 
+std::string HintAtOlderChanges(const HistoryAccess& access, const client::KeyRange& range) {
+  std::vector<std::string> inner;
+  for (const auto& [limits, start] :
+       access.history().ListKept({}).value_or(std::vector<client::KeptPrefix>())) {
+    if (range.Contains(limits.prefix) && range.begin != limits.prefix)
+      inner.push_back(Quote(limits.prefix));
+  }
+  if (!inner.empty()) return " Ask for " + Join(inner, " or ") + " to see its kept history.";
+  return access.has_archive() ? "" : " Add --archive for older changes.";
+}
+
 ExitCode ShowHistory(Context& context, HistoryAccess& access) {
   const Result<client::DiffRequest> bounds = BoundsOf(context);
   if (!bounds.ok()) return context.Fail(ExitCode::kBadFeature, bounds.status().message());
@@ -113,7 +124,7 @@ ExitCode ShowHistory(Context& context, HistoryAccess& access) {
   const bool is_cut = start->revision > std::max(request->revision_min.Prev(), Revision(1));
   if (is_cut && (count != limit || limit == 0) && std::ferror(stdout) == 0) {
     context.terminal().Note("The history begins after " + DescribeOrigin(*start) + "." +
-                            (access.has_archive() ? "" : " Add --archive for older changes."));
+                            HintAtOlderChanges(access, request->range));
   }
   return ExitCode::kSuccess;
 }

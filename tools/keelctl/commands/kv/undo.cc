@@ -99,6 +99,13 @@ std::string PrefixWarning(const std::string& prefix, const UndoPlan& plan) {
          ". To leave such keys alone, use --prefix " + Quote(directory) + ".";
 }
 
+// A moment that lies further back than the user thinks makes the undo a delete.
+std::string DeletionWarning(const UndoPlan& plan) {
+  const auto restores = [](const client::Change& change) { return change.after.has_value(); };
+  if (plan.changes.empty() || std::ranges::any_of(plan.changes, restores)) return "";
+  return "Warning: this undo only deletes, because these keys did not exist at that moment.";
+}
+
 // Returns the writes of a forced undo that have replaced another version than the preview showed.
 std::vector<client::Change> FindOverwritten(const UndoPlan& plan,
                                             const client::WriteReport& report) {
@@ -150,9 +157,12 @@ std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
 }
 
 // Returns an error if the argument names no key, but was probably meant as a prefix.
-Status CheckIsKey(const client::Kv& kv, const UndoPlan& plan) {
-  if (!plan.range.IsOne() || !plan.changes.empty() || !plan.skipped.empty()) return {};
-  const std::string& word = plan.range.begin;
+Status CheckIsKey(const client::Kv& kv, const client::KeyRange& range,
+                  const Result<UndoPlan>& plan) {
+  const bool has_changes = plan.ok() && (!plan->changes.empty() || !plan->skipped.empty());
+  const bool has_failed = !plan.ok() && plan.status().code() != Code::kOutOfRange;
+  if (!range.IsOne() || has_changes || has_failed) return {};
+  const std::string& word = range.begin;
   const auto first =
       kv.Get({.range = client::KeyRange::Prefix(word), .limit = 1, .keys_only = true});
   if (!first.ok() || first->kvs.empty() || first->kvs.front().key == word) return {};
@@ -201,18 +211,20 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
   const Result<UndoPlan> plan = access.history().PlanUndo(*request);
   access.EndProgress();
-  if (!plan.ok()) return access.Fail(plan.status(), request->range);
-  if (const Status named = CheckIsKey(client::Kv(&access.client()), *plan); !named.ok()) {
+  if (const Status named = CheckIsKey(client::Kv(&access.client()), request->range, plan);
+      !named.ok()) {
     return context.Fail(ExitCode::kBadArguments, named.message());
   }
+  if (!plan.ok()) return access.Fail(plan.status(), request->range);
   Terminal& terminal = context.terminal();
   const bool is_json = context.style().format == Format::kJson;
   const bool writes = !plan->changes.empty() && !context.flags().Switch("dry-run");
   const bool asks = writes && !context.flags().Switch("yes");
   if (!is_json) context.Out(PreviewText(terminal, *plan));
   if (is_json && asks) terminal.Note(PreviewText(terminal, *plan));
-  if (const std::string warning = PrefixWarning(context.flags().Text("prefix"), *plan);
-      !warning.empty()) {
+  for (const std::string& warning :
+       {PrefixWarning(context.flags().Text("prefix"), *plan), DeletionWarning(*plan)}) {
+    if (warning.empty()) continue;
     is_json ? terminal.Note(warning) : context.Out(terminal.Paint(Colour::kYellow, warning) + "\n");
   }
   if (const ExitCode answer = asks ? Confirm(context, "Write these changes?") : ExitCode::kSuccess;

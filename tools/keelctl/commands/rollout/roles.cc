@@ -25,7 +25,7 @@ std::vector<RolloutRole> ListRolloutRoles(const std::string& prefix) {
   const auto candidates = KeyRange::Prefix(client::CandidatePrefix(prefix));
   const auto reports = KeyRange::Prefix(client::kInstancesPrefix + prefix);
   // A releaser must see that no prefix around this one has a release.
-  std::vector<KeyRange> releaser_reads = ListOuterReleases(prefix);
+  std::vector<KeyRange> releaser_reads = ListOuterKeys(client::kReleasesPrefix, prefix);
   releaser_reads.push_back(reports);
   const std::string name = prefix.substr(0, prefix.size() - 1);
   return {{name + "-proposer", {promoted, releases, candidates, reports}, {drafts}},
@@ -67,11 +67,18 @@ Status CreateRolloutRoles(Context& context, const std::string& prefix,
     json.Add(JsonString(role.name));
   }
   // Only the history can prove who has written a draft, which may wait for days.
+  constexpr uint64_t kKeptDraftVersions = 10;
   const client::History history(&client);
-  KEEL_ASSIGN_OR_RETURN(const bool is_kept, IsHistoryKept(history, client::kDraftsPrefix + prefix));
-  if (!is_kept) {
-    KEEL_RETURN_IF_ERROR(
-        history.Keep({.prefix = client::kDraftsPrefix, .age = std::chrono::days(30)}).status());
+  const std::string drafts = client::DraftKey(prefix);
+  KEEL_ASSIGN_OR_RETURN(const auto kept, FindKeptPrefix(history, drafts));
+  const Status status =
+      kept.has_value() ? Status()
+                       : history.Keep({.prefix = drafts, .versions = kKeptDraftVersions}).status();
+  if (status.ok()) {
+    text += "The history of " + Printable(drafts) + " is kept, to prove who has written a draft\n";
+  } else {
+    context.terminal().Note("Warning: after a compaction, the author of a draft is unverified: " +
+                            DescribeFailure(status));
   }
   context.Out(WantsJson(context)
                   ? json.End() + "\n"

@@ -62,21 +62,50 @@ Result<client::Release::Target> TargetOf(const FlagValues& flags) {
   return target;
 }
 
-// Reads the reports until an instance rejects the candidate, all chosen ones run it, or the time is
-// over. It outlasts failures of the cluster within that time.
+// An instance that crashes cannot report a rejection. A few may stop for other reasons.
+bool HaveManyStopped(const client::Release& release, const Uptake& uptake) {
+  return release.chosen > 0 && 2 * uptake.chosen <= release.chosen;
+}
+
+// Returns why the candidate should not go further, or "".
+std::string FindObjection(const client::Release& release, const Uptake& uptake) {
+  if (!uptake.rejecting.empty()) {
+    return CountInstances(uptake.rejecting.size()) +
+           " rejected the candidate:" + DescribeRejections(uptake);
+  }
+  if (HaveManyStopped(release, uptake)) {
+    return std::to_string(release.chosen - uptake.chosen) + " of " +
+           std::to_string(release.chosen) +
+           " chosen instances have stopped, perhaps because of the candidate";
+  }
+  if (uptake.silent.empty()) return "";
+  return "these chosen instances do not run the candidate: " + ListSomeNames(uptake.silent);
+}
+
+struct UptakeWait {
+  RolloutClock::duration timeout;
+  RolloutClock::duration soak = {};  // counts from the first time that all run the candidate
+};
+
+// Reads the reports until the candidate has passed or failed. It outlasts failures of the cluster
+// within the timeout.
 Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
-                           const client::Release& release, RolloutClock::duration time_max) {
+                           const client::Release& release, const UptakeWait& wait) {
   const auto start = RolloutClock::now();
+  std::optional<RolloutClock::time_point> soak_end;
   bool has_printed = false;
   while (!interrupt::StopRequested()) {
     const auto began = RolloutClock::now();
     const Result<Reports> reports = rollout.ReadReports();
     const auto now = RolloutClock::now();
-    const bool is_over = now - start >= time_max;
+    const bool is_over = now >= soak_end.value_or(start) + wait.timeout;
     if (reports.ok()) {
       Uptake uptake = rollout.CountUptake(release, *reports);
-      if (is_over || !uptake.rejecting.empty() || uptake.silent.empty()) return uptake;
-      if (now - start > std::chrono::seconds(1) && !std::exchange(has_printed, true)) {
+      if (is_over || !uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
+      if (uptake.silent.empty()) {
+        if (!soak_end.has_value()) soak_end = now + wait.soak;
+        if (now >= *soak_end) return uptake;
+      } else if (now - start > std::chrono::seconds(1) && !std::exchange(has_printed, true)) {
         context.terminal().Note("Waiting for " + ListSomeNames(uptake.silent) +
                                 " to report the candidate.");
       }
@@ -84,22 +113,11 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
       return reports.status();
     }
     // Thousands of reports take a while to read, and the cluster has other work.
-    interrupt::SleepUntil(now + std::clamp<RolloutClock::duration>(4 * (now - began),
-                                                                   std::chrono::milliseconds(50),
+    const RolloutClock::duration pause = std::chrono::milliseconds(soak_end.has_value() ? 250 : 50);
+    interrupt::SleepUntil(now + std::clamp<RolloutClock::duration>(4 * (now - began), pause,
                                                                    std::chrono::seconds(1)));
   }
   return Cancelled("interrupted");
-}
-
-// Returns why the candidate should not go further, or "".
-std::string FindObjection(const Uptake& uptake) {
-  if (!uptake.rejecting.empty()) {
-    return CountInstances(uptake.rejecting.size()) +
-           " rejected the candidate:" + DescribeRejections(uptake);
-  }
-  return uptake.silent.empty()
-             ? ""
-             : "these chosen instances do not run the candidate: " + ListSomeNames(uptake.silent);
 }
 
 // Returns the state after the instances have had their say.
@@ -108,8 +126,8 @@ Result<RolloutState> ReadIfAccepted(const Context& context, const Rollout& rollo
   KEEL_RETURN_IF_ERROR(state.CheckPromotable());
   if (context.flags().Switch("force")) return state;
   KEEL_ASSIGN_OR_RETURN(const Uptake uptake,
-                        AwaitUptake(context, rollout, *state.release, kSilenceMax));
-  const std::string objection = FindObjection(uptake);
+                        AwaitUptake(context, rollout, *state.release, {kSilenceMax}));
+  const std::string objection = FindObjection(*state.release, uptake);
   if (!objection.empty()) {
     return FailedPrecondition(objection +
                               "\nNothing was written. Abort the release, or add --force.");
@@ -120,11 +138,11 @@ Result<RolloutState> ReadIfAccepted(const Context& context, const Rollout& rollo
 }
 
 // Returns how many instances the release chooses. --wait would prove nothing without one.
-Result<Uptake> PredictUptake(const Context& context, const Rollout& rollout,
+Result<uint64_t> CountChosen(const Context& context, const Rollout& rollout,
                              const client::Release& release) {
   KEEL_ASSIGN_OR_RETURN(const Reports reports, rollout.ReadReports());
-  Uptake uptake = rollout.CountUptake(release, reports);
-  if (uptake.chosen > 0) return uptake;
+  const uint64_t chosen = rollout.CountUptake(release, reports).chosen;
+  if (chosen > 0) return chosen;
   const std::string words =
       reports.empty() ? "no running instance has loaded the prefix " + Quote(rollout.prefix())
                       : "these flags choose none of the " + std::to_string(reports.size()) +
@@ -134,29 +152,29 @@ Result<Uptake> PredictUptake(const Context& context, const Rollout& rollout,
                               words);
   }
   context.terminal().Note("Warning: no instance gets the candidate now: " + words + ".");
-  return uptake;
+  return chosen;
 }
 
 // Follows --wait for a release that has just been written, and prints the result.
 Status FinishStep(Context& context, const Rollout& rollout, const client::Release& release,
-                  const Uptake& predicted, Revision started, JsonObject json) {
+                  Revision started, JsonObject json) {
   const std::string text = "The candidate " + release.version + " goes to " +
-                           DescribeTargets(release) + ": " + CountInstances(predicted.chosen) +
+                           DescribeTargets(release) + ": " + CountInstances(release.chosen) +
                            " now.";
   if (!context.flags().Switch("wait")) {
-    PrintStep(context, text, json.Unsigned("chosen", predicted.chosen));
+    PrintStep(context, text, json.Unsigned("chosen", release.chosen));
     return {};
   }
   if (!WantsJson(context)) context.Out(text + "\n");
   const Result<Uptake> uptake =
-      AwaitUptake(context, rollout, release, ToMilliseconds(context.flags().DurationUs("timeout")));
+      AwaitUptake(context, rollout, release,
+                  {.timeout = ToMilliseconds(context.flags().DurationUs("timeout")),
+                   .soak = ToMilliseconds(context.flags().DurationUs("soak"))});
   if (!uptake.ok()) {
     context.terminal().Note("The release goes on: see keelctl rollout status.");
     return uptake.status();
   }
-  std::string objection = FindObjection(*uptake);
-  if (uptake->chosen == 0)
-    objection = "all chosen instances have stopped, perhaps because of the candidate";
+  const std::string objection = FindObjection(release, *uptake);
   if (!objection.empty()) {
     const Status aborted = rollout.Abort(started, "aborted by --wait").status();
     if (WantsJson(context))
@@ -170,8 +188,8 @@ Status FinishStep(Context& context, const Rollout& rollout, const client::Releas
                                          DescribeFailure(aborted) +
                                          "): run keelctl rollout abort."));
   }
-  if (uptake->chosen < predicted.chosen) {
-    context.terminal().Note("Warning: " + CountInstances(predicted.chosen - uptake->chosen) +
+  if (uptake->chosen < release.chosen) {
+    context.terminal().Note("Warning: " + CountInstances(release.chosen - uptake->chosen) +
                             " stopped meanwhile.");
   }
   PrintStep(context,
@@ -225,22 +243,26 @@ Status StartRelease(Context& context, const Rollout& rollout, const client::Rele
               StepJson(rollout, release.version, Revision()));
     return {};
   }
+  // Versions are short enough for a proposer to make two alike, and instances would not switch.
+  if (release.version == release.base)
+    return FailedPrecondition(
+        "the candidate has the version of the promoted keys: change any value");
   if (!WantsJson(context)) context.Out(DiffText(context.terminal(), changes));
   KEEL_RETURN_IF_ERROR(rollout.CheckSchemas(state, values));
-  KEEL_ASSIGN_OR_RETURN(const Uptake predicted, PredictUptake(context, rollout, release));
+  KEEL_ASSIGN_OR_RETURN(release.chosen, CountChosen(context, rollout, release));
   if (context.flags().Switch("dry-run")) {
     PrintStep(context,
-              "The candidate would go to " + CountInstances(predicted.chosen) +
+              "The candidate would go to " + CountInstances(release.chosen) +
                   " (dry run: nothing was written).",
               StepJson(rollout, release.version, Revision())
-                  .Unsigned("chosen", predicted.chosen)
+                  .Unsigned("chosen", release.chosen)
                   .Raw("changes", ChangesJson(changes)));
     return {};
   }
   KEEL_ASSIGN_OR_RETURN(
       const Revision started,
       rollout.Start(state, release, values, draft.has_value() ? &*draft : nullptr));
-  return FinishStep(context, rollout, release, predicted, started,
+  return FinishStep(context, rollout, release, started,
                     StepJson(rollout, release.version, started));
 }
 
@@ -259,15 +281,16 @@ Status WidenRelease(Context& context, const Rollout& rollout,
   }
   std::erase_if(release.targets, [&](const auto& old) { return Includes(target, old); });
   release.targets.push_back(target);
-  KEEL_ASSIGN_OR_RETURN(const Uptake predicted, PredictUptake(context, rollout, release));
+  KEEL_ASSIGN_OR_RETURN(release.chosen, CountChosen(context, rollout, release));
   KEEL_ASSIGN_OR_RETURN(const Revision revision, rollout.Widen(state, release));
-  return FinishStep(context, rollout, release, predicted, state.release_key->create_revision,
+  return FinishStep(context, rollout, release, state.release_key->create_revision,
                     StepJson(rollout, release.version, revision));
 }
 
 Status ProposeDraft(Context& context, const Rollout& rollout, client::ConfigValues files) {
   KEEL_ASSIGN_OR_RETURN(const RolloutState state, rollout.Read());
   KEEL_ASSIGN_OR_RETURN(const StoredConfig old_draft, rollout.ReadDraft());
+  KEEL_RETURN_IF_ERROR(rollout.CheckNoOuterDraft());
   const client::ConfigValues values = MergeFiles(context, state, std::move(files));
   const CallsOptions& options = context.calls().options();
   const client::Draft draft{.version = client::ConfigVersion(values),
@@ -284,9 +307,9 @@ Status ProposeDraft(Context& context, const Rollout& rollout, client::ConfigValu
       old_draft.head.has_value() ? client::Draft::Parse(old_draft.head->value) : std::nullopt;
   const bool is_own = old.has_value() ? old->proposer == draft.proposer : old_draft.values.empty();
   if (!is_own && !context.flags().Switch("force")) {
-    return FailedPrecondition(
-        "a draft" + (old.has_value() ? " by " + Quote(old->proposer) : "") +
-        " has these keys: see keelctl rollout status, and add --force to replace it");
+    return FailedPrecondition("a draft" + (old.has_value() ? " by " + Quote(old->proposer) : "") +
+                              " exists: see it with keelctl rollout status --prefix " +
+                              Printable(rollout.prefix()) + ", or replace it with --force");
   }
   if (!WantsJson(context)) context.Out(DiffText(context.terminal(), changes));
   // Only a user who may write the keys can have them checked.

@@ -10,7 +10,7 @@ include(keel_targets)
 
 enable_testing()
 
-# The layers, lowest first (docs/architecture.md). A folder joins the build when it exists.
+# The layers, lowest first (docs/design/architecture.md). A folder joins the build when it exists.
 foreach(folder base api raft wal kv net schema backup encryption server client/cpp tools tests jepsen examples)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

@@ -1,4 +1,4 @@
-// The format of a snapshot file's header and trailer; docs/backup_format.md describes it.
+// The format of a snapshot file's header and trailer; docs/design/backup_format.md describes it.
 //
 // Between them there are blocks (backup/blocks.h), whose raw bytes are the chunks of a snapshot
 // (kv/snapshot/snapshot_format.h). These are pure functions, which any thread may call.

@@ -1,5 +1,5 @@
 // The bugs that the mutant build can switch on. The number at the end of a name is the bug's line
-// in docs/pitfalls.md. The canary is no historical bug; the tests must always find it.
+// in docs/design/pitfalls.md. The canary is no historical bug; the tests must always find it.
 #pragma once
 
 #include <cstdint>

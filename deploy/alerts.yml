@@ -252,7 +252,7 @@ groups:
           summary: >-
             The members of {{ $labels.job }} have different data at index
             {{ printf "%.0f" $value }}. Stop all writes, save a snapshot of each member, find the
-            one whose keel_state_hash differs, and replace it (docs/operations.md, Replacing).
+            one whose keel_state_hash differs, and replace it (docs/reference/operations.md, Replacing).
       - alert: KeelLogDamaged
         expr: keel_raft_damaged == 1
         for: 1m
@@ -261,7 +261,7 @@ groups:
         annotations:
           summary: >-
             The log of {{ $labels.instance }} has lost entries that it may have acknowledged. The
-            other members repair it automatically. If they do not, see docs/recovery.md, A damaged
+            other members repair it automatically. If they do not, see docs/reference/recovery.md, A damaged
             log.
       - alert: KeelValuesDamaged
         expr: keel_damaged_value_files > 0
@@ -271,7 +271,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} has damaged values that no peer has repaired. Check its disk, and
-            see docs/recovery.md, Damaged values.
+            see docs/reference/recovery.md, Damaged values.
       - alert: KeelStoreDamaged
         expr: keel_store_damaged == 1
         labels:
@@ -279,7 +279,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} has a damaged table, and is no complete copy of the data. Check
-            its disk, and see docs/recovery.md, A damaged store.
+            its disk, and see docs/reference/recovery.md, A damaged store.
       - alert: KeelScrubberFoundDamage
         expr: increase(keel_scrub_findings_total[1h]) > 0
         labels:

@@ -533,7 +533,7 @@ tests:
               summary: >-
                 The members of keel have different data at index 16384. Stop all writes, save a
                 snapshot of each member, find the one whose keel_state_hash differs, and replace it
-                (docs/operations.md, Replacing).
+                (docs/reference/operations.md, Replacing).
   - name: KeelLogDamaged
     interval: 1m
     input_series:
@@ -552,7 +552,7 @@ tests:
             exp_annotations:
               summary: >-
                 The log of bad has lost entries that it may have acknowledged. The other members
-                repair it automatically. If they do not, see docs/recovery.md, A damaged log.
+                repair it automatically. If they do not, see docs/reference/recovery.md, A damaged log.
   - name: KeelHistoryShortened
     interval: 1m
     input_series:
@@ -590,7 +590,7 @@ tests:
             exp_annotations:
               summary: >-
                 bad has damaged values that no peer has repaired. Check its disk, and see
-                docs/recovery.md, Damaged values.
+                docs/reference/recovery.md, Damaged values.
   - name: KeelStoreDamaged
     interval: 1m
     input_series:
@@ -609,7 +609,7 @@ tests:
             exp_annotations:
               summary: >-
                 bad has a damaged table, and is no complete copy of the data. Check its disk, and
-                see docs/recovery.md, A damaged store.
+                see docs/reference/recovery.md, A damaged store.
   - name: KeelScrubberFoundDamage
     interval: 1m
     input_series:

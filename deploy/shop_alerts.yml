@@ -1,4 +1,4 @@
-# Rules for the example shop (docs/shop.md). Its operator's page shows the series that begin with
+# Rules for the example shop (docs/tutorial/shop.md). Its operator's page shows the series that begin with
 # shop:, and all alerts. The windows are short, because the shop is scraped every second.
 groups:
   - name: shop

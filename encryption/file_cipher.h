@@ -1,7 +1,7 @@
 // The header of an encrypted file, and AES-256-CTR with the file's own key.
 //
-// docs/encryption_format.md describes both. A FileCipher is immutable, so many threads may use it
-// at once. Offsets count from the end of the header.
+// docs/design/encryption_format.md describes both. A FileCipher is immutable, so many threads may
+// use it at once. Offsets count from the end of the header.
 #pragma once
 
 #include <cstddef>

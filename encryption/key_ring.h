@@ -1,6 +1,7 @@
 // The data keys of a member, and the file in which the master key encrypts them.
 //
-// docs/encryption_format.md describes the file. A KeyRing is a plain value; the functions block.
+// docs/design/encryption_format.md describes the file. A KeyRing is a plain value; the functions
+// block.
 #pragma once
 
 #include <cstdint>

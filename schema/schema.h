@@ -1,8 +1,8 @@
 // JSON Schema, drafts 4 to 2020-12, for schemas and values from untrusted clients.
 //
 // Patterns use RE2, which never backtracks; references stay inside the schema; and every check has
-// a budget of work. Keywords that Keel cannot enforce are refused, not ignored. docs/config.md
-// lists the limits. A Schema is immutable; any thread may use it.
+// a budget of work. Keywords that Keel cannot enforce are refused, not ignored.
+// docs/guides/config.md lists the limits. A Schema is immutable; any thread may use it.
 #pragma once
 
 #include <cstddef>

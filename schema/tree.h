@@ -1,5 +1,5 @@
 // Reads the keys under a prefix as one document, in which each "/" of a key starts a level.
-// docs/config.md has the rules. Pure functions; any thread may call them.
+// docs/guides/config.md has the rules. Pure functions; any thread may call them.
 #pragma once
 
 #include <cstdint>

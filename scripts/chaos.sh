@@ -5,7 +5,7 @@ help_chaos() {
 Usage: ./run chaos [FLAGS]
 
 Injects many faults at once into a cluster of real processes on this machine, and checks the replies
-to its clients (docs/chaos.md). The histories and a report go to build/chaos/.
+to its clients (docs/design/chaos.md). The histories and a report go to build/chaos/.
 
   --time S           Inject faults for S seconds.
   --once             Instead, end as soon as each fault has had an effect once.

@@ -1,4 +1,4 @@
-# Lists the Debian packages that each kind of work needs, and installs them. docs/dependencies.md
+# Lists the Debian packages that each kind of work needs, and installs them. docs/reference/dependencies.md
 # has the reason for each package. Sourced by ./run.
 
 readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
@@ -86,7 +86,7 @@ is_installed() {
 # ensure_packages SET...: installs the missing packages of the sets, or prints how to install them.
 ensure_packages() {
   if ! command -v dpkg-query >/dev/null; then
-    say "run: this is not a Debian system, so install the packages in docs/dependencies.md yourself" >&2
+    say "run: this is not a Debian system, so install the packages in docs/reference/dependencies.md yourself" >&2
     return
   fi
   local set package

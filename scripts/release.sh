@@ -1,4 +1,4 @@
-# Implements ./run package and ./run image (docs/packages.md). Sourced by ./run.
+# Implements ./run package and ./run image (docs/guides/packages.md). Sourced by ./run.
 
 readonly RELEASE_DIRECTORY="build/packages"
 
@@ -7,7 +7,7 @@ help_package() {
 Usage: ./run package
 
 Makes the Debian packages keel-server, keel-client, keel-sandbox and libkeel-dev, and their SBOM, in
-build/packages/ (docs/packages.md).
+build/packages/ (docs/guides/packages.md).
 HELP
 }
 
@@ -23,7 +23,7 @@ help_image() {
 Usage: ./run image
 
 Makes the Debian packages, and from them a container image and its SBOM, in build/packages/
-(docs/packages.md). It does not need Docker.
+(docs/guides/packages.md). It does not need Docker.
 HELP
 }
 

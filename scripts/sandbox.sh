@@ -4,7 +4,7 @@ help_sandbox() {
   cat <<'HELP'
 Usage: ./run sandbox COMMAND [FLAGS]
 
-Runs a cluster for your own program, and breaks it on command (docs/partitions.md).
+Runs a cluster for your own program, and breaks it on command (docs/guides/partitions.md).
 
   start [--nodes 5] [--detach]  Run a cluster at 127.0.0.1:2391 and the next ports, until Ctrl-C.
   cut leader                    Cut a member off from its peers: leader, follower, n1, n2, ...

@@ -34,7 +34,7 @@ help_test() {
 Usage: ./run test [--quick | --full] [--stage NAME]... [--budget-minutes N]
 
 Builds everything, then runs the unit tests, scenarios, examples, house rules, simulations and the
-tests of real members (docs/testing.md). It first says how long that will take.
+tests of real members (docs/design/testing.md). It first says how long that will take.
 
   --quick             Run only the unit tests, the house rules and a few seeds.
   --full              Also run the sanitizers, mutants, new seeds, the newest clients, fuzzers and
@@ -145,7 +145,7 @@ stage_docs() {
   /usr/bin/python3 -B tests/docs/pages_suite.py --slow
 }
 
-# Each run takes other seeds. docs/testing.md says how a finding becomes a fixed case.
+# Each run takes other seeds. docs/design/testing.md says how a finding becomes a fixed case.
 stage_seeds() {
   local seed=$((SRANDOM % 1000000000 + 1))
   build release keeld keelctl keel-sim keel-sim-node keel-crash kv_model_test

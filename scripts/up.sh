@@ -72,7 +72,7 @@ command_up() {
 make_certificates() {
   if has_tls; then return; fi
   if [[ -f "${CLUSTER_DIRECTORY}/nodes" ]]; then
-    die "there is a cluster without TLS here: ./run down --wipe first (docs/security.md changes a cluster that runs)"
+    die "there is a cluster without TLS here: ./run down --wipe first (docs/reference/security.md changes a cluster that runs)"
   fi
   [[ -n "${KEEL_CLUSTER_KEELCTL:-}" ]] || build release keelctl >&2
   "${KEEL_CLUSTER_KEELCTL:-build/bin/keelctl}" cert --dir "${CERTIFICATES}" >/dev/null
@@ -226,7 +226,7 @@ print_cluster() {
   fi
   cat <<NEXT
 
-In a browser${tls_options:+ that has a client certificate (docs/console.md)}:
+In a browser${tls_options:+ that has a client certificate (docs/guides/console.md)}:
   $(url_of "$(client_port_of 1)")/console
 With Keel's command line:
   ./run build keelctl

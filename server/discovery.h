@@ -1,5 +1,5 @@
 // Finds the members of a new cluster in another cluster of Keel or etcd, with the keys of etcd's v3
-// discovery (docs/membership.md).
+// discovery (docs/reference/membership.md).
 //
 // The result only replaces --initial-cluster: the members then agree on their ids as usual. Main
 // thread.

@@ -1,4 +1,5 @@
-// Puts the metrics of a member's parts on the page that admin::Metrics serves (docs/metrics.md).
+// Puts the metrics of a member's parts on the page that admin::Metrics serves
+// (docs/reference/metrics.md).
 //
 // It only reads the parts, each on the thread that owns it. They must all have started before the
 // first client asks for the page. Destroy it after all threads have ended.

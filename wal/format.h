@@ -1,5 +1,5 @@
-// The format of the log on disk: segment headers and records. docs/wal_format.md describes it in
-// full.
+// The format of the log on disk: segment headers and records. docs/design/wal_format.md describes
+// it in full.
 //
 // A segment is a file of preallocated length. It begins with a header, stored twice; records follow
 // from kFirstRecordOffset on, each at a multiple of eight bytes. The checksum of a record is seeded

@@ -100,7 +100,7 @@ class VoteFile {
   Status failure_;
 };
 
-// ---- the format, for readers of the file; docs/wal_format.md describes it ----
+// ---- the format, for readers of the file; docs/design/wal_format.md describes it ----
 
 inline constexpr size_t kVoteSlotBytes = 96;
 // Slots 0 and 2 are one pair, 1 and 3 the other.

@@ -1,4 +1,5 @@
-// Lists the content of an archive by the names of its objects. docs/backup_format.md has the names.
+// Lists the content of an archive by the names of its objects. docs/design/backup_format.md has the
+// names.
 //
 // No object is ever replaced: each name ends with the term of the leader that wrote it, and the
 // time of that. A checksum follows, so that a damaged listing cannot make a segment seem to cover

@@ -1,5 +1,5 @@
-// The format of an archive segment's header, trailer and entries; docs/backup_format.md describes
-// it.
+// The format of an archive segment's header, trailer and entries; docs/design/backup_format.md
+// describes it.
 //
 // A segment has a run of committed entries without a gap. Between header and trailer there are
 // blocks (backup/blocks.h), whose raw bytes are the entries. The hash of each entry is chained to

@@ -1,4 +1,4 @@
-// The buckets and keys of etcd's database. docs/backup_format.md describes their contents.
+// The buckets and keys of etcd's database. docs/design/backup_format.md describes their contents.
 #pragma once
 
 #include <cstddef>

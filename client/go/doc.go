@@ -2,7 +2,7 @@
 //
 // A [Client] finds all members from any one of them, sends its calls to the leader, leaves a member
 // that falls silent, and repeats calls that fail. The cluster executes a repeated write only once.
-// Keel's page docs/clients.md describes this behaviour, which is the same in every language.
+// Keel's page docs/reference/clients.md describes this behaviour, which is the same in every language.
 //
 // The package [keel/client/liveconfig] keeps a struct current from the keys under a prefix, and
 // [keel/client/services] lets services find each other.

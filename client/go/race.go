@@ -18,7 +18,7 @@ const (
 const lateCallsPerTick = 16
 
 // A race is a set of attempts of one call that run at the same time, by rules 3, 5 and 6 of
-// docs/clients.md. The caller's goroutine makes the first attempt. Only if that is late, a second
+// docs/reference/clients.md. The caller's goroutine makes the first attempt. Only if that is late, a second
 // goroutine takes over the call, and adds further attempts.
 type race struct {
 	*call

@@ -11,7 +11,7 @@ import (
 // The cluster stores at most 1,024 replies for a session.
 const writesInFlightMax = 1000
 
-// A session numbers writes, so that the cluster executes each of them once (docs/api.md).
+// A session numbers writes, so that the cluster executes each of them once (docs/reference/api.md).
 type session struct {
 	id     int64
 	idText string

@@ -16,7 +16,7 @@ const (
 	streamBacklog = 2 * time.Second
 )
 
-// A silenceDetector finds members that neither answer nor fail, by rules 4 and 5 of docs/clients.md.
+// A silenceDetector finds members that neither answer nor fail, by rules 4 and 5 of docs/reference/clients.md.
 type silenceDetector struct {
 	client *Client
 

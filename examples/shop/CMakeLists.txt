@@ -1,4 +1,4 @@
-# The shop (docs/shop.md). Each service is a folder and a program: user/ becomes shop-user.
+# The shop (docs/tutorial/shop.md). Each service is a folder and a program: user/ becomes shop-user.
 find_package(nlohmann_json 3.11 REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)

@@ -36,8 +36,8 @@ std::vector<std::string> ListValueFiles(const std::string& directory) {
   return paths;
 }
 
-// Returns the end of the records if the file is a segment (docs/wal_format.md), because zeros or
-// old records follow them. Returns the size of any other file.
+// Returns the end of the records if the file is a segment (docs/design/wal_format.md), because
+// zeros or old records follow them. Returns the size of any other file.
 uint64_t FindUsedBytes(const std::string& path) {
   constexpr uint64_t kFirstRecord = 4096;
   constexpr uint64_t kRecordHeadBytes = 40;

@@ -1,5 +1,5 @@
 // keel-sandbox starts a cluster for the user's own program, and breaks it on command
-// (docs/partitions.md).
+// (docs/guides/partitions.md).
 #include <gflags/gflags.h>
 #include <unistd.h>
 

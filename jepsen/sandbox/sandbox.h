@@ -1,4 +1,4 @@
-// Executes the commands of keel-sandbox on a cluster (docs/partitions.md).
+// Executes the commands of keel-sandbox on a cluster (docs/guides/partitions.md).
 //
 // Faults add up until `heal` ends them. A command returns when its fault is in effect, and never
 // waits for an election: it fails with kNotYet before it changes anything, and the caller repeats

@@ -308,7 +308,7 @@ struct Command {
   Origin origin;
   Operation operation;
   // The oldest cluster version in which all members understand the command. The leader refuses it
-  // in an older cluster (docs/upgrades.md).
+  // in an older cluster (docs/guides/upgrades.md).
   uint8_t version = 1;
   // The most that the command may read: its reply, and the keys and values that it compares,
   // counts, sorts or copies. A command that reads more is refused and changes nothing. 0 means no

@@ -1,4 +1,4 @@
-// The engine of production: LevelDB with the safety rules of docs/kv_layout.md.
+// The engine of production: LevelDB with the safety rules of docs/design/kv_layout.md.
 //
 // A small batch goes to LevelDB's log at once, without a sync. A large one waits in memory
 // (sorted_runs.h), and so does one that may point to an unsynced value, and every batch after them.

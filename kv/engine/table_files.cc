@@ -160,7 +160,8 @@ Status TableFiles::NoteDamage(const std::string& description) {
       description +
       "; this member's store is damaged. If the other members are healthy, stop it, delete kv/ in "
       "its data directory and start it, so that its peers send it a new copy. If it is the only "
-      "member, delete nothing and do not restart it: save a snapshot now (docs/recovery.md)");
+      "member, delete nothing and do not restart it: save a snapshot now "
+      "(docs/reference/recovery.md)");
   const MutexLock lock(&mutex_);
   if (damage_.ok()) damage_ = damage;
   return damage;

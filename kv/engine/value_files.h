@@ -1,7 +1,7 @@
 // The files in which an engine keeps large values, so that LevelDB holds only pointers to them.
 //
 // Most value files are hard links to segments of the Raft log, which already has the values. Other
-// values are appended to files of the engine's own. docs/values.md explains the design.
+// values are appended to files of the engine's own. docs/design/values.md explains the design.
 //
 // Invariants: a file gets new values only while a ValueWriter has it open; no pointer reaches the
 // disk before its value (level_engine.h); a file is deleted only after every snapshot is gone that

@@ -1,4 +1,4 @@
-// The records of history that is kept beyond compactions. docs/kv_layout.md has their bytes.
+// The records of history that is kept beyond compactions. docs/design/kv_layout.md has their bytes.
 //
 // A rule names a prefix and its limits; the log changes the rules. The compactor does not delete
 // the old versions under such a prefix. It moves their changes from the revision index into the

@@ -1,4 +1,5 @@
-// Defines every key and value that the store keeps in its engine; docs/kv_layout.md describes them.
+// Defines every key and value that the store keeps in its engine; docs/design/kv_layout.md
+// describes them.
 //
 // A key begins with the letter of its family:
 //   d  data:      escaped key, inverted revision      -> metadata, and the value or a pointer

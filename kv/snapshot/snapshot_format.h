@@ -5,7 +5,8 @@
 // eight bytes. The checksum of a body is seeded with the previous chunk's checksum, so that a lost,
 // repeated or moved chunk is detected. The first body is a header and the last one an end with the
 // number of records. The bodies between them have the engine's records in key order.
-// docs/kv_layout.md describes every byte. These are pure functions, which any thread may call.
+// docs/design/kv_layout.md describes every byte. These are pure functions, which any thread may
+// call.
 #pragma once
 
 #include <cstdint>

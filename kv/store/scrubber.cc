@@ -29,7 +29,7 @@ Status FindKnownDamage(Engine* engine) {
   if (engine->values()->FindDamagedFiles().count == 0) return {};
   return DataLoss(
       "this member has damaged values, and asks its peers for copies; if this persists, see "
-      "docs/recovery.md, Damaged values");
+      "docs/reference/recovery.md, Damaged values");
 }
 
 std::string Scrubber::Position::Encode() const {

@@ -1,6 +1,6 @@
 // A standby is a cluster that receives the changes of another one, its source, with the source's
 // revisions. It serves reads and watches, refuses the writes of clients, and lets no lease expire.
-// A promotion makes it an ordinary cluster. docs/migration.md describes how it is used.
+// A promotion makes it an ordinary cluster. docs/guides/migration.md describes how it is used.
 //
 // The first update turns a new store into a standby. Each update names the revision that it
 // continues, so a repeated one is refused. Each version must continue the key's previous one, so

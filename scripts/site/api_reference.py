@@ -7,7 +7,7 @@ import tempfile
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-FOLDER = "docs/reference"
+FOLDER = "docs/reference/grpc"
 # The messages between members and to collectors of traces, and gRPC's own services.
 NOT_FOR_CLIENTS = ("api/keel/peer.proto", "api/keel/otlp.proto", "api/grpc/")
 Field = descriptor_pb2.FieldDescriptorProto

@@ -33,66 +33,66 @@ markdown_extensions:
 nav:
   - Start:
       - Overview: README.md
-      - Quick start: docs/quick_start.md
-      - Keel as a config store: docs/config.md
+      - Quick start: docs/tutorial/quick_start.md
+      - Keel as a config store: docs/guides/config.md
       - Staged releases: docs/guides/releases.md
-      - The console: docs/console.md
-      - keelctl: docs/keelctl.md
-      - The example shop: docs/shop.md
+      - The console: docs/guides/console.md
+      - keelctl: docs/reference/keelctl.md
+      - The example shop: docs/tutorial/shop.md
       - Changes: CHANGELOG.md
       - Roadmap: docs/ROADMAP.md
   - Operate:
       - Install:
-          - Packages and the image: docs/packages.md
-          - Three hosts: docs/hosts.md
-          - Kubernetes: docs/kubernetes.md
-          - Moving from etcd: docs/migration.md
+          - Packages and the image: docs/guides/packages.md
+          - Three hosts: docs/guides/hosts.md
+          - Kubernetes: docs/guides/kubernetes.md
+          - Moving from etcd: docs/guides/migration.md
       - Run:
-          - Flags and operation: docs/operations.md
-          - Members: docs/membership.md
-          - Upgrades: docs/upgrades.md
-          - Security: docs/security.md
+          - Flags and operation: docs/reference/operations.md
+          - Members: docs/reference/membership.md
+          - Upgrades: docs/guides/upgrades.md
+          - Security: docs/reference/security.md
           - systemd, alerts and Grafana: deploy/README.md
-          - Metrics: docs/metrics.md
+          - Metrics: docs/reference/metrics.md
       - Protect:
-          - Backup: docs/backup.md
-          - Recovery: docs/recovery.md
+          - Backup: docs/guides/backup.md
+          - Recovery: docs/reference/recovery.md
   - Program:
-      - The API: docs/api.md
-      - Counters and TTLs: docs/counters.md
-      - How clients behave: docs/clients.md
-      - Recipes: docs/recipes.md
+      - The API: docs/reference/api.md
+      - Counters and TTLs: docs/reference/counters.md
+      - How clients behave: docs/reference/clients.md
+      - Recipes: docs/guides/recipes.md
       - Live config: docs/guides/live_config.md
       - Service discovery: docs/guides/services.md
       - Spring Boot: docs/guides/spring_boot.md
-      - Test with partitions: docs/partitions.md
+      - Test with partitions: docs/guides/partitions.md
       - Libraries:
-          - C++: docs/sdk.md
+          - C++: docs/reference/sdk.md
           - Python: client/python/README.md
           - Go: client/go/README.md
           - Java: client/java/README.md
       - Reference of the SDK: docs/libkeel/annotated.html
       - Reference of the API: SERVICES
   - Internals:
-      - Architecture: docs/architecture.md
+      - Architecture: docs/design/architecture.md
       - The Raft core: raft/README.md
-      - Network: docs/net.md
+      - Network: docs/design/net.md
       - Releases and services: docs/design/config_and_services.md
-      - Values: docs/values.md
-      - Performance: docs/performance.md
+      - Values: docs/design/values.md
+      - Performance: docs/reference/performance.md
       - Formats:
-          - The log: docs/wal_format.md
-          - The store: docs/kv_layout.md
-          - Backups: docs/backup_format.md
-          - Encryption: docs/encryption_format.md
+          - The log: docs/design/wal_format.md
+          - The store: docs/design/kv_layout.md
+          - Backups: docs/design/backup_format.md
+          - Encryption: docs/design/encryption_format.md
   - Contribute:
       - Contributing: CONTRIBUTING.md
-      - Dependencies: docs/dependencies.md
-      - Testing: docs/testing.md
-      - Fault injection: docs/chaos.md
-      - keel-check: docs/keel_check.md
-      - Known bugs: docs/pitfalls.md
+      - Dependencies: docs/reference/dependencies.md
+      - Testing: docs/design/testing.md
+      - Fault injection: docs/design/chaos.md
+      - keel-check: docs/reference/keel_check.md
+      - Known bugs: docs/design/pitfalls.md
   - 中文:
       - 简介: README.zh-CN.md
-      - 控制台: docs/console.zh-CN.md
-      - 示例商店: docs/shop.zh-CN.md
+      - 控制台: docs/guides/console.zh-CN.md
+      - 示例商店: docs/tutorial/shop.zh-CN.md

@@ -107,7 +107,7 @@ DEFINE_bool(force_new_cluster, false,
 DEFINE_string(
     void_entry, "",
     "Cluster: Log entry, as INDEX:TERM, that stops the members and that none has applied; "
-    "it then fails instead (docs/recovery.md).");
+    "it then fails instead (docs/reference/recovery.md).");
 DEFINE_validator(void_entry, [](const char* /*flag*/, const std::string& value) {
   return value.empty() || ParseEntry(value).has_value();
 });

@@ -1,4 +1,4 @@
-// Serves the web console at /console, to which / leads (docs/console.md).
+// Serves the web console at /console, to which / leads (docs/guides/console.md).
 //
 // The files contain no data, so they need no login. The page gets its data through the JSON
 // gateway, with the permissions of its user. The handlers belong to the transport's executor.

@@ -233,7 +233,7 @@ Status MemberRecovery::CheckForceNewCluster(const raft::InitialState& restored) 
         refusal + "this member's log is damaged and may lack entries that it has " +
         "acknowledged" + instead +
         ". To go on without these entries, save the rest with keelctl snapshot save "
-        "--accept-damage, and restore it (docs/recovery.md, A damaged log)");
+        "--accept-damage, and restore it (docs/reference/recovery.md, A damaged log)");
   }
   if (member_->machine->store().state().applied < restored.log().base().index) {
     return FailedPrecondition(refusal + "this member's state is lost or incomplete" + instead);

@@ -211,7 +211,7 @@ void Rehearsal::CheckAddress() {
       .Text("reason",
             "--archive also has the archives of other clusters, so a restore of this one needs "
             "--restore-from=" +
-                own + "; see docs/recovery.md, Several clusters at one address");
+                own + "; see docs/reference/recovery.md, Several clusters at one address");
 }
 
 // The member refuses writes below free_bytes_min, so a rehearsal stays well above that.

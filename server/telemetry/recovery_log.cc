@@ -24,7 +24,7 @@ void LogInterruptedApply(const node::ApplyProgress& found) {
       .Number("attempts", found.attempts)
       .Text("reason",
             "the last run ended while it applied this entry: if that repeats, see "
-            "docs/recovery.md, An entry that stops the members");
+            "docs/reference/recovery.md, An entry that stops the members");
   if (found.attempts > 1) {
     KEEL_LOG(kError, event);
   } else {
@@ -63,7 +63,7 @@ void LogDamagedMember(const node::NodeStatus& status) {
       .Text(
           "reason",
           "the log has lost entries that may have been acknowledged, so this member does not vote" +
-              repair + " see docs/recovery.md, A damaged log");
+              repair + " see docs/reference/recovery.md, A damaged log");
 }
 
 void LogNotice(const raft::Notice& notice) {

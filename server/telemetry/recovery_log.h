@@ -1,5 +1,5 @@
 // The lines of the log that tell an operator about a damaged log, or about an entry that stops the
-// members, and what to do (docs/recovery.md). Any thread may call these functions.
+// members, and what to do (docs/reference/recovery.md). Any thread may call these functions.
 #pragma once
 
 #include "server/node/node.h"

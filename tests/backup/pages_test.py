@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/backup.md and docs/recovery.md exactly as they are written there.
+"""Runs the commands of docs/guides/backup.md and docs/reference/recovery.md exactly as they are written there.
 
 Usage: pages_test.py PATH/TO/keeld PATH/TO/keelctl
 """
@@ -57,7 +57,7 @@ def main():
                 wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
             wait_until_archived(cluster)
 
-        run_blocks("docs/backup.md", ["key", "archive", "save", "export"], environment, {"archive": fill})
+        run_blocks("docs/guides/backup.md", ["key", "archive", "save", "export"], environment, {"archive": fill})
 
         def stop():
             for member in cluster.members:
@@ -80,7 +80,7 @@ def main():
             wait_until_archived(cluster)
             lose_all_data()
 
-        run_blocks("docs/recovery.md", ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
+        run_blocks("docs/reference/recovery.md", ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
                    environment, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
         cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
         for number in range(100):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/recovery.md on real members after a damaged log, and after an entry that stops them.
+"""Follows docs/reference/recovery.md on real members after a damaged log, and after an entry that stops them.
 
 Usage: ways_out_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
 """

@@ -2,7 +2,7 @@
 keel_benchmark(bench_raft SOURCES raft_bench.cc DEPS raft)
 keel_benchmark(bench_wal SOURCES wal_bench.cc DEPS wal base_fs)
 keel_benchmark(bench_kv SOURCES kv_bench.cc DEPS kv base_fs)
-# Measures the alternative key layouts that docs/kv_layout.md compares, not the code of the store.
+# Measures the alternative key layouts that docs/design/kv_layout.md compares, not the code of the store.
 keel_program(kv-layout-bench SOURCES kv_layout_bench.cc DEPS kv)
 # Measures the time to open a store and its memory for different numbers of keys. This is a separate
 # program, because each measurement needs its own process.

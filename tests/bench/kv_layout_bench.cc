@@ -1,5 +1,5 @@
-// Measures three layouts of keys and revisions in LevelDB, without the store. docs/kv_layout.md
-// shows the results.
+// Measures three layouts of keys and revisions in LevelDB, without the store.
+// docs/design/kv_layout.md shows the results.
 //
 //   key-head   a small head record per key, data by (key, inverted revision), and a revision index
 //   key-only   data by (key, inverted revision) and a revision index; a seek finds the newest

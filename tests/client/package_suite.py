@@ -24,7 +24,7 @@ from cluster import Cluster
 from pages import join_blocks
 
 # The recipes come first, because they need an empty store.
-PAGES = ("docs/recipes.md", "docs/quick_start.md", "docs/sdk.md", "docs/guides/live_config.md", "docs/guides/services.md")
+PAGES = ("docs/guides/recipes.md", "docs/tutorial/quick_start.md", "docs/reference/sdk.md", "docs/guides/live_config.md", "docs/guides/services.md")
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
 MORE_INCLUDES = ("coroutines", "recipes", "live_config", "services")
 ENDPOINT = '"127.0.0.1:2379"'

@@ -6,7 +6,7 @@ import pages
 from direct import Gateway, encode
 from suite import equal
 
-PAGES = ("docs/quick_start.md", "docs/recipes.md", "docs/guides/live_config.md", "docs/guides/services.md")
+PAGES = ("docs/tutorial/quick_start.md", "docs/guides/recipes.md", "docs/guides/live_config.md", "docs/guides/services.md")
 LANGUAGES = ["cpp", "python", "go", "java"]
 FILES = {"python": "{name}.py", "go": "{name}/main.go", "java": "{class_name}.java"}
 

@@ -292,7 +292,7 @@ def ctrl_c_clears_a_line_of_the_shell(cluster):
 def the_screens_in_the_documentation_are_current(cluster):
     if os.path.basename(cluster.program) == "etcd":
         return
-    page = (pathlib.Path(__file__).resolve().parents[2] / "docs" / "keelctl.md").read_text(encoding="utf-8")
+    page = (pathlib.Path(__file__).resolve().parents[2] / "docs" / "reference" / "keelctl.md").read_text(encoding="utf-8")
 
     def heads(text):
         """Returns the lines with column headers, which have only capital letters."""

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Makes the pictures of docs/console.md, from a cluster with the data and the load of a small shop.
+"""Makes the pictures of docs/guides/console.md, from a cluster with the data and the load of a small shop.
 
-    tests/console/screenshots.py [--folder docs/console] [--seconds 60] [--all yes]
+    tests/console/screenshots.py [--folder docs/guides/console] [--seconds 60] [--all yes]
 
 With --all it takes every page in several sizes, themes and languages, for a review of the design.
 The fonts are those of Debian's packages fonts-inter and fonts-wqy-microhei.
@@ -38,7 +38,7 @@ def make_load(member, stop):
 
 
 def main():
-    arguments = option("--folder", "docs/console"), option("--seconds", "60"), option("--all", "")
+    arguments = option("--folder", "docs/guides/console"), option("--seconds", "60"), option("--all", "")
     stop = threading.Event()
     with console_suite.ArchivedCluster(option("--server", "build/bin/keeld"), extra=["--warning-unary-request-duration=100ms"]) as cluster:
         def load():

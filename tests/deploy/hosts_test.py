@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/hosts.md on five hosts and checks that no acknowledged write is lost.
+"""Runs the commands of docs/guides/hosts.md on five hosts and checks that no acknowledged write is lost.
 
 Usage: hosts_test.py PATH/TO/keeld PATH/TO/keelctl
 
@@ -26,7 +26,7 @@ from load import Load
 from network import command, enter_own_network
 from pages import shell_blocks
 
-PAGE = "docs/hosts.md"
+PAGE = "docs/guides/hosts.md"
 BLOCK = re.compile(r"# on ([a-e ]+): ([^\n]+)\n(.*)", re.DOTALL)
 TITLES = ["make certificates", "install", "start", "check the health", "add d", "join", "replace b, and leave it running",
           "take the place of b", "list the members", "upgrade", "save", "restore", "check the data"]

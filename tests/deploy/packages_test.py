@@ -155,7 +155,7 @@ def the_service_serves_in_its_sandbox(system):
 
 @SUITE.case
 def a_program_builds_with_the_sdk(system):
-    blocks = dict(re.findall(r"^```(cpp|text) first\n(.*?)^```$", (ROOT / "docs" / "sdk.md").read_text(), re.M | re.S))
+    blocks = dict(re.findall(r"^```(cpp|text) first\n(.*?)^```$", (ROOT / "docs" / "reference" / "sdk.md").read_text(), re.M | re.S))
     system.path("/srv/first.cc").write_text(blocks["cpp"])
     system.path("/srv/CMakeLists.txt").write_text(CMAKE_PROJECT)
     system.run(f"apt-get install --yes /srv/old/libkeel-dev_*.deb {SDK_TOOLS}; cd /srv; cmake -B out; make -C out")
@@ -217,7 +217,7 @@ def a_purge_keeps_only_the_data_and_the_keys(system):
     contains(system.run("apt-get purge --yes keel-server keel-client libkeel-dev"), "/var/lib/keel was kept")
     equal(system.run("find /etc /usr /var/lib -iname '*keel*' | sort").split(), ["/etc/keel", "/var/lib/keel"])
     equal(system.run("ls /etc/keel"), "server.key")
-    [install] = shell_blocks("docs/packages.md", __file__)
+    [install] = shell_blocks("docs/guides/packages.md", __file__)
     system.path("/etc/apt/apt.conf.d/yes").write_text('APT::Get::Assume-Yes "true";\n')
     system.run(f'cd /srv; mkdir build; cp -r new build/packages; editor() {{ test -w "$1"; }}\n{install.script}')
     wait_until_healthy(system)

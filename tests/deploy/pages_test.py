@@ -41,10 +41,10 @@ def check_flags(keeld):
                           check=True).stdout
     there = set(re.findall(r"^  --([a-z-]+)", text, re.MULTILINE))
     named = set()
-    for page in ("docs/operations.md", "docs/security.md"):
+    for page in ("docs/reference/operations.md", "docs/reference/security.md"):
         for cell in rows(page):
             named |= set(re.findall(r"`--([a-z-]+)`", cell))
-    compare("flags", there, named, "docs/operations.md and docs/security.md")
+    compare("flags", there, named, "docs/reference/operations.md and docs/reference/security.md")
 
 
 def metrics_on(page):
@@ -52,7 +52,7 @@ def metrics_on(page):
 
 
 def documented_metrics():
-    return {name for cell in rows("docs/metrics.md") for name in re.findall(r"`([a-z_]+)(?:\{[^}]*\})?`", cell)}
+    return {name for cell in rows("docs/reference/metrics.md") for name in re.findall(r"`([a-z_]+)(?:\{[^}]*\})?`", cell)}
 
 
 def exported(keeld):
@@ -72,7 +72,7 @@ def exported(keeld):
 
 def check_metrics(page):
     there = metrics_on(page)
-    compare("metrics", there, documented_metrics(), "docs/metrics.md")
+    compare("metrics", there, documented_metrics(), "docs/reference/metrics.md")
     for name in there:
         if not re.search(rf"^# HELP {name} \S", page, re.MULTILINE):
             raise AssertionError(f"the metric {name} has no HELP line")

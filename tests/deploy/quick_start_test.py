@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/quick_start.md in one shell, as a reader pastes them, and checks what each block prints.
+"""Runs the commands of docs/tutorial/quick_start.md in one shell, as a reader pastes them, and checks what each block prints.
 
 The page uses fixed ports and kills a process that it finds by its flags. The shell therefore runs in its own network and
 process namespaces, which needs root. tests/clients/page_programs.py runs the page's programs.
@@ -20,7 +20,7 @@ sys.path.append(str(ROOT / "tests" / "support"))
 
 from pages import shell_blocks
 
-PAGE = "docs/quick_start.md"
+PAGE = "docs/tutorial/quick_start.md"
 PATIENCE_S = 280
 # Regular expressions that the output of each block must match.
 SHOWN = [

@@ -22,19 +22,19 @@ await find('--rate-limits');
 await page.locator('.md-search-result a[href*="operations.html"][href$="#rate-limits"]').waitFor();
 await find('grantedTTL');
 // The theme folds a result with a low score away, and the scores depend on all other pages.
-await page.locator('.md-search-result a[href*="reference/lease.html"][href*="LeaseTimeToLiveResponse"]').dispatchEvent('click');
+await page.locator('.md-search-result a[href*="grpc/lease.html"][href*="LeaseTimeToLiveResponse"]').dispatchEvent('click');
 await page.getByRole('cell', { name: 'the TTL after each renewal' }).waitFor();
 
 await page.getByRole('link', { name: 'Reference of the SDK' }).click();
 await page.getByRole('link', { name: 'Watcher', exact: true }).waitFor();
 
-await page.goto(`${url}/docs/recipes.html`);
+await page.goto(`${url}/docs/guides/recipes.html`);
 await page.locator('.tabbed-labels > label', { hasText: 'Go' }).first().click();
 await page.locator('code', { hasText: 'func writeReportAlone' }).waitFor();
 await page.locator('code', { hasText: 'Status WriteReportAlone' }).waitFor({ state: 'hidden' });
 
 await page.setViewportSize({ width: 390, height: 800 });
-await page.goto(`${url}/docs/operations.html`);
+await page.goto(`${url}/docs/reference/operations.html`);
 assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'the page is wider than a phone');
 
 await browser.close();

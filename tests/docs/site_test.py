@@ -33,7 +33,7 @@ SUITE = Suite("site", shared=True, make=make_site)
 
 @SUITE.case
 def the_reference_has_every_method_and_its_paths(site):
-    reference = "".join(path.read_text() for path in site.folder.glob("docs/reference/*.html"))
+    reference = "".join(path.read_text() for path in site.folder.glob("docs/reference/grpc/*.html"))
     protos = "".join(path.read_text() for path in ROOT.glob("api/*/*.proto"))
     methods = re.findall(r"\brpc (\w+)\(", protos)
     check(len(methods) > 40, "the .proto files have methods")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Replaces the CA, all certificates and a password again and again while clients write and read. No
-request may fail. Each rotation follows the steps of docs/security.md.
+request may fail. Each rotation follows the steps of docs/reference/security.md.
 
 Usage: rotation_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 

@@ -231,7 +231,7 @@ def put_and_await_archive(release, value):
 
 @SUITE.case
 def the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
-    _, _, back_up, restore, _, _ = shell_blocks("docs/kubernetes.md", __file__)
+    _, _, back_up, restore, _, _ = shell_blocks("docs/guides/kubernetes.md", __file__)
     credentials = release.server.directory / "credentials"
     credentials.write_text(f"[default]\naws_access_key_id = {USER.access_key}\naws_secret_access_key = {USER.secret_key}\n")
     with MotoForPods() as store:
@@ -257,7 +257,7 @@ def the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
 
 @SUITE.case
 def the_commands_of_the_documentation_work(release):
-    install, scale, _, _, back_up, restore = shell_blocks("docs/kubernetes.md", __file__)
+    install, scale, _, _, back_up, restore = shell_blocks("docs/guides/kubernetes.md", __file__)
     contains(release.run_block(install, IMAGE="keel"), "healthy")
     release.run_block(scale)
     release.wait_ready()

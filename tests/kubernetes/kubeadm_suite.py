@@ -190,7 +190,7 @@ def kubeadm_grows_and_shrinks_a_control_plane(nodes):
     join(second, first)
     join(third, first)
     equal(voters(first), ["cp1", "cp2", "cp3"])
-    [block] = shell_blocks("docs/kubernetes.md", __file__)
+    [block] = shell_blocks("docs/guides/kubernetes.md", __file__)
     [command] = block.commands
     contains(first.containers["etcd"].execute(*command.partition(" -- ")[2].split()), "healthy")
     first.kubectl("create", "configmap", "with-three-members")

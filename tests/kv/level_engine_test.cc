@@ -1,5 +1,5 @@
-// Tests of the crash safety that the engine adds to LevelDB; see docs/kv_layout.md, "What survives
-// a crash".
+// Tests of the crash safety that the engine adds to LevelDB; see docs/design/kv_layout.md, "What
+// survives a crash".
 #include "kv/engine/level_engine.h"
 
 #include <gtest/gtest.h>

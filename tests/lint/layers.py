@@ -1,6 +1,6 @@
 """Checks which folders may include which. Each folder belongs to a layer.
 
-A file may include only files of its own folder and of lower layers. docs/architecture.md shows the layers.
+A file may include only files of its own folder and of lower layers. docs/design/architecture.md shows the layers.
 """
 
 import functools

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Tests counters and keys with a TTL through keelctl, the JSON gateway and etcdctl, and follows such keys through
-every kind of copy. These are the promises of docs/counters.md.
+every kind of copy. These are the promises of docs/reference/counters.md.
 
     tests/migration/deadlines_suite.py --server build/bin/keeld [--etcd PATH] [--etcdutl PATH]"""
 

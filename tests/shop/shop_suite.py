@@ -2,7 +2,7 @@
 """Tests the example shop. The cases of a set share one shop, and run in the order of this file.
 
     tests/shop/shop_suite.py --server build/bin/keeld --set haproxy|nginx|chaos [--only WORD] [--slow]
-                             [--screenshots docs/shop]
+                             [--screenshots docs/tutorial/shop]
 
 No case asserts a time. Except in the set `chaos`, the timeouts are so long that a request fails only if the
 shop loses it."""

@@ -24,7 +24,7 @@ PROMPTED = re.compile(r"^\$ ([^\n]*<< *'?(\w+)'?[^\n]*\n.*?^\2\n|(?:[^\n]*\\\n)*
 
 @dataclasses.dataclass
 class Block:
-    place: str  # "docs/api.md:68"
+    place: str  # "docs/reference/api.md:68"
     language: str  # "setup" for the commands in a comment
     text: str
     notes: dict

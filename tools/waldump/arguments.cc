@@ -51,7 +51,7 @@ For a vote file:
   waldump: term=T vote=M boot=N damaged=0|1 log=0|1 slots=N
 
 Exit code: 0 valid (also with an unfinished write at the end), 1 damaged, 2 invalid command line, 3 the
-files cannot be read, or there is no log. The format is described in docs/wal_format.md.
+files cannot be read, or there is no log. The format is described in docs/design/wal_format.md.
 )";
 }
 

@@ -1,4 +1,4 @@
-// Completes a client's options from keelctl's environment variables (docs/clients.md).
+// Completes a client's options from keelctl's environment variables (docs/reference/clients.md).
 //
 // Any thread may call this, while no other thread changes the environment.
 #pragma once

@@ -1,7 +1,7 @@
 // Interprets the end of one attempt: whether the server may have executed the request, and whether
 // a retry can help.
 //
-// docs/api.md describes the same rules for other clients ("The outcome of a write"). Pure
+// docs/reference/api.md describes the same rules for other clients ("The outcome of a write"). Pure
 // functions; any thread may call them.
 #pragma once
 

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains how to use this chart. RELEASE stands for the name of the release.
+# docs/guides/kubernetes.md explains how to use this chart. RELEASE stands for the name of the release.
 
 # Number of members. Change it with `helm upgrade`, not with `kubectl scale`.
 replicas: 3

@@ -132,7 +132,7 @@ void RefuseToStart(const std::string& reason) {
 
 Service::Service(std::string name, int argc, char** argv)
     : name_(std::move(name)), retry_budget_(kRetryBudgetMax) {
-  gflags::SetUsageMessage("the shop's " + name_ + " service; see docs/shop.md");
+  gflags::SetUsageMessage("the shop's " + name_ + " service; see docs/tutorial/shop.md");
   gflags::ParseCommandLineFlags(&argc, &argv, true);
   try {
     ValueOrThrow(Keel()->status());

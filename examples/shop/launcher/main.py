@@ -17,7 +17,7 @@ DRILL_FLAGS = {"order": ["--cart_seconds=10", "--pay_seconds=20"]}
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="./run shop", formatter_class=argparse.RawDescriptionHelpFormatter,
-        description="Starts the example shop on this machine, until Ctrl-C. See docs/shop.md.",
+        description="Starts the example shop on this machine, until Ctrl-C. See docs/tutorial/shop.md.",
         epilog="Drills:\n" + "\n".join(f"  {name:11} {drill.__doc__}" for name, drill in DRILLS.items()))
     add = parser.add_argument
     add("--drill", choices=DRILLS, metavar="NAME", help="start an empty shop, run this drill, and stop")

@@ -9,7 +9,7 @@
 // With several client threads, each has a queue for the lane. The queues that have clients divide
 // the size equally, so a single client gets as much as with one client thread.
 //
-// Belongs to the client thread. docs/operations.md ("Overload") has the operator's view.
+// Belongs to the client thread. docs/reference/operations.md ("Overload") has the operator's view.
 #pragma once
 
 #include <atomic>

@@ -1,4 +1,4 @@
-// Chooses the requests for the audit log, and formats its lines (docs/security.md).
+// Chooses the requests for the audit log, and formats its lines (docs/reference/security.md).
 //
 // Pure functions; any thread may call them. server/api/call/audit_file.h writes the lines to disk.
 #pragma once

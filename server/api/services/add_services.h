@@ -41,7 +41,7 @@ void AddLock(const PartsPtr& parts, net::MethodTable* methods);
 void AddElection(const PartsPtr& parts, net::MethodTable* methods);
 
 // keel.api.Session: opens and closes sessions, which make a command take effect once, however often
-// the client sends it (docs/api.md).
+// the client sends it (docs/reference/api.md).
 void AddSession(const PartsPtr& parts, net::MethodTable* methods);
 
 // keel.api.History: lists the changes of keys, and finds the revision at a time.

@@ -147,8 +147,8 @@ void List(const PartsPtr& parts, const pb::MemberListRequest& message, const Cal
 }
 
 // Generates a random id for the new member. The process that starts at one of its addresses claims
-// that id (docs/membership.md). Until then the member is a learner, so that no quorum depends on
-// it.
+// that id (docs/reference/membership.md). Until then the member is a learner, so that no quorum
+// depends on it.
 void Add(const PartsPtr& parts, const pb::MemberAddRequest& message, const Caller& /*caller*/,
          const Reply& reply) {
   if (!ArePeerUrls(message.peerurls())) return reply.Fail(StatusOf(ApiError::kMemberBadUrls));

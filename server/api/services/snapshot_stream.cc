@@ -1,9 +1,9 @@
 // Maintenance.Snapshot: sends the complete state at one revision, while writes continue.
 //
 // etcd's clients get a database of etcd in blobs of 32 KiB, and then its SHA-256 hash. A client
-// that requests chunks gets Keel's format (docs/kv_layout.md): one chunk per message and no hash,
-// since the chunks have their own checksums. The data is read on an executor with low priority, at
-// most 1 MiB ahead of the client. Belongs to the client thread.
+// that requests chunks gets Keel's format (docs/design/kv_layout.md): one chunk per message and no
+// hash, since the chunks have their own checksums. The data is read on an executor with low
+// priority, at most 1 MiB ahead of the client. Belongs to the client thread.
 #include <algorithm>
 #include <string>
 #include <utility>

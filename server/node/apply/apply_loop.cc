@@ -109,15 +109,16 @@ void ApplyLoop::RetryLater(const Status& damage) {
   if (std::exchange(damage_, damage) != damage) retries_ = 0;
   if (++retries_ > kRepairRetriesMax) {
     const std::string_view message = damage.message();
-    return OnFailure(DataLoss(std::string(message.substr(0, message.rfind(';'))) +
-                              ", and no peer has sent a copy of it. If the other members are "
-                              "healthy, delete the store (kv/ in "
-                              "the data directory) and restart this member, so that they send it a "
-                              "new copy. If it is the only member, "
-                              "delete nothing: start it with --void-entry=" +
-                              std::to_string(queue_.front().index.value()) + ":" +
-                              std::to_string(queue_.front().term.value()) +
-                              ", which refuses the write that needs the value (docs/recovery.md)"));
+    return OnFailure(
+        DataLoss(std::string(message.substr(0, message.rfind(';'))) +
+                 ", and no peer has sent a copy of it. If the other members are "
+                 "healthy, delete the store (kv/ in "
+                 "the data directory) and restart this member, so that they send it a "
+                 "new copy. If it is the only member, "
+                 "delete nothing: start it with --void-entry=" +
+                 std::to_string(queue_.front().index.value()) + ":" +
+                 std::to_string(queue_.front().term.value()) +
+                 ", which refuses the write that needs the value (docs/reference/recovery.md)"));
   }
   scheduled_ = true;
   options_.roles.apply->PostAfter(kRepairRetryUs, [this] { Drain(); });

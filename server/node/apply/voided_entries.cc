@@ -11,7 +11,7 @@ namespace keel::node {
 
 namespace {
 
-constexpr char kSeeVoiding[] = " (docs/recovery.md, An entry that stops the members)";
+constexpr char kSeeVoiding[] = " (docs/reference/recovery.md, An entry that stops the members)";
 
 bool IsListed(std::span<const raft::Position> list, const raft::Position& entry) {
   return std::ranges::find(list, entry) != list.end();

@@ -26,7 +26,7 @@ void CorruptionMonitor::OnHashes(NodeId member, const ChainHashes& message) {
         return options_.on_failed(
             DataLoss("this member's data differs from the majority's since index " +
                      std::to_string(chain.index.value()) +
-                     ": replace the member, as docs/operations.md says"));
+                     ": replace the member, as docs/reference/operations.md says"));
       case CorruptionChecker::CorruptionResult::kNoMajority:
         // Nobody knows which data is right. The alarm stops all writes until an operator has
         // decided.

@@ -2,8 +2,8 @@
 //
 // The version is part of the membership, so it is replicated, and changes in the same order as the
 // members do. It starts at the newest version that all founding members support, and only an
-// operator raises it. A member that does not support it stops. docs/upgrades.md has the rules for
-// new commands and formats. Plain values and pure functions; any thread may use them.
+// operator raises it. A member that does not support it stops. docs/guides/upgrades.md has the
+// rules for new commands and formats. Plain values and pure functions; any thread may use them.
 #pragma once
 
 #include <cstdint>

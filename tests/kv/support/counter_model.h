@@ -1,5 +1,5 @@
-// The model's rules for counters and placeholders, written from docs/counters.md. Like the model,
-// they share no code with kv/. Pure functions.
+// The model's rules for counters and placeholders, written from docs/reference/counters.md. Like
+// the model, they share no code with kv/. Pure functions.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // A simple model of the store: it keeps a complete map of all keys for every revision.
 //
-// It follows etcd's documentation and docs/counters.md, and shares only the value types with kv/,
-// so that it does not repeat mistakes of the store. It is slow. One thread.
+// It follows etcd's documentation and docs/reference/counters.md, and shares only the value types
+// with kv/, so that it does not repeat mistakes of the store. It is slow. One thread.
 #pragma once
 
 #include <map>

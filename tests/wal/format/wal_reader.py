@@ -1,4 +1,4 @@
-"""Reads Keel's log and vote file. Written from docs/wal_format.md alone."""
+"""Reads Keel's log and vote file. Written from docs/design/wal_format.md alone."""
 
 import os
 import re

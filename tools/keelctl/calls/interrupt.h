@@ -1,7 +1,8 @@
 // Records SIGINT and SIGTERM, so that a command can check whether it should stop.
 //
 // main installs the handlers once, before any thread starts. Any thread may check for a signal;
-// code that waits does so every few milliseconds. docs/dependencies.md says why Asio is not used.
+// code that waits does so every few milliseconds. docs/reference/dependencies.md says why Asio is
+// not used.
 #pragma once
 
 #include <chrono>

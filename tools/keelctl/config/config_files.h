@@ -1,5 +1,5 @@
 // Turns config files and directories into keys. It is the inverse of schema::BuildTree, and
-// docs/config.md has the rules. One thread may use an object.
+// docs/guides/config.md has the rules. One thread may use an object.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// Reads and writes the formats of config files. docs/config.md has the rules.
+// Reads and writes the formats of config files. docs/guides/config.md has the rules.
 //
 // Errors are INVALID_ARGUMENT and name the line. Pure functions; any thread may call them.
 #pragma once

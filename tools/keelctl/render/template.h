@@ -1,5 +1,5 @@
 // Text templates in the syntax of Go's text/template, which confd and consul-template use too.
-// docs/config.md lists the actions and functions.
+// docs/guides/config.md lists the actions and functions.
 //
 // Mistakes in a template are INVALID_ARGUMENT with its line. A Template is an immutable value.
 #pragma once

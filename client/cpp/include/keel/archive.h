@@ -2,7 +2,7 @@
 // compacted.
 //
 // The reader needs the server's storage code. So it is a library of its own, which a program links
-// as Keel::archive (docs/sdk.md). Its calls block; one thread at a time may make them.
+// as Keel::archive (docs/reference/sdk.md). Its calls block; one thread at a time may make them.
 #pragma once
 
 #include <functional>

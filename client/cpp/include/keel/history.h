@@ -6,7 +6,7 @@
 //
 // History is a view (keel/client.h). Its operations are single calls, with both forms of
 // keel/async.h. The other functions make many calls and wait, so they must not run on the client's
-// I/O thread. docs/config.md explains the rules of an undo.
+// I/O thread. docs/guides/config.md explains the rules of an undo.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,6 @@
-// Includes the headers of libkeel's typed interface, which docs/sdk.md explains. Three that take
-// long to compile are left out: keel/json.h, keel/live_config.h and keel/async_transact.h.
+// Includes the headers of libkeel's typed interface, which docs/reference/sdk.md explains. Three
+// that take long to compile are left out: keel/json.h, keel/live_config.h and
+// keel/async_transact.h.
 #pragma once
 
 #include "keel/acquire_options.h"  // IWYU pragma: export

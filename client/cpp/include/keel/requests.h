@@ -1,7 +1,7 @@
 // Requests and results of the operations in keel/kv.h.
 //
 // Plain values; each field means the same as in etcd's API. Counters and TTLs are Keel's additions
-// (docs/counters.md), which fail with UNIMPLEMENTED if the server is etcd.
+// (docs/reference/counters.md), which fail with UNIMPLEMENTED if the server is etcd.
 #pragma once
 
 #include <chrono>

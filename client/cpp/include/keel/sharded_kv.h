@@ -12,7 +12,7 @@
 // When a group moves, its keys look as if they had been deleted and put again: they get higher
 // revisions, their versions begin at 1, and their history is lost (OUT_OF_RANGE). So a transaction
 // that compares a revision from before the move fails, as after any other change. The revisions of
-// different groups cannot be compared. docs/sdk.md explains how a move works.
+// different groups cannot be compared. docs/reference/sdk.md explains how a move works.
 #pragma once
 
 #include <cstdint>

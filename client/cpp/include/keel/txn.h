@@ -6,7 +6,8 @@
 //        .Then(PutRequest{.key = "stock", .value = "41"}, PutRequest{.key = "order/7", ...})
 //        .Else(GetRequest{.range = KeyRange::One("stock")});
 //
-// Counters need no condition, and later steps can use their new values (docs/counters.md):
+// Counters need no condition, and later steps can use their new values
+// (docs/reference/counters.md):
 //
 //   const std::string number = NewPlaceholder();
 //   Txn().Then(AddRequest{.key = "stock", .delta = -1, .min = 0},

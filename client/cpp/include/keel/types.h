@@ -57,7 +57,7 @@ struct KeyRange {
   friend bool operator==(const KeyRange&, const KeyRange&) = default;
 };
 
-// The kinds of error that the libraries of all languages tell apart (docs/clients.md).
+// The kinds of error that the libraries of all languages tell apart (docs/reference/clients.md).
 enum class ErrorKind : uint8_t {
   kNone,
   kUnavailable,  // nothing was written

@@ -1,5 +1,5 @@
 # Turns the static pod that kubeadm writes for etcd into one that runs Keel. Give this directory to
-# `kubeadm init` and `join` as --patches. See docs/kubernetes.md.
+# `kubeadm init` and `join` as --patches. See docs/guides/kubernetes.md.
 - op: replace
   path: /spec/containers/0/image
   value: keel:0.1.0

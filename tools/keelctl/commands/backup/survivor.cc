@@ -176,7 +176,7 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
          chosen.name() + ", save a snapshot:\n     " + SaveCommandFor(chosen) + "\n3. Start " +
          chosen.name() +
          " with its usual flags and --force-new-cluster.\n4. Remove that flag from its settings, "
-         "and add new members: see docs/recovery.md.\n";
+         "and add new members: see docs/reference/recovery.md.\n";
 }
 
 std::string ChoiceAsJson(const SurvivorChoice& choice) {

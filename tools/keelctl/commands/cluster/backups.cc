@@ -29,7 +29,7 @@ void CheckSnapshots(const Survey& survey, const Backups& backups, std::vector<Fi
                     : "the newest snapshot is " + HumanSeconds(age_seconds) + " old"),
        .meaning = "if the disks of all members are lost, there may be nothing recent to restore",
        .advice = "start all members with --archive=s3://BUCKET/PREFIX, or run `keelctl snapshot "
-                 "save` every day; docs/backup.md has the steps"});
+                 "save` every day; docs/guides/backup.md has the steps"});
 }
 
 void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
@@ -76,7 +76,7 @@ void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) 
                  "meant to restore, stop it, move its folder away, and start empty members with "
                  "--restore-from. If one is a drill, stop it and move its folder away. If they "
                  "share the address on purpose, give each its own, or always restore with /ID. "
-                 "docs/recovery.md has the steps"});
+                 "docs/reference/recovery.md has the steps"});
 }
 
 void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,

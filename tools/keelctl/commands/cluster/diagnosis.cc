@@ -111,7 +111,7 @@ void CheckQuorum(const Case& c) {
              "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
              "restart with --force-new-cluster, and writes that only lost members had are gone. "
              "If no data directory is left, make a new cluster by `keelctl snapshot restore`: all "
-             "writes since the snapshot are gone. docs/recovery.md has the steps"});
+             "writes since the snapshot are gone. docs/reference/recovery.md has the steps"});
   } else if (!c.after.HasLeader() || (c.after.leader() == nullptr && !c.after.read_ms)) {
     c.Find({.name = "no-leader",
             .what = "there is no leader",
@@ -304,7 +304,7 @@ std::string AdviceForDamagedLog(const Case& c, const SurveyedMember& member) {
   });
   if (2 * static_cast<size_t>(damaged) < c.after.voters()) {
     return "start the other members, and leave it running: they elect a leader without it. If they "
-           "are lost or damaged too, see docs/recovery.md, A damaged log";
+           "are lost or damaged too, see docs/reference/recovery.md, A damaged log";
   }
   const bool has_intact = static_cast<size_t>(damaged) < c.after.voters();
   return std::string(
@@ -313,22 +313,24 @@ std::string AdviceForDamagedLog(const Case& c, const SurveyedMember& member) {
                        "--force-new-cluster"
                      : "Stop it, run `keelctl snapshot save --accept-damage` with its --data-dir, "
                        "and restore that file or a newer backup") +
-         ". The newest writes may be lost (docs/recovery.md, A damaged log)";
+         ". The newest writes may be lost (docs/reference/recovery.md, A damaged log)";
 }
 
 void CheckDamage(const Case& c) {
   for (const SurveyedMember& each : c.after.members) {
     if (each.metrics.ValueOr("keel_damaged_value_files", 0) >= 1) {
-      c.Find({.name = "values-damaged",
-              .what = "member " + each.name() + " has damaged values",
-              .meaning = "reads and backups that need them fail until a peer has sent a copy",
-              .advice = "check its disk; if it persists, see docs/recovery.md, Damaged values"});
+      c.Find(
+          {.name = "values-damaged",
+           .what = "member " + each.name() + " has damaged values",
+           .meaning = "reads and backups that need them fail until a peer has sent a copy",
+           .advice =
+               "check its disk; if it persists, see docs/reference/recovery.md, Damaged values"});
     }
     if (each.metrics.ValueOr("keel_store_damaged", 0) >= 1) {
       c.Find({.name = "store-damaged",
               .what = "member " + each.name() + " has a damaged table in its store",
               .meaning = "it is no complete copy of the data, and may exit when it needs the table",
-              .advice = "check its disk, and see docs/recovery.md, A damaged store"});
+              .advice = "check its disk, and see docs/reference/recovery.md, A damaged store"});
     }
     if (!HasDamagedLog(each)) continue;
     c.Find({.name = "log-damaged",

@@ -1,6 +1,6 @@
 package keel.client.internal;
 
-/** Decides when a reply is late, and limits the hedged requests. See docs/clients.md. */
+/** Decides when a reply is late, and limits the hedged requests. See docs/reference/clients.md. */
 final class Hedging {
   static final long DELAY_US_MIN = 50_000;
   // A request of this size is an upload: on a slow link it delays everything behind it.

@@ -3,7 +3,7 @@ package keel.client.internal;
 import io.grpc.Status;
 import java.util.List;
 
-/** The meaning of a failed attempt for its request. See "The outcome of a write" in docs/api.md. */
+/** The meaning of a failed attempt for its request. See docs/reference/api.md. */
 enum Outcome {
   /** The cluster has refused the request, and would do so again. */
   REFUSED,

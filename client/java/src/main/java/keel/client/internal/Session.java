@@ -9,7 +9,7 @@ import keel.client.KeelException;
 import keel.client.internal.api.CloseRequest;
 import keel.client.internal.api.OpenResponse;
 
-/** Numbers the writes, so that the cluster executes each one once. See docs/api.md. */
+/** Numbers the writes, so that the cluster executes each one once. See docs/reference/api.md. */
 final class Session {
   // The cluster keeps 1,024 replies for a session. Further writes wait.
   private static final int WINDOW = 1_000;

@@ -9,7 +9,7 @@ import org.slf4j.LoggerFactory;
 /**
  * Finds members that are frozen or cut off, and so send no error. A member is silent if its probe
  * stays unanswered after another member has answered one. So nobody is silent during an election,
- * or while the whole cluster is slow. See docs/clients.md.
+ * or while the whole cluster is slow. See docs/reference/clients.md.
  */
 final class SilenceDetector {
   private static final Logger LOG = LoggerFactory.getLogger(SilenceDetector.class);

@@ -129,7 +129,7 @@ pid_of_member() {
   pid="$(<"${directory}/pid")"
   [[ "${pid}" =~ ^[0-9]+$ && -r "/proc/${pid}/cmdline" ]] || return 0
   # Another process may have received the same pid since.
-  if tr '\0' '\n' <"/proc/${pid}/cmdline" 2>/dev/null | grep -qxF -- "${KEEL_ROOT}/${directory}/data" ||
+  if tr '\0' '\n' 2>/dev/null <"/proc/${pid}/cmdline" | grep -qxF -- "${KEEL_ROOT}/${directory}/data" ||
     tr '\0' '\n' <"/proc/${pid}/cmdline" 2>/dev/null | grep -qxF -- "${directory}/data"; then
     say "${pid}"
   fi

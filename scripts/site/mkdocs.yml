@@ -34,64 +34,74 @@ nav:
   - Start:
       - Overview: README.md
       - Quick start: docs/tutorial/quick_start.md
-      - Keel as a config store: docs/guides/config.md
-      - Staged releases: docs/guides/releases.md
-      - The console: docs/guides/console.md
-      - keelctl: docs/reference/keelctl.md
       - The example shop: docs/tutorial/shop.md
+      - All pages: docs/README.md
       - Changes: CHANGELOG.md
       - Roadmap: docs/ROADMAP.md
-  - Operate:
-      - Install:
-          - Packages and the image: docs/guides/packages.md
-          - Three hosts: docs/guides/hosts.md
+      - Security policy: SECURITY.md
+      - Contributing: CONTRIBUTING.md
+  - Guides:
+      - Run a cluster in production: docs/guides/hosts.md
+      - Store users and orders: docs/guides/users_and_orders.md
+      - Back up and restore: docs/guides/backup.md
+      - Test with partitions: docs/guides/partitions.md
+      - Config:
+          - History, undo and schemas: docs/guides/config.md
+          - Live config: docs/guides/live_config.md
+          - Staged releases: docs/guides/releases.md
+          - The console: docs/guides/console.md
+      - Applications:
+          - Recipes: docs/guides/recipes.md
+          - Service discovery: docs/guides/services.md
+          - Spring Boot: docs/guides/spring_boot.md
+      - Install and upgrade:
+          - Packages: docs/guides/packages.md
           - Kubernetes: docs/guides/kubernetes.md
-          - Moving from etcd: docs/guides/migration.md
-      - Run:
-          - Flags and operation: docs/reference/operations.md
-          - Members: docs/reference/membership.md
-          - Upgrades: docs/guides/upgrades.md
-          - Security: docs/reference/security.md
           - systemd, alerts and Grafana: deploy/README.md
-          - Metrics: docs/reference/metrics.md
-      - Protect:
-          - Backup: docs/guides/backup.md
-          - Recovery: docs/reference/recovery.md
-  - Program:
+          - Upgrades: docs/guides/upgrades.md
+          - Moving from etcd: docs/guides/migration.md
+  - Reference:
+      - Guarantees and limits: docs/reference/guarantees.md
+      - Compatibility: docs/reference/compatibility.md
+      - Performance: docs/reference/performance.md
       - The API: docs/reference/api.md
       - Counters and TTLs: docs/reference/counters.md
       - How clients behave: docs/reference/clients.md
-      - Recipes: docs/guides/recipes.md
-      - Live config: docs/guides/live_config.md
-      - Service discovery: docs/guides/services.md
-      - Spring Boot: docs/guides/spring_boot.md
-      - Test with partitions: docs/guides/partitions.md
       - Libraries:
           - C++: docs/reference/sdk.md
           - Python: client/python/README.md
           - Go: client/go/README.md
           - Java: client/java/README.md
+      - Operation:
+          - keeld and its flags: docs/reference/operations.md
+          - Members: docs/reference/membership.md
+          - Security: docs/reference/security.md
+          - Metrics: docs/reference/metrics.md
+          - The archive and snapshots: docs/reference/archive.md
+          - Recovery: docs/reference/recovery.md
+      - Tools:
+          - keelctl: docs/reference/keelctl.md
+          - keel-sandbox: docs/reference/sandbox.md
+          - keel-check: docs/reference/keel_check.md
+          - Dependencies: docs/reference/dependencies.md
       - Reference of the SDK: docs/libkeel/annotated.html
       - Reference of the API: SERVICES
-  - Internals:
+  - Design:
       - Architecture: docs/design/architecture.md
       - The Raft core: raft/README.md
+      - Failover: docs/design/failover.md
       - Network: docs/design/net.md
       - Releases and services: docs/design/config_and_services.md
       - Values: docs/design/values.md
-      - Performance: docs/reference/performance.md
       - Formats:
           - The log: docs/design/wal_format.md
           - The store: docs/design/kv_layout.md
           - Backups: docs/design/backup_format.md
           - Encryption: docs/design/encryption_format.md
-  - Contribute:
-      - Contributing: CONTRIBUTING.md
-      - Dependencies: docs/reference/dependencies.md
-      - Testing: docs/design/testing.md
-      - Fault injection: docs/design/chaos.md
-      - keel-check: docs/reference/keel_check.md
-      - Known bugs: docs/design/pitfalls.md
+      - Tests:
+          - Testing: docs/design/testing.md
+          - Fault injection: docs/design/chaos.md
+          - Known bugs: docs/design/pitfalls.md
   - 中文:
       - 简介: README.zh-CN.md
       - 控制台: docs/guides/console.zh-CN.md

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/guides/backup.md and docs/reference/recovery.md exactly as they are written there.
+"""Runs the commands of the pages on backups and recovery exactly as they are written there.
 
 Usage: pages_test.py PATH/TO/keeld PATH/TO/keelctl
 """
@@ -57,7 +57,8 @@ def main():
                 wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
             wait_until_archived(cluster)
 
-        run_blocks("docs/guides/backup.md", ["key", "archive", "save", "export"], environment, {"archive": fill})
+        run_blocks("docs/guides/backup.md", ["key", "archive", "save"], environment, {"archive": fill})
+        run_blocks("docs/reference/archive.md", ["export"], environment, {})
 
         def stop():
             for member in cluster.members:

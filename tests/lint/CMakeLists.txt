@@ -4,6 +4,8 @@ set(python ${Python3_EXECUTABLE} -B)
 
 keel_check(include_layers_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/house_rules.py)
+keel_check(guarantees_test LABELS lint
+           COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/guarantees_test.py)
 keel_check(house_rules_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/house_rules_test.py)
 keel_check(run_help_test LABELS lint

@@ -5,17 +5,18 @@ import pathlib
 import shutil
 import stat
 import tempfile
+import time
 
 from adaptive_timeout import wait_for
 from direct import Gateway, key_range
 from drivers import fails, for_each, run_all
 from live.configs import BAD, ONE, REASON, THREE, TWO, await_report, refusal_of, with_config
-from live.handles import LiveConfig, Resolver, addresses_of, raw_of
-from live.layout import Prefix, as_bytes, version_of
+from live.handles import CHANGE_TIMEOUT_S, LiveConfig, Resolver, addresses_of, raw_of
+from live.layout import START_TIMEOUT_S, Prefix, as_bytes, version_of
 from live.releases import CANDIDATE, EVERYONE
 from live.services import A, announce, service_of
 from ports import free_ports
-from suite import contains, equal
+from suite import check, contains, equal
 
 # A change in the middle of a cache's file hits the long value, in whatever format the file is.
 LONG = {"limit": "1", "name": "4" * 3000, b"\xff": b"\xfe\x00"}
@@ -111,8 +112,60 @@ def a_cache_that_cannot_be_written_does_no_harm(client, prefix, gateway):
         resolver.await_addresses(A)
 
 
+def state_of(config):
+    return config["version"], config["is_candidate"], config["from_cache"]
+
+
+def the_cache_has_the_promoted_version_apart_from_the_candidate(client, prefix, gateway):
+    keys = with_config(gateway, prefix)
+    with tempfile.TemporaryDirectory() as scratch, client.driver.open(f"127.0.0.1:{free_ports(1)[0]}") as offline:
+        def first_state(through, folder):
+            with LiveConfig(through, keys, cache_directory=f"{scratch}/{folder}") as live:
+                return state_of(live.first)
+
+        fill_cache(client, keys, ONE, f"{scratch}/both")
+        keys.start(CANDIDATE, EVERYONE)
+        keys.apply(BAD)
+        for folder in ("both", "only-candidate"):
+            equal(first_state(client, folder), (version_of(CANDIDATE), True, False))
+        equal(first_state(offline, "both"), (version_of(CANDIDATE), True, True), "an outage during the release")
+        keys.abort()
+        equal(first_state(client, "both"), (version_of(ONE), False, True), "a start after the abort")
+        equal(first_state(offline, "both"), (version_of(ONE), False, True), "an outage after the abort")
+        contains(refusal_of(client, keys, cache_directory=f"{scratch}/only-candidate"), REASON)
+
+
+def a_failed_write_of_the_cache_is_repeated(client, prefix, gateway):
+    keys, service = with_config(gateway, prefix), service_of(prefix)
+    announce(gateway, service, A)
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = pathlib.Path(scratch, "cache")
+        folder.touch()
+        with LiveConfig(client, keys, cache_directory=str(folder)), Resolver(client, service, cache_directory=str(folder)):
+            folder.unlink()
+            keys.apply(ONE)
+            announce(gateway, service, A)
+            wait_for("the cache has both files", lambda: folder.exists() and len(os.listdir(folder)) == 2, CHANGE_TIMEOUT_S)
+
+
+def a_client_waits_only_once_for_a_cluster_that_is_down(client, prefix, gateway):
+    """If each start waited for itself, the rounds could not end within their waits, however fast the machine is."""
+    keys, service, rounds = with_config(gateway, prefix), service_of(prefix), 10
+    with tempfile.TemporaryDirectory() as folder, client.driver.open(f"127.0.0.1:{free_ports(1)[0]}") as offline:
+        fill_cache(client, keys, ONE, folder)
+        Resolver(client, service, cache_directory=folder).close()
+        began = time.monotonic()
+        started = []
+        for _ in range(rounds):
+            started += [LiveConfig(offline, keys, cache_directory=folder), Resolver(offline, service, cache_directory=folder),
+                        offline.create("register", service=service, address=A)]
+            check(time.monotonic() - began < rounds * START_TIMEOUT_S, "the starts share one wait")
+        run_all({str(number): each.close for number, each in enumerate(started)})
+
+
 SCENARIOS = [the_cache_is_private_and_serves_without_a_cluster, the_cache_serves_if_it_is_sound_and_nothing_on_offer_is,
-             a_cache_that_cannot_be_written_does_no_harm]
+             a_cache_that_cannot_be_written_does_no_harm, the_cache_has_the_promoted_version_apart_from_the_candidate,
+             a_failed_write_of_the_cache_is_repeated, a_client_waits_only_once_for_a_cluster_that_is_down]
 
 
 def add_user(gateway, name, *prefixes):

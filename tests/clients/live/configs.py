@@ -53,6 +53,9 @@ def the_field_decides_how_a_value_is_read(client, prefix, gateway):
             config = {"name": text, "db": '{"host": "db1", "port": 1}'}
             keys.apply(config)
             equal(live.await_running(config), {"name": text, "limit": 0, "tags": [], "db": {"host": "db1", "port": 1}})
+        config = {"Name": "a", "LIMIT": "x", "db": '{"Host": "db1", "port": 1}'}
+        keys.apply(config)
+        equal(live.await_running(config), {"name": "", "limit": 0, "tags": [], "db": {"host": "", "port": 1}}, "names in another case")
 
 
 def a_version_is_the_hash_of_names_and_values(client, prefix, gateway):
@@ -72,14 +75,17 @@ def a_value_that_does_not_fit_is_rejected_and_stays_secret(client, prefix, gatew
     keys = with_config(gateway, prefix)
     misfits = [("limit", "s3cret"), ("limit", "7654.5"), ("limit", "7654 3"), ("limit", ""), ("limit", "true"), ("limit", "null"),
                ("db/port", '"s3cret"'), ("tags", '{"a": "s3cret"}'), ("tags", '["s3cret"'), ("tags", '"s3cret"'), ("tags", "[7654]"),
-               ("db", "s3cret")]
+               ("db", "s3cret"), ("db", "null"), ("db", '{"port": null}'), ("tags", "null"), ("tags", "[null]"), ("name/x", "s3cret")]
     if client.driver.name != "cpp":  # its strings hold any bytes
         misfits.append(("name", b"s3cret\xff"))
     with LiveConfig(client, keys) as live:
         for name, value in misfits:
             keys.apply({**TWO, name: value})
             reason = live.await_rejected({**TWO, name: value})
-            check(name in reason and "s3cret" not in reason and "7654" not in reason, f"{reason!r} names {name}, but not the value {value!r}")
+            check(name.removesuffix("/x") in reason and "s3cret" not in reason and "7654" not in reason, f"{reason!r} names {name}, but not the value {value!r}")
+        both = {**TWO, "db": '{"host": "s3cret"}', "db/port": "7654"}
+        keys.apply(both)
+        contains(live.await_rejected(both), prefix + "db")
         live.await_running(ONE)
         equal((len(live.lines("checked")), live.lines("config")), (1, []), "checks and callbacks")
 

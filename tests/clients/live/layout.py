@@ -9,6 +9,8 @@ from direct import to_bytes
 LEASE_TTL_S = 10
 # A resolver removes no instance for this long after its list was stale.
 HOLD_S = 15
+# A program waits this long for the cluster before it takes its cache.
+START_TIMEOUT_S = 3
 
 
 def as_bytes(config):

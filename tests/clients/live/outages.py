@@ -92,6 +92,7 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
             return stack.enter_context(LiveConfig(client, keys)), stack.enter_context(Resolver(client, "orders"))
 
         followers = for_each(drivers, follow)
+        began = time.monotonic()
         with cluster.losing_replies():
             keys.apply(TWO)
             gateway.commit({f"services/orders/{A}": None})
@@ -100,7 +101,8 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
             gateway.compact(gateway.put("other", "2"))
         for live, resolver in followers.values():
             live.await_running(TWO)
-            resolver.await_addresses(B)
+            wait_for("the list has the new instance", lambda resolver=resolver: B in resolver.addresses())
+            check(A in resolver.addresses() or time.monotonic() - began > HOLD_S, "a compaction may be a restore, so the list keeps its instances")
         keys.apply(THREE)
         announce(gateway, "orders", C)
         for live, resolver in followers.values():

@@ -134,6 +134,19 @@ def a_candidate_replaces_promoted_keys_that_are_bad(client, prefix, gateway):
         equal((live.current()["version"], live.lines("config")), (version_of(CANDIDATE), []))
 
 
+def an_abort_leads_to_the_last_good_promoted_version(client, prefix, gateway):
+    keys = with_config(gateway, prefix)
+    with LiveConfig(client, keys) as live:
+        keys.start(CANDIDATE, EVERYONE)
+        live.await_running(CANDIDATE, is_candidate=True)
+        keys.apply(BAD)
+        keys.abort()
+        live.await_running(ONE)
+        await_report(keys, ONE, BAD)
+        live.await_callbacks(CANDIDATE, ONE)
+
+
 SCENARIOS = [a_percentage_chooses_the_lowest_buckets, a_target_needs_all_its_labels_and_its_percentage,
              an_abort_calls_the_program_and_a_promotion_does_not, damaged_and_foreign_releases_are_ignored,
-             a_rejected_candidate_leaves_the_promoted_keys, a_candidate_replaces_promoted_keys_that_are_bad]
+             a_rejected_candidate_leaves_the_promoted_keys, a_candidate_replaces_promoted_keys_that_are_bad,
+             an_abort_leads_to_the_last_good_promoted_version]

@@ -73,9 +73,9 @@ def picks_follow_the_weights_smoothly(client, prefix, gateway):
 def a_resolver_skips_garbage_and_lists_each_address_once(client, prefix, gateway):
     service = service_of(prefix)
     garbage = ["", "{", "null", "[]", "7", "{}", b"\xff", "[" * 100_000, '{"Addr": 7}', '{"Addr": ""}',
-               service_value(D, Weight="heavy"), service_value(D, Labels=["a"])]
+               service_value(D, Weight="heavy"), service_value(D, Labels=["a"]), service_value(D, Labels={"zone": None}), json.dumps({"addr": D})]
     gateway.commit({f"services/{service}/old-{number}": value for number, value in enumerate(garbage)})
-    gateway.commit({f"services/{service}/1": service_value(B, Metadata={"a": 1}, Unknown=[1]), f"services/{service}/2": service_value(A),
+    gateway.commit({f"services/{service}/1": service_value(B, Metadata={"a": 1}, Unknown=[1], weight=0, Op="x"), f"services/{service}/2": service_value(A),
                     f"services/{service}/3": service_value(A)})
     announce(gateway, service + "2", D)
     with Resolver(client, service) as resolver:

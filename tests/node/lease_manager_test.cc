@@ -158,6 +158,21 @@ TEST_F(LeaseManagerTest, ALeaderThatWasCutOffWaitsForDelayedRenewalsBeforeItRevo
   EXPECT_TRUE(leases().empty()) << "a majority that is always late must not keep a lease alive";
 }
 
+TEST_F(LeaseManagerTest, HoldersGetTimeToReturnAfterALongPause) {
+  Grant(1, 10);
+  Grant(2, 10);
+  Elect();
+  world_.RunFor(kSecondUs);
+  role_.SetStalled(true);
+  world_.RunFor(120 * kSecondUs);
+  role_.SetStalled(false);
+  RunAndCommit(9);
+  Renew(1);
+  RunAndCommit(3);
+  EXPECT_TRUE(leases().contains(LeaseId(1)));
+  EXPECT_FALSE(leases().contains(LeaseId(2)));
+}
+
 TEST_F(LeaseManagerTest, EveryCutOffGivesDelayedRenewalsAWholeTick) {
   Grant(1, 2);
   Elect();

@@ -179,7 +179,16 @@ void LeaseManager::TickLater() {
 // A leader that is paused or cut off gets no renewals, although their holders send them on time.
 // So it revokes leases only after a majority has answered it. If the timer or that answer was late,
 // the renewals that have piled up meanwhile get one more tick to arrive.
+//
+// After a long pause, such as that of all virtual machines of a cluster, the holders have given up
+// their requests. They get as long to return as the pause has lasted, up to a limit.
 void LeaseManager::CheckExpiry(uint64_t due_ms) {
+  constexpr uint64_t kLongPauseMs = 2'000;
+  constexpr uint64_t kReturnMsMax = 10'000;
+  const uint64_t paused_ms = std::max(options_.clock->MonotonicMs(), due_ms) - due_ms;
+  if (paused_ms >= kLongPauseMs) {
+    postponed_until_ms_ = due_ms + paused_ms + std::min(paused_ms, kReturnMsMax);
+  }
   if (expiring_ || due_ms < postponed_until_ms_) return;
   const bool was_postponed = std::exchange(postponed_until_ms_, 0) != 0;
   if (!clock_->HasExpired(due_ms)) return;
@@ -189,7 +198,7 @@ void LeaseManager::CheckExpiry(uint64_t due_ms) {
     const uint64_t now_ms = options_.clock->MonotonicMs();
     if (!commit.has_value() || clock_ == nullptr) return FinishRevoke();
     if (!was_postponed && now_ms > due_ms + options_.tick_ms) {
-      postponed_until_ms_ = now_ms + options_.tick_ms;
+      postponed_until_ms_ = std::max(postponed_until_ms_, now_ms + options_.tick_ms);
       return FinishRevoke();
     }
     Revoke(clock_->TakeExpired(due_ms, [this](kv::LeaseId id) {

@@ -124,6 +124,7 @@ def services_lists_instances_and_register_keeps_one_there(cluster):
         wait_for("the instance is gone", lambda: listed("orders") == [], WAIT_S)
     for words, part in ((["a", "b"], "at most one name"), (["a/b"], "without a slash"), (["register", "orders"], "a name and an address"),
                         (["register", "a/b", "a:1"], "without a slash"), (["register", "a", "a 1"], "invalid address"),
+                        *((["register", "a", address], "HOST:PORT") for address in ("http://127.0.0.1:9000", "127.0.0.1", "0.0.0.0:80")),
                         (["register", "a", "a:1", "--weight=4294967297"], "0 to 10000"), (["register", "a", "a:1", "--label=zone"], "NAME=VALUE")):
         fails(keelctl(cluster, "services", *words), part)
 
@@ -211,6 +212,52 @@ def render_uses_only_a_sound_cache_that_has_all_its_keys(cluster):
     fails(keelctl(cluster, *command), "other users may write it")
     cluster.members[0].kill()
     fails(keelctl(cluster, *command, "--command-timeout=1s", endpoints=cluster.members), "no reply in time")
+
+
+@SUITE.case(nodes=1)
+def render_returns_from_an_aborted_candidate_although_the_promoted_keys_are_bad(cluster):
+    template = write(cluster, "a.tmpl", '{{ key "app/n" | parseInt }}')
+    command = ("render", "--wait=1ms", template, "--prefix=app/", "--instance=a", f"--cache-directory={cluster.directory}/cache")
+    run(cluster, "put", "app/n", "1")
+    with start(cluster, *command):
+        await_report(cluster, "a", {"n": "1"})
+        release(cluster, {"n": "2"}, percent=100)
+        await_report(cluster, "a", {"n": "2"})
+        run(cluster, "put", "app/n", "junk")
+        run(cluster, "del", "__keel/releases/app/")
+        await_report(cluster, "a", {"n": "1"}, {"n": "junk"})
+        release(cluster, {"n": "3"}, percent=100)
+        await_report(cluster, "a", {"n": "3"})
+    run(cluster, "del", "__keel/releases/app/")
+    run(cluster, *command, "--once")
+    equal((cluster.directory / "a").read_text(), "1")
+
+
+@SUITE.case(nodes=1)
+def a_bad_registration_does_not_keep_render_from_starting_its_program(cluster):
+    template = write(cluster, "a.tmpl", '{{ range service "db" }}{{ .Address }} {{ end }}')
+    command = ("render", "--wait=1ms", template, '--check=! grep -q bad "$KEEL_FILE" || { seq 1000; echo unknown host >&2; exit 3; }',
+               "--exec=echo started with $(cat a).; exec sleep 600")
+    cache = f"--cache-directory={cluster.directory}/cache"
+    put_instance(cluster, "db", "d:1")
+    put_instance(cluster, "db", "no-port")
+    with start(cluster, *command, cache) as first:
+        first.shows("started with d:1 .")
+        first.shows('leaving out the instance "no-port"')
+        put_instance(cluster, "db", "bad:1")
+        first.shows("999 | 1000 | unknown host")
+    (cluster.directory / "a").unlink()
+    with start(cluster, *command, cache) as from_cache:
+        from_cache.shows("started with d:1 .")
+    with start(cluster, *command) as from_files:
+        from_files.shows("started with d:1 .")
+        put_instance(cluster, "db", "d:2")
+        run(cluster, "del", "services/db/bad:1")
+        from_files.shows("started with d:1 d:2 .")
+    cluster.members[0].kill()
+    with start(cluster, *command, cache) as in_outage:
+        in_outage.shows("the cluster is unavailable")
+        in_outage.shows("started with d:1 .")
 
 
 @SUITE.case(make=SteadyAuthCluster, nodes=1)

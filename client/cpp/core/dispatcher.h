@@ -109,6 +109,8 @@ class Dispatcher {
   void Post(Task task);
   [[nodiscard]] bool IsCurrent() const;
   [[nodiscard]] std::vector<Client::Endpoint> Endpoints();
+  // Until this time of NowUs, live configs and services start without waiting for the cluster.
+  [[nodiscard]] std::atomic<uint64_t>& known_outage_end_us() { return known_outage_end_us_; }
 
   // ---- the executor ----
   [[nodiscard]] bool closing() const { return closing_; }
@@ -184,6 +186,7 @@ class Dispatcher {
   std::atomic<uint64_t> last_number_ = 0;
   std::atomic<size_t> operations_ = 0;
   std::atomic<size_t> operations_bytes_ = 0;
+  std::atomic<uint64_t> known_outage_end_us_ = 0;
   bool closing_ = false;
 
   // Submitted calls that the executor has not taken yet.

@@ -122,7 +122,7 @@ void CacheFile::Write(const Entries& entries) {
   if (header == written_checksum_) return;
   const Status status = Replace(header + body);
   written_checksum_ = status.ok() ? header : "";
-  if (!std::exchange(has_warned_, !status.ok()) && !status.ok()) {
+  if (!std::exchange(has_failed_, !status.ok()) && !status.ok()) {
     PrintWarning("cannot write the cache " + path_ + ": " + std::string(status.message()));
   }
 }

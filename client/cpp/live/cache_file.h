@@ -31,6 +31,7 @@ class CacheFile {
   [[nodiscard]] std::optional<Entries> Read() const;
   // Does nothing if it has just written the same entries.
   void Write(const Entries& entries);
+  [[nodiscard]] bool has_failed() const { return has_failed_; }
 
  private:
   [[nodiscard]] Status Replace(const std::string& text) const;
@@ -38,7 +39,7 @@ class CacheFile {
   std::string directory_;
   std::string path_;
   std::string written_checksum_;
-  bool has_warned_ = false;
+  bool has_failed_ = false;
 };
 
 }  // namespace keel::client

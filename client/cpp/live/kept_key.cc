@@ -18,6 +18,14 @@ KeptKey::KeptKey(const Client* client, Options options)
   worker_.Start([this] { Run(); });
 }
 
+Status KeptKey::AwaitStart() {
+  if (IsOutageKnown(*client_)) return worker_.AwaitStart(Milliseconds(0));
+  const auto deadline = Waiter::Clock::now() + kStartTimeout;
+  Status status = worker_.AwaitStart(kStartTimeout);
+  if (status.ok() && !is_stored_ && Waiter::Clock::now() >= deadline) RememberOutage(*client_);
+  return status;
+}
+
 void KeptKey::Set(std::string value) {
   const MutexLock lock(&mutex_);
   if (value == value_) return;
@@ -83,6 +91,7 @@ Status KeptKey::PutIfNeeded() {
   const Kv kv(client_, {.timeout = kKeptKeyTimeout});
   KEEL_ASSIGN_OR_RETURN(const PutResult result,
                         worker_.waiter().Call<PutResult>(kv, &Kv::StartPut, put, kKeptKeyTimeout));
+  ForgetOutage(*client_);
   put_revision_ = result.header.revision;
   const WatchRequest deletes{
       .range = KeyRange::One(put.key), .start = put_revision_.Next(), .puts = false};

@@ -36,8 +36,9 @@ class KeptKey {
   KeptKey& operator=(const KeptKey&) = delete;
   ~KeptKey() { Close(); }
 
-  // Returns a lasting failure, or OK after the first put or after kStartTimeout.
-  [[nodiscard]] Status AwaitStart() { return worker_.AwaitStart(kStartTimeout); }
+  // Returns a lasting failure, or OK after the first put after kStartTimeout, or at once in a known
+  // outage.
+  [[nodiscard]] Status AwaitStart();
   void Set(std::string value);
   // Whether the key was put, and the last renewal has succeeded.
   [[nodiscard]] bool is_stored() const { return is_stored_; }

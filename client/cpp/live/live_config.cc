@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <exception>
 #include <map>
+#include <random>
 #include <vector>
 
 #include "base/bytes.h"
@@ -28,6 +29,10 @@ std::vector<std::string> FieldPathOf(const std::string& name, const ConfigValues
 
 Status ValueDoesNotFit(const std::string& key) {
   return InvalidArgument("the value of " + QuoteValue(key) + " does not fit the type of its field");
+}
+
+Status ValueHasKeysBelow(const std::string& key) {
+  return InvalidArgument("the key " + QuoteValue(key) + " has both a value and keys below it");
 }
 
 // The worker's thread shares this with the owner, so that a callback may destroy its config.
@@ -59,6 +64,8 @@ class ConfigFollower::State {
       releases_.Report(current()->version, rejected());
       if (*is_read) (void)snapshot_->WaitForChange(Waiter::Clock::now() + kRereadInterval);
       if (!*is_read || snapshot_->has_lost_watch()) waiter.Pause(kPauseAfterFailure);
+      // The pause spreads the reads of many instances, and merges changes that come in a burst.
+      waiter.Pause(Milliseconds(10 + std::random_device()() % 40));
       if (waiter.is_stopped()) break;
       const Status status = Refresh(std::nullopt);
       if (IsLastingFailure(status) && !std::exchange(has_warned_, true)) {
@@ -83,28 +90,30 @@ class ConfigFollower::State {
 
   // Finds the first version. Returns whether the cluster has answered.
   Result<bool> Load() {
-    Status status = RetryFor(kStartTimeout, &worker_.waiter(),
-                             [this](Milliseconds left) { return Refresh(left); });
-    if (current() != nullptr) return true;
-    const std::optional<CacheFile::Entries> entries = cache_.Read();
+    good_ = GoodVersions::FromCache(cache_.Read().value_or(CacheFile::Entries()));
+    const bool has_cache = !good_.InOrder().empty();
+    Status status = has_cache && IsOutageKnown(*client_)
+                        ? KnownOutageError()
+                        : RetryFor(*client_, kStartTimeout, &worker_.waiter(),
+                                   [this](Milliseconds left) { return Refresh(left); });
     // The cluster may only be slow, and without a cache there is nothing to gain from giving up.
-    if (!entries.has_value() && status.code() == Code::kDeadlineExceeded)
-      status = Refresh(std::nullopt);
+    if (!has_cache && status.code() == Code::kDeadlineExceeded) status = Refresh(std::nullopt);
     if (current() != nullptr) return true;
     if (IsLastingFailure(status)) return status;
-    const std::string context = "cannot load the config " + options_.prefix;
+    std::string context = "cannot load the config " + options_.prefix;
     const Status failure = status.ok() ? FailedPrecondition(rejected().value().reason) : status;
-    if (!entries.has_value()) return failure.WithContext(context);
-    const Offer cached = Offer::FromCache(*entries);
-    const Result<Builder>& verdict = Judge(cached);
-    if (!verdict.ok()) {
-      return failure.WithContext(context + ", and the version in its cache is rejected (" +
-                                 std::string(verdict.status().message()) + ")");
+    for (const Offer& cached : good_.InOrder()) {
+      const Result<Builder>& verdict = Judge(cached);
+      if (verdict.ok()) {
+        PrintWarning("the config " + options_.prefix + " starts with the version " +
+                     cached.version + " from its cache: " + std::string(failure.message()));
+        MakeCurrent(cached, *verdict);
+        return status.ok();
+      }
+      context += ", and the version " + cached.version + " in its cache is rejected (" +
+                 std::string(verdict.status().message()) + ")";
     }
-    PrintWarning("the config " + options_.prefix + " starts with the version " + cached.version +
-                 " from its cache: " + std::string(failure.message()));
-    MakeCurrent(cached, *verdict, /*from_cache=*/true);
-    return status.ok();
+    return failure.WithContext(context);
   }
 
   // Reads the versions on offer, and takes the first acceptable one.
@@ -115,6 +124,7 @@ class ConfigFollower::State {
     const std::shared_ptr<const ConfigInfo> before = current();
     std::erase_if(verdicts_, [&](const auto& verdict) {
       return (before == nullptr || before->version != verdict.first) &&
+             (!good_.promoted || good_.promoted->version != verdict.first) &&
              std::ranges::count(offers, verdict.first, &Offer::version) == 0;
     });
     std::optional<Rejection> refused;
@@ -127,9 +137,15 @@ class ConfigFollower::State {
       if (!verdict.ok() && !refused) refused = {offer->version, std::string(verdict.message())};
     }
     if (accepted != nullptr) {
-      cache_.Write(accepted->ToCache());
-      MakeCurrent(*accepted, *Judge(*accepted), /*from_cache=*/false);
+      good_.Accept(*accepted);
+    } else {
+      good_.candidate.reset();
+      // At the start, Load falls back to this version, with a warning.
+      if (before && good_.promoted && Judge(*good_.promoted).ok()) accepted = &*good_.promoted;
+      if (worker_.waiter().is_stopped()) return {};
     }
+    cache_.Write(good_.ToCache());
+    if (accepted != nullptr) MakeCurrent(*accepted, *Judge(*accepted));
     SetRejected(std::move(refused));
     if (before != nullptr && current()->version != before->version) Notify();
     return {};
@@ -152,16 +168,16 @@ class ConfigFollower::State {
     }
   }
 
-  void MakeCurrent(const Offer& offer, const Builder& build, bool from_cache) {
+  void MakeCurrent(const Offer& offer, const Builder& build) {
     std::shared_ptr<const ConfigInfo> next = current();
     if (next != nullptr && next->version == offer.version &&
-        next->is_candidate == offer.is_candidate && next->from_cache == from_cache) {
+        next->is_candidate == offer.is_candidate && next->from_cache == offer.from_cache) {
       return;
     }
     next = build({.raw = offer.values,
                   .version = offer.version,
                   .is_candidate = offer.is_candidate,
-                  .from_cache = from_cache});
+                  .from_cache = offer.from_cache});
     const MutexLock lock(&mutex_);
     current_.swap(next);
   }
@@ -194,7 +210,8 @@ class ConfigFollower::State {
   ReleaseClient releases_;
   CacheFile cache_;
   std::optional<Snapshot> snapshot_;
-  // The results of the check, for the current version and for those on offer.
+  GoodVersions good_;
+  // The results of the check, for the current and the last promoted version and those on offer.
   std::map<std::string, Result<Builder>> verdicts_;
   bool has_warned_ = false;
 };

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdlib>
@@ -12,8 +13,9 @@ namespace keel::client {
 
 namespace {
 
-constexpr char kCachedValues[] = "config/";
-constexpr char kCachedCandidate[] = "is_candidate";
+// In the cache, an entry with such a name marks a version. The names of its values follow it.
+constexpr char kCachedCandidate[] = "candidate/";
+constexpr char kCachedPromoted[] = "promoted/";
 
 std::string InstanceVariable(const char* name) {
   // NOLINTNEXTLINE(concurrency-mt-unsafe): libkeel never changes the environment.
@@ -43,15 +45,44 @@ Offer Offer::Of(ConfigValues values, bool is_candidate) {
   return {.values = std::move(values), .version = std::move(version), .is_candidate = is_candidate};
 }
 
-Offer Offer::FromCache(const ConfigValues& entries) {
-  return Of(EntriesUnder(entries, kCachedValues), entries.contains(kCachedCandidate));
+void GoodVersions::Accept(const Offer& offer) {
+  candidate.reset();
+  (offer.is_candidate ? candidate : promoted) = offer;
 }
 
-ConfigValues Offer::ToCache() const {
-  ConfigValues entries;
-  for (const auto& [name, value] : values) entries[kCachedValues + name] = value;
-  if (is_candidate) entries[kCachedCandidate] = "";
-  return entries;
+void GoodVersions::DropCandidateUnlessIn(const std::vector<Offer>& offers) {
+  if (candidate && std::ranges::count(offers, candidate->version, &Offer::version) == 0) {
+    candidate.reset();
+  }
+}
+
+std::vector<Offer> GoodVersions::InOrder() const {
+  std::vector<Offer> versions;
+  if (candidate) versions.push_back(*candidate);
+  if (promoted) versions.push_back(*promoted);
+  return versions;
+}
+
+GoodVersions GoodVersions::FromCache(const ConfigValues& entries) {
+  const auto find = [&](const std::string& mark) -> std::optional<Offer> {
+    if (!entries.contains(mark)) return std::nullopt;
+    Offer offer = Offer::Of(EntriesUnder(entries, mark), mark == kCachedCandidate);
+    offer.from_cache = true;
+    return offer;
+  };
+  return {.candidate = find(kCachedCandidate), .promoted = find(kCachedPromoted)};
+}
+
+ConfigValues GoodVersions::ToCache(ConfigValues others) const {
+  std::erase_if(others, [](const auto& entry) {
+    return entry.first.starts_with(kCachedCandidate) || entry.first.starts_with(kCachedPromoted);
+  });
+  for (const Offer& offer : InOrder()) {
+    const std::string mark = offer.is_candidate ? kCachedCandidate : kCachedPromoted;
+    others[mark] = "";
+    for (const auto& [name, value] : offer.values) others[mark + name] = value;
+  }
+  return others;
 }
 
 Result<std::vector<Offer>> ReleaseClient::ReadOffers(Snapshot* snapshot) {
@@ -74,7 +105,15 @@ Result<std::vector<Offer>> ReleaseClient::ReadOffers(Snapshot* snapshot) {
 Result<std::optional<Offer>> ReleaseClient::ReadCandidate(Snapshot* snapshot) const {
   KEEL_ASSIGN_OR_RETURN(const auto text, snapshot->Get(ReleaseKey(prefix_)));
   const std::optional<Release> release = Release::Parse(text.value_or(""));
-  if (!release || !release->Chooses(prefix_, instance_)) return std::nullopt;
+  if (!release || !release->Chooses(prefix_, instance_)) {
+    // So a release at 10% costs the other 90% of the instances no call.
+    snapshot->FilterChanges(ReleaseKey(prefix_),
+                            [prefix = prefix_, instance = instance_](const std::string& value) {
+                              const std::optional<Release> next = Release::Parse(value);
+                              return next && next->Chooses(prefix, instance);
+                            });
+    return std::nullopt;
+  }
   KEEL_ASSIGN_OR_RETURN(ConfigValues values, snapshot->List(CandidatePrefix(prefix_)));
   Offer candidate = Offer::Of(std::move(values), /*is_candidate=*/true);
   if (candidate.version != release->version) return std::nullopt;

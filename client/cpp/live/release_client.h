@@ -27,11 +27,27 @@ struct Offer {
   ConfigValues values;
   std::string version;
   bool is_candidate = false;
+  // It comes from the cache, and the cluster has not confirmed it.
+  bool from_cache = false;
 
   [[nodiscard]] static Offer Of(ConfigValues values, bool is_candidate);
-  // These convert to and from entries of a cache file, beside which others may be stored.
-  [[nodiscard]] static Offer FromCache(const ConfigValues& entries);
-  [[nodiscard]] ConfigValues ToCache() const;
+};
+
+// The versions to which an instance can fall back. Its cache has a copy of them.
+struct GoodVersions {
+  // The accepted candidate, for as long as it is on offer.
+  std::optional<Offer> candidate;
+  // The last promoted version that was accepted.
+  std::optional<Offer> promoted;
+
+  void Accept(const Offer& offer);
+  void DropCandidateUnlessIn(const std::vector<Offer>& offers);
+  // Returns those that exist, the candidate first.
+  [[nodiscard]] std::vector<Offer> InOrder() const;
+
+  // These convert from and to entries of a cache file, beside which others may be stored.
+  [[nodiscard]] static GoodVersions FromCache(const ConfigValues& entries);
+  [[nodiscard]] ConfigValues ToCache(ConfigValues others = {}) const;
 };
 
 class ReleaseClient {

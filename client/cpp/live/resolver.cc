@@ -90,8 +90,11 @@ class Resolver::State {
   using Clock = Waiter::Clock;
 
   Status Load() {
-    Status status = RetryFor(ClampDuration(options_.start_timeout), &worker_.waiter(),
-                             [this](Milliseconds left) { return List(left); });
+    Status status =
+        IsOutageKnown(*client_) && cache_.Read().has_value()
+            ? KnownOutageError()
+            : RetryFor(*client_, ClampDuration(options_.start_timeout), &worker_.waiter(),
+                       [this](Milliseconds left) { return List(left); });
     if (status.ok()) {
       Confirm();
       Publish();
@@ -114,15 +117,17 @@ class Resolver::State {
   Status Refresh() {
     const bool has_lost_watch = HasLostWatch();
     if (!is_stale() && !has_lost_watch && Clock::now() < probe_due_) return {};
-    KEEL_ASSIGN_OR_RETURN(const bool has_gone_back, Probe());
-    const bool is_recovering = has_gone_back || is_stale();
+    // A quick restore may show only as a compaction.
+    const bool is_compacted = watcher_ && ErrorKindOf(watcher_->status()) == ErrorKind::kCompacted;
+    KEEL_ASSIGN_OR_RETURN(const bool is_restored, Probe());
+    const bool is_recovering = is_restored || is_compacted || is_stale();
     if (is_recovering || has_lost_watch) KEEL_RETURN_IF_ERROR(List(std::nullopt));
     if (is_recovering || is_stale()) keep_until_ = Clock::now() + kRemovalDelay;
     Confirm();
     return {};
   }
 
-  // Returns whether the revision is lower than one that was seen before, as after a restore.
+  // Returns whether the cluster has another id or a lower revision than before, as after a restore.
   Result<bool> Probe() {
     const Revision seen =
         watcher_ ? std::max(revision_, watcher_->next_revision().Prev()) : revision_;
@@ -132,7 +137,7 @@ class Resolver::State {
         worker_.waiter().Call<GetResult>(
             kv, &Kv::StartGet, GetRequest{.range = KeyRange::One(prefix_)}, kProbeTimeout));
     revision_ = result.header.revision;
-    return revision_ < seen;
+    return revision_ < seen || result.header.cluster_id != cluster_id_;
   }
 
   Status List(std::optional<Milliseconds> timeout) {
@@ -140,6 +145,8 @@ class Resolver::State {
                       {.timeout = timeout, .read = ReadMode::kLinearizable});
     KEEL_ASSIGN_OR_RETURN(const auto values, snapshot.List(prefix_));
     revision_ = snapshot.revision();
+    const uint64_t earlier_id = std::exchange(cluster_id_, snapshot.cluster_id());
+    if (watcher_ && earlier_id != cluster_id_) keep_until_ = Clock::now() + kRemovalDelay;
     watcher_.reset();
     InstanceMap listed = ParseInstances(values);
     {
@@ -203,7 +210,7 @@ class Resolver::State {
       const MutexLock lock(&mutex_);
       picker_.Set(list);
     }
-    if (has_changed || !std::exchange(is_saved_, true)) {
+    if (!std::exchange(is_saved_, true) || has_changed || (cache_.has_failed() && !is_stale())) {
       CacheFile::Entries entries;
       for (const ServiceInstance& instance : list) entries[instance.address] = instance.Encode();
       cache_.Write(entries);
@@ -225,7 +232,8 @@ class Resolver::State {
   Worker worker_;
   CacheFile cache_;
   std::optional<Watcher> watcher_;
-  Revision revision_;  // of the last read
+  Revision revision_;        // of the last read
+  uint64_t cluster_id_ = 0;  // of the last list
   Clock::time_point probe_due_;
   // Until then, the list loses no instance.
   Clock::time_point keep_until_;

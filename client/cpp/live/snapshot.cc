@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/cpp/live/worker.h"
+
 namespace keel::client {
 
 std::map<std::string, std::string> EntriesUnder(const std::map<std::string, std::string>& entries,
@@ -27,16 +29,19 @@ Status Snapshot::Read(const KeyRange& range) {
     KEEL_ASSIGN_OR_RETURN(
         GetResult page, waiter_->Call<GetResult>(kv_, &Kv::StartGet, request, kv_.view().timeout));
     if (request.revision.IsNone()) request.revision = page.header.revision;
+    cluster_id_ = page.header.cluster_id;
     for (KeyValue& kv : page.kvs) values_[kv.key] = std::move(kv.value);
     if (!page.more || page.kvs.empty()) break;
     request.range.begin = page.kvs.back().key + '\0';
   }
+  ForgetOutage(*client_);
   revision_ = request.revision;
   unwatched_.push_back(range);
   return {};
 }
 
 Result<std::optional<std::string>> Snapshot::Get(const std::string& key) {
+  filters_.erase(key);
   // No key is empty, and a server would refuse the request.
   if (!key.empty() && !keys_.contains(key) && !IsListed(key)) {
     KEEL_RETURN_IF_ERROR(Read(KeyRange::One(key)));
@@ -55,13 +60,15 @@ Result<std::map<std::string, std::string>> Snapshot::List(const std::string& pre
 }
 
 bool Snapshot::WaitForChange(Waiter::Clock::time_point deadline) {
-  const auto on_batch = [this](const Result<WatchBatch>& batch) {
-    if (batch.ok() && batch->events.empty()) return;
-    if (!batch.ok()) has_lost_watch_ = true;
-    has_changed_ = true;
-    waiter_->Wake();
-  };
   for (const KeyRange& range : std::exchange(unwatched_, {})) {
+    const Filter matters = range.IsOne() ? filters_[range.begin] : nullptr;
+    const auto on_batch = [this, matters](const Result<WatchBatch>& batch) {
+      const auto counts = [&](const Event& event) { return !matters || matters(event.kv.value); };
+      if (batch.ok() && std::ranges::none_of(batch->events, counts)) return;
+      if (!batch.ok()) has_lost_watch_ = true;
+      has_changed_ = true;
+      waiter_->Wake();
+    };
     watchers_.emplace_back(client_, WatchRequest{.range = range, .start = revision_.Next()},
                            ViewOptions(), on_batch);
   }

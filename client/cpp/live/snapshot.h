@@ -7,6 +7,7 @@
 
 #include <atomic>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -31,6 +32,12 @@ class Snapshot {
   [[nodiscard]] Result<std::optional<std::string>> Get(const std::string& key);
   [[nodiscard]] Result<std::map<std::string, std::string>> List(const std::string& prefix);
   [[nodiscard]] Revision revision() const { return revision_; }
+  [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
+
+  // WaitForChange then skips the changes of a key from Get whose new value does not matter. A
+  // deleted key has an empty value. `matters` runs on the I/O thread. A later Get undoes this.
+  using Filter = std::function<bool(const std::string& value)>;
+  void FilterChanges(const std::string& key, Filter matters) { filters_[key] = std::move(matters); }
 
   // Returns whether anything that was read has changed, or may have.
   [[nodiscard]] bool WaitForChange(Waiter::Clock::time_point deadline);
@@ -45,11 +52,13 @@ class Snapshot {
   const Kv kv_;
   Waiter* const waiter_;
   Revision revision_;
+  uint64_t cluster_id_ = 0;
   std::map<std::string, std::string> values_;
   // The keys and prefixes that have been read.
   std::set<std::string> keys_;
   std::vector<std::string> prefixes_;
   std::vector<KeyRange> unwatched_;
+  std::map<std::string, Filter> filters_;
 
   // The I/O thread sets these.
   std::atomic<bool> has_changed_ = false;

@@ -4,6 +4,8 @@
 #include <exception>
 #include <utility>
 
+#include "client/cpp/core/dispatcher.h"
+
 namespace keel::client {
 
 bool IsLastingFailure(const Status& status) {
@@ -27,7 +29,20 @@ void CallSafely(const std::string& name, const std::function<void()>& callback) 
   }
 }
 
-Status RetryFor(Milliseconds timeout, Waiter* waiter,
+bool IsOutageKnown(const Client& client) {
+  return client.core()->NowUs() < client.core()->known_outage_end_us();
+}
+
+void RememberOutage(const Client& client) {
+  constexpr Milliseconds kOutageMemory{10'000};
+  client.core()->known_outage_end_us() = client.core()->NowUs() + ToUs(kOutageMemory);
+}
+
+void ForgetOutage(const Client& client) { client.core()->known_outage_end_us() = 0; }
+
+Status KnownOutageError() { return Unavailable("the cluster was unavailable a moment ago"); }
+
+Status RetryFor(const Client& client, Milliseconds timeout, Waiter* waiter,
                 const std::function<Status(Milliseconds)>& read) {
   const auto deadline = Waiter::Clock::now() + timeout;
   Status status = Unavailable("the cluster is unavailable");
@@ -39,6 +54,7 @@ Status RetryFor(Milliseconds timeout, Waiter* waiter,
     if (left == timeout) status = std::move(attempt);
     if (Waiter::Clock::now() < deadline) waiter->Pause(kPauseAfterFailure);
   }
+  if (timeout >= kStartTimeout) RememberOutage(client);
   return status;
 }
 

@@ -26,8 +26,16 @@ void PrintWarning(const std::string& text);
 // Runs a callback of the program, and turns an exception into a warning that begins with `name`.
 void CallSafely(const std::string& name, const std::function<void()>& callback);
 
+// A client waits for kStartTimeout only once. It remembers a wait that was in vain for ten seconds,
+// or until the cluster answers.
+[[nodiscard]] bool IsOutageKnown(const Client& client);
+void RememberOutage(const Client& client);
+void ForgetOutage(const Client& client);
+// The error of a start that has not waited, because the outage was known.
+[[nodiscard]] Status KnownOutageError();
+
 // Calls `read` with the time that is left, until it succeeds, fails for good, or the time is over.
-[[nodiscard]] Status RetryFor(Milliseconds timeout, Waiter* waiter,
+[[nodiscard]] Status RetryFor(const Client& client, Milliseconds timeout, Waiter* waiter,
                               const std::function<Status(Milliseconds)>& read);
 
 class Worker {

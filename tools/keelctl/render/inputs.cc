@@ -13,6 +13,8 @@ namespace {
 constexpr char kCachedKey[] = "key/";
 constexpr char kCachedMissingKey[] = "missing/";
 constexpr char kCachedList[] = "list/";
+// This is followed by "NAME/" to mark the list of a service, and by "NAME/ADDRESS" for an instance.
+constexpr char kCachedService[] = "service/";
 
 Status NotInCache(const std::string& key) {
   return Unavailable("the cache does not have " + Quote(key));
@@ -101,19 +103,38 @@ Result<schema::Keys> RenderInputs::ListOthers(const std::string& prefix) const {
 
 Result<std::vector<client::ServiceInstance>> RenderInputs::ListInstances(const std::string& name) {
   KEEL_RETURN_IF_ERROR(client::CheckServiceName(name));
-  const Result<const client::Resolver*> resolver =
-      options_.services->Find(name, options_.service_timeout);
-  if (!resolver.ok()) return NoteFailure(resolver.status());
-  if (options_.needs_fresh_lists && (*resolver)->is_stale()) {
-    return NoteFailure(Unavailable("the cluster does not list the service " + Quote(name)));
+  Result<std::vector<client::ServiceInstance>> instances = FindInstances(name);
+  if (!instances.ok()) return NoteFailure(instances.status());
+  const std::string mark = kCachedService + name + "/";
+  read_[mark] = "";
+  for (const client::ServiceInstance& instance : *instances) {
+    read_[mark + instance.address] = instance.Encode();
+    if (templates::IsHostAndPort(instance.address)) continue;
+    warnings_.insert("leaving out the instance " + Quote(instance.address) + " of the service " +
+                     Quote(name) + ": its address is not HOST:PORT");
   }
-  return (*resolver)->instances();
+  return instances;
 }
 
-client::CacheFile::Entries RenderInputs::ToCache() const {
-  client::CacheFile::Entries entries = options_.config->ToCache();
-  entries.insert(read_.begin(), read_.end());
-  return entries;
+Result<std::vector<client::ServiceInstance>> RenderInputs::FindInstances(
+    const std::string& name) const {
+  if (options_.uses_cached_lists) {
+    const std::string mark = kCachedService + name + "/";
+    if (!options_.cached->contains(mark)) return NotInCache(client::kServicesPrefix + name + "/");
+    std::vector<client::ServiceInstance> instances;
+    for (const auto& [address, value] : client::EntriesUnder(*options_.cached, mark)) {
+      if (auto instance = client::ServiceInstance::Parse(value))
+        instances.push_back(*std::move(instance));
+    }
+    return instances;
+  }
+  KEEL_ASSIGN_OR_RETURN(const client::Resolver* const resolver,
+                        options_.services->Find(name, options_.service_timeout));
+  if (options_.needs_fresh_lists && resolver->is_stale()) {
+    return Unavailable("the cluster is unavailable, so the list of the service " + Quote(name) +
+                       " may be old");
+  }
+  return resolver->instances();
 }
 
 }  // namespace keel::ctl

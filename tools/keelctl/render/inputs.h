@@ -55,6 +55,8 @@ class RenderInputs {
     client::Milliseconds service_timeout{0};
     // Whether a stale list of a service counts as a failure of the cluster.
     bool needs_fresh_lists = false;
+    // Whether the lists come from `cached` too, as they were when the files last passed the check.
+    bool uses_cached_lists = false;
   };
 
   explicit RenderInputs(Options options) : options_(std::move(options)) {}
@@ -66,17 +68,22 @@ class RenderInputs {
 
   // OK, or the first failure to get data. The keys are not to blame for that.
   [[nodiscard]] const Status& failure() const { return failure_; }
-  // Returns the config and the keys that were read, in the form of Options::cached.
-  [[nodiscard]] client::CacheFile::Entries ToCache() const;
+  // The keys outside the config and the lists that were read, in the form of Options::cached.
+  [[nodiscard]] const client::CacheFile::Entries& read() const { return read_; }
+  // A warning for each instance that the templates do not get.
+  [[nodiscard]] const std::set<std::string>& warnings() const { return warnings_; }
 
  private:
   [[nodiscard]] bool IsInConfig(const std::string& key) const;
   [[nodiscard]] Result<std::optional<std::string>> GetOther(const std::string& key) const;
   [[nodiscard]] Result<schema::Keys> ListOthers(const std::string& prefix) const;
+  [[nodiscard]] Result<std::vector<client::ServiceInstance>> FindInstances(
+      const std::string& name) const;
   Status NoteFailure(const Status& status);
 
   const Options options_;
   client::CacheFile::Entries read_;
+  std::set<std::string> warnings_;
   Status failure_;
 };
 

@@ -1,5 +1,8 @@
 #include "tools/keelctl/render/installer.h"
 
+#include <unistd.h>
+
+#include <cerrno>
 #include <map>
 #include <memory>
 #include <thread>
@@ -11,6 +14,26 @@
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
+namespace {
+
+// Returns the last lines of a command's output as one line that fits into a report.
+std::string LastLinesOf(std::string_view output) {
+  constexpr size_t kLastLinesBytesMax = 600;
+  output = output.substr(0, output.find_last_not_of(" \t\r\n") + 1);
+  if (output.size() > kLastLinesBytesMax) {
+    output.remove_prefix(output.size() - kLastLinesBytesMax);
+    // A part of a line stays only if there is no whole one.
+    output.remove_prefix(output.find('\n') + 1);
+  }
+  std::string line;
+  for (const char byte : output) {
+    if (byte == '\n') line += " |";
+    line += static_cast<unsigned char>(byte) < ' ' ? ' ' : byte;
+  }
+  return line;
+}
+
+}  // namespace
 
 Installer::Installer(Context* context, const RenderPlan* plan)
     : context_(*context), flags_(context->flags()), plan_(*plan) {
@@ -31,10 +54,7 @@ Status Installer::Install(const RenderOutput& output, const Origin& origin) {
     }
     KEEL_ASSIGN_OR_RETURN(auto file, StagedFile::IfDifferent(path, {output.texts[i], plan_.mode}));
     if (file == nullptr) continue;
-    KEEL_ASSIGN_OR_RETURN(const int code, RunHook("check", {"KEEL_FILE=" + file->path(),
-                                                            "KEEL_DESTINATION=" + path}));
-    if (code != 0)
-      return Aborted("--check refused the new " + path + " with exit code " + std::to_string(code));
+    KEEL_RETURN_IF_ERROR(Check(file->path(), path));
     staged[path] = std::move(file);
   }
   const std::string at =
@@ -49,10 +69,34 @@ Status Installer::Install(const RenderOutput& output, const Origin& origin) {
   return Notify(output.variables);
 }
 
-Result<int> Installer::RunHook(std::string_view flag, std::vector<std::string> variables) const {
+Status Installer::StartWithExistingFiles() {
+  origin_variable_ = "KEEL_FROM_CACHE=true";
+  for (const RenderTarget& target : plan_.targets) {
+    const std::string& path = target.destination;
+    if (path == "-") continue;
+    if (access(path.c_str(), F_OK) != 0) return ErrnoStatus(errno, path);
+    KEEL_RETURN_IF_ERROR(Check(path, path));
+  }
+  return Notify({});
+}
+
+Status Installer::Check(const std::string& file, const std::string& destination) const {
+  std::string output;
+  KEEL_ASSIGN_OR_RETURN(
+      const int code,
+      RunHook("check", {"KEEL_FILE=" + file, "KEEL_DESTINATION=" + destination}, &output));
+  if (code == 0) return {};
+  const std::string lines = LastLinesOf(output);
+  return Aborted("--check refused the " + std::string(file == destination ? "existing " : "new ") +
+                 destination + " with exit code " + std::to_string(code) +
+                 (lines.empty() ? "" : ": ") + lines);
+}
+
+Result<int> Installer::RunHook(std::string_view flag, std::vector<std::string> variables,
+                               std::string* output) const {
   if (!flags_.IsSet(flag)) return 0;
   variables.push_back(origin_variable_);
-  const Result<int> code = RunUntilStopped(ShellWords(flags_.Text(flag)), variables);
+  const Result<int> code = RunUntilStopped(ShellWords(flags_.Text(flag)), variables, output);
   if (!code.ok()) return code.status().WithContext("--" + std::string(flag));
   return *code;
 }

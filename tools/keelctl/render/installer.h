@@ -26,6 +26,8 @@ class Installer {
 
   // No file is replaced before all of them are written and checked. ABORTED: --check refused one.
   Status Install(const RenderOutput& output, const Origin& origin);
+  // Starts the program with the files that are there, if they pass --check. It needs no variables.
+  Status StartWithExistingFiles();
 
   // Returns the code with which keelctl must end, once the program has ended or could not start.
   [[nodiscard]] std::optional<ExitCode> PollExit();
@@ -34,7 +36,10 @@ class Installer {
 
  private:
   // Runs the command of a flag, and returns its exit code.
-  Result<int> RunHook(std::string_view flag, std::vector<std::string> variables) const;
+  Result<int> RunHook(std::string_view flag, std::vector<std::string> variables,
+                      std::string* output = nullptr) const;
+  // Runs --check for a file that is, or will be, at the destination.
+  Status Check(const std::string& file, const std::string& destination) const;
   Status Notify(const std::vector<std::string>& variables);
 
   Context& context_;

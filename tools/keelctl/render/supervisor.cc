@@ -1,12 +1,15 @@
 #include "tools/keelctl/render/supervisor.h"
 
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
+#include <cstdio>
 #include <thread>
 #include <utility>
 
@@ -38,13 +41,44 @@ void PassSignalOn(int number) {
 }
 
 Result<pid_t> SpawnInSession(const std::vector<std::string>& words,
-                             const std::vector<std::string>& variables) {
+                             const std::vector<std::string>& variables,
+                             int output = SpawnOptions::kInherited) {
   // After KILL, a server with worker processes would leave them behind.
   return Spawn({.arguments = words,
                 .environment = variables,
                 .has_own_session = true,
-                .death_signal = SIGTERM});
+                .death_signal = SIGTERM,
+                .output = output,
+                .errors = output});
 }
+
+// A file for the output of a command. Unlike a pipe, it cannot block the command.
+class OutputFile {
+ public:
+  OutputFile() = default;
+  OutputFile(const OutputFile&) = delete;
+  OutputFile& operator=(const OutputFile&) = delete;
+  ~OutputFile() { close(fd_); }
+
+  [[nodiscard]] int fd() const { return fd_; }
+
+  // Prints the new output to standard error, and keeps its end in `tail`.
+  void PassOn(std::string* tail) {
+    constexpr size_t kTailBytesMax = 4096;
+    std::array<char, kTailBytesMax> buffer{};
+    for (ssize_t got = 0; !interrupt::StopRequested() &&
+                          (got = pread(fd_, buffer.data(), buffer.size(), offset_)) > 0;
+         offset_ += got) {
+      (void)std::fwrite(buffer.data(), 1, static_cast<size_t>(got), stderr);
+      tail->append(buffer.data(), static_cast<size_t>(got));
+      if (tail->size() > kTailBytesMax) tail->erase(0, tail->size() - kTailBytesMax);
+    }
+  }
+
+ private:
+  const int fd_ = memfd_create("output", MFD_CLOEXEC);
+  off_t offset_ = 0;
+};
 
 }  // namespace
 
@@ -57,12 +91,17 @@ Result<int> ParseSignal(const std::string& name) {
 }
 
 Result<int> RunUntilStopped(const std::vector<std::string>& words,
-                            const std::vector<std::string>& variables) {
-  KEEL_ASSIGN_OR_RETURN(const pid_t pid, SpawnInSession(words, variables));
+                            const std::vector<std::string>& variables, std::string* output) {
+  std::optional<OutputFile> file;
+  if (output != nullptr && file.emplace().fd() < 0) return ErrnoStatus(errno, "memfd_create");
+  KEEL_ASSIGN_OR_RETURN(
+      const pid_t pid,
+      SpawnInSession(words, variables, file ? file->fd() : SpawnOptions::kInherited));
   while (!interrupt::StopRequested()) {
     int status = 0;
     const pid_t ended = waitpid(pid, &status, WNOHANG);
     if (ended < 0) return ErrnoStatus(errno, words[0]);
+    if (file.has_value()) file->PassOn(output);
     if (ended == pid) return ExitCodeOfStatus(status);
     std::this_thread::sleep_for(kChildPollInterval);
   }

@@ -18,9 +18,11 @@ namespace keel::ctl {
 // Parses "HUP" or "SIGHUP".
 [[nodiscard]] Result<int> ParseSignal(const std::string& name);
 // Runs a command and returns its exit code. If keelctl must stop first, it kills the command's
-// processes and returns CANCELLED. `variables` are NAME=VALUE.
+// processes and returns CANCELLED. `variables` are NAME=VALUE. If `output` is given, it gets the
+// end of what the command has printed.
 [[nodiscard]] Result<int> RunUntilStopped(const std::vector<std::string>& words,
-                                          const std::vector<std::string>& variables);
+                                          const std::vector<std::string>& variables,
+                                          std::string* output = nullptr);
 
 class Supervisor {
  public:

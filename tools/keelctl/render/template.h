@@ -48,6 +48,8 @@ struct Function {
 Status CheckCount(const Function& function, size_t count);
 // Checks the kinds of the arguments, and runs the function.
 [[nodiscard]] Result<schema::Value> CallFunction(const Function& function, const Call& call);
+// Returns whether the function `service` lists an instance with this address.
+[[nodiscard]] bool IsHostAndPort(const std::string& address);
 [[nodiscard]] bool IsTruthy(const schema::Value& value);
 // Returns a value as a template prints it: lists and maps as JSON.
 [[nodiscard]] std::string TextOf(const schema::Value& value);

@@ -97,14 +97,6 @@ Returned GetVariable(const Call& call) {
 
 // ---- services ----
 
-// An instance chooses its own address. Any other text there could break a proxy's configuration,
-// or add to it.
-bool IsHostAndPort(const std::string& address) {
-  static const RE2 pattern(R"((?:\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5}))");
-  std::string port;
-  return RE2::FullMatch(address, pattern, &port) && ParseNumber<uint16_t>(port).value_or(0) != 0;
-}
-
 Returned ListService(const Call& call) {
   KEEL_ASSIGN_OR_RETURN(const auto instances, call.source.service(TextAt(call, 0)));
   Value list = Value::List({});
@@ -338,6 +330,14 @@ std::string LettersOf(const Function& function) {
 }
 
 }  // namespace
+
+// An instance chooses its own address. Any other text there could break a proxy's configuration,
+// or add to it.
+bool IsHostAndPort(const std::string& address) {
+  static const RE2 pattern(R"((?:\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5}))");
+  std::string port;
+  return RE2::FullMatch(address, pattern, &port) && ParseNumber<uint16_t>(port).value_or(0) != 0;
+}
 
 const Function* FindFunction(std::string_view name) {
   const auto* found = std::ranges::find(kFunctions, name, &Function::name);

@@ -25,6 +25,7 @@ namespace keel::client::internal {
                                                    const ConfigValues& values);
 // The error names the key, but not its value, which may be a secret.
 [[nodiscard]] Status ValueDoesNotFit(const std::string& key);
+[[nodiscard]] Status ValueHasKeysBelow(const std::string& key);
 
 // Returns the field at `path`, and creates it if it is missing.
 inline nlohmann::json& FieldAt(nlohmann::json* root, const std::vector<std::string>& path) {
@@ -86,6 +87,12 @@ Result<T> DecodeConfig(const std::string& prefix, const ConfigValues& values) {
       const std::vector<std::string> path = FieldPathOf(name, values);
       nlohmann::json value = text;
       const std::optional<nlohmann::json> as_text = TryField<T>(defaults, path, value);
+      // A key without a field comes back as null.
+      const auto below = values.lower_bound(name + "/");
+      if (below != values.end() && below->first.starts_with(name + "/") &&
+          !(as_text && as_text->is_null())) {
+        return ValueHasKeysBelow(prefix + name);
+      }
       // As in the other languages, a string must be UTF-8. ConfigInfo::raw has any bytes.
       if (as_text && as_text->is_string() && !IsUtf8(text)) return ValueDoesNotFit(prefix + name);
       if (!as_text) {

@@ -1,6 +1,7 @@
 // render: keeps files and the environment of a program in step with keys, releases and services.
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "base/text.h"
@@ -39,7 +40,9 @@ class Renderer {
         waiter_([this] { return interrupt::StopRequested() || installer_.PollExit(); }),
         services_(client_, context->flags().Text("cache-directory")),
         cache_(RenderCacheOf(plan_, context->flags())),
-        cached_(cache_.Read()) {
+        cached_(cache_.Read()),
+        may_use_cache_(cached_.has_value()) {
+    if (cached_.has_value()) good_ = client::GoodVersions::FromCache(*cached_);
     if (!plan_.prefix.empty()) releases_.emplace(client_, plan_.prefix, plan_.instance);
   }
 
@@ -49,6 +52,7 @@ class Renderer {
       client::Snapshot snapshot(client_, &waiter_, {.timeout = ReadTimeout()});
       const Round round = RenderFromCluster(&snapshot);
       const bool has_used_cache = MayUseCache(round) && RenderFromCache(round.result.status);
+      if (round.has_failed_check) StartWithExistingFiles();
       if (const auto code = installer_.PollExit()) return *code;
       if (interrupt::StopRequested()) return EndAfterSignal(round.result);
       const Outcome outcome = round.result.outcome;
@@ -97,7 +101,7 @@ class Renderer {
   // If there is a cache, the start does not wait long for the cluster.
   [[nodiscard]] client::Milliseconds ReadTimeout() const {
     const client::Milliseconds usual = client::Kv(client_).view().timeout;
-    const bool has_cache = cached_.has_value() && !running_.has_value();
+    const bool has_cache = may_use_cache_ && !running_.has_value();
     return has_cache || usual.count() == 0 ? client::kStartTimeout : usual;
   }
 
@@ -106,29 +110,54 @@ class Renderer {
     Result<std::vector<client::Offer>> offers = std::vector<client::Offer>(1);
     if (releases_.has_value()) offers = releases_->ReadOffers(snapshot);
     if (!offers.ok()) return {.result = {Outcome::kNotRead, offers.status()}};
+    good_.DropCandidateUnlessIn(*offers);
+    // A promotion counts even while the check fails for another reason, such as a service.
+    if (running_.has_value() && running_->version == offers->back().version)
+      good_.Accept(offers->back());
+    SaveCache();
     Round round;
     for (const client::Offer& offer : *offers) {
       round.result = releases_.has_value() && offer.values.empty()
                          ? Attempt{Outcome::kRejected, releases_->NoKeys()}
-                         : Try(offer, snapshot, /*from_cache=*/false);
+                         : Try(offer, snapshot);
+      if (round.result.outcome == Outcome::kInstalled) {
+        good_.Accept(offer);
+        SaveCache();
+      }
       if (round.result.outcome != Outcome::kRejected) return round;
       if (round.result.status.code() == Code::kAborted) round.has_failed_check = true;
       if (round.rejected.has_value()) continue;
       round.rejected = {offer.version, std::string(round.result.status.message())};
     }
-    // The last good version stays, but services and other keys must still reach the files.
-    if (running_.has_value() &&
-        std::ranges::count(*offers, running_->version, &client::Offer::version) == 0) {
-      const Attempt kept = Try(client::Offer(*running_), snapshot, from_cache_);
-      if (kept.status.code() == Code::kAborted) round.has_failed_check = true;
-      if (kept.outcome == Outcome::kNotRead || kept.outcome == Outcome::kNotWritten)
-        round.result = kept;
-    }
+    if (running_.has_value()) FallBack(*offers, snapshot, &round);
     return round;
   }
 
+  // Renders the last good version again, because services and other keys must still reach the
+  // files. A candidate that is no longer on offer stays only if the promoted version cannot return.
+  void FallBack(const std::vector<client::Offer>& offers, client::Snapshot* snapshot,
+                Round* round) {
+    const auto is_offered = [&](const client::Offer& version) {
+      return std::ranges::count(offers, version.version, &client::Offer::version) != 0;
+    };
+    if (is_offered(*running_)) return;
+    std::vector<client::Offer> versions = {*running_};
+    if (good_.promoted && good_.promoted->version != running_->version &&
+        !is_offered(*good_.promoted)) {
+      versions.insert(versions.begin(), *good_.promoted);
+    }
+    for (const client::Offer& version : versions) {
+      const Attempt attempt = Try(version, snapshot);
+      if (attempt.status.code() == Code::kAborted) round->has_failed_check = true;
+      if (attempt.outcome == Outcome::kRejected) continue;
+      if (attempt.outcome != Outcome::kInstalled) round->result = attempt;
+      SaveCache();
+      return;
+    }
+  }
+
   [[nodiscard]] bool MayUseCache(const Round& round) const {
-    if (!cached_.has_value() || running_.has_value() || interrupt::StopRequested()) return false;
+    if (!may_use_cache_ || running_.has_value() || interrupt::StopRequested()) return false;
     return round.result.outcome == Outcome::kRejected ||
            (round.result.outcome == Outcome::kNotRead &&
             !client::IsLastingFailure(round.result.status));
@@ -136,23 +165,42 @@ class Renderer {
 
   bool RenderFromCache(const Status& cause) {
     context_.terminal().Note("starting from the cache: " + std::string(cause.message()));
-    const Attempt attempt = Try(client::Offer::FromCache(*cached_), nullptr, /*from_cache=*/true);
-    cached_.reset();
-    if (attempt.outcome == Outcome::kInstalled) return true;
-    context_.terminal().Note("cannot use the cache: " + std::string(attempt.status.message()));
+    may_use_cache_ = false;
+    Status status = NotFound("it has only a candidate that is no longer on offer");
+    for (const client::Offer& version : good_.InOrder()) {
+      // The newest lists are better, unless they have an instance that the check refuses.
+      for (const bool uses_cached_lists : {false, true}) {
+        status = Try(version, nullptr, uses_cached_lists).status;
+        if (status.ok()) return true;
+      }
+    }
+    context_.terminal().Note("cannot use the cache: " + std::string(status.message()));
     return false;
   }
 
+  // One bad registration must not keep a proxy from starting.
+  void StartWithExistingFiles() {
+    if (is_once_ || running_.has_value() || plan_.program.empty() ||
+        !plan_.variable_prefixes.empty() || interrupt::StopRequested() ||
+        std::exchange(has_tried_existing_files_, true)) {
+      return;
+    }
+    if (installer_.StartWithExistingFiles().ok())
+      context_.terminal().Note("started with the existing files");
+  }
+
   // Renders and installs one version. Without a snapshot, all other data comes from the cache.
-  Attempt Try(const client::Offer& config, client::Snapshot* snapshot, bool from_cache) {
+  Attempt Try(client::Offer config, client::Snapshot* snapshot, bool uses_cached_lists = false) {
     const bool is_live = snapshot != nullptr;
+    const bool from_cache = config.from_cache || !is_live;
     RenderInputs inputs({.prefix = plan_.prefix,
                          .config = &config,
                          .snapshot = snapshot,
                          .cached = is_live ? nullptr : &*cached_,
                          .services = &services_,
                          .service_timeout = is_live ? ReadTimeout() : client::Milliseconds(0),
-                         .needs_fresh_lists = is_live && (!running_.has_value() || from_cache_)});
+                         .needs_fresh_lists = is_live && (!running_.has_value() || from_cache_),
+                         .uses_cached_lists = uses_cached_lists});
     const Result<RenderOutput> output = RenderAll(
         plan_, {.get = [&](const std::string& key) { return inputs.Get(key); },
                 .list = [&](const std::string& prefix) { return inputs.List(prefix); },
@@ -161,11 +209,15 @@ class Renderer {
                 .from_cache = from_cache});
     if (!inputs.failure().ok()) return {Outcome::kNotRead, inputs.failure()};
     if (!output.ok()) return {Outcome::kRejected, output.status()};
+    for (const std::string& warning : inputs.warnings()) {
+      if (!warnings_.contains(warning)) context_.terminal().Note(warning);
+    }
+    warnings_ = inputs.warnings();
     const Status status = installer_.Install(
         *output, {.revision = is_live ? snapshot->revision() : Revision(), .is_cache = from_cache});
     if (status.code() == Code::kAborted) return {Outcome::kRejected, status};
     if (!status.ok()) return {Outcome::kNotWritten, status};
-    if (is_live) cache_.Write(inputs.ToCache());
+    if (is_live) cached_ = inputs.read();
     if (std::exchange(from_cache_, from_cache) && !from_cache) {
       context_.terminal().Note("no longer using the cache: the data comes from the cluster");
     }
@@ -174,8 +226,12 @@ class Renderer {
                                std::string(config.is_candidate ? "candidate " : "version ") +
                                config.version + " of " + plan_.prefix);
     }
-    running_ = config;
+    running_ = std::move(config);
     return {};
+  }
+
+  void SaveCache() {
+    if (cached_.has_value()) cache_.Write(good_.ToCache(*cached_));
   }
 
   // Prints each problem once.
@@ -241,13 +297,17 @@ class Renderer {
   ServiceLists services_;
   std::optional<client::ReleaseClient> releases_;  // with --prefix
   client::CacheFile cache_;
-  // The contents of the cache at the start, until they were tried.
+  // The other keys and the lists with which the files have last passed, at first from the cache.
   std::optional<client::CacheFile::Entries> cached_;
+  bool may_use_cache_;
+  bool has_tried_existing_files_ = false;
+  client::GoodVersions good_;
   // The version in the files, once there is one.
   std::optional<client::Offer> running_;
   bool from_cache_ = false;
   std::optional<client::Rejection> rejected_;
   std::string last_problem_;
+  std::set<std::string> warnings_;  // of the last output
 };
 
 }  // namespace

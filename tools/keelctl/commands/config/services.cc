@@ -11,6 +11,8 @@
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/output/table.h"
+#include "tools/keelctl/render/template.h"
+#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {
@@ -73,12 +75,18 @@ Result<client::ServiceInstance> ReadInstanceToRegister(const Context& context) {
     return InvalidArgument(
         "services register needs a name and an address, such as: orders 10.0.0.7:8080");
   }
+  const std::string& address = context.words()[1];
+  if (!templates::IsHostAndPort(address) || address.starts_with("0.0.0.0:") ||
+      address.starts_with("[::]:")) {
+    return InvalidArgument(
+        "invalid address " + Quote(address) +
+        ": want the HOST:PORT at which callers reach the instance, such as 10.0.0.7:8080");
+  }
   const int64_t weight = context.flags().Integer("weight");
   if (weight < 0 || weight > client::ServiceInstance::kWeightMax) {
     return InvalidArgument("invalid --weight " + std::to_string(weight) + ": want 0 to 10000");
   }
-  client::ServiceInstance instance{.address = context.words()[1],
-                                   .weight = static_cast<int>(weight)};
+  client::ServiceInstance instance{.address = address, .weight = static_cast<int>(weight)};
   for (const std::string& label : context.flags().All("label")) {
     KEEL_RETURN_IF_ERROR(client::AddLabels(label, &instance.labels));
   }

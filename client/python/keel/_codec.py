@@ -122,22 +122,25 @@ def _expect(value: Any, *kinds: type) -> Any:
     return value
 
 
-def from_json(value: Any, hint: Any) -> Any:
-    """Converts parsed JSON to the type of a hint."""
+def from_json(value: Any, hint: Any, strict: bool = False) -> Any:
+    """Converts parsed JSON to the type of a hint. With `strict`, null is no empty list or dict."""
     kind, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+    convert = functools.partial(from_json, strict=strict)
     if kind in UNIONS:
         if value is None and type(None) in arguments:
             return None
         for option in arguments[:-1]:
             try:
-                return from_json(value, option)
+                return convert(value, option)
             except (TypeError, ValueError):
                 continue
-        return from_json(value, arguments[-1])
+        return convert(value, arguments[-1])
     if kind is typing.Literal and (type(value), value) not in [(type(a), a) for a in arguments]:
         raise ValueError(f"want one of {arguments}")
     if kind is Any or kind is object or not isinstance(kind, type):
         return value
+    if strict and value is None and kind is not type(None):
+        raise TypeError("only an optional field takes null")
     if hasattr(kind, "model_validate_json"):
         return kind.model_validate_json(json.dumps(value))
     if dataclasses.is_dataclass(kind):
@@ -145,20 +148,20 @@ def from_json(value: Any, hint: Any) -> Any:
         # versions of a program work together.
         fields = find_fields(kind)
         known = {name: each for name, each in _expect(value, dict).items() if name in fields}
-        return kind(**{name: from_json(each, fields[name]) for name, each in known.items()})
+        return kind(**{name: convert(each, fields[name]) for name, each in known.items()})
     if kind in SEQUENCES:
         # Go writes an empty slice or map as null.
         items = [] if value is None else _expect(value, list)
         if kind is tuple and arguments and arguments[-1] is not ...:
             if len(items) != len(arguments):
                 raise ValueError(f"want {len(arguments)} items, but found {len(items)}")
-            return tuple(map(from_json, items, arguments))
-        items = [from_json(each, arguments[0] if arguments else Any) for each in items]
+            return tuple(map(convert, items, arguments))
+        items = [convert(each, arguments[0] if arguments else Any) for each in items]
         return SEQUENCES[kind](items)
     if issubclass(kind, collections.abc.Mapping):
         key_hint, item_hint = arguments or (Any, Any)
         return {
-            int(name) if key_hint is int else from_json(name, key_hint): from_json(each, item_hint)
+            int(name) if key_hint is int else convert(name, key_hint): convert(each, item_hint)
             for name, each in ({} if value is None else _expect(value, dict)).items()
         }
     return _from_json_scalar(value, kind)

@@ -87,6 +87,8 @@ class TypesTest(unittest.TestCase):
         for hint, text in [
             *[(hint, "hunter2") for hint in (int, bool, Mode, Literal["a"], Database, list[str])],
             *[(int, text) for text in ("", "1.5", "true", '"5"', "007", "null")],
+            *[(hint, "null") for hint in (list[str], dict[str, int], Database)],
+            (list[list[int]], "[null]"),
             (float, "NaN"),
             (str, b"hunter2\xff"),
             (Union[int, bool], "hunter2"),
@@ -100,14 +102,14 @@ class TypesTest(unittest.TestCase):
                 self.assert_misfit('"shop/a"', build_field, hint, text)
 
     def test_names_become_nested_objects(self):
-        values = {"name": "a", "name/unknown": "1", "db/port": "1", "other/x": b"\xff"}
+        values = {"name": "a", "db/port": "1", "other": "1", "other/x": b"\xff"}
         self.assertEqual(build(Shop, values), Shop("a", Database(port=1), None))
         self.assertEqual(build(Shop, {"name": "", "replica/port": "2"}).replica.port, 2)
         self.assertEqual(build(dict[int, Database], {"1/host": "2"}), {1: Database("2")})
         self.assertEqual(build(Named, {"name": "1.10"}), {"name": "1.10"})
         self.assertEqual(
-            build(dict, {"a": "1", "a/b": "x", "c/d": "[true]", "c/": ""}),
-            {"a": 1, "a/b": "x", "c": {"d": [True], "": ""}},
+            build(dict, {"a": "1", "c/d": "[true]", "c/": ""}),
+            {"a": 1, "c": {"d": [True], "": ""}},
         )
 
     def test_a_wrong_shape_is_a_misfit(self):
@@ -117,6 +119,8 @@ class TypesTest(unittest.TestCase):
             ('"shop/name" must be str', Shop, {"name/x": "1"}),
             ('"shop/replica/port" must be int', Shop, {"name": "", "replica/port": "x"}),
             ('"shop/db" has both', Shop, {"name": "", "db": "1", "db/port": "1"}),
+            ('"shop/name" has both', Shop, {"name": "", "name/x": "1"}),
+            ('"shop/a" has both', dict, {"a": "{}", "a/b": "1"}),
             ("too many levels", dict, {"a/" * 5000: "1"}),
         ]:
             self.assert_misfit(text, build, hint, values)

@@ -42,6 +42,22 @@ class LiveTest(ServerTest):
         self.client.put("app/n", 2)
         self.assertEqual(seen.get(timeout=TIMEOUT_S), {"n": 3})
 
+    def test_only_a_release_that_concerns_the_instance_causes_a_read(self):
+        job = self.client.load_config("app/", dict)._job
+        reading = mock.Mock(revision=10, is_chosen=False)
+
+        def causes_read(key, percent, revision=11):
+            value = b'{"version": "v", "targets": [{"percent": %d}]}' % percent
+            event = mock.Mock(kv=mock.Mock(key=key, value=value, mod_revision=revision))
+            return job._is_outdated(reading, [mock.Mock(take=iter([event, None]).__next__)])
+
+        self.assertFalse(causes_read(b"__keel/releases/app/", 0))
+        self.assertFalse(causes_read(b"app/n", 0, revision=10))
+        self.assertTrue(causes_read(b"__keel/releases/app/", 100))
+        self.assertTrue(causes_read(b"app/n", 0))
+        reading.is_chosen = True
+        self.assertTrue(causes_read(b"__keel/releases/app/", 0))
+
     def test_a_check_may_return_false_and_a_long_reason_is_cut_between_characters(self):
         def check(value):
             if value["n"] == 3:

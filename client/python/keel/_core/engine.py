@@ -63,6 +63,7 @@ class Engine:
         self.watches = WatchStream(self)
         self.leases: set[LeaseKeeper] = set()
         self.jobs: set[asyncio.Task[None]] = set()  # of configs, registrations and resolvers
+        self.known_outage_ends_at = -math.inf  # until then, jobs start without the cluster
         self.is_closing = False
         self.session: Session | None = None
         self.is_etcd = False

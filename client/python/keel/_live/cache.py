@@ -28,33 +28,36 @@ class Cache:
         self._directory = directory and os.path.abspath(directory)
         self._file_name = f"{kind}-{hashlib.sha256(name).hexdigest()[:32]}"
         self._path = os.path.join(self._directory, self._file_name)
-        self._has_warned = False
+        self._saved: object = None  # the document that the file is known to have
+        self.has_failed = False  # whether the last write has
 
     def explain_miss(self) -> str:
         if not self._directory:
             return "there is no cache (set KEEL_CACHE_DIRECTORY to have one)"
         return f"the cache in {self._directory} has no usable copy"
 
-    async def load(self, *, warns: bool = True) -> Any:
+    async def load(self) -> Any:
         """Returns the saved document, or None."""
         try:
             return await run_in_thread(self._read) if self._directory else None
         except FileNotFoundError:
             return None
         except (OSError, ValueError) as error:
-            if warns:
-                log.warning("ignoring the cache file %s: %s", self._path, error)
+            log.warning("ignoring the cache file %s: %s", self._path, error)
             return None
 
     async def save(self, document: object) -> None:
+        """Does nothing if it has just written an equal document."""
+        if not self._directory or document == self._saved:
+            return
+        self._saved = None
         try:
-            if self._directory:
-                await run_in_thread(self._write, document)
-            self._has_warned = False
+            await run_in_thread(self._write, document)
+            self._saved, self.has_failed = document, False
         except (OSError, ValueError) as error:
-            if not self._has_warned:
+            if not self.has_failed:
                 log.warning("cannot write the cache file %s: %s", self._path, error)
-            self._has_warned = True
+            self.has_failed = True
 
     def _checksum(self, body: bytes) -> bytes:
         # With the name in it, the file of one config cannot pass for that of another.

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
+import random
+import time
 import types
 from collections.abc import Mapping
 from typing import Any, Callable, Generic, NamedTuple, TypeVar
 
 from .. import _keys
+from .._core.waiting import ASYNCIO, Signal
+from .._core.watches import Subscription
 from .._errors import (
     ConfigRejectedError,
     InvalidArgumentError,
@@ -22,15 +27,24 @@ from .._store import Store
 from . import tree
 from .cache import Cache
 from .callbacks import Callback, try_in_thread
-from .job import REFUSALS, AsyncHandle, BlockingHandle, Handle, Job, log
+from .job import (
+    REFUSALS,
+    AsyncHandle,
+    BlockingHandle,
+    Handle,
+    Job,
+    choose_reread_s,
+    log,
+    pause_after,
+)
 from .kept_key import KeptKey
 from .releases import Identity, name_version, to_json
 
 T = TypeVar("T")
 
 _REASON_BYTES_MAX = 1000
-# Keys that change all the time are read at most this often.
-_READ_GAP_S = 0.02
+# A pause in this range spreads the reads of many instances, and merges a burst of changes.
+_READ_PAUSE_S = (0.01, 0.05)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -65,12 +79,27 @@ class _Offer(NamedTuple):
     values: dict[bytes, bytes]
     version: str
     is_candidate: bool
+    from_cache: bool = False
 
 
 class _Reading(NamedTuple):
     offers: list[_Offer]  # the preferred one first
     revision: int
     watched: list[bytes | Range]
+    is_chosen: bool  # by a release
+
+
+def _to_cache(offer: _Offer | None) -> dict[str, str] | None:
+    if offer is None:
+        return None
+    return {decode_key(name): decode_key(value) for name, value in offer.values.items()}
+
+
+def _from_cache(texts: dict[str, str] | None, is_candidate: bool) -> _Offer | None:
+    if texts is None:
+        return None
+    values = {to_bytes(name): to_bytes(value) for name, value in texts.items()}
+    return _Offer(values, name_version(values), is_candidate, from_cache=True)
 
 
 def _explain(error: BaseException) -> str:
@@ -108,6 +137,10 @@ class ConfigJob(Job):
         self._identity = Identity(self._prefix, instance, labels)
         self._cache = Cache(cache_directory, "config", self._prefix)
         self._verdicts: dict[str, ConfigVersion[Any] | Rejection] = {}
+        self._release_key = b"__keel/releases/" + self._prefix
+        # The accepted candidate while it is on offer, and the last accepted promoted version.
+        self._candidate: _Offer | None = None
+        self._promoted: _Offer | None = None
         self._has_warned_of_release = False
         self._announced = ""  # the newest version that the program knows of
         self.current: ConfigVersion[Any]
@@ -122,27 +155,65 @@ class ConfigJob(Job):
 
         async def follow() -> None:
             nonlocal reading
-            previous, reading = reading, None
-            if previous is not None:
-                await asyncio.sleep(_READ_GAP_S)
-                await self.wait_for_change(previous.watched, previous.revision)
-            newest = await self._read()
-            await self._take_first_acceptable(newest.offers)
-            if self.current.version != self._announced:
-                self._announced = self.current.version
-                await self._on_change.notify(self.current)
-            report.set_value(self._make_report())
-            reading = newest
+            first, reading = reading, None
+            await self._follow(first or await self._update(report), report)
 
         await self.repeat(follow, "read")
 
+    async def _follow(self, reading: _Reading, report: KeptKey) -> None:
+        """Reads again after each change that concerns this instance, for up to a minute.
+
+        The watches stay open meanwhile, or thousands of instances would open theirs at once.
+        """
+        changed, watched = Signal(), reading.watched
+        ends_at = time.monotonic() + choose_reread_s()
+        with contextlib.ExitStack() as stack:
+            watches = [
+                stack.enter_context(self.watch(keys, reading.revision, changed)) for keys in watched
+            ]
+            while reading.watched == watched and (left_s := ends_at - time.monotonic()) > 0:
+                await ASYNCIO.wait(changed, left_s)
+                await asyncio.sleep(random.uniform(*_READ_PAUSE_S))
+                changed.is_set = False
+                if any(each.error or each.is_paused for each in watches):
+                    break
+                if self._is_outdated(reading, watches):
+                    reading = await self._update(report)
+            errors = [each.error for each in watches]
+        for error in errors:
+            await pause_after(error)
+
+    def _is_outdated(self, reading: _Reading, watches: list[Subscription]) -> bool:
+        """Takes all events. A release that passes this instance by calls for no read."""
+        changes = [event.kv for watch in watches for event in iter(watch.take, None)]
+        return any(
+            kv.key != self._release_key
+            or reading.is_chosen
+            or self._identity.find_candidate(kv.value)
+            for kv in changes
+            if kv.mod_revision > reading.revision
+        )
+
+    async def _update(self, report: KeptKey) -> _Reading:
+        reading = await self._read()
+        await self._take_first_acceptable(reading.offers)
+        if self.current.version != self._announced:
+            self._announced = self.current.version
+            await self._on_change.notify(self.current)
+        report.set_value(self._make_report())
+        return reading
+
     async def _load(self) -> _Reading | None:
         """Finds the first version, in the cluster or else in the cache."""
+        saved = await self._cache.load() or {}
+        self._candidate = _from_cache(saved.get("candidate"), is_candidate=True)
+        self._promoted = _from_cache(saved.get("promoted"), is_candidate=False)
         reading = None
         try:
-            reading = await self.read_at_start(self._prefix, self._read, self._cache)
+            has_cache = bool(self._candidate or self._promoted)
+            reading = await self.read_at_start(self._prefix, self._read, has_cache)
         except REFUSALS as error:
-            raise type(error)(f"cannot load {self.subject}: {error}") from None
+            raise self.explain_refusal(error, "load", "read", self._prefix) from None
         except KeelError as error:
             await self._take_cached(error)
         if reading is not None and not await self._take_first_acceptable(reading.offers):
@@ -154,19 +225,18 @@ class ConfigJob(Job):
 
     async def _take_cached(self, cause: KeelError) -> None:
         miss = self._cache.explain_miss()
-        if (saved := await self._cache.load()) is not None:
-            values = {to_bytes(name): to_bytes(value) for name, value in saved["values"].items()}
-            verdict = await self._judge(_Offer(values, name_version(values), saved["is_candidate"]))
+        for offer in filter(None, (self._candidate, self._promoted)):
+            verdict = await self._judge(offer)
             if isinstance(verdict, ConfigVersion):
                 log.warning("%s starts from its cache: %s", self.subject, cause)
-                self.current = dataclasses.replace(verdict, from_cache=True)
+                self._make_current(offer, verdict)
                 return
             miss = f"the cached version {verdict.version} is rejected: {verdict.reason}"
         raise type(cause)(f"cannot load {self.subject}: {cause}; and {miss}") from None
 
     async def _read(self) -> _Reading:
-        keys, release_key = _keys.prefix(self._prefix), b"__keel/releases/" + self._prefix
-        offers, revision = [], 0
+        keys, release_key = _keys.prefix(self._prefix), self._release_key
+        offers, revision, version = [], 0, None
         watched: list[bytes | Range] = [keys]
         try:
             release, revision = await self.read_key(release_key)
@@ -191,7 +261,7 @@ class ConfigJob(Job):
                 denial,
             )
         offers.append(_Offer(values, name_version(values), is_candidate=False))
-        return _Reading(offers, revision, watched)
+        return _Reading(offers, revision, watched, is_chosen=bool(version))
 
     async def _read_values(self, prefix: bytes, revision: int) -> tuple[dict[bytes, bytes], int]:
         found, revision = await self.read_range(_keys.prefix(prefix), revision)
@@ -201,23 +271,32 @@ class ConfigJob(Job):
     async def _take_first_acceptable(self, offers: list[_Offer]) -> bool:
         """Returns whether there is one."""
         running = self.current if self.ready.is_set else None
-        kept = {offer.version for offer in offers} | {running and running.version}
+        kept = {each.version for each in (*offers, running, self._promoted) if each is not None}
         self._verdicts = {name: each for name, each in self._verdicts.items() if name in kept}
-        rejected = None
+        accepted = rejected = None
         for offer in offers:
             verdict = await self._judge(offer)
-            if isinstance(verdict, Rejection):
-                rejected = rejected or verdict
-                continue
-            state = offer.version, offer.is_candidate
-            if running is None or (running.version, running.is_candidate) != state:
-                texts = {name: decode_key(value) for name, value in verdict.raw.items()}
-                await self._cache.save({"values": texts, "is_candidate": offer.is_candidate})
-            self.current = dataclasses.replace(verdict, is_candidate=offer.is_candidate)
-            self.rejected = rejected
-            return True
+            if isinstance(verdict, ConfigVersion):
+                accepted = offer
+                break
+            rejected = rejected or verdict
+        self._candidate = accepted if accepted and accepted.is_candidate else None
+        if accepted and not accepted.is_candidate:
+            self._promoted = accepted
+        await self._cache.save(
+            {"candidate": _to_cache(self._candidate), "promoted": _to_cache(self._promoted)}
+        )
+        # At the start, `_take_cached` falls back to the promoted version, with a warning.
+        if best := accepted or (self._promoted if running else None):
+            if isinstance(verdict := await self._judge(best), ConfigVersion):
+                self._make_current(best, verdict)
         self.rejected = rejected
-        return False
+        return accepted is not None
+
+    def _make_current(self, offer: _Offer, verdict: ConfigVersion[Any]) -> None:
+        self.current = dataclasses.replace(
+            verdict, is_candidate=offer.is_candidate, from_cache=offer.from_cache
+        )
 
     async def _judge(self, offer: _Offer) -> ConfigVersion[Any] | Rejection:
         if offer.version not in self._verdicts:

@@ -6,22 +6,29 @@ import asyncio
 import atexit
 import contextlib
 import logging
+import math
 import os
+import random
 import threading
 import time
 from collections.abc import Awaitable, Coroutine, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Callable, Generic, TypeVar
+from typing import Any, Callable, Generic, TypeVar
 
 from .. import _proto as pb
 from .._core.methods import RANGE, SCAN
 from .._core.waiting import ASYNCIO, Signal, backoff_s, run_blocking
 from .._core.watches import Subscription
-from .._errors import ClosedError, CompactedError, KeelError, PermissionDeniedError, TlsError
-from .._keys import Range, narrow, to_bounds
+from .._errors import (
+    ClosedError,
+    CompactedError,
+    KeelError,
+    LoginError,
+    PermissionDeniedError,
+    TlsError,
+    UnavailableError,
+)
+from .._keys import Range, decode_key, narrow, to_bounds
 from .._store import Store
-
-if TYPE_CHECKING:
-    from .cache import Cache
 
 log = logging.getLogger("keel")
 
@@ -32,6 +39,8 @@ _Async = TypeVar("_Async", bound="AsyncHandle[Any]")
 
 # A job waits this long for the cluster when it starts, and when it is closed.
 PATIENCE_S = 3.0
+# After a job has waited in vain, those of the same client do not wait for this time.
+_OUTAGE_MEMORY_S = 10.0
 # Waiting does not cure these errors, so they fail the start of a job.
 REFUSALS = (PermissionDeniedError, TlsError)
 _REFUSAL_PAUSE_S = 5.0
@@ -62,6 +71,7 @@ class Job:
         self._ended = Signal()
         self._tasks: set[asyncio.Task[None]] = set()
         self._is_cancelled = False
+        self.cluster_id = 0  # from the last read
 
     async def run(self) -> None:
         """Does the work, and sets `ready`. In a forked child it runs again, with `ready` set."""
@@ -149,11 +159,31 @@ class Job:
                 failures, last_kind = failures + 1, type(error)
                 await asyncio.sleep(_REFUSAL_PAUSE_S if is_refusal else backoff_s(failures))
 
-    async def read_at_start(self, key: bytes, read: Callable[[], Awaitable[T]], cache: Cache) -> T:
+    @property
+    def is_outage_known(self) -> bool:
+        return time.monotonic() < self.engine.known_outage_ends_at
+
+    def remember_outage(self) -> None:
+        self.engine.known_outage_ends_at = time.monotonic() + _OUTAGE_MEMORY_S
+
+    def forget_outage(self) -> None:
+        self.engine.known_outage_ends_at = -math.inf
+
+    def explain_refusal(self, error: KeelError, action: str, need: str, prefix: bytes) -> KeelError:
+        text = f"cannot {action} {self.subject}: {error}"
+        if isinstance(error, PermissionDeniedError) and not isinstance(error, LoginError):
+            text += f'; the user needs the permission {need} for the prefix "{decode_key(prefix)}"'
+        return type(error)(text)
+
+    async def read_at_start(
+        self, key: bytes, read: Callable[[], Awaitable[T]], has_cache: bool
+    ) -> T:
         """Gives the cluster three seconds to answer for the key. The read may take longer.
 
         Without a copy in the cache, a slow cluster also gets the client's usual timeout.
         """
+        if has_cache and self.is_outage_known:
+            raise UnavailableError("the cluster was unavailable a moment ago")
         deadline = time.monotonic() + PATIENCE_S
         errors: list[KeelError] = []
         while (left_s := deadline - time.monotonic()) > 0 or not errors:
@@ -165,13 +195,16 @@ class Job:
             except KeelError as error:
                 errors.append(error)
                 await asyncio.sleep(backoff_s(0))
-        if await cache.load(warns=False) is None:
+        self.remember_outage()
+        if not has_cache:
             return await read()
         raise errors[0]  # The later attempts had too little time to find the cause.
 
     async def read_revision(self, key: bytes, timeout_s: float) -> int:
         request = pb.RangeRequest(key=key, count_only=True)
-        return (await self.engine.call(ASYNCIO, RANGE, request, timeout_s)).header.revision
+        reply = await self.engine.call(ASYNCIO, RANGE, request, timeout_s)
+        self.cluster_id = reply.header.cluster_id
+        return reply.header.revision
 
     async def read_key(self, key: bytes) -> tuple[pb.KeyValue | None, int]:
         """Returns the key if it exists, and the current revision."""
@@ -187,6 +220,8 @@ class Job:
                 key=keys.begin, range_end=keys.end, limit=_PAGE_SIZE, revision=revision
             )
             reply = await self.engine.call(ASYNCIO, SCAN, request, self.engine.settings.timeout_s)
+            self.forget_outage()
+            self.cluster_id = reply.header.cluster_id
             revision = revision or reply.header.revision
             values.update((kv.key, kv.value) for kv in reply.kvs)
             if not reply.more or not reply.kvs:
@@ -217,10 +252,15 @@ class Job:
                 stack.callback(signal.listeners.remove, changed.set)
                 changed.is_set |= signal.is_set
             watches = [stack.enter_context(self.watch(keys, revision, changed)) for keys in watched]
-            await ASYNCIO.wait(changed, _REREAD_S)
+            await ASYNCIO.wait(changed, choose_reread_s())
             errors = [each.error for each in watches]
         for error in errors:
             await pause_after(error)
+
+
+def choose_reread_s() -> float:
+    """The wide range spreads the reads of instances that have started together."""
+    return _REREAD_S * random.uniform(0.5, 1)
 
 
 async def pause_after(watch_error: KeelError | None) -> None:

@@ -81,6 +81,7 @@ class KeptKey:
             lease.ended.set()
             lease.abandon()
             return 0
+        self._job.forget_outage()
         self._written = lease.id, value
         if self._lost_lease is not None:
             self._lost_lease.abandon()

@@ -19,7 +19,7 @@ class RegistrationJob(Job):
     def __init__(
         self, store: Store, name: str, address: str, weight: int, labels: Mapping[str, str] | None
     ) -> None:
-        prefix = to_service_prefix(name)
+        self._prefix = to_service_prefix(name)
         if not isinstance(address, str) or not address:
             raise InvalidArgumentError(
                 f'invalid address {address!r}: want a text such as "10.0.0.7:8080"'
@@ -28,20 +28,23 @@ class RegistrationJob(Job):
             raise InvalidArgumentError(
                 f"invalid weight {weight!r}: want an integer from 0 to {WEIGHT_MAX}"
             )
-        key = prefix + to_bytes(address)
+        key = self._prefix + to_bytes(address)
         instance = Instance(address, weight, {} if labels is None else check_labels(labels))
         super().__init__(store, f"{address} as an instance of {name!r}")
         self._key = KeptKey(self, lambda _: key, encode_instance(instance))
 
     async def run(self) -> None:
-        self.engine.loop.call_later(PATIENCE_S, self._go_on_in_background)
+        wait_s = 0 if self.is_outage_known else PATIENCE_S
+        self.engine.loop.call_later(wait_s, self._go_on_in_background, wait_s)
         try:
             await self._key.run("register")
         except REFUSALS as error:
-            raise type(error)(f"cannot register {self.subject}: {error}") from None
+            raise self.explain_refusal(error, "register", "readwrite", self._prefix) from None
 
-    def _go_on_in_background(self) -> None:
+    def _go_on_in_background(self, waited_s: float) -> None:
         if not self.ready.is_set and not self._key.is_ending:
+            if waited_s:
+                self.remember_outage()
             log.warning("cannot register %s yet, and will keep trying", self.subject)
             self.ready.set()
 

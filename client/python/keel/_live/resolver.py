@@ -9,7 +9,7 @@ from typing import Any, Callable
 from .. import _keys
 from .._core.waiting import ASYNCIO, Signal
 from .._core.watches import Subscription
-from .._errors import KeelError, NoInstanceError
+from .._errors import CompactedError, KeelError, NoInstanceError
 from .._settings import Path
 from .._store import Store
 from .cache import Cache
@@ -63,12 +63,13 @@ class ResolverJob(Job):
         await self.repeat(self._follow, "resolve")
 
     async def _load(self) -> None:
+        saved = await self._cache.load()
         try:
-            await self.read_at_start(self._prefix, self._list, self._cache)
+            await self.read_at_start(self._prefix, self._list, has_cache=saved is not None)
         except REFUSALS as error:
-            raise type(error)(f"cannot resolve {self.subject}: {error}") from None
+            raise self.explain_refusal(error, "resolve", "read", self._prefix) from None
         except KeelError as error:
-            if (saved := await self._cache.load()) is None:
+            if saved is None:
                 miss = self._cache.explain_miss()
                 raise type(error)(f"cannot resolve {self.subject}: {error}; and {miss}") from None
             log.warning("the list of %s comes from the cache: %s", self.subject, error)
@@ -84,6 +85,7 @@ class ResolverJob(Job):
             await self._on_change.notify(list(self.instances))
 
     async def _list(self) -> None:
+        cluster_id = self.cluster_id
         try:
             values, revision = await self.read_range(_keys.prefix(self._prefix))
         except KeelError:
@@ -91,7 +93,7 @@ class ResolverJob(Job):
             raise
         self._registered = {key: decode_instance(value) for key, value in values.items()}
         now = time.monotonic()
-        if self.is_stale and self.ready.is_set:
+        if (self.is_stale or self.cluster_id != cluster_id) and self.ready.is_set:
             self._grace_ends_at = now + _GRACE_S
         await self._publish()
         self._revision, self._confirmed_at = revision, now
@@ -110,9 +112,11 @@ class ResolverJob(Job):
                     continue
                 await ASYNCIO.wait(changed, min(probe_at, self._grace_ends_at or math.inf) - now)
                 changed.is_set = False
-                if self._apply_events(watch) or self._has_grace_ended():
+                if self._apply_events(watch) or self._has_grace_ended() or self._cache.has_failed:
                     await self._publish()
             error = watch.error
+        if isinstance(error, CompactedError):  # A quick restore may show only as that.
+            self._confirmed_at = -math.inf
         await pause_after(error)
 
     def _has_grace_ended(self) -> bool:
@@ -120,12 +124,15 @@ class ResolverJob(Job):
 
     async def _probe(self, known_revision: int) -> int:
         """Asks whether the cluster still works, and returns its revision."""
+        cluster_id = self.cluster_id
         try:
             revision = await self.read_revision(self._prefix, _PROBE_TIMEOUT_S)
         except KeelError:
             revision = 0
-        # A lower revision means that the cluster was restored, which is an outage too.
-        is_sound = revision >= known_revision and not self.is_stale
+        # A lower revision or another id means a restore, which is an outage too.
+        is_sound = (
+            revision >= known_revision and self.cluster_id == cluster_id and not self.is_stale
+        )
         self._confirmed_at = time.monotonic() if is_sound else -math.inf
         return revision
 
@@ -148,8 +155,8 @@ class ResolverJob(Job):
             if (instance := self._registered[key]) is not None:
                 by_address[instance.address] = instance
         instances = [by_address[address] for address in sorted(by_address)]
-        if instances != self.instances or not self.ready.is_set:
-            await self._cache.save([[each.address, each.weight, each.labels] for each in instances])
+        await self._cache.save([[each.address, each.weight, each.labels] for each in instances])
+        if instances != self.instances:
             self._set_instances(instances)
 
     def _set_instances(self, instances: list[Instance]) -> None:

@@ -51,6 +51,10 @@ class _Node:
     def make_child(self, name: str) -> _Node:
         return _Node(self.key + b"/" + name.encode(errors="surrogateescape"))
 
+    def check_shape(self) -> None:
+        if self.value is not None and self.below:
+            raise self.misfit("has both a value and keys below it")
+
     def misfit(self, problem: str) -> MisfitError:
         return MisfitError(f'the key "{self.key.decode(errors="backslashreplace")}" {problem}')
 
@@ -117,6 +121,7 @@ def _parse(data: bytes) -> Any:
 
 
 def _convert(node: _Node, hint: Any) -> Any:
+    node.check_shape()
     kind, arguments = _unwrap(hint)
     if kind is Any or kind is object:
         return _guess(node)
@@ -126,8 +131,6 @@ def _convert(node: _Node, hint: Any) -> Any:
         return _convert_model(node, kind)
     if not _is_object(kind) or (node.value is not None and not node.below):
         return _convert_value(node, hint)
-    if node.value not in (None, b"{}"):
-        raise node.misfit("has both a value and keys below it")
     if dataclasses.is_dataclass(kind):
         return _convert_dataclass(node, kind)
     name_hint, item_hint = arguments or (str, Any)
@@ -135,12 +138,6 @@ def _convert(node: _Node, hint: Any) -> Any:
     hints = typing.get_type_hints(kind) if hasattr(kind, "__required_keys__") else {}
     items = {}
     for name, child in node.split().items():
-        item_kind = _unwrap(hints.get(name, item_hint))[0]
-        if item_kind in (Any, object) and child.value not in (None, b"{}"):
-            # A dict cannot have both under one name, so the keys below get longer names.
-            for path, value in child.below.items():
-                items[f"{name}/{path.decode(errors='surrogateescape')}"] = _guess_value(value)
-            child.below = {}
         items[_convert_name(child, name, name_hint)] = _convert(child, hints.get(name, item_hint))
     for name in sorted(set(getattr(kind, "__required_keys__", ())) - set(items)):
         raise node.make_child(name).misfit("is missing")
@@ -217,7 +214,7 @@ def _read(data: bytes, hint: Any) -> Any:
     for reading in [text] * is_text + [_parse(data)]:
         try:
             if reading is not _INVALID:
-                return from_json(reading, hint if typing.get_args(hint) else kind)
+                return from_json(reading, hint if typing.get_args(hint) else kind, strict=True)
         except Exception:  # Its text may show the value.
             continue
     return _INVALID
@@ -272,6 +269,8 @@ def _find_hints(kind: Any) -> dict[str, Any]:
 def _to_document(node: _Node, hint: Any) -> Any:
     """Returns the JSON for a model. A value stays a text unless its field has a type of JSON."""
     kind, arguments = _unwrap(hint)
+    if kind is not Any:  # Otherwise the model may ignore this key.
+        node.check_shape()
     options = [_unwrap(each) for each in arguments] if kind in UNIONS else [(kind, arguments)]
     objects = [each for each in options if _is_object(each[0])]
     if node.value is None or (node.below and objects):

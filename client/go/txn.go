@@ -23,6 +23,8 @@ type TxnResult struct {
 	Succeeded bool
 	// Revision is the revision of the store after the transaction.
 	Revision int64
+	// ClusterID names the cluster that has answered. A restore may change it.
+	ClusterID uint64
 	// Results has one element for each operation of the list that was executed.
 	Results []OpResult
 
@@ -182,6 +184,7 @@ func txnResultOf(reply *pb.TxnResponse) TxnResult {
 	result := TxnResult{
 		Succeeded: reply.Succeeded,
 		Revision:  reply.Header.GetRevision(),
+		ClusterID: reply.Header.GetClusterId(),
 		Results:   make([]OpResult, len(reply.Responses)),
 		timeMs:    extensionsOf(reply).int(fieldTxnTime),
 	}

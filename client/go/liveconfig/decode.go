@@ -47,6 +47,11 @@ func decodeValues(prefix string, values map[string]string, into any) error {
 // misfit never has the value or the error of a parser, because they may show a secret.
 func (n *node) misfit(t reflect.Type) error {
 	want := t.String()
+	if t.Kind() == reflect.Struct && t.Name() == "" {
+		want = "JSON object"
+	} else if strings.Contains(want, "struct {") {
+		want = t.Kind().String() + " of objects"
+	}
 	if t == reflect.TypeFor[time.Duration]() {
 		want += " with a unit, such as 30s"
 	}
@@ -59,7 +64,27 @@ func (n *node) misfit(t reflect.Type) error {
 	return fmt.Errorf("the value of %q is not a valid %s", n.key, want)
 }
 
+func (n *node) bothError() error {
+	return fmt.Errorf("the key %q has both a value and keys below it", n.key)
+}
+
+// checkShape looks at all levels, for a type that takes them as a whole.
+func (n *node) checkShape() error {
+	if n.hasText && n.children != nil {
+		return n.bothError()
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.children)) {
+		if err := n.children[name].checkShape(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (n *node) decode(v reflect.Value) error {
+	if n.hasText && n.children != nil {
+		return n.bothError()
+	}
 	var fits bool
 	isBytes := v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8
 	switch target := v.Addr().Interface(); {
@@ -93,7 +118,7 @@ func (n *node) decode(v reflect.Value) error {
 		fits = true
 	case isBytes:
 		v.SetBytes([]byte(n.text))
-		fits = !n.isJSON || json.Unmarshal([]byte(n.text), target) == nil
+		fits = !n.isJSON || (!n.isNull() && json.Unmarshal([]byte(n.text), target) == nil)
 	case v.Kind() == reflect.Slice, v.Kind() == reflect.Array:
 		return n.decodeList(v)
 	default:
@@ -102,7 +127,7 @@ func (n *node) decode(v reflect.Value) error {
 	if !fits {
 		return n.misfit(v.Type())
 	}
-	return nil
+	return n.checkShape()
 }
 
 func is[T any](value any) bool {
@@ -120,7 +145,7 @@ func (n *node) asString() (text string, isText bool) {
 	return text, err == nil && !n.isNull()
 }
 
-// asJSON is for types that do not say what they want. Keys below a name hide its own value.
+// asJSON is for types that do not say what they want.
 func (n *node) asJSON() json.RawMessage {
 	if n.children == nil && json.Valid([]byte(n.text)) {
 		return json.RawMessage(n.text)
@@ -144,13 +169,11 @@ func (n *node) part(text json.RawMessage) *node {
 
 func (n *node) decodeList(v reflect.Value) error {
 	var elements []json.RawMessage
-	if json.Unmarshal([]byte(n.text), &elements) != nil || (v.Kind() == reflect.Array && len(elements) != v.Len()) {
+	if json.Unmarshal([]byte(n.text), &elements) != nil || elements == nil || (v.Kind() == reflect.Array && len(elements) != v.Len()) {
 		return n.misfit(v.Type())
 	}
 	if v.Kind() == reflect.Slice {
-		if v.SetZero(); elements != nil {
-			v.Set(reflect.MakeSlice(v.Type(), len(elements), len(elements)))
-		}
+		v.Set(reflect.MakeSlice(v.Type(), len(elements), len(elements)))
 	}
 	for i, element := range elements {
 		if err := n.part(element).decode(v.Index(i)); err != nil {
@@ -160,29 +183,30 @@ func (n *node) decodeList(v reflect.Value) error {
 	return nil
 }
 
-// decodeObject fills a struct or map from the node's own value, and then from the keys below it.
+// decodeObject fills a struct or map from the node's own value, or from the keys below it.
 func (n *node) decodeObject(v reflect.Value) error {
 	var members map[string]json.RawMessage
-	if n.hasText && (json.Unmarshal([]byte(n.text), &members) != nil || (members == nil && v.Kind() == reflect.Struct)) {
+	if n.hasText && (json.Unmarshal([]byte(n.text), &members) != nil || members == nil) {
 		return n.misfit(v.Type())
 	}
-	if v.Kind() == reflect.Map && v.IsNil() && !n.isNull() {
+	if v.Kind() == reflect.Map && v.IsNil() {
 		v.Set(reflect.MakeMap(v.Type()))
 	}
-	parts := map[string]*node{}
+	children := n.children
+	if n.hasText {
+		children = map[string]*node{}
+	}
 	for name, text := range members {
-		parts[name] = n.part(text)
+		children[name] = n.part(text)
 	}
 	decodeMember := decodeField
 	if v.Kind() == reflect.Map {
 		decodeMember = decodeEntry
 	}
-	for _, children := range []map[string]*node{parts, n.children} {
-		// With this order, all instances give the same reason for a rejection.
-		for _, name := range slices.Sorted(maps.Keys(children)) {
-			if err := decodeMember(v, children, name); err != nil {
-				return err
-			}
+	// With this order, all instances give the same reason for a rejection.
+	for _, name := range slices.Sorted(maps.Keys(children)) {
+		if err := decodeMember(v, children, name); err != nil {
+			return err
 		}
 	}
 	return nil

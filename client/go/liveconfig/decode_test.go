@@ -59,7 +59,7 @@ func TestTheFieldDecidesHowAValueIsRead(t *testing.T) {
 		"text": "1.10", "optional": "null", "bytes": "\xff", "number": "7", "limit": "null", "ratio": "1.10", "on": "true",
 		"hidden": "1", "-": "1", "wait": "1m30s", "waits": `["1s"]`, "pair": "[1, 2]", "address": "10.0.0.1", "level": "warn",
 		"since": "2020-01-02T00:00:00Z", "any/a": "007", "any/b": "[1]", "raw": "text", "unknown/key": "\xff",
-		"db": `{"host": "a", "port": 1}`, "db/port": "2", "replicas": `[{"timeout": "2s"}, null]`, "ports/80": "http",
+		"db": `{"host": "a", "port": 2}`, "NUMBER": "x", "ON": "x", "replicas": `[{"timeout": "2s"}, null]`, "ports/80": "http",
 	}), everything{
 		Text: "1.10", Optional: &null, Bytes: []byte{0xff}, Count: 7, Ratio: 1.1, IsOn: true,
 		Wait: 90 * time.Second, Waits: []time.Duration{time.Second}, Pair: [2]int{1, 2}, Address: netip.MustParseAddr("10.0.0.1"),
@@ -73,7 +73,7 @@ func TestAMisfitNamesItsKeyButNotItsValue(t *testing.T) {
 	for _, pair := range [][2]string{
 		{"text", "4242\xff"}, {"number", "4242.5"}, {"number", ""}, {"number", "null"}, {"on", "4242"}, {"db/port", "424242"},
 		{"wait", "4242"}, {"waits", "[4242]"}, {"pair", "[4242]"}, {"address", "4242"}, {"level", "4242x"}, {"since", "4242"},
-		{"db", "4242"}, {"db", "null"}, {"db", `{"host": 4242}`}, {"replicas", `[{"port": "4242"}]`}, {"ports/http", "4242"},
+		{"db", "4242"}, {"db", "null"}, {"waits", "null"}, {"ports", "null"}, {"db", `{"host": 4242}`}, {"replicas", `[{"port": "4242"}]`}, {"ports/http", "4242"},
 	} {
 		err := decodeValues("app/", values{pair[0]: pair[1]}, new(everything))
 		if err == nil || !strings.Contains(err.Error(), `"app/`+pair[0]+`"`) || strings.Contains(err.Error(), "4242") {
@@ -82,6 +82,18 @@ func TestAMisfitNamesItsKeyButNotItsValue(t *testing.T) {
 	}
 	equal(t, decodeValues("app/", values{"text/a/b": "1"}, new(everything)).Error(),
 		`there are keys under "app/text/", but the program wants one value of the type string`)
+}
+
+func TestAKeyWithAValueAndKeysBelowItIsAMisfit(t *testing.T) {
+	for _, name := range []string{"db", "text", "any/a"} {
+		equal(t, decodeValues("app/", values{name: "{}", name + "/port": "1"}, new(everything)).Error(),
+			`the key "app/`+name+`" has both a value and keys below it`)
+	}
+}
+
+func TestAMisfitDoesNotSpellOutAStruct(t *testing.T) {
+	equal(t, decodeValues("app/", values{"db": "x"}, new(struct{ DB struct{ Port int } })).Error(),
+		`the value of "app/db" is not a valid JSON object`)
 }
 
 type base struct{ Shared, Shadowed, Ambiguous, Contested int }

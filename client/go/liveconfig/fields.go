@@ -29,12 +29,12 @@ func (f *field) in(v reflect.Value) reflect.Value {
 	return v
 }
 
-// findField returns the field with this name, or else one whose name differs only in case, or nil.
+// findField returns the field with this name, or else an untagged one that differs only in case, or nil.
 func findField(t reflect.Type, name string) *field {
 	fields := fieldsOf(t)
 	at := slices.IndexFunc(fields, func(f field) bool { return f.name == name })
 	if at < 0 {
-		at = slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.name, name) })
+		at = slices.IndexFunc(fields, func(f field) bool { return !f.isTagged && strings.EqualFold(f.name, name) })
 	}
 	if at < 0 {
 		return nil

@@ -8,16 +8,17 @@
 //
 // # Types
 //
-// Names are split at each slash, so db/port is the field Port of the field DB. Fields are matched as
-// in [encoding/json], with its struct tags. Unknown keys are ignored, and a missing key leaves the
-// zero value. Keys have no types, so the type of the field decides:
+// Names are split at each slash, so db/port is the field Port of the field DB. A field with a json tag has exactly
+// that name; one without ignores case, as in [encoding/json]. Unknown keys are ignored, and a missing key
+// leaves the zero value. A field cannot have both a value and keys below it.
+// Keys have no types, so the type of the field decides:
 //
 //   - A string or []byte gets the value as it is. Only a []byte accepts one that is not UTF-8.
 //   - A [time.Duration] needs a unit, as in 1m30s.
 //   - An [encoding.TextUnmarshaler], such as [net/netip.Addr] or [time.Time], gets the value as its text.
 //   - A struct or map gets the keys below its name, or a value that is a JSON object.
 //   - An empty interface gets the JSON that the value spells, or else the value as a string.
-//   - Any other type gets the value as JSON. Only pointers, slices and maps accept null.
+//   - Any other type gets the value as JSON. Only pointers and interfaces accept null.
 package liveconfig
 
 import (
@@ -88,6 +89,7 @@ type Config[T any] struct {
 	rejected atomic.Pointer[Rejection]
 	// Load uses these verdicts on the versions on offer, and then only the goroutine of the config.
 	candidate, promoted *verdict[T]
+	good                goodVersions[T]
 
 	// mu keeps the goroutine of the config from changing the current version after Close.
 	mu     sync.Mutex
@@ -131,13 +133,14 @@ func Load[T any](ctx context.Context, client *keel.Client, prefix string, option
 }
 
 func (c *Config[T]) start(ctx context.Context) error {
+	c.loadCache()
 	useCache := sync.OnceValue(c.useCache)
 	read := func(ctx context.Context) error {
 		_, err := c.refresh(ctx)
 		return err
 	}
-	if err := follow.Start(ctx, read, useCache); err != nil {
-		return fmt.Errorf("%w (loading the config %s)", err, c.source.prefix)
+	if err := follow.Start(ctx, c.source.client, read, useCache); err != nil {
+		return follow.ExplainStart(err, "loading the config "+c.source.prefix, "read", c.source.prefix)
 	}
 	if c.current.Load() == nil && !useCache() {
 		reason := c.promoted.rejection.Reason

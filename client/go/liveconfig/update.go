@@ -22,6 +22,15 @@ type verdict[T any] struct {
 	rejection *Rejection
 }
 
+// goodVersions has the versions to which an instance can fall back.
+type goodVersions[T any] struct {
+	// The cache has a copy of these.
+	cachedVersions
+	// verdict is nil until the promoted version from the cache is judged.
+	verdict     *verdict[T]
+	isConfirmed bool // The cluster has offered the promoted version to this process.
+}
+
 // follow refreshes the config after each change that concerns the instance, for up to a minute. The
 // watches stay open meanwhile, because thousands of instances would otherwise open theirs at once.
 func (c *Config[T]) follow(ctx context.Context) error {
@@ -81,12 +90,14 @@ func (c *Config[T]) refresh(ctx context.Context) (isNew bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	follow.ForgetOutage(c.source.client)
 	var candidate *verdict[T]
 	var rejection *Rejection
 	if offer.candidate != nil {
 		candidate = c.judge(offer.candidate)
 		c.candidate, rejection = candidate, candidate.rejection
 		if rejection == nil {
+			c.saveCache(offer.candidate)
 			return c.adopt(candidate.snapshot, origin{isCandidate: true}, nil), nil
 		}
 	}
@@ -96,19 +107,30 @@ func (c *Config[T]) refresh(ctx context.Context) (isNew bool, err error) {
 	}
 	c.promoted, c.candidate = c.judge(values), candidate
 	if c.promoted.rejection == nil {
-		return c.adopt(c.promoted.snapshot, origin{}, rejection), nil
-	}
-	if rejection == nil {
+		c.good.Promoted, c.good.verdict, c.good.isConfirmed = values, c.promoted, true
+	} else if rejection == nil {
 		rejection = c.promoted.rejection
+	}
+	c.saveCache(nil)
+	// At the start, useCache falls back to the last good version, with a warning.
+	if c.promoted.rejection == nil || (c.current.Load() != nil && c.hasGoodPromoted()) {
+		return c.adopt(c.good.verdict.snapshot, origin{isCache: !c.good.isConfirmed}, rejection), nil
 	}
 	c.rejected.Store(rejection)
 	return false, nil
 }
 
+func (c *Config[T]) hasGoodPromoted() bool {
+	if c.good.Promoted != nil && c.good.verdict == nil {
+		c.good.verdict = c.judge(c.good.Promoted)
+	}
+	return c.good.verdict != nil && c.good.verdict.rejection == nil
+}
+
 // judge decodes and checks a version, unless it has already done so.
 func (c *Config[T]) judge(values map[string]string) *verdict[T] {
 	version := versionOf(values)
-	for _, known := range []*verdict[T]{c.candidate, c.promoted} {
+	for _, known := range []*verdict[T]{c.candidate, c.promoted, c.good.verdict} {
 		if known != nil && known.snapshot.Version == version {
 			return known
 		}
@@ -146,12 +168,9 @@ func shorten(reason string) string {
 // An origin says where a version has come from.
 type origin struct{ isCandidate, isCache bool }
 
-// adopt saves a version, makes it current, and reports whether it is new.
+// adopt makes a version current, and reports whether it is new.
 func (c *Config[T]) adopt(next Snapshot[T], from origin, rejection *Rejection) bool {
 	next.IsCandidate, next.FromCache = from.isCandidate, from.isCache
-	if !from.isCache {
-		c.cache.Save(cachedVersion{IsCandidate: next.IsCandidate, Values: next.Raw})
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
@@ -162,31 +181,50 @@ func (c *Config[T]) adopt(next Snapshot[T], from origin, rejection *Rejection) b
 	return previous == nil || previous.Version != next.Version
 }
 
-// useCache makes the version in the cache current, and reports whether there is an acceptable one.
-func (c *Config[T]) useCache() bool {
-	var cached cachedVersion
-	if !c.cache.Load(&cached) {
-		return false
+func (c *Config[T]) loadCache() {
+	var cached cachedVersions
+	if c.cache.Load(&cached) {
+		c.good.cachedVersions = cached
 	}
-	v := c.judge(cached.Values)
-	if v.rejection != nil {
-		return false
-	}
-	slog.Warn("keel: starting with the config "+c.source.prefix+" from the cache", "version", v.snapshot.Version)
-	return c.adopt(v.snapshot, origin{isCandidate: cached.IsCandidate, isCache: true}, c.rejected.Load())
 }
 
-// A cachedVersion is the content of the cache.
-type cachedVersion struct {
-	IsCandidate bool
-	Values      binaryMap
+// saveCache gets the accepted candidate that is on offer, or nil.
+func (c *Config[T]) saveCache(candidate binaryMap) {
+	c.good.Candidate = candidate
+	c.cache.Save(c.good.cachedVersions)
+}
+
+// useCache makes a version in the cache current, and reports whether there is an acceptable one.
+func (c *Config[T]) useCache() bool {
+	var v *verdict[T]
+	if c.good.Candidate != nil {
+		v = c.judge(c.good.Candidate)
+	}
+	isCandidate := v != nil && v.rejection == nil
+	if !isCandidate {
+		if !c.hasGoodPromoted() {
+			return false
+		}
+		v = c.good.verdict
+	}
+	slog.Warn("keel: starting with the config "+c.source.prefix+" from the cache", "version", v.snapshot.Version)
+	return c.adopt(v.snapshot, origin{isCandidate: isCandidate, isCache: true}, c.rejected.Load())
+}
+
+// cachedVersions is the content of the cache. Either version may be nil.
+type cachedVersions struct {
+	Candidate binaryMap // the accepted one, while it is on offer
+	Promoted  binaryMap // the last one that was accepted
 }
 
 // A binaryMap has its names and values in Base64 as JSON, which would damage other bytes than UTF-8.
 type binaryMap map[string]string
 
 func (m binaryMap) MarshalJSON() ([]byte, error) {
-	var pairs [][2][]byte
+	if m == nil {
+		return []byte("null"), nil
+	}
+	pairs := [][2][]byte{}
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		pairs = append(pairs, [2][]byte{[]byte(name), []byte(m[name])})
 	}
@@ -196,7 +234,9 @@ func (m binaryMap) MarshalJSON() ([]byte, error) {
 func (m *binaryMap) UnmarshalJSON(data []byte) error {
 	var pairs [][2][]byte
 	err := json.Unmarshal(data, &pairs)
-	*m = binaryMap{}
+	if pairs != nil {
+		*m = binaryMap{}
+	}
 	for _, pair := range pairs {
 		(*m)[string(pair[0])] = string(pair[1])
 	}

@@ -47,20 +47,25 @@ func Register(ctx context.Context, client *keel.Client, name, address string, op
 	}
 	// Strings and numbers cannot fail.
 	value, _ := json.Marshal(record{Addr: address, Weight: instance.Weight, Labels: instance.Labels})
+	isOutageKnown := follow.IsOutageKnown(client)
 	key := leased.Keep(client, leased.Settings{
 		Name:      func(keel.LeaseID) string { return prefix + address },
 		IsWatched: true,
 		Warning:   "keel: cannot register " + address + " for the service " + name,
 	}, string(value))
+	if isOutageKnown && ctx.Err() == nil {
+		return &Registration{key}, nil
+	}
 	select {
 	case err = <-key.Started():
 	case <-time.After(follow.StartTimeout):
+		follow.RememberOutage(client)
 	case <-ctx.Done():
 		err = fmt.Errorf("%w: %w", keel.ErrUnavailable, ctx.Err())
 	}
 	if err != nil {
 		key.Close()
-		return nil, fmt.Errorf("%w (registering for the service %s)", err, name)
+		return nil, follow.ExplainStart(err, "registering for the service "+name, "readwrite", prefix)
 	}
 	return &Registration{key}, nil
 }

@@ -57,8 +57,8 @@ func Resolve(ctx context.Context, client *keel.Client, name string, options ...R
 		client: client, prefix: prefix, cache: cache.Open(settings.cacheDirectory, "service", name),
 		changed: make(chan struct{}, 1),
 	}
-	if err := follow.Start(ctx, t.list, t.useCache); err != nil {
-		return nil, fmt.Errorf("%w (resolving the service %s)", err, name)
+	if err := follow.Start(ctx, client, t.list, t.useCache); err != nil {
+		return nil, follow.ExplainStart(err, "resolving the service "+name, "read", prefix)
 	}
 	running, cancel := context.WithCancel(context.Background())
 	r := &Resolver{name: name, tracker: t, cancel: cancel}

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	keel "keel/client"
@@ -40,12 +41,23 @@ type record struct {
 	Labels   map[string]string `json:",omitempty"`
 }
 
+// parseInstance reads each field by itself, because encoding/json would ignore the case of names.
 func parseInstance(value []byte) (instance Instance, isValid bool) {
-	r := record{Weight: 1}
-	if json.Unmarshal(value, &r) != nil || r.Addr == "" || r.Weight < 0 {
+	var fields map[string]json.RawMessage
+	read := func(name string, into any) bool {
+		return fields[name] == nil || json.Unmarshal(fields[name], into) == nil
+	}
+	var labels map[string]*string
+	instance.Weight = 1
+	if json.Unmarshal(value, &fields) != nil || !read("Addr", &instance.Address) || !read("Weight", &instance.Weight) ||
+		!read("Labels", &labels) || instance.Address == "" || instance.Weight < 0 {
 		return Instance{}, false
 	}
-	return Instance{Address: r.Addr, Weight: min(r.Weight, WeightMax), Labels: r.Labels}, true
+	if slices.Contains(slices.Collect(maps.Values(labels)), nil) || !read("Labels", &instance.Labels) {
+		return Instance{}, false
+	}
+	instance.Weight = min(instance.Weight, WeightMax)
+	return instance, true
 }
 
 // prefixOf returns the prefix of the keys of a service.

@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -38,6 +39,7 @@ type tracker struct {
 	// One goroutine at a time uses these.
 	byKey      map[string]Instance
 	revision   int64 // the highest that the cluster has shown since the last listing
+	clusterID  uint64
 	graceUntil time.Time
 }
 
@@ -66,23 +68,28 @@ func (t *tracker) useCache() bool {
 
 // list reads all keys anew.
 func (t *tracker) list(ctx context.Context) error {
+	result, err := t.client.Commit(ctx, keel.Txn{Then: []keel.Op{keel.OpGet(keel.Prefix(t.prefix))}})
+	if err != nil {
+		t.confirmedAt.Store(nil)
+		return err
+	}
+	follow.ForgetOutage(t.client)
 	var events []keel.Event
-	var revision int64
-	for kv, err := range t.client.List(ctx, t.prefix, keel.RevisionInto(&revision)) {
-		if err != nil {
-			t.confirmedAt.Store(nil)
-			return err
-		}
+	for _, kv := range result.Results[0].KeyValues {
 		events = append(events, keel.Event{KeyValue: kv})
 	}
-	if t.published.Load() != nil && (t.isStale() || revision < t.revision) {
+	if t.published.Load() != nil && (t.isStale() || t.showsRestore(result)) {
 		t.graceUntil = time.Now().Add(gracePeriod)
 	}
-	t.byKey, t.revision = map[string]Instance{}, revision
+	t.byKey, t.revision, t.clusterID = map[string]Instance{}, result.Revision, result.ClusterID
 	// The list must not count as current before it is published.
 	t.apply(events)
 	t.confirm()
 	return nil
+}
+
+func (t *tracker) showsRestore(result keel.TxnResult) bool {
+	return result.Revision < t.revision || result.ClusterID != t.clusterID
 }
 
 // follow lists the keys and applies their changes, until it must list them again.
@@ -101,6 +108,10 @@ func (t *tracker) follow(ctx context.Context) error {
 		case <-graceEnd:
 			t.publish()
 		case batch := <-changes:
+			// A quick restore may show only as a compaction.
+			if errors.Is(batch.Err, keel.ErrCompacted) {
+				t.confirmedAt.Store(nil)
+			}
 			if batch.Err != nil {
 				return batch.Err
 			}
@@ -118,13 +129,14 @@ func (t *tracker) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	result, err := t.client.Commit(ctx, keel.Txn{Then: []keel.Op{keel.OpGet(keel.Key(t.prefix))}})
-	// A lower revision means that the cluster was restored from a backup.
-	if err != nil || result.Revision < t.revision || t.isStale() {
+	if err != nil || t.showsRestore(result) || t.isStale() {
 		t.confirmedAt.Store(nil)
 		return err
 	}
 	t.revision = result.Revision
 	t.confirm()
+	// This repeats a save that has failed.
+	t.cache.Save(t.instances())
 	return nil
 }
 

@@ -41,7 +41,11 @@ func IsOutage(err error) bool {
 // Start calls read until it succeeds, or fails for another reason than an outage. After
 // [StartTimeout] it calls useCache, which reports whether the program can start without the cluster.
 // If not, read gets a last chance with the client's usual timeout, which outlasts an election.
-func Start(ctx context.Context, read func(context.Context) error, useCache func() bool) error {
+// In a known outage, it tries the cache first.
+func Start(ctx context.Context, client *keel.Client, read func(context.Context) error, useCache func() bool) error {
+	if IsOutageKnown(client) && ctx.Err() == nil && useCache() {
+		return nil
+	}
 	limited, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
 	for isInTime := true; isInTime; isInTime = sleep(limited, pauseMin) {
@@ -49,8 +53,11 @@ func Start(ctx context.Context, read func(context.Context) error, useCache func(
 			return err
 		}
 	}
-	if ctx.Err() == nil && useCache() {
-		return nil
+	if ctx.Err() == nil {
+		RememberOutage(client)
+		if useCache() {
+			return nil
+		}
 	}
 	return read(ctx)
 }

@@ -144,6 +144,7 @@ func (k *Key) establish(ctx context.Context) (revision int64, err error) {
 	}
 	// A lease that only seemed to be lost still has the key until this put, so it must stay until then.
 	if revision, err = k.put(ctx); err == nil {
+		follow.ForgetOutage(k.client)
 		k.revokeLost(ctx)
 	}
 	return revision, err

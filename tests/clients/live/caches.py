@@ -9,7 +9,7 @@ import time
 
 from adaptive_timeout import wait_for
 from direct import Gateway, key_range
-from drivers import fails, for_each, run_all
+from drivers import CallError, fails, for_each, run_all
 from live.configs import BAD, ONE, REASON, THREE, TWO, await_report, refusal_of, with_config
 from live.handles import CHANGE_TIMEOUT_S, LiveConfig, Resolver, addresses_of, raw_of
 from live.layout import START_TIMEOUT_S, Prefix, as_bytes, version_of
@@ -177,6 +177,14 @@ def add_user(gateway, name, *prefixes):
     gateway.post("auth/user/grant", user=name, role=name)
 
 
+def denial_of(call):
+    try:
+        call()
+    except CallError as error:
+        return error.message
+    raise AssertionError("the call has succeeded")
+
+
 def an_instance_needs_only_the_permission_for_its_prefix(cluster, drivers):
     endpoint = cluster.members[0].endpoint
     gateway = Gateway(endpoint)
@@ -212,6 +220,10 @@ def an_instance_needs_only_the_permission_for_its_prefix(cluster, drivers):
                     Resolver(client, "orders", **cache)
                 with fails("denied"):
                     client.create("register", service="orders", address=A)
+        if driver.name.startswith(("go", "python")):
+            with driver.open(endpoint, user="stranger", password="password") as client:
+                contains(denial_of(lambda: Resolver(client, "orders")), "services/orders/")
+                contains(denial_of(lambda: client.create("register", service="orders", address=A)), "services/orders/")
 
     for_each(drivers, run)
     outlast_a_missing_permission(gateway, cluster.members[0], drivers)

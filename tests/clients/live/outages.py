@@ -6,6 +6,7 @@ import threading
 import time
 
 from adaptive_timeout import wait_for
+from cluster import Cluster
 from direct import Gateway
 from drivers import for_each
 from live.configs import ONE, THREE, TWO, await_report, with_config
@@ -108,6 +109,23 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
         for live, resolver in followers.values():
             live.await_callbacks(TWO, THREE)
             resolver.await_addresses(B, C)
+
+
+def a_resolver_notices_another_cluster_with_a_higher_revision(cluster, drivers):
+    """The watch goes on without an error, and misses B. Only the id of the cluster shows the restore."""
+    with Cluster(cluster.program, nodes=1) as restored, contextlib.ExitStack() as stack:
+        gateway = Gateway(restored.members[0].endpoint)
+        announce(gateway, "orders", B)
+        announce(cluster.gateway, "orders", A)
+        for _ in range(20):
+            gateway.put("other", "1")
+        resolvers = for_each(drivers, lambda driver: stack.enter_context(
+            Resolver(stack.enter_context(driver.connect(cluster.endpoint)), "orders")))
+        began = time.monotonic()
+        cluster.proxy.switch_to(restored)
+        for resolver in resolvers.values():
+            wait_for("the list has the new instance", lambda resolver=resolver: B in resolver.addresses())
+            check(A in resolver.addresses() or time.monotonic() - began > HOLD_S, "the list keeps its instances after a restore")
 
 
 class Instance:

@@ -55,6 +55,15 @@ public final class KeelClient implements AutoCloseable {
         caller.withTimeoutUs(Time.toUs(Expiry.checkPositive("timeout", timeout))));
   }
 
+  /**
+   * Returns for how long the calls of this client have found the cluster unavailable. It is zero
+   * after an answer, and ten seconds after the last failure. Configs, registrations and resolvers
+   * subtract it from their wait at the start.
+   */
+  public Duration unavailableFor() {
+    return Duration.ofNanos(caller.dispatcher().outage.lengthUs() * 1000);
+  }
+
   /** Reads a key with its metadata. */
   public Optional<KeyValue> get(CharSequence key) {
     return caller.call(Operation.get(values, key));

@@ -26,6 +26,11 @@ public final class Listing implements Iterable<KeyValue> {
     return first.revision();
   }
 
+  /** Returns the id of the cluster that has answered. */
+  public long clusterId() {
+    return first.clusterId();
+  }
+
   /** Returns the keys as a stream. */
   public Stream<KeyValue> stream() {
     return StreamSupport.stream(spliterator(), false);

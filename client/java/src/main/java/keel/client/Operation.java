@@ -73,7 +73,8 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
                   reply.getMore() && count > 0
                       ? range.rest(entries.get(count - 1).binaryKey(), count, revision)
                       : null;
-              return new Page(entries, revision, Optional.ofNullable(rest));
+              return new Page(
+                  entries, revision, Optional.ofNullable(rest), reply.getHeader().getClusterId());
             });
   }
 

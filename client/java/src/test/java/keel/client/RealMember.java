@@ -13,10 +13,15 @@ final class RealMember implements AutoCloseable {
   private final Process process;
 
   RealMember(Path folder, String scheme, String... flags) throws IOException {
+    this(folder, scheme, 0, flags);
+  }
+
+  /** The port 0 selects a free one. */
+  RealMember(Path folder, String scheme, int port, String... flags) throws IOException {
     String peer;
     try (var first = new ServerSocket(0);
         var second = new ServerSocket(0)) {
-      endpoint = scheme + "://127.0.0.1:" + first.getLocalPort();
+      endpoint = scheme + "://127.0.0.1:" + (port != 0 ? port : first.getLocalPort());
       peer = "http://127.0.0.1:" + second.getLocalPort();
     }
     // The time limit ends the member even if this process is killed.

@@ -13,12 +13,14 @@ import com.fasterxml.jackson.databind.exc.InvalidDefinitionException;
 import com.fasterxml.jackson.databind.exc.ValueInstantiationException;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.type.LogicalType;
+import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import com.google.protobuf.ByteString;
 import java.io.IOException;
 import java.io.StringWriter;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.TreeMap;
 import keel.client.internal.live.Json;
 
@@ -31,6 +33,7 @@ final class Binding {
   private static final ObjectMapper MAPPER =
       JsonMapper.builder()
           .addModule(new JavaTimeModule())
+          .addModule(new Jdk8Module())
           .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
           .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
           .disable(MapperFeature.ALLOW_COERCION_OF_SCALARS)
@@ -49,11 +52,24 @@ final class Binding {
   private static final class Node {
     final Map<String, Node> children = new TreeMap<>();
     ByteString value;
-    JavaType type;
+    Slot slot;
+  }
+
+  /** A property, or an element of a list or map. Only an optional one takes JSON's null. */
+  private record Slot(JavaType type, boolean isOptional) {
+    static Slot of(JavaType type) {
+      return type.hasRawClass(Optional.class)
+          ? new Slot(type.containedTypeOrUnknown(0), true)
+          : new Slot(type, isUntyped(type));
+    }
+
+    static Slot ofElement(JavaType container) {
+      return of(isUntyped(container) ? container : container.getContentType());
+    }
   }
 
   /** Throws an IllegalArgumentException with the reason if the keys do not fit. */
-  static <T> T bind(RawConfig raw, Class<T> type) {
+  static <T> T bind(String prefix, RawConfig raw, Class<T> type) {
     if (type == RawConfig.class) {
       return type.cast(raw);
     }
@@ -69,11 +85,11 @@ final class Binding {
     var text = new StringWriter();
     try {
       try (JsonGenerator json = MAPPER.createGenerator(text)) {
-        writeObject(json, root, MAPPER.constructType(type), "");
+        writeObject(json, root, MAPPER.constructType(type), prefix);
       }
       return MAPPER.readValue(text.toString(), type);
     } catch (JsonMappingException e) {
-      throw new IllegalArgumentException(explain(e, root, type));
+      throw new IllegalArgumentException(explain(e, root, prefix, type));
     } catch (IOException e) {
       throw new IllegalArgumentException("a value is too large or too deep for " + type.getName());
     }
@@ -81,13 +97,13 @@ final class Binding {
 
   private static void writeObject(JsonGenerator json, Node node, JavaType type, String path)
       throws IOException {
-    Map<String, JavaType> properties = findProperties(type);
-    JavaType others = isUntyped(type) ? type : type.isMapLikeType() ? type.getContentType() : null;
+    Map<String, Slot> properties = findProperties(type);
+    Slot others = isUntyped(type) || type.isMapLikeType() ? Slot.ofElement(type) : null;
     json.writeStartObject();
     for (var entry : node.children.entrySet()) {
       Node child = entry.getValue();
-      child.type = properties.getOrDefault(entry.getKey(), others);
-      if (child.type != null) {
+      child.slot = properties.getOrDefault(entry.getKey(), others);
+      if (child.slot != null) {
         json.writeFieldName(entry.getKey());
         write(json, child, path + entry.getKey());
       }
@@ -96,23 +112,23 @@ final class Binding {
   }
 
   private static void write(JsonGenerator json, Node node, String name) throws IOException {
-    JavaType type = node.type;
-    boolean isObject = isUntyped(type) || type.isMapLikeType() || !findProperties(type).isEmpty();
-    if (node.value != null && (node.children.isEmpty() || !isObject)) {
-      writeValue(json, node.value, type, name);
-    } else if (!isObject) {
+    JavaType type = node.slot.type();
+    if (node.value != null && !node.children.isEmpty()) {
+      throw new IllegalArgumentException("the key \"" + name + "\" has a value and keys below it");
+    } else if (node.value != null) {
+      writeValue(json, node.value, node.slot, name);
+    } else if (isUntyped(type) || type.isMapLikeType() || !findProperties(type).isEmpty()) {
+      writeObject(json, node, type, name + "/");
+    } else {
       throw new IllegalArgumentException(
           "the key \"%s\" must be one value of the type %s, but has only keys below it"
               .formatted(name, nameOf(type)));
-    } else if (node.value == null || node.value.toStringUtf8().equals("{}")) {
-      writeObject(json, node, type, name + "/");
-    } else {
-      throw new IllegalArgumentException("the key \"" + name + "\" has a value and keys below it");
     }
   }
 
-  private static void writeValue(JsonGenerator json, ByteString value, JavaType type, String name)
+  private static void writeValue(JsonGenerator json, ByteString value, Slot slot, String name)
       throws IOException {
+    JavaType type = slot.type();
     if (type.hasRawClass(byte[].class)) {
       json.writeBinary(value.toByteArray());
       return;
@@ -126,9 +142,11 @@ final class Binding {
             || type.hasRawClass(Character.class);
     JsonNode parsed = isText ? null : Json.parse(value.toByteArray());
     boolean isNumeric = type.isPrimitive() || type.isTypeOrSubTypeOf(Number.class);
-    if (!isText && isNumeric && (parsed.isMissingNode() || parsed.isTextual() || parsed.isNull())) {
-      // Jackson would take "NaN", and would turn null into 0.
-      if (type.isPrimitive() || !parsed.isNull()) {
+    if (!isText) {
+      // Jackson would take "NaN", and would turn null into 0 and an empty text into null.
+      boolean isNoNumber = isNumeric && (parsed.isMissingNode() || parsed.isTextual());
+      boolean isEmpty = value.isEmpty() && !isUntyped(type);
+      if (isNoNumber || isEmpty || hasMisplacedNull(parsed, slot)) {
         throw new IllegalArgumentException(describeMisfit(name, type));
       }
     }
@@ -139,9 +157,29 @@ final class Binding {
     }
   }
 
+  private static boolean hasMisplacedNull(JsonNode json, Slot slot) {
+    if (json.isNull()) {
+      return !slot.isOptional();
+    }
+    if (slot.type().isContainerType()) {
+      for (JsonNode element : json) {
+        if (hasMisplacedNull(element, Slot.ofElement(slot.type()))) {
+          return true;
+        }
+      }
+      return false;
+    }
+    return json.isObject()
+        && findProperties(slot.type()).entrySet().stream()
+            .anyMatch(
+                each ->
+                    json.has(each.getKey())
+                        && hasMisplacedNull(json.get(each.getKey()), each.getValue()));
+  }
+
   /** Returns the properties of a record or bean, and nothing for other types. */
-  private static Map<String, JavaType> findProperties(JavaType type) {
-    Map<String, JavaType> properties = new HashMap<>();
+  private static Map<String, Slot> findProperties(JavaType type) {
+    Map<String, Slot> properties = new HashMap<>();
     boolean isBean =
         !type.isContainerType()
             && !type.isPrimitive()
@@ -151,13 +189,13 @@ final class Binding {
     if (isBean) {
       var config = MAPPER.getDeserializationConfig();
       for (var property : config.introspect(type).findProperties()) {
-        properties.put(property.getName(), property.getPrimaryType());
         var member = property.getPrimaryMember();
-        var aliases =
-            member == null ? null : config.getAnnotationIntrospector().findPropertyAliases(member);
+        var annotations = config.getAnnotationIntrospector();
+        Slot slot = Slot.of(property.getPrimaryType());
+        properties.put(property.getName(), slot);
+        var aliases = member == null ? null : annotations.findPropertyAliases(member);
         if (aliases != null) {
-          aliases.forEach(
-              alias -> properties.put(alias.getSimpleName(), property.getPrimaryType()));
+          aliases.forEach(alias -> properties.put(alias.getSimpleName(), slot));
         }
       }
     }
@@ -169,13 +207,14 @@ final class Binding {
   }
 
   // Jackson's messages quote the value, and its path may continue inside the value.
-  private static String explain(JsonMappingException error, Node root, Class<?> type) {
+  private static String explain(
+      JsonMappingException error, Node root, String prefix, Class<?> type) {
     if (error instanceof InvalidDefinitionException invalid && invalid.getType() != null) {
       return "cannot create a %s: use a record, or a bean with a constructor without arguments"
           .formatted(invalid.getType().getRawClass().getName());
     }
     Node node = root;
-    String name = "";
+    String name = prefix;
     for (JsonMappingException.Reference step : error.getPath()) {
       if (step.getFieldName() == null || (node != root && node.children.isEmpty())) {
         break;
@@ -190,11 +229,11 @@ final class Binding {
     if (error instanceof ValueInstantiationException failure
         && failure.getType().isRecordType()
         && failure.getCause() != null) {
-      return (name.isEmpty() ? "" : name + ": ") + Judge.toReason(failure.getCause());
+      return (node == root ? "" : name + ": ") + Judge.toReason(failure.getCause());
     }
-    return node.type == null
+    return node.slot == null
         ? "the keys do not fit the type " + type.getSimpleName()
-        : describeMisfit(name, node.type);
+        : describeMisfit(name, node.slot.type());
   }
 
   private static String describeMisfit(String name, JavaType type) {

@@ -17,7 +17,8 @@ import keel.client.internal.live.FirstContact;
  * {@code db}. A {@code String} or {@code byte[]} gets the value as it is, and other types parse it
  * as JSON; enums and types such as {@code Duration} also take text without quotes. Jackson's
  * annotations apply. Unknown keys are ignored. A missing key leaves the default of a bean, and null
- * or 0 in a record, unless it is marked {@code @JsonProperty(required = true)}.
+ * or 0 in a record, unless it is marked {@code @JsonProperty(required = true)}. JSON's null fits
+ * only an {@code Optional}.
  *
  * @param <T> the program's type
  */
@@ -30,6 +31,7 @@ public final class ConfigOptions<T> {
   Path cacheDirectory;
   boolean allowsEmpty;
   boolean isOptional;
+  boolean checksEachChange;
   Duration startTimeout = FirstContact.WAIT;
 
   private ConfigOptions(Class<T> type) {
@@ -47,6 +49,15 @@ public final class ConfigOptions<T> {
    */
   public ConfigOptions<T> check(Consumer<? super T> check) {
     this.check = Objects.requireNonNull(check);
+    return this;
+  }
+
+  /**
+   * Runs the check before each change, also before a return to a version that has passed it. This
+   * is for frameworks whose check depends on the running version.
+   */
+  public ConfigOptions<T> checkEachChange() {
+    this.checksEachChange = true;
     return this;
   }
 

@@ -46,6 +46,13 @@ final class Judge<T> {
     verdicts.keySet().retainAll(versions);
   }
 
+  /** Forgets that other versions were acceptable, so that a return to one is checked again. */
+  void forgetAcceptedExcept(String version) {
+    verdicts
+        .entrySet()
+        .removeIf(entry -> entry.getValue().rejection() == null && !entry.getKey().equals(version));
+  }
+
   /** Returns the message of an error, cut between two characters to the size of a report. */
   static String toReason(Throwable error) {
     String message = error.getMessage();
@@ -66,7 +73,7 @@ final class Judge<T> {
               if (raw.entries.isEmpty() && !allowsEmpty) {
                 throw new IllegalArgumentException("there are no keys under " + prefix);
               }
-              value.set(Binding.bind(raw, type));
+              value.set(Binding.bind(prefix, raw, type));
               check.accept(value.get());
             });
     if (failure == null) {

@@ -1,7 +1,6 @@
 package keel.client.config;
 
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
@@ -9,6 +8,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import keel.client.Event;
 import keel.client.KeelClient;
 import keel.client.KeelException;
@@ -44,18 +44,25 @@ public final class LiveConfig<T> implements AutoCloseable {
   private static final String INSTANCES = "__keel/instances/";
   // No event tells of a cluster that was restored to an older revision.
   private static final long REREAD_MS = 60_000;
+  // A release reaches all instances at once, so each waits a random time before it reads.
+  private static final long PAUSE_MS_MIN = 20;
+  private static final long PAUSE_MS_MAX = 200;
 
   private final KeelClient keel;
   private final String prefix;
   private final Identity identity;
   private final Consumer<? super ConfigVersion<T>> onChange;
-  private final CacheFile cache;
+  private final boolean checksEachChange;
+  private final LastGood lastGood;
   private final Worker worker;
   private final Offers offers;
   private final Judge<T> judge;
   private volatile ConfigVersion<T> current;
   private volatile Rejection rejected;
   private volatile KeptKey report;
+  // The first version is saved at the start. This is null if the cluster has not offered it.
+  private Offer firstOffer;
+  private boolean isClosed;
 
   private LiveConfig(KeelClient keel, String prefix, ConfigOptions<T> options) {
     if (!prefix.endsWith("/")) {
@@ -66,7 +73,8 @@ public final class LiveConfig<T> implements AutoCloseable {
     this.prefix = prefix;
     identity = Identity.of(options, System.getenv());
     onChange = options.onChange;
-    cache = new CacheFile(options.cacheDirectory, "config", prefix);
+    checksEachChange = options.checksEachChange;
+    lastGood = new LastGood(new CacheFile(options.cacheDirectory, "config", prefix));
     worker = new Worker("the config " + prefix);
     offers = new Offers(prefix, identity);
     judge = new Judge<>(prefix, options, worker);
@@ -74,28 +82,41 @@ public final class LiveConfig<T> implements AutoCloseable {
 
   /** Does the same as {@link KeelClient#loadConfig(String, ConfigOptions)}. */
   public static <T> LiveConfig<T> load(KeelClient keel, String prefix, ConfigOptions<T> options) {
-    var config = new LiveConfig<>(keel, prefix, options);
-    config.current = config.findFirst(options, config::save);
-    if (config.current.fromCache()) {
-      LOG.warn("The config {} begins with version {}", prefix, config.current);
-    }
-    config.report =
-        new KeptKey(
-            keel,
-            "the report under " + INSTANCES + prefix,
-            lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
-            config.makeReport());
-    config.worker.start("keel-config", config::runRound, config.report::close);
+    LiveConfig<T> config = prepare(keel, prefix, options);
+    config.start();
     return config;
   }
 
   /**
-   * Returns the version with which loading would begin, but does not save, report or follow it.
-   * This is for frameworks that need the config before they can check it completely.
+   * Finds the first version as {@link #load} does, but does not save, report or follow it until
+   * {@link #start}. This is for frameworks in which only the start of the application shows whether
+   * a version is good. A config that was never started needs no close.
    */
-  public static <T> ConfigVersion<T> preview(
+  public static <T> LiveConfig<T> prepare(
       KeelClient keel, String prefix, ConfigOptions<T> options) {
-    return new LiveConfig<>(keel, prefix, options).findFirst(options, version -> {});
+    var config = new LiveConfig<>(keel, prefix, options);
+    config.current = config.findFirst(options);
+    return config;
+  }
+
+  /** Saves, reports and follows a prepared config. It does nothing after a start or a close. */
+  public synchronized void start() {
+    if (report != null || isClosed) {
+      return;
+    }
+    if (firstOffer != null) {
+      lastGood.remember(firstOffer);
+      firstOffer = null;
+    } else if (current.fromCache()) {
+      LOG.warn("The config {} begins with version {}", prefix, current);
+    }
+    report =
+        new KeptKey(
+            keel,
+            "the report under " + INSTANCES + prefix,
+            lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
+            makeReport());
+    worker.start("keel-config", this::runRound, report::close);
   }
 
   /** Returns the version that this instance runs. It never blocks, and works after a close too. */
@@ -114,17 +135,20 @@ public final class LiveConfig<T> implements AutoCloseable {
    */
   @Override
   public void close() {
+    synchronized (this) {
+      isClosed = true;
+    }
     worker.close();
   }
 
-  private ConfigVersion<T> findFirst(ConfigOptions<T> options, Consumer<ConfigVersion<T>> onFound) {
+  private ConfigVersion<T> findFirst(ConfigOptions<T> options) {
     KeelException outage = null;
     try {
       awaitCluster(options);
-      var found = choose(offers.read(keel.withTimeout(FirstContact.CALL_TIMEOUT)).offers());
-      if (found.isPresent()) {
-        onFound.accept(found.get());
-        return found.get();
+      List<Offer> offered = offers.read(keel.withTimeout(FirstContact.CALL_TIMEOUT)).offers();
+      firstOffer = choose(offered).orElse(null);
+      if (firstOffer != null) {
+        return accept(firstOffer, false).orElseThrow();
       }
     } catch (KeelException e) {
       if (FirstContact.isFatal(e)) {
@@ -132,8 +156,8 @@ public final class LiveConfig<T> implements AutoCloseable {
       }
       outage = e;
     }
-    Optional<Offer> cached = cache.read().map(LiveConfig::decodeCache);
-    Optional<ConfigVersion<T>> found = cached.flatMap(offer -> accept(offer, true));
+    List<Offer> cached = lastGood.versions();
+    var found = cached.stream().flatMap(offer -> accept(offer, true).stream()).findFirst();
     if (found.isEmpty() && options.isOptional) {
       found = accept(new Offer(RawConfig.EMPTY, false), false);
     }
@@ -141,7 +165,8 @@ public final class LiveConfig<T> implements AutoCloseable {
       return found.get();
     }
     String fallback =
-        cached
+        cached.stream()
+            .findFirst()
             .map(
                 offer -> "the cache was rejected: " + judge.judge(offer.raw()).rejection().reason())
             .orElse("there is no usable cache");
@@ -159,21 +184,26 @@ public final class LiveConfig<T> implements AutoCloseable {
       FirstContact.await(keel, prefix, options.startTimeout);
     } catch (KeelException.Unavailable e) {
       // If the start depends on the cluster, a slow one gets the longer timeout of the read.
-      if (options.isOptional || cache.read().isPresent()) {
+      if (options.isOptional || !lastGood.versions().isEmpty()) {
         throw e;
       }
     }
   }
 
   /** Returns the first acceptable offer, and notes the first one that is not. */
-  private Optional<ConfigVersion<T>> choose(List<Offer> offered) {
+  private Optional<Offer> choose(List<Offer> offered) {
+    lastGood.dropCandidateUnlessIn(offered);
     Set<String> known = new HashSet<>();
-    offered.forEach(offer -> known.add(offer.raw().version()));
+    offered.forEach(offer -> known.add(offer.version()));
+    lastGood.promoted().ifPresent(offer -> known.add(offer.version()));
     if (current != null) {
       known.add(current.version());
+      if (checksEachChange) {
+        judge.forgetAcceptedExcept(current.version());
+      }
     }
     judge.retain(known);
-    var found = offered.stream().flatMap(offer -> accept(offer, false).stream()).findFirst();
+    var found = offered.stream().filter(offer -> accept(offer, false).isPresent()).findFirst();
     rejected = judge.judge(offered.get(0).raw()).rejection();
     return found;
   }
@@ -186,20 +216,39 @@ public final class LiveConfig<T> implements AutoCloseable {
   private void runRound() {
     Offers.Reading reading = offers.read(keel);
     worker.noteSuccess();
-    choose(reading.offers()).ifPresent(this::adopt);
+    lastGood.retry();
+    Optional<Offer> chosen = choose(reading.offers());
+    if (chosen.isPresent()) {
+      lastGood.remember(chosen.get());
+      accept(chosen.get(), false).ifPresent(this::adopt);
+    } else if (current.isCandidate()) {
+      // The candidate was acceptable, so it is no longer on offer.
+      lastGood
+          .promoted()
+          .flatMap(offer -> accept(offer, lastGood.isPromotedFromCache()))
+          .ifPresent(this::adopt);
+    }
     report.set(makeReport());
     worker.clearWakeups();
     var next = WatchOptions.fromRevision(reading.revision() + 1);
     try (Watch<Event> keys = keel.watch(Range.prefix(prefix), next);
         Watch<Event> release = watchRelease(next)) {
-      wakeOnEvent(keys);
+      wakeOnEvent(keys, event -> true);
       if (release != null) {
-        wakeOnEvent(release);
+        wakeOnEvent(release, event -> reading.isChosen() || isChosenBy(event));
       }
       // The random part keeps many instances from reading at the same moment.
       long waitMs = ThreadLocalRandom.current().nextLong(REREAD_MS * 3 / 4, REREAD_MS);
-      worker.await(Duration.ofMillis(waitMs));
+      if (worker.await(Duration.ofMillis(waitMs))) {
+        long pauseMs = ThreadLocalRandom.current().nextLong(PAUSE_MS_MIN, PAUSE_MS_MAX);
+        worker.pause(Duration.ofMillis(pauseMs));
+      }
     }
+  }
+
+  private boolean isChosenBy(Event release) {
+    return release.type() == Event.Type.PUT
+        && identity.isChosen(prefix, Json.parse(release.entry().bytes()));
   }
 
   private Watch<Event> watchRelease(WatchOptions next) {
@@ -211,9 +260,14 @@ public final class LiveConfig<T> implements AutoCloseable {
     }
   }
 
-  private void wakeOnEvent(Watch<Event> watch) {
+  private void wakeOnEvent(Watch<Event> watch, Predicate<Event> matters) {
     watch
-        .listen(event -> worker.wake())
+        .listen(
+            event -> {
+              if (matters.test(event)) {
+                worker.wake();
+              }
+            })
         .exceptionally(
             error -> {
               worker.wake();
@@ -223,9 +277,6 @@ public final class LiveConfig<T> implements AutoCloseable {
 
   private void adopt(ConfigVersion<T> next) {
     boolean isNew = !next.version().equals(current.version());
-    if (isNew || next.isCandidate() != current.isCandidate()) {
-      save(next);
-    }
     current = next;
     if (isNew) {
       LOG.info("The config {} has changed to version {}", prefix, next);
@@ -246,17 +297,5 @@ public final class LiveConfig<T> implements AutoCloseable {
           .put("reason", rejected.reason());
     }
     return json.toString();
-  }
-
-  // The first byte says whether the version is a candidate.
-  private void save(ConfigVersion<T> version) {
-    byte[] keys = version.raw().encode();
-    byte kind = (byte) (version.isCandidate() ? 'C' : 'P');
-    cache.write(ByteBuffer.allocate(1 + keys.length).put(kind).put(keys).array());
-  }
-
-  private static Offer decodeCache(byte[] bytes) {
-    var keys = ByteBuffer.wrap(bytes, 1, bytes.length - 1);
-    return new Offer(RawConfig.decode(keys), bytes[0] == 'C');
   }
 }

@@ -22,11 +22,16 @@ final class Offers {
   private final String prefix;
   private final Identity identity;
   private boolean hasWarned;
+  private boolean isChosen;
 
-  record Offer(RawConfig raw, boolean isCandidate) {}
+  record Offer(RawConfig raw, boolean isCandidate) {
+    String version() {
+      return raw.version();
+    }
+  }
 
   /** The offers of one revision, in the order in which the instance tries them. */
-  record Reading(List<Offer> offers, long revision) {}
+  record Reading(List<Offer> offers, long revision, boolean isChosen) {}
 
   Offers(String prefix, Identity identity) {
     this.prefix = prefix;
@@ -40,7 +45,7 @@ final class Offers {
         List<Offer> offers = new ArrayList<>();
         readCandidate(keel, promoted.revision()).ifPresent(raw -> offers.add(new Offer(raw, true)));
         offers.add(new Offer(RawConfig.of(prefix, promoted), false));
-        return new Reading(offers, promoted.revision());
+        return new Reading(offers, promoted.revision(), isChosen);
       } catch (KeelException.Compacted e) {
         LOG.debug("A compaction has overtaken the read of {}", prefix);
       }
@@ -53,7 +58,8 @@ final class Offers {
           keel.list(Range.key(RELEASES + prefix).atRevision(revision)).stream()
               .findFirst()
               .map(key -> Json.parse(key.bytes()));
-      if (release.isEmpty() || !identity.isChosen(prefix, release.get())) {
+      isChosen = release.isPresent() && identity.isChosen(prefix, release.get());
+      if (!isChosen) {
         return Optional.empty();
       }
       Listing keys = keel.list(Range.prefix(CANDIDATES + prefix).atRevision(revision));

@@ -22,6 +22,7 @@ final class Call implements Dispatcher.Task {
 
   private final Dispatcher dispatcher;
   private final Dispatcher.Patience patience;
+  private final long startedUs = Time.nowUs();
   private final List<Attempt> running = new ArrayList<>(2);
   private Session.Ticket ticket;
   private boolean hasEnded;
@@ -202,6 +203,9 @@ final class Call implements Dispatcher.Task {
     Outcome outcome = exchange.outcome();
     mayBeExecuted |= outcome == Outcome.UNKNOWN || outcome == Outcome.REPLY_LOST;
     failedAt = exchange.member;
+    if (!outcome.isRefusal() && !exchange.member.refusesTls()) {
+      dispatcher.outage.noteFailure(exchange.startedUs);
+    }
     dispatcher.noteFailure(exchange.member, exchange.status);
     if (deferred != null) {
       if (running.isEmpty()) {
@@ -317,6 +321,14 @@ final class Call implements Dispatcher.Task {
     running.forEach(attempt -> attempt.exchange.cancel());
     running.clear();
     dispatcher.onCallEnd(this);
+    if (error instanceof KeelException.Unavailable) {
+      dispatcher.outage.noteFailure(startedUs);
+    } else if (error == null
+        || error instanceof KeelException.Denied
+        || error instanceof KeelException.Tls) {
+      // A refusal must not pass for an outage, or a cache would hide it.
+      dispatcher.outage.noteAnswer();
+    }
     if (request.kind().writes()) {
       dispatcher.session.release(this, ticket);
     }

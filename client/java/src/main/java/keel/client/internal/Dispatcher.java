@@ -30,6 +30,9 @@ public final class Dispatcher {
   private static final int CALLS_MAX = 100_000;
   private static final long CALLS_BYTES_MAX = 256 << 20;
 
+  /** Any thread may ask for its length. */
+  public final Outage outage = new Outage();
+
   final Loop loop = new Loop();
   final Hedging hedging = new Hedging();
   final Members members;

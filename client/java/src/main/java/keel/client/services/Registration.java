@@ -39,6 +39,11 @@ public final class Registration implements AutoCloseable {
     return new Registration(key);
   }
 
+  /** Returns whether the cluster has accepted the first attempt that has reached it. */
+  public boolean wasAccepted() {
+    return key.wasPut();
+  }
+
   /** Removes the instance at once. Call it before the program stops serving. */
   @Override
   public void close() {

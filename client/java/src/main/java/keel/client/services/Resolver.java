@@ -18,6 +18,7 @@ import keel.client.KeelClient;
 import keel.client.KeelException;
 import keel.client.KeyValue;
 import keel.client.Listing;
+import keel.client.Page;
 import keel.client.Range;
 import keel.client.Watch;
 import keel.client.WatchOptions;
@@ -52,32 +53,49 @@ public final class Resolver implements AutoCloseable {
   private final KeelClient keel;
   private final String prefix;
   private final Consumer<? super List<ServiceInstance>> onChange;
+  private final boolean isOptional;
   private final CacheFile cache;
   private final Worker worker;
+  // It runs the callback, so that a slow one delays neither the list nor the probes.
+  private final Worker notifier;
   private final Picker picker = new Picker();
   private volatile List<ServiceInstance> instances = List.of();
+  // The callback gets a list only after the cache has got it.
+  private volatile List<ServiceInstance> saved;
   private volatile boolean hasFailed;
   private volatile long answeredUs;
 
   // After the start, only the worker uses the following fields.
   private Map<byte[], ServiceInstance> registered = new TreeMap<>(Arrays::compareUnsigned);
   private Watch<Event> watch;
+  private boolean needsFirstWatch;
   private long revision;
+  private long clusterId;
   private long graceEndUs;
+
+  // After the start, only the notifier uses this field.
+  private List<ServiceInstance> notified;
 
   private Resolver(KeelClient keel, String service, ResolverOptions options) {
     this.keel = keel;
     prefix = Layout.prefixOf(service);
     onChange = options.onChange;
+    isOptional = options.isOptional;
     cache = new CacheFile(options.cacheDirectory, "service", prefix);
     worker = new Worker("the list of the service " + service);
+    notifier = new Worker("the callback of the service " + service);
   }
 
   /** Does the same as {@link KeelClient#resolve(String, ResolverOptions)}. */
   public static Resolver start(KeelClient keel, String service, ResolverOptions options) {
     var resolver = new Resolver(keel, service, options);
     resolver.findFirstList();
-    resolver.worker.start("keel-resolver", resolver::runRound, resolver::closeWatch);
+    resolver.saved = resolver.instances;
+    resolver.notified = resolver.instances;
+    if (resolver.onChange != null) {
+      resolver.notifier.start("keel-resolver-callback", resolver::notifyOfChange, () -> {});
+    }
+    resolver.worker.start("keel-resolver", resolver::runRound, resolver::finish);
     return resolver;
   }
 
@@ -110,13 +128,16 @@ public final class Resolver implements AutoCloseable {
    */
   @Override
   public void close() {
+    notifier.stop();
     worker.close();
+    notifier.close();
   }
 
   private void findFirstList() {
     try {
-      FirstContact.await(keel, prefix, FirstContact.WAIT);
+      awaitCluster();
       list();
+      needsFirstWatch = true;
       answeredUs = Time.nowUs();
       show(merge(false));
       save();
@@ -125,28 +146,45 @@ public final class Resolver implements AutoCloseable {
         throw e;
       }
       String outage = "cannot list " + prefix + ": " + e.getMessage();
-      byte[] cached =
-          cache
-              .read()
-              .orElseThrow(
-                  () -> new KeelException.Unavailable(outage + "; there is no usable cache"));
+      Optional<byte[]> cached = cache.read();
+      if (cached.isEmpty() && !isOptional) {
+        throw new KeelException.Unavailable(outage + "; there is no usable cache");
+      }
       List<ServiceInstance> found = new ArrayList<>();
-      for (JsonNode json : Json.parse(cached)) {
+      for (JsonNode json : Json.parse(cached.orElse(new byte[0]))) {
         Layout.decode(json).ifPresent(found::add);
       }
       show(List.copyOf(found));
-      LOG.warn("The resolver begins with its cache, because it {}", outage);
+      String source = cached.isPresent() ? "its cache" : "an empty list";
+      LOG.warn("The resolver begins with {}, because it {}", source, outage);
+    }
+  }
+
+  private void awaitCluster() {
+    try {
+      FirstContact.await(keel, prefix, FirstContact.WAIT);
+    } catch (KeelException.Unavailable e) {
+      // If the start depends on the cluster, a slow one gets the longer timeout of the listing.
+      if (isOptional || cache.read().isPresent()) {
+        throw e;
+      }
     }
   }
 
   private void runRound() {
     try {
+      if (needsFirstWatch) {
+        needsFirstWatch = false;
+        openWatch();
+      }
       // Events count even while the reads fail, so they are taken first.
       takeEvents();
       if (watch == null || isStale() || Time.nowUs() - answeredUs >= PROBE_INTERVAL_US) {
         probe();
       }
     } catch (KeelException.Compacted e) {
+      // A restore may mark all revisions as compacted, and be too quick for a probe to fail.
+      graceEndUs = Time.nowUs() + GRACE_US;
       throw e;
     } catch (KeelException e) {
       hasFailed = true;
@@ -185,15 +223,16 @@ public final class Resolver implements AutoCloseable {
 
   /** Makes a linearizable read, and lists the keys again if the watch cannot be trusted. */
   private void probe() {
-    long current = keel.withTimeout(PROBE_TIMEOUT).page(Range.key(prefix)).revision();
+    cache.retry();
+    Page reply = keel.withTimeout(PROBE_TIMEOUT).page(Range.key(prefix));
+    boolean isRestored = reply.revision() < revision || reply.clusterId() != clusterId;
     // A cluster that was restored lacks the newest registrations, like one after an outage.
-    hasFailed = isStale() || current < revision;
-    revision = current;
+    hasFailed = isStale() || isRestored;
+    revision = reply.revision();
     if (hasFailed || watch == null) {
       closeWatch();
       list();
-      var next = WatchOptions.fromRevision(revision + 1);
-      watch = keel.withTimeout(FirstContact.CALL_TIMEOUT).watch(Range.prefix(prefix), next);
+      openWatch();
     }
     if (isStale()) {
       graceEndUs = Time.nowUs() + GRACE_US;
@@ -210,6 +249,12 @@ public final class Resolver implements AutoCloseable {
     listing.forEach(key -> add(found, key));
     registered = found;
     revision = listing.revision();
+    clusterId = listing.clusterId();
+  }
+
+  private void openWatch() {
+    var next = WatchOptions.fromRevision(revision + 1);
+    watch = keel.withTimeout(FirstContact.CALL_TIMEOUT).watch(Range.prefix(prefix), next);
   }
 
   private static void add(Map<byte[], ServiceInstance> to, KeyValue key) {
@@ -222,7 +267,20 @@ public final class Resolver implements AutoCloseable {
     if (!next.equals(instances)) {
       show(next);
       save();
-      Throwable failure = worker.callProgram(() -> onChange.accept(next));
+      saved = next;
+      if (onChange != null) {
+        notifier.wake();
+      }
+    }
+  }
+
+  private void notifyOfChange() {
+    notifier.await(Duration.ofDays(1));
+    notifier.clearWakeups();
+    List<ServiceInstance> next = saved;
+    if (!next.equals(notified)) {
+      notified = next;
+      Throwable failure = notifier.callProgram(() -> onChange.accept(next));
       if (failure != null) {
         LOG.warn("The callback of the resolver of {} has failed", prefix, failure);
       }
@@ -246,7 +304,12 @@ public final class Resolver implements AutoCloseable {
   private void save() {
     ArrayNode json = Json.newObject().arrayNode();
     instances.forEach(instance -> json.add(Layout.encode(instance)));
-    cache.write(json.toString().getBytes(UTF_8));
+    cache.write(isOptional && json.isEmpty() ? new byte[0] : json.toString().getBytes(UTF_8));
+  }
+
+  private void finish() {
+    notifier.stop();
+    closeWatch();
   }
 
   private void closeWatch() {

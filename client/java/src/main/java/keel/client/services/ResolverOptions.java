@@ -8,7 +8,8 @@ import java.util.function.Consumer;
 /** Collects the options of a {@link Resolver}. Later changes do not affect an existing resolver. */
 public final class ResolverOptions {
   Path cacheDirectory;
-  Consumer<? super List<ServiceInstance>> onChange = instances -> {};
+  Consumer<? super List<ServiceInstance>> onChange;
+  boolean isOptional;
 
   private ResolverOptions() {}
 
@@ -27,8 +28,17 @@ public final class ResolverOptions {
   }
 
   /**
+   * Begins with an empty list if the cluster is unavailable and there is no cache, instead of
+   * failing. Such a resolver needs no file in the cache while its list is empty.
+   */
+  public ResolverOptions optional() {
+    this.isOptional = true;
+    return this;
+  }
+
+  /**
    * Sets the callback for each list after the first. The calls come one at a time and in order, on
-   * the resolver's thread, and may skip lists. An exception is logged, and changes nothing.
+   * a thread of their own, and may skip lists. An exception is logged, and changes nothing.
    */
   public ResolverOptions onChange(Consumer<? super List<ServiceInstance>> onChange) {
     this.onChange = Objects.requireNonNull(onChange);

@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
@@ -57,7 +58,8 @@ class BindingTest {
   }
 
   private static String reason(String... pairs) {
-    return assertThrows(IllegalArgumentException.class, () -> Binding.bind(keys(pairs), Shop.class))
+    return assertThrows(
+            IllegalArgumentException.class, () -> Binding.bind("", keys(pairs), Shop.class))
         .getMessage();
   }
 
@@ -65,6 +67,7 @@ class BindingTest {
   void theTypeOfAPropertyDecidesHowItsValueIsRead() {
     Shop shop =
         Binding.bind(
+            "",
             keys(
                 "release", "1.10",
                 "max_size", "9007199254740993",
@@ -97,7 +100,7 @@ class BindingTest {
 
   @Test
   void aBeanKeepsItsDefaultsForMissingKeys() {
-    Bean bean = Binding.bind(keys("mode", "true", "names/a", "1.10"), Bean.class);
+    Bean bean = Binding.bind("", keys("mode", "true", "names/a", "1.10"), Bean.class);
     assertEquals(
         List.of(7, "true", Map.of("a", "1.10")), List.of(bean.limit, bean.mode, bean.names));
   }
@@ -116,6 +119,34 @@ class BindingTest {
     assertEquals("the key \"db/port\" is missing", reason("db/host", "h"));
     assertEquals("db: the port is reserved", reason("db/port", "1"));
     assertEquals("the key \"db\" has a value and keys below it", reason("db", "1", "db/port", "2"));
+  }
+
+  @Test
+  void nullFitsOnlyAnOptional() {
+    assertEquals(
+        "the value of the key \"db\" does not fit the type Database", reason("db", "null"));
+    assertEquals(reason("db", "null"), reason("db", "{\"port\": null}"));
+    assertEquals(reason("db", "null"), reason("db", "{\"port\": 2, \"host\": null}"));
+    assertEquals(reason("replicas", "7"), reason("replicas", "[null]"));
+    assertEquals(reason("limits/a", "x"), reason("limits/a", "null"));
+    assertEquals(reason("pause", "x"), reason("pause", ""));
+
+    record Spare(Optional<Integer> size, Optional<String> name, Optional<Database> db) {}
+    assertEquals(
+        new Spare(Optional.empty(), Optional.empty(), Optional.empty()),
+        Binding.bind("", keys("size", "null", "db", "null"), Spare.class));
+    assertEquals(
+        new Spare(Optional.of(1), Optional.of("007"), Optional.of(new Database(null, 2))),
+        Binding.bind("", keys("size", "1", "name", "007", "db/port", "2"), Spare.class));
+  }
+
+  @Test
+  void aFieldHasEitherAValueOrKeysBelowIt() {
+    assertEquals(
+        "the key \"db\" has a value and keys below it", reason("db", "{}", "db/port", "2"));
+    assertEquals(
+        "the key \"release\" has a value and keys below it",
+        reason("release", "a", "release/x", "b"));
   }
 
   @Test

@@ -32,6 +32,8 @@ public final class CacheFile {
   private final String name;
   // It is null if there is no cache.
   private final Path path;
+  // It is null unless the last write has failed.
+  private byte[] unwritten;
   private boolean hasWarned;
 
   /** A null directory selects {@code KEEL_CACHE_DIRECTORY}, and without that there is no cache. */
@@ -73,31 +75,39 @@ public final class CacheFile {
     }
   }
 
-  /** Replaces the file atomically. */
+  /** Replaces the file atomically. Empty contents delete it. */
   public void write(byte[] contents) {
     if (path == null) {
       return;
     }
     try {
-      replace(ByteBuffer.allocate(HASH_BYTES + contents.length).put(hash(contents)).put(contents));
+      if (contents.length == 0) {
+        Files.deleteIfExists(path);
+      } else {
+        replace(
+            ByteBuffer.allocate(HASH_BYTES + contents.length).put(hash(contents)).put(contents));
+      }
+      unwritten = null;
       hasWarned = false;
     } catch (IOException e) {
       // The close of a config or resolver interrupts its thread, which fails the write.
       if (!hasWarned && !Thread.currentThread().isInterrupted()) {
         LOG.warn("Cannot write the cache {} of {}: {}", path, name, e.toString());
       }
+      unwritten = contents;
       hasWarned = true;
     }
   }
 
   /** Deletes the file. */
   public void delete() {
-    try {
-      if (path != null) {
-        Files.deleteIfExists(path);
-      }
-    } catch (IOException e) {
-      LOG.warn("Cannot delete the cache {} of {}: {}", path, name, e.toString());
+    write(new byte[0]);
+  }
+
+  /** Repeats the last write or deletion, if that has failed. */
+  public void retry() {
+    if (unwritten != null) {
+      write(unwritten);
     }
   }
 

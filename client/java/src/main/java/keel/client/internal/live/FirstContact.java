@@ -17,13 +17,18 @@ public final class FirstContact {
   private FirstContact() {}
 
   /**
-   * Reads a key until the cluster answers.
+   * Reads a key until the cluster answers. The failures of earlier calls count towards the wait.
    *
    * @throws KeelException.Unavailable if it has not answered after about {@code wait}
    */
   public static void await(KeelClient keel, String key, Duration wait) {
+    Duration left = wait.minus(keel.unavailableFor());
+    if (left.toMillis() <= 0) {
+      throw new KeelException.Unavailable(
+          "the cluster has not answered for " + keel.unavailableFor().toMillis() + " ms");
+    }
     // This counts attempts, not time, because a young JVM may spend seconds on loading classes.
-    for (Duration left = wait; ; left = left.minus(ATTEMPT)) {
+    for (; ; left = left.minus(ATTEMPT)) {
       boolean isLast = left.compareTo(ATTEMPT) <= 0;
       try {
         keel.withTimeout(isLast ? left : ATTEMPT).get(key);

@@ -74,6 +74,11 @@ public final class KeptKey implements AutoCloseable {
     }
   }
 
+  /** Returns whether the first put has succeeded. */
+  public boolean wasPut() {
+    return firstPut.isDone() && firstPut.join() == null;
+  }
+
   /** Revokes the lease, and so deletes the key. */
   @Override
   public void close() {

@@ -49,11 +49,22 @@ public final class Worker {
     wakeups.drainPermits();
   }
 
-  /** Waits for a call of {@link #wake}, or until the time has passed. */
-  public void await(Duration limit) {
+  /** Waits for a call of {@link #wake}, and returns false if the time has passed without one. */
+  public boolean await(Duration limit) {
     checkOpen();
     try {
-      wakeups.tryAcquire(limit.toMillis(), TimeUnit.MILLISECONDS);
+      return wakeups.tryAcquire(limit.toMillis(), TimeUnit.MILLISECONDS);
+    } catch (InterruptedException e) {
+      checkOpen();
+      return true;
+    }
+  }
+
+  /** Waits for this time. Only a close ends the wait earlier. */
+  public void pause(Duration time) {
+    checkOpen();
+    try {
+      Thread.sleep(time.toMillis());
     } catch (InterruptedException e) {
       checkOpen();
     }
@@ -87,15 +98,20 @@ public final class Worker {
     return failure;
   }
 
+  /** Ends the thread, and does not wait for that. */
+  public synchronized void stop() {
+    if (thread != null && thread != Thread.currentThread() && !isClosed && !isInProgram) {
+      thread.interrupt();
+    }
+    isClosed = true;
+  }
+
   /** Ends the thread, and waits for that unless the thread itself calls. */
   public void close() {
     Thread running;
     synchronized (this) {
+      stop();
       running = thread == Thread.currentThread() ? null : thread;
-      if (running != null && !isClosed && !isInProgram) {
-        running.interrupt();
-      }
-      isClosed = true;
     }
     try {
       if (running != null) {

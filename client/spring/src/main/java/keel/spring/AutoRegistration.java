@@ -79,7 +79,12 @@ final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle 
     }
     shutdownDelay = options.shutdownDelay();
     isRunning = true;
-    LOG.info("Registered {} as an instance of {}", registration.getInstanceId(), service);
+    String address = registration.getInstanceId();
+    if (registry.wasAccepted(registration)) {
+      LOG.info("Registered {} as an instance of {}", address, service);
+    } else {
+      LOG.warn("{} becomes an instance of {} as soon as the cluster answers", address, service);
+    }
     context.publishEvent(new InstanceRegisteredEvent<>(this, registration));
   }
 

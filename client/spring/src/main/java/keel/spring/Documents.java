@@ -3,6 +3,7 @@ package keel.spring;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
+import java.io.StringReader;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -17,6 +18,11 @@ import org.springframework.core.env.EnumerablePropertySource;
 import org.springframework.core.env.Profiles;
 import org.springframework.core.env.PropertySource;
 import org.springframework.core.io.ByteArrayResource;
+import org.yaml.snakeyaml.LoaderOptions;
+import org.yaml.snakeyaml.Yaml;
+import org.yaml.snakeyaml.nodes.MappingNode;
+import org.yaml.snakeyaml.nodes.Node;
+import org.yaml.snakeyaml.nodes.Tag;
 
 /** Reads a key such as application.yaml in the way in which Spring reads that file. */
 final class Documents {
@@ -38,7 +44,9 @@ final class Documents {
           properties.put(property, source.getProperty(property));
         }
         // Spring gives this name to YAML that is only a list or a word.
-        if (properties.containsKey("document") || properties.containsKey("document[0]")) {
+        boolean isSuspect =
+            properties.keySet().stream().anyMatch(each -> each.matches("document(\\[0].*)?"));
+        if (isSuspect && !name.endsWith(".properties") && !hasOnlyMappings(text)) {
           throw new IllegalArgumentException(
               "the key \"" + name + "\" must have lines NAME: VALUE");
         }
@@ -59,6 +67,19 @@ final class Documents {
       String place = position.results().map(at -> " at " + at.group()).reduce("", (a, b) -> b);
       throw new IllegalArgumentException("the key \"" + name + "\" has a syntax error" + place);
     }
+  }
+
+  private static boolean hasOnlyMappings(String yaml) {
+    var options = new LoaderOptions();
+    // Spring has accepted the text, with these limits.
+    options.setMaxAliasesForCollections(Integer.MAX_VALUE);
+    options.setCodePointLimit(Integer.MAX_VALUE);
+    for (Node root : new Yaml(options).composeAll(new StringReader(yaml))) {
+      if (!(root instanceof MappingNode) && !Tag.NULL.equals(root.getTag())) {
+        return false;
+      }
+    }
+    return true;
   }
 
   private static ByteArrayResource toResource(String text) {

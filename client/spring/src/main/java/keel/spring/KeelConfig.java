@@ -2,7 +2,8 @@ package keel.spring;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import keel.client.KeelClient;
 import keel.client.KeelException;
 import keel.client.config.Rejection;
@@ -11,9 +12,10 @@ import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.InitializingBean;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.boot.context.event.ApplicationReadyEvent;
+import org.springframework.context.ApplicationEvent;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
-import org.springframework.context.event.ApplicationContextEvent;
 import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.Ordered;
@@ -29,15 +31,15 @@ public final class KeelConfig
         Ordered,
         InitializingBean,
         DisposableBean,
-        ApplicationListener<ApplicationContextEvent> {
+        ApplicationListener<ApplicationEvent> {
   private static final Logger LOG = LoggerFactory.getLogger(KeelConfig.class);
+  private static final long RUNNERS_WAIT_S = 5;
 
   private final ConfigurableApplicationContext context;
   private final KeelClient keel;
   private final BeanDefaults defaults;
   private final List<KeelImport> imports;
-  // Later versions wait for this, because beans that are being created cannot be refreshed.
-  private final CompletableFuture<Void> started = new CompletableFuture<>();
+  private final CountDownLatch startEnded = new CountDownLatch(1);
   // It lets the imports change one at a time, so that each is checked against the others.
   private final Object changeLock = new Object();
   private volatile boolean isStopping;
@@ -95,13 +97,18 @@ public final class KeelConfig
   }
 
   @Override
-  public void onApplicationEvent(ApplicationContextEvent event) {
-    if (event.getApplicationContext() != context) {
+  public void onApplicationEvent(ApplicationEvent event) {
+    if (imports.isEmpty()) {
       return;
     }
-    if (event instanceof ContextRefreshedEvent) {
-      started.complete(null);
-    } else if (event instanceof ContextClosedEvent) {
+    if (event instanceof ApplicationReadyEvent ready && ready.getApplicationContext() == context) {
+      start();
+    } else if (event instanceof ContextRefreshedEvent && event.getSource() == context) {
+      check.warnOfFrozenBeans();
+      var timer = new Thread(this::startDespiteRunners, "keel-start");
+      timer.setDaemon(true);
+      timer.start();
+    } else if (event instanceof ContextClosedEvent && event.getSource() == context) {
       destroy();
     }
   }
@@ -109,8 +116,28 @@ public final class KeelConfig
   @Override
   public void destroy() {
     isStopping = true;
-    started.complete(null);
+    startEnded.countDown();
     imports.forEach(KeelImport::close);
+  }
+
+  /**
+   * Only a successful start shows that the versions are good, so they are saved and reported now.
+   */
+  private synchronized void start() {
+    if (startEnded.getCount() > 0) {
+      startEnded.countDown();
+      imports.forEach(KeelImport::start);
+    }
+  }
+
+  // An application is never ready if one of its runners does its whole work.
+  private void startDespiteRunners() {
+    try {
+      startEnded.await(RUNNERS_WAIT_S, TimeUnit.SECONDS);
+      start();
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
   }
 
   /**
@@ -140,12 +167,9 @@ public final class KeelConfig
                   if (Thread.currentThread() == starter) {
                     check.check(each, next, baseline);
                   } else {
-                    change(each, () -> checkAndApply(each, next));
+                    change(each, next);
                   }
-                },
-                // This has an effect only for a version that was checked earlier, as after an
-                // abort.
-                next -> change(each, () -> refresher.refresh(each, next)));
+                });
         refresher.changeEnvironment(each, first);
         return pending.remove(each);
       } catch (KeelException.InvalidArgument | KeelException.Unavailable e) {
@@ -155,11 +179,10 @@ public final class KeelConfig
     return false;
   }
 
-  private void change(KeelImport changed, Runnable action) {
-    started.join();
+  private void change(KeelImport changed, PropertySet next) {
     synchronized (changeLock) {
       if (!isStopping) {
-        action.run();
+        checkAndApply(changed, next);
         return;
       }
     }
@@ -171,6 +194,7 @@ public final class KeelConfig
   private void checkAndApply(KeelImport changed, PropertySet next) {
     PropertySet running = changed.source.get();
     check.check(changed, next, running);
+    check.checkFrozenBeans(changed, next, running);
     try {
       refresher.refresh(changed, next);
     } catch (RuntimeException e) {
@@ -179,6 +203,9 @@ public final class KeelConfig
         refresher.refresh(changed, running);
       } catch (RuntimeException again) {
         LOG.error("The refresh with the last good version has failed too", again);
+      }
+      if (e instanceof NeedsRestart) {
+        throw e;
       }
       throw new IllegalArgumentException("the refresh failed: " + Problem.describeFailure(e));
     }

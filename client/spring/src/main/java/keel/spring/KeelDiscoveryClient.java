@@ -1,6 +1,7 @@
 package keel.spring;
 
 import java.time.Duration;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -10,6 +11,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import keel.client.KeelException;
 import keel.client.Range;
+import keel.client.internal.Time;
 import keel.client.services.Resolver;
 import keel.client.services.ResolverOptions;
 import org.slf4j.Logger;
@@ -19,20 +21,36 @@ import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 
 /**
- * Answers from one resolver for each service that the application has asked for. The resolvers end
- * with the client. It is thread-safe.
+ * Answers from one resolver for each service that the application has asked for. Only the first
+ * call for a service may wait for the cluster. It is thread-safe.
  */
 final class KeelDiscoveryClient implements DiscoveryClient {
   static final String WEIGHT = "weight";
   static final String SECURE = "secure";
+  // A request may choose the name, so only so many resolvers without instances stay open. The
+  // others are as many as there are services, and must keep their lists through an outage.
+  static final int EMPTY_RESOLVERS_MAX = 32;
 
   private static final Logger LOG = LoggerFactory.getLogger(KeelDiscoveryClient.class);
   private static final Pattern ADDRESS = Pattern.compile("(?:(https?)://)?([^/]+):(\\d{1,5})/?");
   private static final Duration LIST_TIMEOUT = Duration.ofSeconds(2);
 
   private final KeelConnection connection;
-  private final Map<String, Resolver> resolvers = new ConcurrentHashMap<>();
+  private final Map<String, Entry> resolvers = new ConcurrentHashMap<>();
   private volatile List<String> lastServices = List.of();
+
+  private static final class Entry {
+    final Resolver resolver;
+    volatile long usedUs = Time.nowUs();
+
+    Entry(Resolver resolver) {
+      this.resolver = resolver;
+    }
+
+    boolean isEmpty() {
+      return resolver.instances().isEmpty();
+    }
+  }
 
   KeelDiscoveryClient(KeelConnection connection) {
     this.connection = connection;
@@ -45,16 +63,11 @@ final class KeelDiscoveryClient implements DiscoveryClient {
 
   @Override
   public List<ServiceInstance> getInstances(String service) {
-    try {
-      return findResolver(service).instances().stream()
-          // The load balancer would treat the weight 0 as 1.
-          .filter(instance -> instance.weight() > 0)
-          .flatMap(instance -> convert(service, instance))
-          .toList();
-    } catch (KeelException.Unavailable e) {
-      LOG.warn("No instance of the service {} is known: {}", service, e.getMessage());
-      return List.of();
-    }
+    return findResolver(service).instances().stream()
+        // The load balancer would treat the weight 0 as 1.
+        .filter(instance -> instance.weight() > 0)
+        .flatMap(instance -> convert(service, instance))
+        .toList();
   }
 
   /** Returns the last names in an outage, because the application's health depends on this call. */
@@ -71,23 +84,44 @@ final class KeelDiscoveryClient implements DiscoveryClient {
       return lastServices;
     } catch (KeelException e) {
       LOG.debug("Cannot list the services: {}", e.getMessage());
-      return Stream.concat(lastServices.stream(), resolvers.keySet().stream()).distinct().toList();
+      var resolved =
+          resolvers.entrySet().stream()
+              .filter(entry -> !entry.getValue().isEmpty())
+              .map(Map.Entry::getKey);
+      return Stream.concat(lastServices.stream(), resolved).distinct().toList();
     }
   }
 
   // A first call may wait for the cluster, so it holds no lock that other calls need.
   private Resolver findResolver(String service) {
-    if (!resolvers.containsKey(service)) {
-      ResolverOptions options = ResolverOptions.defaults();
+    Entry entry = resolvers.get(service);
+    if (entry == null) {
+      ResolverOptions options = ResolverOptions.defaults().optional();
       if (connection.settings().cacheDirectory() != null) {
         options.cacheDirectory(connection.settings().cacheDirectory());
       }
-      Resolver resolver = connection.client().resolve(service, options);
-      if (resolvers.putIfAbsent(service, resolver) != null) {
-        resolver.close();
+      var created = new Entry(connection.client().resolve(service, options));
+      entry = resolvers.computeIfAbsent(service, unused -> created);
+      if (entry != created) {
+        created.resolver.close();
       }
+      closeSurplusResolvers();
     }
-    return resolvers.get(service);
+    entry.usedUs = Time.nowUs();
+    return entry.resolver;
+  }
+
+  /** Closes the resolvers without instances that were not used for the longest time. */
+  private void closeSurplusResolvers() {
+    // Other threads change the times, so the sort needs a copy of them.
+    record Use(String service, Entry entry, long usedUs) {}
+    resolvers.entrySet().stream()
+        .filter(each -> each.getValue().isEmpty())
+        .map(each -> new Use(each.getKey(), each.getValue(), each.getValue().usedUs))
+        .sorted(Comparator.comparingLong(Use::usedUs).reversed())
+        .skip(EMPTY_RESOLVERS_MAX)
+        .filter(use -> resolvers.remove(use.service(), use.entry()))
+        .forEach(use -> use.entry().resolver.close());
   }
 
   /** Returns nothing for an address without a port, such as that of a Unix socket. */

@@ -1,43 +1,47 @@
 package keel.spring;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.time.Duration;
 import java.util.List;
 import java.util.function.Consumer;
 import keel.client.KeelClient;
+import keel.client.KeelException;
 import keel.client.config.ConfigOptions;
 import keel.client.config.ConfigVersion;
 import keel.client.config.LiveConfig;
 import keel.client.config.RawConfig;
-import keel.client.config.Rejection;
-import keel.client.internal.live.CacheFile;
 import org.springframework.core.env.ConfigurableEnvironment;
 
 /** The state of one imported prefix, from its preview to the end of the application. */
 final class KeelImport {
   private static final Duration SECOND_WAIT = Duration.ofSeconds(1);
+  private static final Duration NO_WAIT = Duration.ofMillis(1);
 
   final KeelPropertySource source;
   private final KeelResource resource;
-  // It names a candidate with which the last start has failed, and the reason.
-  private final CacheFile failureNote;
-  private volatile Rejection failedStart;
+  private final FailedStarts failedStarts;
   private ConfigVersion<RawConfig> previewed;
+  private boolean hasFoundOutage;
   private volatile LiveConfig<RawConfig> live;
 
   private KeelImport(KeelResource resource) {
     this.resource = resource;
     source = new KeelPropertySource(resource.toString(), this, PropertySet.EMPTY);
-    failureNote = new CacheFile(settings().cacheDirectory(), "failure", resource.prefix);
+    failedStarts = new FailedStarts(settings().cacheDirectory(), resource.prefix);
   }
 
-  /** Reads the version with which the application begins, as far as it can be checked so early. */
-  static KeelImport preview(KeelResource resource) {
+  /**
+   * Reads the version with which the application begins, as far as it can be checked so early. It
+   * does not wait for a cluster that another import has just found unavailable.
+   */
+  static KeelImport preview(KeelResource resource, boolean isOutageKnown) {
     var result = new KeelImport(resource);
-    result.takeFailureNote();
+    ConfigOptions<RawConfig> options = result.newOptions(set -> {});
+    if (isOutageKnown) {
+      options.startTimeout(NO_WAIT);
+    }
     try (KeelClient keel = resource.settings.newClient()) {
-      result.previewed = LiveConfig.preview(keel, resource.prefix, result.newOptions(set -> {}));
+      result.previewed = result.avoidFailedVersions(keel, options);
+      result.hasFoundOutage = !keel.unavailableFor().isZero();
     }
     result.source.set(result.parse(result.previewed.raw()));
     return result;
@@ -57,17 +61,28 @@ final class KeelImport {
     return resource.settings;
   }
 
-  /** Loads the config with the complete check, follows it, and returns its first properties. */
-  PropertySet load(KeelClient keel, Consumer<PropertySet> check, Consumer<PropertySet> onChange) {
-    ConfigOptions<RawConfig> options =
-        newOptions(check).onChange(version -> onChange.accept(parse(version.raw())));
+  boolean hasFoundOutage() {
+    return hasFoundOutage;
+  }
+
+  /**
+   * Loads the config with the complete check, and returns its first properties. After {@link
+   * #start}, the check is called for each change, and must apply the version that it accepts.
+   */
+  PropertySet load(KeelClient keel, Consumer<PropertySet> check) {
+    ConfigOptions<RawConfig> options = newOptions(check).checkEachChange();
     // The preview may have waited for the cluster already.
-    if (previewed.fromCache() || previewed.raw().names().isEmpty()) {
+    if (hasFoundOutage) {
       options.startTimeout(SECOND_WAIT);
     }
-    live = keel.loadConfig(resource.prefix, options);
-    failedStart = null;
+    live = LiveConfig.prepare(keel, resource.prefix, options);
     return parse(live.current().raw());
+  }
+
+  /** Saves, reports and follows the config, now that the application has started with it. */
+  void start() {
+    failedStarts.clear();
+    live.start();
   }
 
   KeelConfig.Status status() {
@@ -80,12 +95,9 @@ final class KeelImport {
         live.rejected().orElse(null));
   }
 
-  /** Makes the next start reject the running version, if that is a candidate. */
+  /** Makes the next start reject the running version, if it can take another one. */
   void noteFailedStart(String reason) {
-    ConfigVersion<RawConfig> current = live != null ? live.current() : previewed;
-    if (current.isCandidate()) {
-      failureNote.write((current.version() + " " + reason).getBytes(UTF_8));
-    }
+    failedStarts.add(live != null ? live.current() : previewed, reason);
   }
 
   void close() {
@@ -94,16 +106,25 @@ final class KeelImport {
     }
   }
 
-  // A note counts for one start, because the failure may have had another cause.
-  private void takeFailureNote() {
-    failureNote
-        .read()
-        .map(bytes -> new String(bytes, UTF_8).split(" ", 2))
-        .ifPresent(
-            note -> {
-              failedStart = new Rejection(note[0], note[1]);
-              failureNote.delete();
-            });
+  /**
+   * If no other version is left, it tries them all again: the failures may have had other causes.
+   */
+  private ConfigVersion<RawConfig> avoidFailedVersions(
+      KeelClient keel, ConfigOptions<RawConfig> options) {
+    if (!failedStarts.isEmpty()) {
+      try {
+        ConfigVersion<RawConfig> other =
+            LiveConfig.prepare(keel, resource.prefix, options).current();
+        // An optional import must not lose its promoted keys only because a port was in use.
+        if (!other.raw().names().isEmpty() || failedStarts.hasCandidate()) {
+          return other;
+        }
+      } catch (KeelException.InvalidArgument | KeelException.Unavailable e) {
+        // The next attempt fails too, unless the notes were the only obstacle.
+      }
+      failedStarts.clear();
+    }
+    return LiveConfig.prepare(keel, resource.prefix, options).current();
   }
 
   private PropertySet parse(RawConfig raw) {
@@ -115,10 +136,7 @@ final class KeelImport {
         ConfigOptions.of(RawConfig.class).labels(settings().labels());
     options.check(
         raw -> {
-          Rejection failed = failedStart;
-          if (failed != null && failed.version().equals(raw.version())) {
-            throw new IllegalArgumentException(failed.reason());
-          }
+          failedStarts.check(raw.version());
           PropertySet properties = parse(raw);
           EarlyProperties.check(properties);
           check.accept(properties);

@@ -10,12 +10,17 @@ import org.springframework.cloud.context.refresh.ContextRefresher;
  * Adds the keys of an import to the environment of a starting application. Only Spring calls it.
  */
 public final class KeelLoader implements ConfigDataLoader<KeelResource> {
+  // Spring creates a loader for each start.
+  private boolean isOutageKnown;
+
   @Override
   public ConfigData load(ConfigDataLoaderContext context, KeelResource resource) {
     if (isRefresh()) {
       return ConfigData.EMPTY;
     }
-    KeelPropertySource source = KeelImport.preview(resource).source;
+    KeelImport previewed = KeelImport.preview(resource, isOutageKnown);
+    isOutageKnown = previewed.hasFoundOutage();
+    KeelPropertySource source = previewed.source;
     return new ConfigData(
         List.of(source.newJsonView(), source),
         ConfigData.Option.IGNORE_IMPORTS,

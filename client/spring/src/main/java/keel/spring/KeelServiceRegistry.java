@@ -36,6 +36,12 @@ final class KeelServiceRegistry implements ServiceRegistry<Registration> {
     }
   }
 
+  /** Returns false while the registration waits for an unavailable cluster. */
+  boolean wasAccepted(Registration registration) {
+    var found = open.get(nameOf(registration));
+    return found != null && found.wasAccepted();
+  }
+
   @Override
   public void deregister(Registration registration) {
     var old = open.remove(nameOf(registration));

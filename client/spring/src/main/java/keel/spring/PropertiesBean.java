@@ -3,7 +3,9 @@ package keel.spring;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.Constructor;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Collectors;
 import org.springframework.beans.BeanInstantiationException;
@@ -16,6 +18,7 @@ import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.BindMethod;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.bind.BoundPropertiesTrackingBindHandler;
 import org.springframework.boot.context.properties.bind.UnboundConfigurationPropertiesException;
 import org.springframework.boot.context.properties.bind.handler.IgnoreErrorsBindHandler;
 import org.springframework.boot.context.properties.bind.handler.IgnoreTopLevelConverterNotFoundBindHandler;
@@ -25,7 +28,9 @@ import org.springframework.boot.context.properties.bind.validation.ValidationBin
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
 import org.springframework.boot.context.properties.source.UnboundElementsSourceFilter;
 import org.springframework.core.ResolvableType;
+import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
+import org.springframework.util.ObjectUtils;
 import org.springframework.validation.FieldError;
 import org.springframework.validation.ObjectError;
 import org.springframework.validation.Validator;
@@ -85,9 +90,26 @@ record PropertiesBean(
 
   /** Returns nothing if only the application knows how to create the bean. */
   Optional<Object> bindCopy(Binder binder, List<Validator> validators) {
+    return bindCopy(binder, newHandler(BindHandler.DEFAULT, validators));
+  }
+
+  /** Returns the properties that the bean takes, with their placeholders resolved. */
+  Map<String, String> readValues(Binder binder, Environment environment) {
+    Map<String, String> values = new HashMap<>();
+    var tracker =
+        new BoundPropertiesTrackingBindHandler(
+            property ->
+                values.put(
+                    property.getName().toString(),
+                    environment.resolvePlaceholders(
+                        ObjectUtils.nullSafeToString(property.getValue()))));
+    bindCopy(binder, newHandler(tracker, List.of()));
+    return values;
+  }
+
+  private Optional<Object> bindCopy(Binder binder, BindHandler handler) {
     Bindable<Object> target = Bindable.of(ResolvableType.forClass(type));
     target = target.withAnnotations(new Annotation[] {annotation});
-    BindHandler handler = newHandler(validators);
     if (isImmutable) {
       target = target.withBindMethod(BindMethod.VALUE_OBJECT);
       return Optional.of(binder.bindOrCreate(prefix(), target, handler));
@@ -111,8 +133,8 @@ record PropertiesBean(
     }
   }
 
-  private BindHandler newHandler(List<Validator> validators) {
-    BindHandler handler = new IgnoreTopLevelConverterNotFoundBindHandler();
+  private BindHandler newHandler(BindHandler parent, List<Validator> validators) {
+    BindHandler handler = new IgnoreTopLevelConverterNotFoundBindHandler(parent);
     if (annotation.ignoreInvalidFields()) {
       handler = new IgnoreErrorsBindHandler(handler);
     }
@@ -143,7 +165,9 @@ record PropertiesBean(
       }
       // The constructor of a record may have checks of its own.
       if (cause instanceof BeanInstantiationException && cause.getCause() != null) {
-        return List.of(new Problem(error.getName() + ": " + cause.getCause().getMessage(), value));
+        return List.of(
+            new Problem(
+                join(error.getName().toString(), ": ", cause.getCause().getMessage()), value));
       }
     }
     return List.of(new Problem(Problem.describeMisfit(error), value));
@@ -154,7 +178,12 @@ record PropertiesBean(
         error.getDefaultMessage() != null ? error.getDefaultMessage() : error.getCode();
     return error instanceof FieldError field
         ? new Problem(
-            prefix + "." + field.getField() + ": " + message, "" + field.getRejectedValue())
-        : new Problem(prefix + ": " + message, null);
+            join(prefix, ".", field.getField()) + ": " + message, "" + field.getRejectedValue())
+        : new Problem(join(prefix, ": ", message), null);
+  }
+
+  // Properties need not have a prefix.
+  private static String join(String prefix, String separator, String rest) {
+    return prefix.isEmpty() ? rest : prefix + separator + rest;
   }
 }

@@ -1,6 +1,7 @@
 package keel.spring;
 
 import java.beans.PropertyDescriptor;
+import java.lang.reflect.Field;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
@@ -17,6 +18,7 @@ import org.springframework.boot.context.properties.source.ConfigurationPropertyN
 import org.springframework.cloud.context.environment.EnvironmentChangeEvent;
 import org.springframework.cloud.context.scope.refresh.RefreshScope;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.util.ReflectionUtils;
 
 /** Brings a version to the environment and the beans. One thread at a time may use it. */
 final class Refresher {
@@ -96,26 +98,37 @@ final class Refresher {
       }
       Object target = Objects.requireNonNullElse(AopProxyUtils.getSingletonTarget(live), live);
       int depth = bean.prefix().getNumberOfElements();
-      bean.bindCopy(binder, List.of())
-          .ifPresent(copy -> names.forEach(name -> reset(target, copy, name.subName(depth))));
+      Object copy = bean.bindCopy(binder, List.of()).orElse(null);
+      for (ConfigurationPropertyName name : names) {
+        if (!reset(target, copy, name.subName(depth)) && !BeanCheck.isOfSpring(bean.type())) {
+          throw new NeedsRestart(
+              "%s cannot return to its default in the bean %s: keep the key, or give the bean a"
+                      .formatted(name, bean.name())
+                  + " getter for it and a constructor without arguments");
+        }
+      }
     }
   }
 
-  /** Follows the path through both objects, and gives the live one the value of the copy. */
-  private static void reset(Object live, Object copy, ConfigurationPropertyName path) {
+  /**
+   * Follows the path through both objects, and gives the live one the value of the copy, which may
+   * be null. It returns false if the live one has such a property, and the copy lacks the value.
+   */
+  private static boolean reset(Object live, Object copy, ConfigurationPropertyName path) {
     BeanWrapper to = new BeanWrapperImpl(live);
-    BeanWrapper from = new BeanWrapperImpl(copy);
-    for (PropertyDescriptor property : from.getPropertyDescriptors()) {
+    BeanWrapper from = copy == null ? null : new BeanWrapperImpl(copy);
+    for (PropertyDescriptor property : to.getPropertyDescriptors()) {
       String name = property.getName();
-      if (!PropertySet.relax(name).equals(path.chop(1))
-          || !from.isReadableProperty(name)
-          || !to.isReadableProperty(name)) {
+      if (!PropertySet.relax(name).equals(path.chop(1))) {
         continue;
+      }
+      if (from == null || !from.isReadableProperty(name) || !to.isReadableProperty(name)) {
+        return copy != null && resetFromField(to, copy, property);
       }
       Object old = to.getPropertyValue(name);
       Object value = from.getPropertyValue(name);
       if (path.getNumberOfElements() > 1 && isMutableBean(old) && isMutableBean(value)) {
-        reset(old, value, path.subName(1));
+        return reset(old, value, path.subName(1));
       } else if (to.isWritableProperty(name)) {
         to.setPropertyValue(name, value);
       } else if (old instanceof Map<?, ?> map && value instanceof Map<?, ?> entries) {
@@ -124,6 +137,18 @@ final class Refresher {
         replaceItems(list, items);
       }
     }
+    return true;
+  }
+
+  // Without a getter, the field of the same name has the value.
+  private static boolean resetFromField(BeanWrapper to, Object copy, PropertyDescriptor property) {
+    String name = property.getName();
+    Field field = ReflectionUtils.findField(copy.getClass(), name, property.getPropertyType());
+    if (field == null || !field.trySetAccessible() || !to.isWritableProperty(name)) {
+      return false;
+    }
+    to.setPropertyValue(name, ReflectionUtils.getField(field, copy));
+    return true;
   }
 
   private static boolean isMutableBean(Object value) {

@@ -9,7 +9,7 @@ import org.springframework.core.Ordered;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.MapPropertySource;
 
-/** Sets the starter's defaults, and notes a start that fails with a candidate. Spring calls it. */
+/** Sets the starter's defaults, and notes the versions of a failed start. Spring calls it. */
 public final class StartupListener implements ApplicationListener<SpringApplicationEvent>, Ordered {
   // The load balancer would keep a dead instance for 35 seconds, though the list is in memory.
   private static final Map<String, Object> DEFAULTS =

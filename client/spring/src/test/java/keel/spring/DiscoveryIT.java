@@ -1,6 +1,7 @@
 package keel.spring;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.net.URI;
@@ -17,6 +18,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 import org.springframework.cloud.client.loadbalancer.LoadBalanced;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerClient;
@@ -110,6 +113,45 @@ class DiscoveryIT {
       }
       assertEquals(List.of(0), observer.counts());
     }
+  }
+
+  @Test
+  void unknownNamesCostFewThreadsAndAreFoundAfterAnOutage(@TempDir Path folder) throws Exception {
+    try (var member = new Member(folder)) {
+      var properties =
+          new MapConfigurationPropertySource(Map.of("keel.endpoints", member.endpoint));
+      KeelSettings settings = KeelSettings.bind(new Binder(properties));
+      member.client.put("services/old/a:1", "{\"Addr\": \"a:1\"}");
+      member.client.put("services/new/b:1", "{\"Addr\": \"b:1\"}");
+      try (var connection = new KeelConnection(settings, settings.newClient())) {
+        var discovery = new KeelDiscoveryClient(connection);
+        Member.await(() -> discovery.getInstances("old").size() == 1);
+        member.stop();
+        // If each call waited three seconds, these would outlast the test's timeout.
+        for (int i = 0; i < 120; i++) {
+          assertEquals(List.of(), discovery.getInstances("unknown-" + i));
+        }
+        assertEquals(List.of(), discovery.getInstances("new"));
+        assertEquals(1, discovery.getInstances("old").size());
+        Member.await(() -> countResolvers() <= KeelDiscoveryClient.EMPTY_RESOLVERS_MAX + 1);
+
+        var registry = new KeelServiceRegistry(connection.client());
+        var own = new KeelRegistration();
+        own.setServiceId("own");
+        own.setHost("c");
+        own.setPort(1);
+        registry.register(own);
+        assertFalse(registry.wasAccepted(own));
+        member.start();
+        Member.await(() -> registry.wasAccepted(own) && discovery.getInstances("new").size() == 1);
+      }
+    }
+  }
+
+  private static long countResolvers() {
+    return Thread.getAllStackTraces().keySet().stream()
+        .filter(thread -> thread.getName().equals("keel-resolver"))
+        .count();
   }
 
   private static byte[] get(RestClient http, String endpoint) {

@@ -122,7 +122,9 @@ final class Member implements AutoCloseable {
     String candidates = "__keel/candidates/" + prefix;
     write(candidates, lines);
     String version =
-        LiveConfig.preview(client, candidates, ConfigOptions.of(RawConfig.class)).version();
+        LiveConfig.prepare(client, candidates, ConfigOptions.of(RawConfig.class))
+            .current()
+            .version();
     String release =
         "{'version': '%s', 'targets': [{'percent': 100, 'labels': {'zone': 'a'}}]}"
             .formatted(version);

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 import keel.client.KeelClient;
 import keel.client.KeelException;
@@ -18,7 +19,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.beans.factory.BeanCreationException;
+import org.springframework.boot.ApplicationRunner;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Import;
 import org.springframework.core.NestedExceptionUtils;
 
 /** Starts applications with good config, with bad config, and without a cluster. */
@@ -38,14 +42,35 @@ class StartIT {
     member.close();
   }
 
+  /** Runs the test's code as the last step of its start. */
+  @Import(Shop.class)
+  static class WithRunner {
+    static final AtomicReference<ApplicationRunner> RUNNER = new AtomicReference<>();
+
+    @Bean
+    ApplicationRunner runner() {
+      return RUNNER.get();
+    }
+  }
+
+  private ConfigurableApplicationContext runWith(String imports, ApplicationRunner runner) {
+    WithRunner.RUNNER.set(runner);
+    return run(WithRunner.class, member, imports);
+  }
+
   private ConfigurableApplicationContext run(Member at, String imports, String... properties) {
+    return run(Shop.class, at, imports, properties);
+  }
+
+  private ConfigurableApplicationContext run(
+      Class<?> application, Member at, String imports, String... properties) {
     var common =
         Stream.of(
             "spring.config.import=" + imports,
             "keel.labels=zone=a",
             "keel.instance=web-1",
             "keel.cache-directory=" + folder.resolve("cache"));
-    return at.run(Shop.class, Stream.concat(common, Stream.of(properties)).toArray(String[]::new));
+    return at.run(application, Stream.concat(common, Stream.of(properties)).toArray(String[]::new));
   }
 
   private static String greet(ConfigurableApplicationContext app) {
@@ -109,6 +134,58 @@ class StartIT {
       assertEquals(
           "the last start failed: URISyntaxException in the bean scopedTarget.greeter",
           member.awaitRejection("d/", version));
+    }
+  }
+
+  @Test
+  void aPromotedVersionThatFailsTheStartDoesNotReplaceTheCache() throws Exception {
+    member.write("i/", "greeting=hello");
+    run(member, "keel:i/").close();
+    member.write("i/", "greeting=bad", "link=a secret");
+    String version = member.release("i/", "greeting=worse", "link=a secret");
+    assertThrows(BeanCreationException.class, () -> run(member, "keel:i/"));
+    assertThrows(BeanCreationException.class, () -> run(member, "keel:i/"));
+    try (var app = run(member, "keel:i/")) {
+      assertEquals("hello [] null", greet(app));
+      assertTrue(member.awaitRejection("i/", version).startsWith("the last start failed"));
+    }
+  }
+
+  @Test
+  void aFailedStartDoesNotCostTheOnlyVersion() {
+    member.write("j/", "greeting=hello");
+    ApplicationRunner failing =
+        arguments -> {
+          throw new IllegalStateException("the port is in use");
+        };
+    assertThrows(IllegalStateException.class, () -> runWith("optional:keel:j/", failing));
+    try (var app = run(member, "optional:keel:j/")) {
+      assertEquals("hello [] null", greet(app));
+    }
+  }
+
+  @Test
+  void anApplicationWhoseRunnerGoesOnIsReportedToo() {
+    member.write("k/", "greeting=hello");
+    String version = member.release("k/", "greeting=hi");
+    runWith("keel:k/", arguments -> member.awaitVersion("k/", version)).close();
+    assertTrue(hasCachedConfig());
+  }
+
+  private boolean hasCachedConfig() {
+    String[] names = folder.resolve("cache").toFile().list();
+    return Stream.of(names).anyMatch(name -> name.startsWith("config"));
+  }
+
+  @Test
+  void aDocumentMayHaveAKeyWithTheNameDocument() {
+    assertEquals(
+        "readme",
+        "" + Documents.read("a.yaml", "document: readme", List.of()).get(0).get("document"));
+    assertEquals(1, Documents.read("a.yaml", "document: [a]\n---\n", List.of()).size());
+    assertEquals(1, Documents.read("a.properties", "document=a", List.of()).size());
+    for (String text : List.of("readme", "- document: a", "a: 1\n---\n- b")) {
+      assertThrows(IllegalArgumentException.class, () -> Documents.read("a.yaml", text, List.of()));
     }
   }
 

@@ -6,6 +6,7 @@ import threading
 import time
 
 from adaptive_timeout import wait_for
+from cluster import Cluster
 from direct import Gateway
 from drivers import for_each
 from live.configs import ONE, THREE, TWO, await_report, with_config
@@ -92,6 +93,7 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
             return stack.enter_context(LiveConfig(client, keys)), stack.enter_context(Resolver(client, "orders"))
 
         followers = for_each(drivers, follow)
+        began = time.monotonic()
         with cluster.losing_replies():
             keys.apply(TWO)
             gateway.commit({f"services/orders/{A}": None})
@@ -100,12 +102,30 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
             gateway.compact(gateway.put("other", "2"))
         for live, resolver in followers.values():
             live.await_running(TWO)
-            resolver.await_addresses(B)
+            wait_for("the list has the new instance", lambda resolver=resolver: B in resolver.addresses())
+            check(A in resolver.addresses() or time.monotonic() - began > HOLD_S, "a compaction may be a restore, so the list keeps its instances")
         keys.apply(THREE)
         announce(gateway, "orders", C)
         for live, resolver in followers.values():
             live.await_callbacks(TWO, THREE)
             resolver.await_addresses(B, C)
+
+
+def a_resolver_notices_another_cluster_with_a_higher_revision(cluster, drivers):
+    """The watch goes on without an error, and misses B. Only the id of the cluster shows the restore."""
+    with Cluster(cluster.program, nodes=1) as restored, contextlib.ExitStack() as stack:
+        gateway = Gateway(restored.members[0].endpoint)
+        announce(gateway, "orders", B)
+        announce(cluster.gateway, "orders", A)
+        for _ in range(20):
+            gateway.put("other", "1")
+        resolvers = for_each(drivers, lambda driver: stack.enter_context(
+            Resolver(stack.enter_context(driver.connect(cluster.endpoint)), "orders")))
+        began = time.monotonic()
+        cluster.proxy.switch_to(restored)
+        for resolver in resolvers.values():
+            wait_for("the list has the new instance", lambda resolver=resolver: B in resolver.addresses())
+            check(A in resolver.addresses() or time.monotonic() - began > HOLD_S, "the list keeps its instances after a restore")
 
 
 class Instance:

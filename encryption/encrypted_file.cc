@@ -77,8 +77,8 @@ class EncryptedReadable final : public ReadableFile {
 
 class EncryptedAppendable final : public AppendableFile {
  public:
-  EncryptedAppendable(std::unique_ptr<AppendableFile> stored, FileCipher cipher, uint64_t end)
-      : stored_(std::move(stored)), cipher_(std::move(cipher)), end_(end) {}
+  EncryptedAppendable(std::unique_ptr<AppendableFile> stored, FileCipher cipher)
+      : stored_(std::move(stored)), cipher_(std::move(cipher)) {}
 
   Status Append(std::string_view bytes) override {
     KEEL_RETURN_IF_ERROR(failure_);
@@ -94,7 +94,7 @@ class EncryptedAppendable final : public AppendableFile {
  private:
   const std::unique_ptr<AppendableFile> stored_;
   const FileCipher cipher_;
-  uint64_t end_;
+  uint64_t end_ = 0;
   // After a failed append the end of the file is unknown, so all later appends fail too.
   Status failure_;
 };
@@ -188,8 +188,8 @@ std::unique_ptr<ReadableFile> WrapReadable(std::unique_ptr<ReadableFile> stored,
 }
 
 std::unique_ptr<AppendableFile> WrapAppendable(std::unique_ptr<AppendableFile> stored,
-                                               FileCipher cipher, uint64_t content_bytes) {
-  return std::make_unique<EncryptedAppendable>(std::move(stored), std::move(cipher), content_bytes);
+                                               FileCipher cipher) {
+  return std::make_unique<EncryptedAppendable>(std::move(stored), std::move(cipher));
 }
 
 std::unique_ptr<WritableFile> WrapWritable(std::unique_ptr<WritableFile> stored, FileCipher cipher,

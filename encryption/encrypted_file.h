@@ -23,8 +23,7 @@ namespace keel::encryption {
 [[nodiscard]] std::unique_ptr<ReadableFile> WrapReadable(std::unique_ptr<ReadableFile> stored,
                                                          std::optional<FileCipher> cipher);
 [[nodiscard]] std::unique_ptr<AppendableFile> WrapAppendable(std::unique_ptr<AppendableFile> stored,
-                                                             FileCipher cipher,
-                                                             uint64_t content_bytes);
+                                                             FileCipher cipher);
 // `path` is for error messages.
 [[nodiscard]] std::unique_ptr<WritableFile> WrapWritable(std::unique_ptr<WritableFile> stored,
                                                          FileCipher cipher, std::string path);

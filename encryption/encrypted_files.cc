@@ -90,11 +90,12 @@ Result<std::unique_ptr<AppendableFile>> EncryptedFiles::OpenAppendable(const std
   if (!IsEncrypted(path)) return base_->OpenAppendable(path, mode);
   KEEL_ASSIGN_OR_RETURN(Opened opened, OpenForWriting(path, mode, FileKind::kAppended));
   KEEL_RETURN_IF_ERROR(opened.stored->Close());
-  if (opened.cipher.kind() != FileKind::kAppended) {
-    return InvalidArgument(path + " is encrypted for writing in place, so it takes no appends");
+  // A crash or a truncation may have removed bytes from the end, whose key stream is used up.
+  if (opened.content_bytes > 0) {
+    return InvalidArgument(path + " is encrypted and not empty, so it takes no more appends");
   }
   KEEL_ASSIGN_OR_RETURN(auto stored, base_->OpenAppendable(path, OpenMode::kExisting));
-  return WrapAppendable(std::move(stored), std::move(opened.cipher), opened.content_bytes);
+  return WrapAppendable(std::move(stored), std::move(opened.cipher));
 }
 
 Result<std::unique_ptr<WritableFile>> EncryptedFiles::OpenWritable(const std::string& path,

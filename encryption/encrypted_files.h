@@ -5,15 +5,13 @@
 // lock against a writer. In return, two different contents at one offset of a file must not use the
 // same key, or two copies of the disk would reveal their XOR. So callers keep these rules:
 //
-// - Write each offset once. It is safe to write the same bytes again, and to replace zeros that
-// were
-//   preallocated, came from WriteZeros, or ended a WriteAt.
+// - Write each offset once, even if that write has failed. It is safe to write the same bytes
+//   again, and to replace zeros that were preallocated, came from WriteZeros, or ended a WriteAt.
 // - A file gets a new key when it is opened for writing while it is empty, and when a spare segment
 //   of the log is renamed. The spare loses its content then.
-// - A file from OpenWritable takes only offsets and sizes that are multiples of 8, and cannot be
-//   opened with OpenAppendable.
-// - A file from OpenAppendable can only be shortened through OpenWritable. After a failed Append,
-//   open it again.
+// - A file from OpenWritable takes only offsets and sizes that are multiples of 8.
+// - OpenAppendable takes only a new or empty file. Later the file can only be shortened, through
+//   OpenWritable. After a failed Append, all later ones fail.
 //
 // Threads and ownership are as in base/file_system.h; the base must outlive this object.
 #pragma once

@@ -61,7 +61,8 @@ Status Log::BeginSegment(const NewSegment& wanted, const RecordWriter& write) {
   const uint64_t sequence = next_sequence_++;
   Result<SegmentPool::Taken> taken =
       pool_.Take({.sequence = sequence,
-                  .size_bytes = kFirstRecordOffset + wanted.record_bytes + kReserveBytes});
+                  .size_bytes = kFirstRecordOffset + wanted.record_bytes + kReserveBytes,
+                  .may_be_short = wanted.frees_space});
   if (!taken.ok()) return Failed(taken.status());
   Segment segment = {.header = {.member = options_.member,
                                 .sequence = sequence,
@@ -81,9 +82,11 @@ Status Log::BeginSegment(const NewSegment& wanted, const RecordWriter& write) {
   if (write) write(&bytes, &tail);
   const Status status = WriteAndSync({tail.file.get(), 0, segment.size_bytes}, &bytes);
   if (!status.ok()) {
-    // On a full disk the incomplete segment is removed, to free its space.
-    if (failure_.ok()) (void)files_->Remove(segment.path);
-    return status;
+    // On a full disk the incomplete segment is removed, to free its space. If a crash brought it
+    // back, its header would cut off the records that the previous segment gets from now on.
+    if (failure_.ok()) failure_ = files_->Remove(segment.path);
+    if (failure_.ok()) failure_ = pool_.SyncNames();
+    return failure_.ok() ? status : failure_;
   }
   const Status names = pool_.SyncNames();
   if (!names.ok()) {
@@ -104,7 +107,8 @@ Status Log::WriteRecords(const Records& records, const RecordWriter& write) {
     KEEL_RETURN_IF_ERROR(BeginSegment({.previous = link,
                                        .last = map_.last(),
                                        .base = map_.base(),
-                                       .record_bytes = records.size_bytes},
+                                       .record_bytes = records.size_bytes,
+                                       .frees_space = records.frees_space},
                                       write));
     sealed_ = false;
     return {};
@@ -119,12 +123,24 @@ Status Log::WriteRecords(const Records& records, const RecordWriter& write) {
   const Status status = WriteAndSync({tail_.file.get(), tail_.offset, segment.size_bytes}, &batch_);
   if (batch_.capacity() > kKeptBatchBytesMax) std::string().swap(batch_);
   if (KEEL_MUTANT(kWalFullDiskMovesOn45) && !status.ok()) tail_.offset = next.offset;
-  KEEL_RETURN_IF_ERROR(status);
+  if (!status.ok()) {
+    if (failure_.ok()) EndSegment();
+    return status;
+  }
   tail_.offset = next.offset;
   tail_.durable_offset = next.offset;
   tail_.chain = next.chain;
   sealed_ = false;
   return {};
+}
+
+// A part of the failed write may be on the disk. In an encrypted file, other records at its place
+// would use the same key stream, and reveal the XOR of both. So the segment counts as full, and
+// gives back its unused space for the next one. The log is valid with either size of the file.
+void Log::EndSegment() {
+  Segment& segment = segments_.back();
+  (void)tail_.file->Truncate(std::min(RoundUpToPage(tail_.offset), segment.size_bytes));
+  segment.size_bytes = tail_.offset;
 }
 
 void Log::AppendBatchMark(std::string* out, Tail* tail, size_t batch_bytes) const {
@@ -254,7 +270,7 @@ Status Log::Compact(const Position& base) {
                            std::to_string(base.term.value()));
   }
   KEEL_RETURN_IF_ERROR(WriteRecords(
-      {.size_bytes = kCompactionBytes, .reserve_bytes = kMarkBytes},
+      {.size_bytes = kCompactionBytes, .reserve_bytes = kMarkBytes, .frees_space = true},
       [&](std::string* out, Tail* tail) {
         AppendBatchMark(out, tail, kCompactionBytes);
         AppendRecord(out, {.type = RecordType::kBase, .term = base.term, .index = base.index},

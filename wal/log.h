@@ -16,9 +16,10 @@
 // 37102).
 //
 // Invariants: the next Recover finds every entry for which Append returned OK, unless it was
-// replaced or compacted since; nothing is written after an offset where a recovery cut the log; a
-// file is written to only after its earlier name is durably removed; the entries in a segment
-// that has a second name are never changed, because the store reads values from it.
+// replaced or compacted since; nothing is written after an offset where a write failed or a
+// recovery cut the log, which the encryption needs; a file is written to only after its earlier
+// name is durably removed; the entries in a segment that has a second name are never changed,
+// because the store reads values from it.
 #pragma once
 
 #include <cstdint>
@@ -154,6 +155,7 @@ class Log {
     Position last;
     Position base;
     size_t record_bytes = 0;
+    bool frees_space = false;  // as in Records
   };
   // Begins a segment with the records that `write` appends. The segment becomes part of this object
   // once all of it is durable.
@@ -161,10 +163,13 @@ class Log {
   struct Records {
     size_t size_bytes = 0;
     size_t reserve_bytes = 0;  // bytes that must stay free after the records
+    bool frees_space = false;  // on a full disk, such records may get a short segment
   };
   // Appends records to the tail, or to a new segment if they do not fit. They are durable on
   // return.
   Status WriteRecords(const Records& records, const RecordWriter& write);
+  // Makes sure that nothing more is written to the newest segment.
+  void EndSegment();
   struct Place {
     WritableFile* file = nullptr;
     uint64_t offset = 0;

@@ -22,13 +22,19 @@ Result<SegmentPool::Taken> SegmentPool::Take(const Need& need) {
     spares_.pop_front();
     return Reuse(spare, need);
   }
-  return Create({need.sequence, options_.segment_bytes});
+  Result<Taken> whole = Create({need.sequence, options_.segment_bytes});
+  if (need.may_be_short && whole.status().code() == Code::kResourceExhausted) return Create(need);
+  return whole;
 }
 
 Result<SegmentPool::Taken> SegmentPool::Reuse(const std::string& spare, const Need& need) {
   const std::string path = PathOf(SegmentName(need.sequence));
   Taken taken = {.size_bytes = options_.segment_bytes, .is_recycled = true};
-  KEEL_RETURN_IF_ERROR(files_->Rename({.from = PathOf(spare), .to = path}));
+  if (Status renamed = files_->Rename({.from = PathOf(spare), .to = path}); !renamed.ok()) {
+    // An encrypted spare gets a new header here, which a full disk can refuse.
+    (void)files_->Remove(PathOf(spare));
+    return renamed;
+  }
   KEEL_ASSIGN_OR_RETURN(taken.file, files_->OpenWritable(path, OpenMode::kExisting));
   const Status status = taken.file->Preallocate(options_.segment_bytes);
   if (!status.ok()) {

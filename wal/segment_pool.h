@@ -29,6 +29,7 @@ class SegmentPool {
   struct Need {
     uint64_t sequence = 0;
     uint64_t size_bytes = 0;
+    bool may_be_short = false;  // whether `size_bytes` will do if a whole segment has no room
   };
   struct Taken {
     std::unique_ptr<WritableFile> file;

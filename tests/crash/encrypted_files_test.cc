@@ -4,13 +4,13 @@
 
 #include <gtest/gtest.h>
 
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 
 #include "base/prng.h"
 #include "tests/crash/enumerator.h"
+#include "tests/crash/key_stream_guard.h"
 #include "tests/crash/wal_workload.h"
 #include "tests/simfs/simulated_file_system.h"
 #include "wal/format.h"
@@ -107,11 +107,9 @@ TEST_F(Encrypted, AFileThatIsWrittenInPlaceAgreesWithTheModel) {
 }
 
 TEST_F(Encrypted, AnAppendedFileAgreesWithTheModel) {
-  std::string model;
   for (int step = 0; step < 1'000 && !HasFailure(); ++step) {
-    if (prng_.OneIn(20)) model.clear();
-    const OpenMode mode = model.empty() ? OpenMode::kCreateOrEmpty : OpenMode::kCreateOrKeep;
-    const auto file = files_.OpenAppendable("/e/a", mode).value();
+    std::string model;
+    const auto file = files_.OpenAppendable("/e/a", OpenMode::kCreateOrEmpty).value();
     const auto reader = files_.OpenReadable("/e/a", AccessPattern::kRandom).value();
     for (int i = 0; i < 3; ++i) {
       const std::string bytes = RandomContent(prng_.Below(400));
@@ -124,6 +122,7 @@ TEST_F(Encrypted, AnAppendedFileAgreesWithTheModel) {
     model.resize(prng_.Below(model.size() + 1));
     ASSERT_EQ(files_.OpenWritable("/e/a", OpenMode::kExisting).value()->Truncate(model.size()),
               Status::Ok());
+    ExpectContent(*reader, model);
   }
 }
 
@@ -212,17 +211,20 @@ TEST_F(Encrypted, ACrashNeverLeavesOldContentBehindANewHeader) {
   ASSERT_EQ(files_.Rename({.from = spare, .to = "/e/c"}), Status::Ok());
 }
 
-// Runs the workload of the log on encrypted files, and lets it check the decrypted images.
+// Runs the workload of the log on encrypted files, and lets it check the decrypted images. The run
+// also fails if a key stream is used twice.
 class EncryptedWalWorkload final : public crash::Workload {
  public:
   explicit EncryptedWalWorkload(crash::WalWorkloadOptions options) : options_(options) {}
 
   std::string Run(simfs::SimulatedFileSystem* disk) override {
-    files_ = std::make_unique<EncryptedFiles>(disk);
+    guard_ = std::make_unique<crash::KeyStreamGuard>(disk);
+    files_ = std::make_unique<EncryptedFiles>(guard_.get());
     files_->Enable(FixedRing(), {"/node/wal"});
     options_.log_files = files_.get();
     workload_ = std::make_unique<crash::WalWorkload>(options_);
-    return workload_->Run(disk);
+    if (std::string wrong = workload_->Run(disk); !wrong.empty()) return wrong;
+    return guard_->bytes_seen() == 0 ? "nothing was encrypted" : guard_->reuse();
   }
   simfs::Fault OnOperation(const simfs::Operation& operation) override {
     return workload_->OnOperation(operation);
@@ -243,6 +245,7 @@ class EncryptedWalWorkload final : public crash::Workload {
 
  private:
   crash::WalWorkloadOptions options_;
+  std::unique_ptr<crash::KeyStreamGuard> guard_;
   std::unique_ptr<EncryptedFiles> files_;
   std::unique_ptr<crash::WalWorkload> workload_;
 };
@@ -258,7 +261,7 @@ TEST(EncryptedLog, SurvivesACrashAtEveryOperation) {
   RecordProperty("images", std::to_string(tally.states.size()));
 }
 
-TEST(EncryptedLog, AgreesWithTheModelUnderCrashesFailedSyncsAndFullDisks) {
+TEST(EncryptedLog, AgreesWithTheModelAndUsesNoKeyStreamTwiceUnderCrashesAndFullDisks) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     simfs::SimulatedFileSystem disk;
     EncryptedWalWorkload workload({.seed = seed, .steps = 200});
@@ -266,32 +269,6 @@ TEST(EncryptedLog, AgreesWithTheModelUnderCrashesFailedSyncsAndFullDisks) {
         [&](const simfs::Operation& operation) { return workload.OnOperation(operation); });
     ASSERT_EQ(workload.Run(&disk), "") << "seed " << seed;
   }
-}
-
-// Two different contents under the same salt and offset would reveal their XOR.
-TEST(EncryptedLog, NeverUsesAKeyStreamTwice) {
-  simfs::SimulatedFileSystem disk;
-  EncryptedWalWorkload workload({.seed = 1, .steps = 400, .has_faults = false});
-  std::map<std::pair<std::string, uint64_t>, std::string> words;  // by header and offset
-  simfs::Operation previous;
-  int reused = 0;
-  disk.SetHook([&](const simfs::Operation& operation) {
-    const simfs::Operation write = std::exchange(previous, operation);
-    if (write.kind != simfs::OperationKind::kWrite || write.offset < kHeaderBytes ||
-        !write.path.starts_with("/node/wal/")) {
-      return simfs::Fault();
-    }
-    const std::string stored = *disk.ImageNow().Find(write.path);
-    for (uint64_t at = write.offset; at < write.offset + write.size_bytes; at += kWordBytes) {
-      const std::string word = stored.substr(at, kWordBytes);
-      if (IsZero(word)) continue;
-      if (words.try_emplace({stored.substr(0, 48), at}, word).first->second != word) ++reused;
-    }
-    return simfs::Fault();
-  });
-  ASSERT_EQ(workload.Run(&disk), "");
-  EXPECT_GT(words.size(), 10'000u);
-  EXPECT_EQ(reused, 0);
 }
 
 }  // namespace

@@ -61,8 +61,8 @@ std::string WalWorkload::Step() {
   if (choice < 86) return SaveVote();
   if (choice < 90) return StopAndStart();
   if (!options_.has_faults) return AppendSome();
-  if (choice < 94) return CrashAndStart();
-  return AppendWithDiskFault(choice < 97 ? DiskFault::kFailingSync : DiskFault::kFullDisk);
+  if (choice < 93) return CrashAndStart();
+  return choice < 95 ? AppendWithFailingSync() : WriteToFullDisk();
 }
 
 Fault WalWorkload::OnOperation(const Operation& operation) {
@@ -84,8 +84,8 @@ Fault WalWorkload::OnOperation(const Operation& operation) {
     const uint64_t elsewhere = prng_.Below(WalOptions().segment_bytes) & ~uint64_t{511};
     return {.kind = Fault::Kind::kMisplaced, .argument = elsewhere};
   }
-  if (disk_fault_ == DiskFault::kFullDisk && needs_room) {
-    disk_fault_hit_ = true;
+  // Some operations succeed, so that a new segment can fail at each of its steps.
+  if (disk_fault_ == DiskFault::kFullDisk && needs_room && prng_.OneIn(2)) {
     const Status status =
         ResourceExhausted("write " + operation.path + ": No space left on device");
     if (operation.kind == OperationKind::kPreallocate) {
@@ -202,16 +202,26 @@ std::string WalWorkload::AppendSome() {
   return {};
 }
 
-std::string WalWorkload::AppendWithDiskFault(DiskFault disk_fault) {
-  disk_fault_ = disk_fault;
+std::string WalWorkload::WriteToFullDisk() {
+  disk_fault_ = DiskFault::kFullDisk;
+  std::string wrong;
+  for (uint64_t writes = prng_.Between(1, 4); writes > 0 && wrong.empty(); --writes) {
+    const uint64_t choice = prng_.Below(5);
+    wrong = choice < 3    ? AppendSome()
+            : choice == 3 ? CompactSome()
+                          : Expect(log_->Seal(), "sealing");
+    if (wrong.find("RESOURCE_EXHAUSTED") != std::string::npos) wrong.clear();
+  }
+  disk_fault_ = DiskFault::kFair;
+  return wrong;
+}
+
+std::string WalWorkload::AppendWithFailingSync() {
+  disk_fault_ = DiskFault::kFailingSync;
   disk_fault_hit_ = false;
   const std::string wrong = AppendSome();
   disk_fault_ = DiskFault::kFair;
   if (!disk_fault_hit_ || wrong.empty()) return wrong;
-  if (disk_fault == DiskFault::kFullDisk) {
-    if (wrong.find("RESOURCE_EXHAUSTED") == std::string::npos) return wrong;
-    return AppendSome();  // the disk has free space again
-  }
   const Status later = log_->Seal();
   if (later.ok()) return "the log accepted work after a failed sync";
   if (wrong.find(later.message()) == std::string::npos) return "unexpected error: " + wrong;

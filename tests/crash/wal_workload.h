@@ -49,7 +49,9 @@ class WalWorkload final : public Workload {
   std::string StopAndStart();
   std::string CrashAndStart();
   std::string AppendSome();
-  std::string AppendWithDiskFault(DiskFault disk_fault);
+  // Tries a few writes of any kind, which may fail. Any step may follow, also a crash.
+  std::string WriteToFullDisk();
+  std::string AppendWithFailingSync();
   std::string CompactSome();
   std::string ResetForward();
   std::string ResetBackward();

@@ -306,6 +306,47 @@ TEST_F(LogTest, LogContinuesAfterAFullDisk) {
   EXPECT_EQ(report_.last, At(21, 1));
 }
 
+// On a file system that copies on write, even a write into preallocated space can fail.
+TEST_F(LogTest, ACompactionFreesAFullDiskAfterAFailedWrite) {
+  Open();
+  for (uint64_t index = 1; index <= 30; ++index) {
+    ASSERT_EQ(Append(Entries(1, index, 1, 1000)), Status::Ok());
+  }
+  Break(OperationKind::kWrite, ResourceExhausted("write: No space left on device"));
+  files_->SetCapacity(files_->UsedBytes() + 8192);
+  EXPECT_EQ(Append(Entries(1, 31, 1)).code(), Code::kResourceExhausted);
+  ClearFaults();
+  EXPECT_EQ(Append(Entries(1, 31, 1)).code(), Code::kResourceExhausted) << "it needs a segment";
+  ASSERT_EQ(log_->Compact(At(25, 1)), Status::Ok());
+  ASSERT_EQ(Append(Entries(1, 31, 10, 1000)), Status::Ok());
+  EXPECT_THAT(Read(26, 40).value(), SizeIs(15));
+  CrashAndOpen();
+  EXPECT_FALSE(report_.damage.has_value());
+  EXPECT_EQ(report_.base, At(25, 1));
+  EXPECT_EQ(report_.last, At(40, 1));
+}
+
+// The header of such a segment says that the log ends before the entries that were appended since.
+TEST_F(LogTest, ASegmentThatAFullDiskHasRefusedDoesNotReturnAfterACrash) {
+  Open();
+  ASSERT_EQ(Append(Entries(1, 1, 1)), Status::Ok());
+  files_->SetHook([](const Operation& operation) {
+    if (operation.kind != OperationKind::kWrite) return Fault{};
+    return Fault{.kind = Fault::Kind::kPartial,
+                 .argument = 4096,
+                 .status = ResourceExhausted("write: No space left on device")};
+  });
+  EXPECT_EQ(Append(Entries(1, 2, 1, 20'000)).code(), Code::kResourceExhausted);
+  ClearFaults();
+  ASSERT_EQ(Append(Entries(1, 2, 1)), Status::Ok());
+  for (const simfs::Loss& loss : files_->Losses({.seeds = 50})) {
+    simfs::SimulatedFileSystem after(files_->ImageAfter(loss));
+    Collector collector;
+    ASSERT_EQ(Recover(&after, options_, &collector).value().report.last, At(2, 1))
+        << loss.ToString();
+  }
+}
+
 TEST_F(LogTest, LogOnAFullDiskCanBeRecovered) {
   Open();
   ASSERT_EQ(Append(Entries(1, 1, 10, 1000)), Status::Ok());

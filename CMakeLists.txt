@@ -1,6 +1,7 @@
 # Keel's build. Every folder is one target with a CMakeLists.txt of its own; the helper functions
 # that describe a target are in cmake/. Includes are rooted here: "base/ids.h", "raft/raft.h".
 cmake_minimum_required(VERSION 3.25)
+# `./run version NEW` changes the version, here and in the files that must repeat it.
 project(keel VERSION 0.1.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)

@@ -29,9 +29,10 @@ readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-botocore python3-etcd3 python3-yaml"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
 readonly PACKAGES_PEERS="etcd-server"
-readonly PACKAGES_PACKAGING="build-essential debhelper"
-# These tools test Keel's Debian packages in a clean system, and read its image.
-readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo"
+readonly PACKAGES_PACKAGING="build-essential debhelper patchelf"
+readonly PACKAGES_WHEEL="flit"
+# These tools test Keel's Debian packages in a clean system, read its image, and install its wheel.
+readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo python3-venv"
 readonly PACKAGES_CLANG="clang lld libclang-rt-dev"
 readonly PACKAGES_FORMAT="clang-format"
 readonly PACKAGES_LINT="clang-tidy"
@@ -59,8 +60,8 @@ packages_of() {
       command -v npm >/dev/null || say "nodejs npm"
       ;;
     current) say "${PACKAGES_CURRENT}" ;;
-    clients)
-      say "${PACKAGES_CLIENTS}"
+    clients) say "${PACKAGES_CLIENTS}"; packages_of java ;;
+    java)
       command -v javac >/dev/null || say "default-jdk-headless"
       command -v mvn >/dev/null || say "maven"
       ;;
@@ -71,6 +72,7 @@ packages_of() {
     docs) say "${PACKAGES_DOCS}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
     packaging) say "${PACKAGES_PACKAGING}" ;;
+    wheel) say "${PACKAGES_WHEEL}" ;;
     packaging-test) say "${PACKAGES_PACKAGING_TEST}" ;;
     clang) say "${PACKAGES_CLANG}" ;;
     format) say "${PACKAGES_FORMAT}" ;;

@@ -15,7 +15,7 @@ tsan-server |  15 | real members under the thread sanitizer
 seeds       |  30 | new seeds for the simulators, the model of the store and the API's fuzzer
 includes    |  20 | each file compiles alone, so it includes what it uses
 kubernetes  |  15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
-packages    |  12 | the Debian packages install, upgrade under load and purge in a clean system; the image starts
+packages    |  15 | every file of ./run release installs and runs; the Debian packages also upgrade under load and purge
 docs        |  10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
 benchmarks  |   9 | the benchmarks of single parts run to their end, on a small store
 current     |  40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
@@ -167,8 +167,10 @@ stage_faults() {
 }
 
 stage_packages() {
-  command_image
+  ((EUID == 0)) || die "the stage packages needs root for its clean systems: run it with sudo"
+  command_release
   ensure_packages packaging-test
+  /usr/bin/python3 -B tests/deploy/release_test.py
   /usr/bin/python3 -B tests/deploy/packages_test.py
 }
 

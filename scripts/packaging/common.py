@@ -1,14 +1,20 @@
-"""The parts that the Debian packages and the image share: the version, the time and .deb files."""
+"""The parts that all files of a release share: the version, the time, tar archives and .deb files."""
 
 import email
+import gzip
 import hashlib
+import io
 import os
 import pathlib
+import posixpath
 import re
 import subprocess
 import sys
+import tarfile
+import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+DOWNLOADS = ROOT / "build" / "downloads"
 
 
 def run(*command, **options):
@@ -37,6 +43,39 @@ def sha256(data):
     return hashlib.sha256(data).hexdigest()
 
 
+class Archive:
+    """A tar archive whose bytes do not depend on the order of additions, the clock or the user."""
+
+    def __init__(self):
+        self.entries = {}  # path -> (header, content)
+
+    def add(self, path, content=b"", *, kind=tarfile.REGTYPE, mode=0o644, target="", owner=0):
+        header = tarfile.TarInfo(path)
+        header.type, header.mode, header.linkname = kind, mode, target
+        header.size, header.uid, header.gid = len(content), owner, owner
+        self.entries[path] = (header, content)
+        parent = posixpath.dirname(path)
+        if parent and parent not in self.entries:
+            self.add_directory(parent)
+
+    def add_directory(self, path, mode=0o755, owner=0):
+        self.add(path, kind=tarfile.DIRTYPE, mode=mode, owner=owner)
+
+    def add_link(self, path, target):
+        self.add(path, kind=tarfile.SYMTYPE, mode=0o777, target=target)
+
+    def serialize(self, time_s):
+        output = io.BytesIO()
+        with tarfile.open(fileobj=output, mode="w", format=tarfile.PAX_FORMAT) as tar:
+            for _, (header, content) in sorted(self.entries.items()):
+                header.mtime = time_s
+                tar.addfile(header, io.BytesIO(content))
+        return output.getvalue()
+
+    def write_compressed(self, path):
+        path.write_bytes(gzip.compress(self.serialize(source_time_s()), compresslevel=6, mtime=0))
+
+
 class Deb:
     """A .deb file and the fields of its control file."""
 
@@ -51,3 +90,18 @@ def dependency_names(fields):
     """Returns the packages that a package depends on; of alternatives only the first."""
     relations = f"{fields.get('Pre-Depends', '')},{fields.get('Depends', '')}".split(",")
     return sorted({re.match(r"[^\s:(|]+", each.strip())[0] for each in relations if each.strip()})
+
+
+def download_packages(keel, *more):
+    """Downloads base-files, ca-certificates, the packages `more`, and all libraries that the packages `keel` need."""
+    libraries = {name for deb in keel for name in dependency_names(deb.fields) if name.startswith(("lib", "zlib"))}
+    # With an empty status file, apt plans an installation on an empty system.
+    apt = ["apt-get", "-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="]
+    plan = run(*apt, "--simulate", "--no-install-recommends", "install", *more, *sorted(libraries))
+    names = ["base-files", "ca-certificates", *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)]
+    # apt prints only the files that the current directory lacks, so it runs in an empty one.
+    with tempfile.TemporaryDirectory(prefix="keel_downloads_") as empty:
+        listed = run(*apt, "--print-uris", "download", *names, cwd=empty)
+    DOWNLOADS.mkdir(parents=True, exist_ok=True)
+    run(*apt, "download", *names, cwd=DOWNLOADS)
+    return [Deb(DOWNLOADS / name) for name in sorted(line.split()[1] for line in listed.splitlines())]

@@ -1,7 +1,4 @@
-#!/usr/bin/env python3
-"""Makes the Debian packages and their SBOM from the release build, with the rules in deploy/debian.
-
-Usage: debs.py OUTPUT_DIRECTORY"""
+"""Makes the Debian packages and their SBOM from the release build, with the rules in deploy/debian."""
 
 import email
 import email.utils
@@ -9,7 +6,6 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 import time
 
@@ -45,19 +41,10 @@ def installed_dependencies(debs):
             for name in sorted(names)]
 
 
-def main(output):
-    output.mkdir(parents=True, exist_ok=True)
-    for old in output.glob("*keel*"):
-        old.unlink()
+def write_debs(output):
     with tempfile.TemporaryDirectory(prefix="keel_debs_") as scratch:
         debs = [Deb(pathlib.Path(shutil.copy(path, output))) for path in build_packages(pathlib.Path(scratch))]
     sbom = output / f"keel-{project_version()}-debs.cdx.json"
     write_sbom(sbom, "application", [(deb.fields, deb.path) for deb in debs] +
                [(fields, None) for fields in installed_dependencies(debs)])
-    print(*(deb.path for deb in debs), sbom, sep="\n")
-
-
-if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    main(pathlib.Path(sys.argv[1]))
+    return debs

@@ -1,7 +1,4 @@
-#!/usr/bin/env python3
 """Makes the container image and its SBOM from Keel's Debian packages and those that they need.
-
-Usage: image.py DIRECTORY      (the output directory of debs.py)
 
 The packages are only unpacked: no maintainer script runs, so this needs neither root nor Docker."""
 
@@ -12,15 +9,13 @@ import pathlib
 import posixpath
 import re
 import subprocess
-import sys
 import tarfile
 import tempfile
 import time
 
-from common import ROOT, Deb, dependency_names, project_version, run, sha256, source_time_s
+from common import DOWNLOADS, Archive, download_packages, project_version, run, sha256, source_time_s
 from sbom import write_sbom
 
-DOWNLOADS = ROOT / "build" / "downloads"
 USER_ID = 65532
 DATA_DIRECTORY = "var/lib/keel"
 # These directories are links into /usr, as on every current Debian system.
@@ -41,51 +36,6 @@ TEXT_FILES = {
 # Debian's names of architectures, where OCI has other ones.
 ARCHITECTURES = {"i386": "386", "armhf": "arm", "ppc64el": "ppc64le"}
 MEDIA_TYPE = "application/vnd.oci.image."
-
-
-class Archive:
-    """A tar archive whose bytes do not depend on the order of additions, the clock or the user."""
-
-    def __init__(self):
-        self.entries = {}  # path -> (header, content)
-
-    def add(self, path, content=b"", *, kind=tarfile.REGTYPE, mode=0o644, target="", owner=0):
-        header = tarfile.TarInfo(path)
-        header.type, header.mode, header.linkname = kind, mode, target
-        header.size, header.uid, header.gid = len(content), owner, owner
-        self.entries[path] = (header, content)
-        parent = posixpath.dirname(path)
-        if parent and parent not in self.entries:
-            self.add_directory(parent)
-
-    def add_directory(self, path, mode=0o755, owner=0):
-        self.add(path, kind=tarfile.DIRTYPE, mode=mode, owner=owner)
-
-    def add_link(self, path, target):
-        self.add(path, kind=tarfile.SYMTYPE, mode=0o777, target=target)
-
-    def serialize(self, time_s):
-        output = io.BytesIO()
-        with tarfile.open(fileobj=output, mode="w", format=tarfile.PAX_FORMAT) as tar:
-            for _, (header, content) in sorted(self.entries.items()):
-                header.mtime = time_s
-                tar.addfile(header, io.BytesIO(content))
-        return output.getvalue()
-
-
-def download_packages(keel):
-    """Downloads BusyBox, base-files, ca-certificates and all libraries that the packages `keel` need."""
-    libraries = {name for deb in keel for name in dependency_names(deb.fields) if name.startswith(("lib", "zlib"))}
-    # With an empty status file, apt plans an installation on an empty system.
-    apt = ["apt-get", "-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="]
-    plan = run(*apt, "--simulate", "--no-install-recommends", "install", "busybox", *sorted(libraries))
-    names = ["base-files", "ca-certificates", *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)]
-    # apt prints only the files that the current directory lacks, so it runs in an empty one.
-    with tempfile.TemporaryDirectory(prefix="keel_image_") as empty:
-        listed = run(*apt, "--print-uris", "download", *names, cwd=empty)
-    DOWNLOADS.mkdir(parents=True, exist_ok=True)
-    run(*apt, "download", *names, cwd=DOWNLOADS)
-    return [Deb(DOWNLOADS / name) for name in sorted(line.split()[1] for line in listed.splitlines())]
 
 
 def unpack_package(deb, layer):
@@ -161,7 +111,7 @@ def make_config(layer_tar, architecture, time_s):
             "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items()},
         },
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer_tar)}"]},
-        "history": [{"created": created, "created_by": "./run image"}],
+        "history": [{"created": created, "created_by": "./run release"}],
     }
 
 
@@ -193,21 +143,11 @@ def make_image(layer_tar, architecture, time_s):
     return image
 
 
-def main(directory):
-    keel = [Deb(path) for path in sorted([*directory.glob("keel-client_*.deb"), *directory.glob("keel-server_*.deb")])]
-    if [deb.name for deb in keel] != ["keel-client", "keel-server"]:
-        sys.exit(f"{directory} must contain one keel-client and one keel-server package: run ./run package")
-    debs = keel + download_packages(keel)
+def write_image(output, all_debs):
+    keel = [deb for deb in all_debs if deb.name in ("keel-client", "keel-server")]
+    debs = keel + download_packages(keel, "busybox")
     time_s = source_time_s()
     image = make_image(make_layer(debs).serialize(time_s), keel[0].fields["Architecture"], time_s)
-    archive = directory / f"keel-{project_version()}-image.tar"
+    archive = output / f"keel-{project_version()}-image.tar"
     archive.write_bytes(image.serialize(time_s))
-    sbom = archive.with_suffix(".cdx.json")
-    write_sbom(sbom, "container", [(deb.fields, deb.path) for deb in debs])
-    print(archive, sbom, sep="\n")
-
-
-if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    main(pathlib.Path(sys.argv[1]))
+    write_sbom(archive.with_suffix(".cdx.json"), "container", [(deb.fields, deb.path) for deb in debs])

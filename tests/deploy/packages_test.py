@@ -1,11 +1,10 @@
 #!/usr/bin/python3
-"""Tests the output of `./run image`: the Debian packages in a clean system, and the image.
+"""Tests two parts of `./run release`: the Debian packages in a clean system, and the image.
 
 Run it as root with `./run test --stage packages`. The cases share the system and follow the life of
 an installation, so each needs those before it."""
 
 import contextlib
-import hashlib
 import io
 import json
 import os
@@ -16,7 +15,6 @@ import ssl
 import subprocess
 import sys
 import tarfile
-import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PACKAGING = ROOT / "scripts" / "packaging"
@@ -28,7 +26,7 @@ from common import source_time_s
 from pages import shell_blocks
 from suite import Suite, check, contains, equal
 
-PACKAGES = ROOT / "build" / "packages"
+PACKAGES = ROOT / "build" / "release"
 EXPOSURE_MAX = 2.0
 IMAGE_BYTES_MAX = 60_000_000
 SDK_TOOLS = "g++ cmake make pkg-config"
@@ -67,7 +65,7 @@ def boot_system(_server):
     with CleanSystem() as system:
         system.bootstrap()
         shutil.copytree(PACKAGES, system.path("/srv/old"))
-        run(sys.executable, "-B", PACKAGING / "debs.py", system.path("/srv/new"),
+        run(sys.executable, "-B", PACKAGING / "release.py", system.path("/srv/new"), "debs",
             env=os.environ | {"SOURCE_DATE_EPOCH": str(source_time_s() + 1)})
         system.download(f"/srv/old/*.deb {SDK_TOOLS}")
         system.boot()
@@ -75,10 +73,6 @@ def boot_system(_server):
 
 
 SUITE = Suite("packages", shared=True, make=boot_system)
-
-
-def hash_files(directory):
-    return {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in directory.iterdir()}
 
 
 def service_property(system, name):
@@ -109,14 +103,6 @@ def wait_for_writes(system, count):
 
     goal = acknowledged() + count
     wait_for(f"{count} more writes succeed", lambda: acknowledged() >= goal, 300, 0.2)
-
-
-@SUITE.case
-def a_second_run_gives_the_same_bytes(_system):
-    with tempfile.TemporaryDirectory(prefix="keel_again_") as again:
-        for script in ("debs.py", "image.py"):
-            run(sys.executable, "-B", PACKAGING / script, again, umask=0o077, env=os.environ | {"TZ": "UTC-9"})
-        equal(hash_files(pathlib.Path(again)), hash_files(PACKAGES))
 
 
 @SUITE.case
@@ -219,7 +205,7 @@ def a_purge_keeps_only_the_data_and_the_keys(system):
     equal(system.run("ls /etc/keel"), "server.key")
     [install] = shell_blocks("docs/packages.md", __file__)
     system.path("/etc/apt/apt.conf.d/yes").write_text('APT::Get::Assume-Yes "true";\n')
-    system.run(f'cd /srv; mkdir build; cp -r new build/packages; editor() {{ test -w "$1"; }}\n{install.script}')
+    system.run(f'cd /srv/new; editor() {{ test -w "$1"; }}\n{install.script}')
     wait_until_healthy(system)
     contains(system.run("keelctl get greeting"), "greeting")
 

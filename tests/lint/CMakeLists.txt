@@ -6,5 +6,7 @@ keel_check(include_layers_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/house_rules.py)
 keel_check(house_rules_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/house_rules_test.py)
+keel_check(version_test LABELS lint
+           COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 keel_check(run_help_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/run_help_test.py)

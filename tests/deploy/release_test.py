@@ -24,7 +24,7 @@ from adaptive_timeout import wait_for
 from clean_system import run
 from cluster import Cluster
 from common import DOWNLOADS, project_version
-from pages import all_pages, shell_blocks
+from pages import shell_blocks
 from ports import free_ports
 from suite import Suite, check, contains, equal
 
@@ -64,7 +64,7 @@ SUITE = Suite("release", make=download)
 
 def follow_documentation(folder, word, **variables):
     """Runs the one block of commands that contains this word."""
-    [script] = [block.script for page in all_pages() for block in shell_blocks(page, __file__) if word in block.script]
+    [script] = [block.script for block in shell_blocks("docs/packages.md", __file__) if word in block.script]
     return run("bash", "-ec", script, cwd=folder, env=os.environ | variables)
 
 

@@ -52,6 +52,8 @@ await customer.see('Log out ann');
 await customer.evaluate(() => ['teapot', 'tea'].forEach((item) => document.querySelector(`#item-${item} button`).click()));
 await customer.see('Green tea is in your cart.');
 await customer.locator('.count').getByText('2').waitFor();
+// The picture is a drawing, because not every machine has a font with emoji.
+await customer.locator('#item-teapot img').evaluate((image) => image.decode());
 await customer.check('goods');
 await customer.follow('Cart');
 await customer.press('Place the order');
@@ -70,7 +72,7 @@ const clerk = await open({ locale: 'en', viewport: { width: 1120, height: 900 } 
 await clerk.fillIn('clerk', clerkPassword);
 await clerk.press('Log in');
 await clerk.locator('#events').getByText('(leader)').waitFor();
-await clerk.locator('.chip.leader').first().waitFor();
+await clerk.locator('.chip.leader').getByText(/process \d+/).first().waitFor();
 await clerk.check();
 await clerk.fill('[name=order]', orderId);
 await clerk.press('Refund an order');

@@ -33,7 +33,7 @@ class Monitoring:
         self.on_alert = on_alert
         self.prometheus, self.receiver = (f"127.0.0.1:{port}" for port in ports)
         self.statuses = {}
-        receive = self._receive
+        receive, format_pids = self._receive, self._format_pids
 
         class Receiver(http.server.BaseHTTPRequestHandler):
             def do_POST(self):  # pylint: disable=invalid-name
@@ -41,6 +41,12 @@ class Monitoring:
                     receive(alert)
                 self.send_response(200)
                 self.end_headers()
+
+            def do_GET(self):  # pylint: disable=invalid-name
+                self.send_response(200)
+                self.send_header("Content-Type", "text/plain; version=0.0.4")
+                self.end_headers()
+                self.wfile.write(format_pids().encode())
 
             def log_message(self, *_):
                 pass
@@ -66,6 +72,11 @@ class Monitoring:
         path.with_suffix(".new").write_text(json.dumps(content, indent=2), encoding="utf-8")
         return path.with_suffix(".new").replace(path)
 
+    def _format_pids(self):
+        """Returns the process ids of Keel's members as metrics. The operator's page gets all that begin with shop:."""
+        return "".join(f'shop:member_pid{{member="{member.name}"}} {member.pid}\n'
+                       for cluster in self.shop.clusters for member in cluster.members if member.is_running())
+
     def watch(self, cluster):
         self._write(f"members-{cluster.name}.json", [
             {"targets": [f"127.0.0.1:{metrics}"], "labels": {"job": cluster.name, "instance": member}}
@@ -77,6 +88,7 @@ class Monitoring:
             "rule_files": [str(ROOT / "deploy/alerts.yml"), str(ROOT / "deploy/shop_alerts.yml")],
             "alerting": {"alertmanagers": [{"static_configs": [{"targets": [self.receiver]}]}]},
             "scrape_configs": [{"job_name": "keel", "scrape_interval": "2s", "file_sd_configs": [{"files": ["members-*.json"]}]},
+                               {"job_name": "launcher", "static_configs": [{"targets": [self.receiver]}]},
                                {"job_name": "shop", "file_sd_configs": [{"files": ["targets.json"]}]}]})
         self.shop.supervisor.start("prometheus", [
             find_tool("prometheus"), f"--config.file={configuration}", f"--web.listen-address={self.prometheus}",

@@ -35,7 +35,8 @@ function statusView({ instances, events, dead_letters: deadLetters, series }) {
   });
   const members = named('shop:member_state').sort((a, b) => a.instance.localeCompare(b.instance)).map(({ instance, value }) => {
     const state = ['down', 'follower', 'leader'][value];
-    return chip(state, instance, t(state));
+    const pid = named('shop:member_pid').find(({ member }) => member === instance)?.value;
+    return chip(state, instance, pid ? `${t(state)} · ${t('process', pid)}` : t(state));
   });
   const services = SERVICES.map((service) => {
     const running = instances[service];

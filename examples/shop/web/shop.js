@@ -28,7 +28,7 @@ async function goodsView() {
     el('div.hero', el('h1', t('headline')), el('p.hint', t('tagline'))),
     el('div.goods', Object.entries(await api('GET', 'items')).map(([id, item]) =>
       el('article.card', { id: `item-${id}` },
-        el('div.picture', { ariaHidden: true }, item.picture),
+        el('div.picture', el('img', { src: `/pictures.svg#${item.picture}`, alt: '', width: 88, height: 88 })),
         el('h2', nameOf(item)),
         el('p.row', el('b', money(item.cents)), el('span.hint', item.available < 1000 && t('left', item.available))),
         el('button', { onclick: add(id, item), disabled: !item.available }, t(item.available ? 'add' : 'soldOut'))))),
@@ -47,7 +47,7 @@ async function cartView() {
   return el('div.card.narrow',
     el('h1', t('cart')),
     lines.map(([id, count]) => el('p.row',
-      el('span.grow', `${goods[id].picture} ${nameOf(goods[id])}`),
+      el('span.grow', nameOf(goods[id])),
       step(id, -1, '−', 'fewer'), `${count}`, step(id, 1, '+', 'more'),
       el('span.amount', money(count * goods[id].cents)))),
     el('p.row.total', t('total'), el('span', money(cents))),
@@ -84,7 +84,7 @@ async function orderView(id) {
   const draw = () => card.replaceChildren(...el('div',
     el('div.row', el('h1', t('order')), el('span', { role: 'status' }, badge(order.status))),
     el('p.hint', `#${Number(order.number)} · ${date(order.placed_ms)}`),
-    Object.entries(order.items).map(([item, count]) => el('p.row', `${goods[item].picture} ${nameOf(goods[item])}`, el('span', `× ${count}`))),
+    Object.entries(order.items).map(([item, count]) => el('p.row', nameOf(goods[item]), el('span', `× ${count}`))),
     el('p.row.total', t('total'), el('span', money(order.cents))),
     ['open', 'refused'].includes(order.status) && [
       el('label', t('card'), el('select', { name: 'card' }, ['good', 'slow', 'twice', 'bad'].map((value) => el('option', { value }, t(value))))),

@@ -8,5 +8,7 @@ keel_check(guarantees_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/guarantees_test.py)
 keel_check(house_rules_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/house_rules_test.py)
+keel_check(version_test LABELS lint
+           COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 keel_check(run_help_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/run_help_test.py)

@@ -82,7 +82,7 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
   options.initial = members;
   options.files = files;
   options.member_prober = environment_.prober;
-  options.on_unresponsive = [clock = environment_.clock,
+  options.on_unresponsive = [clock = environment_.clock, on_waiting = environment_.on_waiting,
                              logged_ms = std::map<std::string, uint64_t>(),
                              began_ms = environment_.clock->MonotonicMs()](
                                 const std::string& name, const Status& why) mutable {
@@ -92,6 +92,7 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
     const uint64_t now_ms = clock->MonotonicMs();
     if (now_ms < last_ms + kWaitLogIntervalMs) return;
     last_ms = now_ms;
+    if (on_waiting) on_waiting();
     KEEL_LOG(kWarning, "bootstrap_waits").Word("member", name).Text("reason", why.message());
   };
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));

@@ -32,6 +32,8 @@ class FirstStart {
     node::MemberProber* prober = nullptr;
     // Creates a Bootstrap on the node role, starts it, and keeps it until the roles have ended.
     std::function<void(node::Bootstrap::Options, OnceCallback<Status> done)> start_bootstrap;
+    // Called on the node role whenever the bootstrap logs a missing member. May be null.
+    std::function<void()> on_waiting;
     std::string absolute_data_dir;  // for error messages
   };
   FirstStart(const Config& config, Environment environment)

@@ -3,11 +3,14 @@
 #include <chrono>
 #include <functional>
 #include <future>
+#include <memory>
 #include <random>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "base/run_on.h"
+#include "net/transport/refusing_listener.h"
 #include "server/config/free_ports.h"
 #include "server/first_start.h"
 #include "server/node_options.h"
@@ -36,6 +39,41 @@ Status IdIsTaken(const std::string& data_dir) {
       " is a copy, or was lost and created again; run `keelctl member replace`, or remove "
       "the member and add it again with etcdctl");
 }
+
+// While the first start waits for other members, the client ports tell clients for which ones.
+// It is used on the core's executor.
+class WaitingPorts {
+ public:
+  WaitingPorts(const Config* config, net::EventLoop* core, net::tls::ContextSource* tls,
+               const PeerPort* peers)
+      : config_(config), core_(core), tls_(tls), peers_(peers) {}
+
+  void Open() {
+    if (!std::exchange(may_open_, false)) return;
+    for (const net::Address& address : MergeTls(config_->client_addresses)) {
+      // The certificate of --auto-tls is made after the first start.
+      if (address.tls != net::Address::Tls::kOff && tls_ == nullptr) continue;
+      auto listener =
+          net::RefusingListener::Listen(core_, {.address = address, .tls = {.contexts = tls_}},
+                                        std::bind_front(&PeerPort::ExplainBootstrapWait, peers_));
+      // The member reports a port that is in use when it begins to serve.
+      if (listener.ok()) listeners_.push_back(*std::move(listener));
+    }
+  }
+
+  void Close() {
+    may_open_ = false;
+    listeners_.clear();
+  }
+
+ private:
+  const Config* const config_;
+  net::EventLoop* const core_;
+  net::tls::ContextSource* const tls_;
+  const PeerPort* const peers_;
+  bool may_open_ = true;
+  std::vector<std::unique_ptr<net::RefusingListener>> listeners_;
+};
 
 }  // namespace
 
@@ -75,6 +113,9 @@ Status Member::OpenPeerPort() {
 
 // Also completes the first start, if that is necessary.
 Status Member::OpenDirectory() {
+  // The bootstrap shares it, because it goes on after a signal until the roles have ended.
+  const auto waiting_ports = std::make_shared<WaitingPorts>(&config_, threads_->core.executor(),
+                                                            tls_->clients(), peers_.get());
   FirstStart first_start(
       config_, {.clock = &clock_,
                 .inbox = inbox_,
@@ -82,6 +123,7 @@ Status Member::OpenDirectory() {
                 .roles = threads_->roles(),
                 .prober = peers_->transport(),
                 .start_bootstrap = std::bind_front(&PeerPort::StartBootstrap, peers_.get()),
+                .on_waiting = [waiting_ports] { waiting_ports->Open(); },
                 .absolute_data_dir = directory_.AbsolutePath()});
   KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, directory_.Prepare(inbox_));
   KEEL_ASSIGN_OR_RETURN(const bool is_made, directory_.IsMade());
@@ -93,6 +135,7 @@ Status Member::OpenDirectory() {
   }
   KEEL_RETURN_IF_ERROR(directory_.Open(new_id));
   const Status became = first_start.BecomeMember(directory_.member_files());
+  RunOn(threads_->core.executor(), [&] { waiting_ports->Close(); });
   // A refused start leaves nothing, so that the next one may have any flags.
   if (became.code() == Code::kFailedPrecondition) directory_.EraseIfNew();
   KEEL_RETURN_IF_ERROR(became);

@@ -44,6 +44,8 @@ class PeerPort {
 
   [[nodiscard]] Status Listen(peers::TlsOptions tls, uint64_t seed);
   void StartBootstrap(node::Bootstrap::Options options, OnceCallback<Status> done);
+  // Called on the core's executor, after StartBootstrap().
+  [[nodiscard]] std::string ExplainBootstrapWait() const { return bootstrap_->ExplainWait(); }
   // Called on the core's executor as soon as the node is open: others may ask for the commit index
   // at once.
   void SetNode(node::Node* node) { node_ = node; }

@@ -5,9 +5,11 @@
 #include <utility>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "net/close_reasons.h"
 #include "net/session.h"
+#include "net/tls/refusal.h"
 
 namespace keel::net {
 
@@ -141,6 +143,12 @@ bool Http2Session::HasQueued(StreamId stream) const {
 void Http2Session::Receive(std::string_view bytes, uint64_t now_us) {
   now_us_ = now_us;
   keepalive_.OnReceived(now_us);
+  if (!is_server() && !codec_.settings_received()) {
+    // nghttp2 would report only that the SETTINGS are missing.
+    if (const std::optional<std::string_view> reason = DecodeRefusal(bytes)) {
+      return codec_.GiveUp(kRefusedByServer, ToPrintable(*reason, reason->size()));
+    }
+  }
   codec_.Receive(bytes, now_us);
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "net/tls/handshake.h"
+#include "net/tls/refusal.h"
 
 namespace keel::net::tls {
 
@@ -12,23 +13,8 @@ namespace {
 
 using Kind = ByteStream::Outcome::Kind;
 
-constexpr std::string_view kHttp2Preface = "PRI * HTTP/2.0";
-constexpr std::string_view kPlainTextRefusal = "this port speaks TLS: use https://";
-
-// An HTTP/2 client gets the text in a GOAWAY frame with the error INADEQUATE_SECURITY.
-std::string AnswerToPlainText(std::string_view request) {
-  const std::string text(kPlainTextRefusal);
-  if (!request.starts_with(kHttp2Preface)) {
-    return "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: " +
-           std::to_string(text.size() + 1) + "\r\nConnection: close\r\n\r\n" + text + '\n';
-  }
-  constexpr char kSettings[] = {0, 0, 0, 4, 0, 0, 0, 0, 0};
-  const std::string_view go_away("\0\0\0\x7\0\0\0\0\0\0\0\0\0\0\0\0\xc", 17);
-  std::string answer(kSettings, sizeof(kSettings));
-  answer += go_away;
-  answer[sizeof(kSettings) + 2] = static_cast<char>(8 + text.size());
-  return answer + text;
-}
+constexpr Refusal kPlainTextRefusal = {.kind = Refusal::Kind::kNeedsTls,
+                                       .reason = "this port speaks TLS: use https://"};
 
 }  // namespace
 
@@ -99,7 +85,7 @@ class Acceptor::Pending final : private StreamOwner {
   void RefusePlainText() {
     std::array<char, 4096> request;
     const ByteStream::Outcome outcome = stream_->Read(request);
-    const std::string answer = AnswerToPlainText({request.data(), outcome.bytes});
+    const std::string answer = EncodeRefusal(kPlainTextRefusal, {request.data(), outcome.bytes});
     const std::string_view whole = answer;
     (void)stream_->Write({&whole, 1});
     acceptor_->Fail(peer_, InvalidArgument("the client speaks plain text on a TLS port: "

@@ -45,7 +45,9 @@ std::string ExplainAlert(int alert, const std::string& other, const std::string&
     case SSL_AD_CERTIFICATE_REQUIRED:
       return "the " + other + " requires a certificate, and this " + self + " has none";
     case SSL_AD_NO_APPLICATION_PROTOCOL:
-      return "the " + other + " speaks another protocol on this port (ALPN)";
+      return "the " + other +
+             " speaks another protocol on this port (ALPN): clients must use the client port, and "
+             "members the peer port";
     case SSL_AD_PROTOCOL_VERSION:
     case SSL_AD_HANDSHAKE_FAILURE:
       return "the " + other + " shares no TLS version or cipher suite with this " + self;

@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "net/tls/errors.h"
 #include "net/tls/openssl_ptr.h"
+#include "net/tls/peer_certificate.h"
 
 namespace keel::net::tls {
 
@@ -159,6 +160,12 @@ Result<std::string> RevokeCertificates(const KeyPair& ca,
   const BioPtr pem(BIO_new(BIO_s_mem()));
   PEM_write_bio_X509_CRL(pem.get(), list.get());
   return Contents(pem);
+}
+
+std::string ReadCommonName(const std::string& pem) {
+  const CertificatePtr certificate = ParseCertificate(pem);
+  ERR_clear_error();
+  return certificate == nullptr ? "" : PeerCertificate(certificate.get()).common_name();
 }
 
 }  // namespace keel::net::tls

@@ -33,5 +33,7 @@ struct IssueOptions {
 // Returns a list, in PEM, that revokes `certificates`, which `ca` has signed.
 [[nodiscard]] Result<std::string> RevokeCertificates(const KeyPair& ca,
                                                      const std::vector<std::string>& certificates);
+// Returns the common name of the first certificate in `pem`, or "" if there is none.
+[[nodiscard]] std::string ReadCommonName(const std::string& pem);
 
 }  // namespace keel::net::tls

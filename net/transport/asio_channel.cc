@@ -1,4 +1,5 @@
 #include "net/transport/asio_channel.h"
+#include "net/tls/refusal.h"
 
 #include <algorithm>
 #include <utility>
@@ -124,11 +125,16 @@ void AsioChannel::OnConnectFailed(const Status& reason) {
 
 void AsioChannel::OnLinkClosed(uint64_t number, const Status& reason) {
   const bool was_current = number == current_ && state_ == State::kReady;
-  const bool settings_received = links_.at(number).session->http2().settings_received();
+  const Http2Session& http2 = links_.at(number).session->http2();
+  const bool settings_received = http2.settings_received();
   if (settings_received) backoff_us_ = options_.backoff_us_min;
   executor_->Post(alive_.Guard([this, number] { links_.erase(number); }));
   if (!was_current) return;
   current_ = 0;
+  if (http2.failure_reason() == kRefusedByServer) {
+    return OnConnectFailed(
+        Unavailable("connecting to " + options_.address.ToString() + ": " + http2.failure()));
+  }
   // Treat a server that closes the connection before it sends its SETTINGS as unreachable.
   if (!settings_received) return OnConnectFailed(reason);
   state_ = State::kIdle;

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "net/tls/refusal.h"
 #include "net/transport/grpc_wire.h"
 #include "net/transport/gzip.h"
 
@@ -73,6 +74,12 @@ Session::Cut GrpcClientSession::cut() const {
 void GrpcClientSession::OnTransportClosed(const Status& reason) {
   const Status cause = http2_.failure().empty() ? reason : reason.WithContext(http2_.failure());
   driving_ = true;
+  while (http2_.failure_reason() == kRefusedByServer && !calls_.empty()) {
+    Metadata trailers;
+    trailers.Add({kNeverSent, "true"});
+    Done(StreamId(calls_.begin()->first),
+         Unavailable("connecting to " + options_.authority + ": " + http2_.failure()), trailers);
+  }
   while (!calls_.empty()) {
     const auto& [stream, call] = *calls_.begin();
     // A response that had arrived completely still counts, even if its reader was slow.

@@ -4,6 +4,7 @@
 
 #include "net/close_reasons.h"
 #include "net/tls/acceptor.h"
+#include "net/tls/refusal.h"
 
 namespace keel::peers {
 
@@ -15,7 +16,7 @@ AcceptSession::AcceptSession(const SessionOptions& options, Environment environm
       end_by_us_(now_us + options.handshake_timeout_us) {}
 
 void AcceptSession::Receive(std::string_view bytes, uint64_t now_us) {
-  if (closing_) return;
+  if (closing_ || is_client_) return;
   ReadFrames(bytes);
   if (closing_ || !hello_.has_value()) return;
   end_by_us_ = now_us + options_.idle_timeout_us;
@@ -40,6 +41,9 @@ void AcceptSession::ReadFrames(std::string_view bytes) {
       return Reject(
           InvalidArgument("the peer uses TLS, but this port has none: its URL for this "
                           "member must begin with http://"));
+    }
+    if (outcome == FrameReader::Outcome::kBroken && is_first && net::IsHttp(bytes)) {
+      return RefuseClient(bytes);
     }
     if (outcome == FrameReader::Outcome::kBroken) return Reject(reader_.reason());
     OnFrame(frame);
@@ -97,6 +101,19 @@ uint64_t AcceptSession::NextWakeUs() const { return closing_ ? kNever : end_by_u
 void AcceptSession::StartDrain(uint64_t /*now_us*/) { End(); }
 
 void AcceptSession::OnTransportClosed(const Status& /*reason*/) { closing_ = true; }
+
+// The connection stays open until the client closes it or the time for a greeting is over, because
+// closing a socket with unread input would discard the answer.
+void AcceptSession::RefuseClient(std::string_view request) {
+  environment_.on_protocol_error(
+      InvalidArgument("a client speaks HTTP on the peer port: it must use the client port"));
+  out_ = net::EncodeRefusal({.kind = net::Refusal::Kind::kWrongPort,
+                             .reason = "this is the peer port, which only members use: connect to "
+                                       "the member's client port (2379 by default)"},
+                            request);
+  is_client_ = true;
+  environment_.host->WantsFlush();
+}
 
 void AcceptSession::Reject(Status what) {
   environment_.on_protocol_error(what);

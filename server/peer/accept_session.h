@@ -57,6 +57,7 @@ class AcceptSession final : public net::Session {
   void OnFrame(const FrameReader::Frame& frame);
   void OnFirst(const FrameReader::Frame& frame);
   void ReadFrames(std::string_view bytes);
+  void RefuseClient(std::string_view request);
   void Reject(Status what);
   void End();
 
@@ -68,6 +69,7 @@ class AcceptSession final : public net::Session {
   uint64_t end_by_us_;
   uint64_t replied_us_ = 0;  // when the session last had something to send
   bool closing_ = false;
+  bool is_client_ = false;  // a client has come to the wrong port, and was told so
   bool has_timed_out_ = false;
 };
 

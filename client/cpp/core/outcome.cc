@@ -37,7 +37,7 @@ constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
 constexpr auto kTlsRefusals = std::to_array<std::string_view>(
     {"the server refused the certificate", "the server requires a certificate",
      "the server's certificate (", "the server shares no TLS version",
-     "the server does not speak TLS"});
+     "the server does not speak TLS", "this port speaks TLS"});
 
 }  // namespace
 
@@ -77,7 +77,7 @@ bool IsReplyOfMember(const Status& status) {
 
 bool IsTlsRefusal(const Status& status) {
   if (status.code() != Code::kUnavailable) return false;
-  // These are parts of the explanations in net/tls/errors.cc.
+  // These are parts of the explanations in net/tls/.
   return std::ranges::any_of(kTlsRefusals, [&](std::string_view words) {
     return status.message().find(words) != std::string_view::npos;
   });

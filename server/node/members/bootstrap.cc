@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/text.h"
 
 namespace keel::node {
 
@@ -115,6 +116,19 @@ MemberDescription Bootstrap::DescribeSelf() const {
   description.restores = options_.restores;
   description.restore_point = options_.restore_point;
   return description;
+}
+
+std::string Bootstrap::ExplainWait() const {
+  std::vector<std::string> missing;
+  for (const MemberInfo& member : options_.initial) {
+    if (member.name == options_.name || replies_.contains(member.name)) continue;
+    missing.push_back(member.name + " at " + Join(member.peer_urls, ","));
+  }
+  const std::string start = "the new cluster has not started yet: member " + options_.name;
+  if (missing.empty()) return start + " has found all other members, and is starting";
+  return start + " waits for " + Join(missing, " and ") +
+         "; a first start needs every member of --initial-cluster, so start the missing ones, or "
+         "check the network to them";
 }
 
 void Bootstrap::Start(OnceCallback<Status> done) {

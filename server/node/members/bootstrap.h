@@ -103,6 +103,8 @@ class Bootstrap {
   void Start(OnceCallback<Status> done);
   // Returns the description that other members get when they ask this one.
   [[nodiscard]] MemberDescription DescribeSelf() const;
+  // Returns a sentence for clients that names the members which do not answer.
+  [[nodiscard]] std::string ExplainWait() const;
 
  private:
   void ProbeAll();

@@ -65,7 +65,9 @@ TEST_F(AcceptorTest, TellsClientsWithoutTlsWhatToDo) {
   const auto http1 = Say("GET /health HTTP/1.1\r\n\r\n");
   EXPECT_THAT(Hear(http1.get()), StartsWith("HTTP/1.1 400 Bad Request"));
   const auto http2 = Say("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-  EXPECT_THAT(Hear(http2.get()), EndsWith("this port speaks TLS: use https://"));
+  const std::string answer = Hear(http2.get());
+  EXPECT_THAT(answer, EndsWith("this port speaks TLS: use https://"));
+  EXPECT_EQ(answer.at(3), '\x7') << "after SETTINGS, grpc-go would reconnect without a pause";
   EXPECT_TRUE(accepted_.empty());
   ASSERT_EQ(failures_.size(), 2u);
   EXPECT_THAT(failures_[0], HasSubstr("plain text on a TLS port"));

@@ -19,6 +19,8 @@ _log = logging.getLogger("keel")
 
 # The start of an HTTP/2 connection: the preface, and an empty SETTINGS frame.
 _GREETING = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
+# A GOAWAY frame after its length, with the code REFUSED_STREAM. A text with the reason follows.
+_REFUSAL = b"\x07" + bytes(12) + b"\x07"
 _DIAGNOSIS_TIMEOUT_S = 1.0
 
 
@@ -83,7 +85,7 @@ def _greet(address: Address, context: ssl.SSLContext | None) -> bytes:
     with socket.create_connection((address.host, address.port), _DIAGNOSIS_TIMEOUT_S) as plain:
         if context is None:
             plain.sendall(_GREETING)
-            return plain.recv(9)
+            return plain.recv(2048)
         with context.wrap_socket(plain, server_hostname=address.host) as secure:
             # With TLS 1.3, the refusal of our certificate arrives after the handshake. A write
             # could fail first and hide it, and servers send their settings without being greeted.
@@ -108,8 +110,10 @@ def diagnose(address: Address, tls: Tls | None) -> KeelError | None:
         if context is not None and not (tls and tls.ca):
             context.load_default_certs()
         answer = _greet(address, context)
-        # On a port with TLS, Keel answers a plain greeting too, and then closes the connection.
-        if address.has_tls or (answer[3:4] == b"\x04" and not _speaks(address, has_tls=True)):
+        if answer[3:].startswith(_REFUSAL):
+            reason = answer[3 + len(_REFUSAL) :].decode(errors="replace")
+            return UnavailableError(f"{address}: {reason}")
+        if address.has_tls or answer[3:4] == b"\x04":
             return None
     except TlsError as error:
         return error

@@ -17,7 +17,7 @@ if(TARGET keeld)
   # These suites compare keelctl with etcdctl and test its failures, repeated commands, keelctl
   # doctor, undo, the demo and TLS. If Debian's etcd is installed, two of them also run against etcd.
   foreach(suite keelctl keelctl_work keelctl_refusals keelctl_repeat keelctl_doctor keelctl_history
-                keelctl_config keelctl_demo keelctl_live keelctl_rollout tls)
+                keelctl_config keelctl_demo keelctl_live keelctl_rollout keelctl_mistakes tls)
     keel_check(conformance_${suite} LABELS conformance
       COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${suite}_suite.py
               --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)

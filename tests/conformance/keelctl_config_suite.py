@@ -338,7 +338,7 @@ def all_commands_keep_to_a_role(cluster):
         run(cluster, *root, "schema", "set", prefix, schema, "--tree")
     equal(apply(cluster, "app/", CONFIG, *user).returncode, 0)
     fails(keelctl(cluster, *user, "put", "app/db/port", "x"), "schema violation")
-    equal(keelctl(cluster, *user, "put", "secret/a", "x").stderr, "Error: etcdserver: permission denied\n")
+    equal(keelctl(cluster, *user, "put", "secret/a", "x").stderr.splitlines()[0], "Error: etcdserver: permission denied")
     cluster.run_as_root("role", "grant-permission", "app", "readwrite", "secret/a")
     fails(keelctl(cluster, *user, "put", "secret/a", "x"), "permission to read all")
     # Without a prefix, apply reads neither the whole store nor the keys that only begin with a name.

@@ -62,7 +62,13 @@ COMMANDS = {
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
     "demo": ("surplus", ()),  # demo_suite.py runs it without an argument
     "apply": ("-f {folder}/keys.jsonl --format=json", ()), "render": ("--env=app/ --exec=true", ()),
-    "schema set": ("app/ {folder}/keys.jsonl", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),
+    "schema set": ("app/ {folder}/schema.json", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),
+    "history keep": ("app/ --for=1d", ()), "instances": ("", ()), "services": ("", ()), "services list": ("", ()),
+    "services register": ("orders", ()),  # with an address, it waits for the cluster
+    "rollout status": ("", ()), "rollout widen": ("--prefix=app/ --percent=50", ()),
+    **{f"rollout {step}": ("--prefix=app/ -f {folder}/keys.jsonl --format=json" + more, ())
+       for step, more in (("propose", ""), ("start", " --percent=10"))},
+    **{f"rollout {step}": ("--prefix=app/", ()) for step in ("promote", "abort", "withdraw", "roles")},
     "version": ("", (OFFLINE, ALONE)), "completion": ("bash", (OFFLINE, ALONE)), "man": ("", (OFFLINE, ALONE)),
 }
 
@@ -70,7 +76,7 @@ COMMANDS = {
 def helped():
     """Returns the commands that the help lists."""
     text = subprocess.run([KEELCTL, "--help"], capture_output=True, text=True, check=True).stdout
-    listing = text[text.index("Commands:") : text.index("Global options:")]
+    listing = text[text.index("Usage:") : text.index("Global options:")]
     return re.findall(r"^  ([a-z-]+(?: [a-z-]+)?)  +\S", listing, re.MULTILINE)
 
 
@@ -122,6 +128,8 @@ def judge(endpoint, works, extra=()):
     with tempfile.TemporaryDirectory() as folder, concurrent.futures.ThreadPoolExecutor(AT_ONCE) as pool:
         with open(os.path.join(folder, "keys.jsonl"), "w", encoding="utf-8") as keys:
             keys.write('{"key":"a2V5","value":"dmFsdWU="}\n')
+        with open(os.path.join(folder, "schema.json"), "w", encoding="utf-8") as schema:
+            schema.write('{"type":"object"}\n')
         failures = [failure for failure in pool.map(failure_of, COMMANDS) if failure]
     equal(failures, [], "\n".join(failures))
 

@@ -28,8 +28,9 @@ from pages import shell_blocks
 
 PAGE = "docs/hosts.md"
 BLOCK = re.compile(r"# on ([a-e ]+): ([^\n]+)\n(.*)", re.DOTALL)
-TITLES = ["make certificates", "install", "start", "check the health", "add d", "join", "replace b, and leave it running",
-          "take the place of b", "list the members", "upgrade", "save", "restore", "check the data"]
+TITLES = ["make certificates", "install", "start", "check the health", "enable authentication", "add d", "join",
+          "replace b, and leave it running", "take the place of b", "list the members", "upgrade", "save", "restore",
+          "check the data"]
 HOSTS = "abcde"
 BLOCK_SECONDS = 120
 
@@ -190,11 +191,11 @@ class Page:
 def copy_certificates(hosts):
     """Copies the certificates from the first host to the others. Returns the credentials of a client."""
     first, *others = hosts.values()
-    for name in ("ca.pem", "server.pem", "server.key", "peer-ca.pem", "peer.pem", "peer.key", "client.pem", "client.key"):
+    for name in ("ca.pem", "server.pem", "server.key", "peer-ca.pem", "peer.pem", "peer.key", "root.pem", "root.key"):
         (first.folder / name).write_text(first.inside("cat", f"/opt/keel/certs/{name}"))
         for host in others:
             host.put(first.folder / name, f"/opt/keel/certs/{name}")
-    return grpc.ssl_channel_credentials(*((first.folder / name).read_bytes() for name in ("ca.pem", "client.key", "client.pem")))
+    return grpc.ssl_channel_credentials(*((first.folder / name).read_bytes() for name in ("ca.pem", "root.key", "root.pem")))
 
 
 def follow_page(page, hosts, keeld, keelctl):
@@ -208,6 +209,7 @@ def follow_page(page, hosts, keeld, keelctl):
     page.run_step("install")
     page.run_step("start")
     page.run_step("check the health")
+    page.run_step("enable authentication")
     started = [hosts[name] for name in "ac"]
     with Load(started, writers=2, readers=1, pause_s=0.01, credentials=credentials) as load:
         page.run_step("add d")

@@ -5,10 +5,12 @@
 #include <gtest/gtest.h>
 
 #include <set>
+#include <utility>
 
 #include "tools/keelctl/cli/find.h"
 #include "tools/keelctl/cli/help.h"
 #include "tools/keelctl/cli/progress.h"
+#include "tools/keelctl/commands/cluster/member_name.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/text/units.h"
 
@@ -89,6 +91,30 @@ TEST(Find, AGroupWithoutACommandShowsItsHelp) {
   const Found found = FindCommand(line);
   ASSERT_NE(found.command, nullptr);
   EXPECT_TRUE(found.wants_help);
+}
+
+TEST(Find, SuggestsWhatWasProbablyMeant) {
+  const std::pair<Line, std::string> cases[] = {
+      {{"stauts"}, "did you mean \"keelctl status\"?"},
+      {{"delete", "a"}, "did you mean \"keelctl del\"?"},
+      {{"health"}, "did you mean \"keelctl endpoint health\"?"},
+      {{"member", "delete", "a"}, "did you mean \"keelctl member remove\"?"},
+      {{"user", "remove", "a"}, "did you mean \"keelctl user delete\"?"},
+      {{"lease", "grnat"}, "did you mean \"keelctl lease grant\"?"},
+      {{"sta"}, "status, stats, standby"},
+      {{"get", "--prefx", "a"}, "unknown flag: --prefx (did you mean --prefix?)"},
+      {{"--endpoint", "a:1", "get", "a"}, "unknown flag: --endpoint (did you mean --endpoints?)"},
+      {{"zzzz"}, "for \"keelctl\"; try"}};
+  for (const auto& [line, words] : cases) {
+    EXPECT_THAT(std::string(Take(line).status().message()), HasSubstr(words));
+  }
+}
+
+TEST(Find, TakesTheVersionFlagForTheCommand) {
+  const Found found = FindCommand(Line{"--version"});
+  ASSERT_NE(found.command, nullptr);
+  EXPECT_EQ(found.command->name, "version");
+  EXPECT_TRUE(found.rest.empty());
 }
 
 FlagValues Globals() {
@@ -179,6 +205,31 @@ TEST(Requests, AscendingKeysNeedNoSorting) {
   EXPECT_EQ(RangeOf({"get", "a", "--sort-by=x"}).status().code(), Code::kUnimplemented);
 }
 
+TEST(Requests, ATtlIsADurationOrANumberOfSeconds) {
+  EXPECT_EQ(TtlOf("90").value(), 90'000);
+  EXPECT_EQ(TtlOf("1d").value(), 86'400'000);
+  EXPECT_EQ(LeaseTtlOf("90").value(), 90);
+  EXPECT_EQ(LeaseTtlOf("30m").value(), 1800);
+  EXPECT_EQ(LeaseTtlOf("1001ms").value(), 2);
+  for (const char* wrong : {"", "0", "-5", "0s", "soon"}) EXPECT_FALSE(TtlOf(wrong).ok()) << wrong;
+  EXPECT_FALSE(LeaseTtlOf("-5m").ok());
+}
+
+TEST(Members, AreFoundByNameOrId) {
+  etcdserverpb::MemberListResponse list;
+  for (const auto& [name, id] :
+       {std::pair("b", 0x51), {"twin", 0x52}, {"twin", 0xab}, {"", 0x54}}) {
+    list.add_members()->set_name(name);
+    list.mutable_members()->rbegin()->set_id(static_cast<uint64_t>(id));
+  }
+  EXPECT_EQ(FindMemberId(list, "b").value(), 0x51U) << "a name may look like an ID";
+  EXPECT_EQ(FindMemberId(list, "00AB").value(), 0xabU);
+  EXPECT_EQ(FindMemberId(list, "7b").value(), 0x7bU);
+  EXPECT_THAT(std::string(FindMemberId(list, "twin").status().message()), HasSubstr("several"));
+  EXPECT_THAT(std::string(FindMemberId(list, "zed").status().message()), HasSubstr("has b (51)"));
+  EXPECT_FALSE(FindMemberId(list, "").ok());
+}
+
 TEST(Help, EveryCommandIsInTheHelpAndTheManPage) {
   const std::string all = HelpOfGroup("");
   const std::string man = ManPage();
@@ -197,6 +248,19 @@ TEST(Help, EveryCommandIsInTheHelpAndTheManPage) {
     EXPECT_THAT(*CompletionFor(shell), HasSubstr("keep-alive"));
   }
   EXPECT_FALSE(CompletionFor("csh"));
+}
+
+TEST(Help, ListsEachCommandUnderTheTitleOfItsSection) {
+  const std::string all = HelpOfGroup("");
+  size_t at = 0;
+  for (const Section& section : Sections()) {
+    EXPECT_LE(section.commands.size(), 20U) << section.title;
+    at = all.find("\n" + std::string(section.title) + ":\n", at);
+    for (const Command& command : section.commands) {
+      at = all.find("\n  " + std::string(command.name) + "  ", at);
+      ASSERT_NE(at, std::string::npos) << command.name;
+    }
+  }
 }
 
 TEST(Help, NoCommandHidesAGlobalFlag) {

@@ -42,10 +42,9 @@ TEST(GoText, ParsesNumbersInTheGivenBase) {
   EXPECT_EQ(ParseInt("-12", 10).value(), -12);
   EXPECT_EQ(ParseInt("7b", 16).value(), 0x7b);
   EXPECT_EQ(ParseUint("ffffffffffffffff", 16).value(), ~uint64_t{0});
-  EXPECT_EQ(ParseInt("x", 10).status().message(),
-            "strconv.ParseInt: parsing \"x\": invalid syntax");
+  EXPECT_EQ(ParseInt("x", 10).status().message(), "\"x\" is not a whole number");
   EXPECT_EQ(ParseInt("99999999999999999999", 10).status().message(),
-            "strconv.ParseInt: parsing \"99999999999999999999\": value out of range");
+            "\"99999999999999999999\" is too large");
   EXPECT_EQ(SignedHex16(-1), "-000000000000001");
 }
 

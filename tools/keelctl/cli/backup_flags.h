@@ -26,6 +26,10 @@ inline constexpr std::string_view kExportDetails =
 inline constexpr std::string_view kImportDetails =
     "Keys are imported without their leases. FILE.imported records the progress: after an\n"
     "interruption, the same command continues there if the file and the cluster are the same.\n";
+inline constexpr Flag kToTimeFlag = {"to-time", 0, FlagKind::kText, "",
+                                     "like --to, but only a time or an age"};
+inline constexpr Flag kToRevisionFlag = {"to-revision", 0, FlagKind::kInteger, "0",
+                                         "like --to, but only a revision"};
 inline constexpr Flag kKeyFileFlag = {"key-file", 0, FlagKind::kText, "",
                                       "the file with the encryption key"};
 inline constexpr Flag kMemberKeyFileFlag = {"encryption-key-file", 0, FlagKind::kText, "",
@@ -45,6 +49,7 @@ inline constexpr std::string_view kSurvivorDetails =
     "--report.\n"
     "It changes nothing, and prints the next steps.\n";
 inline constexpr std::string_view kSnapshotSaveDetails =
+    "The file has Keel's format, which etcd cannot read; for etcd's, run etcdctl snapshot save.\n"
     "The file is compressed. It gets its name only when it is complete, synced and verified.\n"
     "It may be s3://BUCKET/NAME, a FIFO, or - for standard output. Of several endpoints, the\n"
     "first one that is up to date is used.\n"

@@ -3,11 +3,14 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "net/tls/issue.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/find.h"
 #include "tools/keelctl/cli/help.h"
 #include "tools/keelctl/text/file.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
 
@@ -36,14 +39,34 @@ ExitCode Context::Fail(ExitCode code, std::string_view words) const {
   if (blames_input && interrupt::StopRequested())
     return Fail(ExitCode::kInterrupted, "interrupted");
   terminal().Note("Error: " + std::string(words));
-  ExplainCompaction(words);
+  ExplainError(words);
   return code;
 }
 
-void Context::ExplainCompaction(std::string_view words) const {
-  if (!IsCompacted(words)) return;
-  terminal().Note(
-      "keeld keeps 1 hour of history by default; --auto-compaction-retention=0 keeps all of it");
+void Context::ExplainError(std::string_view words) const {
+  const auto says = [words](std::string_view part) {
+    return words.find(part) != std::string_view::npos;
+  };
+  if (IsCompacted(words)) {
+    terminal().Note(
+        "keeld keeps 1 hour of history by default; --auto-compaction-retention=0 keeps all of it");
+  } else if (says("etcdserver: user name is empty")) {
+    terminal().Note("this cluster has users and roles: give --user NAME, or a user's --cert");
+  } else if (says("etcdserver: permission denied") && !UserName().empty()) {
+    const bool has_login = !settings().calls.user.empty();
+    terminal().Note("you are the user " + Quote(UserName()) +
+                    (has_login ? ", whose roles do not allow this"
+                               : " (the common name of --cert), which does not exist, or whose "
+                                 "roles do not allow this") +
+                    "; root can check that with: keelctl user get " + ShellQuote(UserName()) +
+                    " --detail");
+  }
+}
+
+std::string Context::UserName() const {
+  const CallsOptions& options = settings().calls;
+  if (!options.user.empty() || !options.tls.has_value()) return options.user;
+  return net::tls::ReadCommonName(ReadFile(options.tls->certificate_file).value_or(""));
 }
 
 ExitCode Context::Fail(const Status& status) const {
@@ -123,6 +146,12 @@ ExitCode RunLine(std::span<const std::string> line, const Environment& environme
   if (values.Switch("help")) {
     terminal->Out(HelpOf(*found.command));
     return ExitCode::kSuccess;
+  }
+  const std::string_view usage = found.command->usage;
+  if ((usage.empty() || usage == "[options]") && !arguments->words.empty()) {
+    return Refuse(terminal, ExitCode::kBadArguments,
+                  std::string(found.command->name) + " takes no arguments, but got " +
+                      Quote(arguments->words.front()) + hint);
   }
   if (const Status status = Complete(environment, &values); !status.ok()) {
     return Refuse(terminal, ExitCode::kBadArguments, std::string(status.message()));

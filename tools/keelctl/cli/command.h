@@ -25,7 +25,7 @@ class Context;
 
 struct Command {
   std::string_view name;     // "put", "lease grant"
-  std::string_view usage;    // its arguments, such as "<ttl>"
+  std::string_view usage;    // its arguments, such as "<ttl>"; "" or "[options]" if it takes none
   std::string_view summary;  // one line
   std::string_view details;  // more lines and examples; may be empty
   std::span<const Flag> flags;
@@ -34,7 +34,13 @@ struct Command {
 
 // All commands, in the order in which the help lists them.
 [[nodiscard]] std::span<const Command> Commands();
-// The first word of several commands, with its summary: {"lease", "Lease related commands"}.
+// A heading of the help, with its commands. Only Commands() has the flags of all commands.
+struct Section {
+  std::string_view title;
+  std::span<const Command> commands;
+};
+[[nodiscard]] std::span<const Section> Sections();
+// The first word of several commands, such as "lease", with its summary.
 struct Group {
   std::string_view name;
   std::string_view summary;
@@ -73,11 +79,14 @@ class Context {
     return parts_.settings.calls.endpoints;
   }
 
+  // Returns the name of --user, or else the common name of --cert; empty if there is neither.
+  [[nodiscard]] std::string UserName() const;
+
   void Out(std::string_view text) const { terminal().Out(text); }
   // Prints "Error: ..." on standard error and returns `code`.
   ExitCode Fail(ExitCode code, std::string_view words) const;
-  // If the error `words` says that history was compacted, prints why.
-  void ExplainCompaction(std::string_view words) const;
+  // Some errors must keep etcd's words, which say too little. For those it prints a second line.
+  void ExplainError(std::string_view words) const;
   // Prints the error of a call. Returns kBadConnection if no endpoint could be reached, otherwise
   // kError.
   ExitCode Fail(const Status& status) const;

@@ -1,8 +1,11 @@
 #include "tools/keelctl/cli/find.h"
 
 #include <algorithm>
+#include <array>
 
+#include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/spelling.h"
 
 namespace keel::ctl {
 namespace {
@@ -88,6 +91,51 @@ bool RequestsHelp(std::span<const std::string> line) {
                      [](const std::string& word) { return word == "--help" || word == "-h"; });
 }
 
+// Returns the command of `group` that the unknown word probably means, without the group's name.
+std::string SuggestCommand(const std::string& group, const std::string& word) {
+  constexpr std::array<std::array<std::string_view, 5>, 6> kSynonyms = {{
+      {"del", "delete", "remove", "revoke", "rm"},
+      {"put", "set", "write"},
+      {"get", "show", "read", "cat"},
+      {"list", "tree", "ls", "keys"},
+      {"add", "grant", "create", "new"},
+      {"snapshot save", "save", "backup"},
+  }};
+  const std::string prefix = group.empty() ? "" : group + " ";
+  for (const auto& synonyms : kSynonyms) {
+    if (word.empty() || std::ranges::find(synonyms, word) == synonyms.end()) continue;
+    for (const std::string_view each : synonyms) {
+      if (CommandNamed(prefix + std::string(each)) != nullptr) return std::string(each);
+    }
+  }
+  for (const Command& command : Commands()) {
+    if (group.empty() && command.name.ends_with(" " + word)) return std::string(command.name);
+  }
+  return FindSimilarWord(word, NamesIn(group));
+}
+
+std::string RefuseCommand(const std::string& group, const std::string& word) {
+  const std::string parent = group.empty() ? "keelctl" : "keelctl " + group;
+  const std::vector<std::string_view> meanings = Meanings(word, NamesIn(group));
+  if (!meanings.empty()) {
+    return "more than one command begins with " + Quote(word) + ": " + Join(meanings, ", ");
+  }
+  const std::string similar = SuggestCommand(group, word);
+  return "unknown command " + Quote(word) + " for " + Quote(parent) +
+         (similar.empty() ? "" : " (did you mean " + Quote(parent + " " + similar) + "?)") +
+         "; try: " + parent + " --help";
+}
+
+// The value of a misspelled flag looks like a command. Returns the error for that flag, or "".
+std::string RefuseFlagBefore(std::span<const std::string> line, size_t position) {
+  if (position == 0 || !line[position - 1].starts_with("--")) return "";
+  const std::string name = line[position - 1].substr(2);
+  if (name.find('=') != std::string::npos || AnyFlag(name, 0) != nullptr) return "";
+  FlagValues globals;
+  globals.Declare(GlobalFlags());
+  return std::string(globals.RefuseUnknown(name).message()) + "; try: keelctl --help";
+}
+
 }  // namespace
 
 Found FindCommand(std::span<const std::string> line) {
@@ -98,6 +146,9 @@ Found FindCommand(std::span<const std::string> line) {
     found.wants_help = true;
     words.erase(words.begin() + static_cast<std::ptrdiff_t>(plain[0]));
     plain = PlainWords(words, 3);
+  }
+  if (plain.empty() && std::erase(words, "--version") > 0) {
+    return {.command = CommandNamed("version"), .rest = std::move(words)};
   }
   if (plain.empty()) {
     found.wants_help = found.wants_help || line.empty() || RequestsHelp(line);
@@ -114,10 +165,8 @@ Found FindCommand(std::span<const std::string> line) {
       return found;
     }
     if (meanings.size() != 1) {
-      found.refusal =
-          (meanings.empty() ? "unknown command " : "more than one command begins with ") +
-          Quote(word) + " for " + Quote(name.empty() ? "keelctl" : "keelctl " + name) +
-          "; try: keelctl " + (name.empty() ? "" : name + " ") + "--help";
+      found.refusal = RefuseFlagBefore(words, plain[depth]);
+      if (found.refusal.empty()) found.refusal = RefuseCommand(name, word);
       found.wants_help = false;
       return found;
     }

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/spelling.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -75,7 +76,7 @@ class FlagParser {
     const size_t equals = text.find('=');
     const std::string_view name = text.substr(0, equals);
     const Flag* flag = values_->Find(name);
-    if (flag == nullptr) return InvalidArgument("unknown flag: --" + std::string(name));
+    if (flag == nullptr) return values_->RefuseUnknown(name);
     if (equals != std::string_view::npos) return values_->Set(name, text.substr(equals + 1));
     if (flag->kind == FlagKind::kSwitch) return values_->Set(name, "true");
     if (next_ == words_.size()) {
@@ -132,6 +133,14 @@ const Flag* FlagValues::FindLetter(char letter) const {
     if (value.flag->letter == letter) return value.flag;
   }
   return nullptr;
+}
+
+Status FlagValues::RefuseUnknown(std::string_view name) const {
+  std::vector<std::string_view> names;
+  for (const auto& [known, value] : values_) names.push_back(known);
+  const std::string similar = FindSimilarWord(name, names);
+  return InvalidArgument("unknown flag: --" + std::string(name) +
+                         (similar.empty() ? "" : " (did you mean --" + similar + "?)"));
 }
 
 Status FlagValues::Set(std::string_view name, std::string_view value) {

@@ -32,6 +32,12 @@ inline constexpr Flag kNoteFlag = {"note", 'm', FlagKind::kText, "",
                                    "the reason for the change, which the history shows"};
 inline constexpr size_t kNoteBytesMax = 1024;
 
+// All commands write times in these ways.
+inline constexpr std::string_view kDurationDetails =
+    "A duration is a number with a unit: 250ms, 90s, 30m, 12h, 7d, 2w or 1h30m.\n";
+inline constexpr std::string_view kMomentDetails =
+    "A moment is a revision, an age such as 15m, or a time such as 2026-11-21T12:00:00Z.\n";
+
 // The values of all flags that a command accepts, including the global flags.
 class FlagValues {
  public:
@@ -39,6 +45,8 @@ class FlagValues {
   void Declare(std::span<const Flag> flags);
   [[nodiscard]] const Flag* Find(std::string_view name) const;
   [[nodiscard]] const Flag* FindLetter(char letter) const;
+  // Returns the error for a flag that is not declared, with the flag that was probably meant.
+  [[nodiscard]] Status RefuseUnknown(std::string_view name) const;
 
   // Returns INVALID_ARGUMENT, with a message of one line, if the flag does not accept the value.
   Status Set(std::string_view name, std::string_view value);

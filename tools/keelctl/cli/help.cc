@@ -35,6 +35,15 @@ std::string FlagList(std::span<const Flag> flags) {
   return table.DrawPlain("  ");
 }
 
+std::string CommandList(std::span<const Command> commands, std::string_view prefix) {
+  Table table{.heading = {"", ""}};
+  for (const Command& command : commands) {
+    if (!command.name.starts_with(prefix)) continue;
+    table.rows.push_back({std::string(command.name), std::string(command.summary)});
+  }
+  return table.DrawPlain("  ");
+}
+
 std::string GroupSummary(std::string_view name) {
   for (const Group& group : Groups()) {
     if (group.name == name) return std::string(group.summary);
@@ -55,15 +64,18 @@ std::string HelpOf(const Command& command) {
 }
 
 std::string HelpOfGroup(std::string_view group) {
-  Table table{.heading = {"", ""}};
-  for (const Command& command : Commands()) {
-    const bool inside = group.empty() || command.name.starts_with(std::string(group) + " ");
-    if (inside) table.rows.push_back({std::string(command.name), std::string(command.summary)});
-  }
   std::string out = group.empty() ? "keelctl: the command line of Keel, and of any etcd v3 cluster"
                                   : GroupSummary(group);
   out += "\n\nUsage:\n  keelctl " + (group.empty() ? "" : std::string(group) + " ") +
-         "<command> [options]\n\nCommands:\n" + table.DrawPlain("  ");
+         "<command> [options]\n";
+  if (group.empty()) {
+    for (const Section& section : Sections()) {
+      out += "\n" + std::string(section.title) + ":\n" + CommandList(section.commands, "");
+    }
+    out += "\n" + std::string(kDurationDetails) + std::string(kMomentDetails);
+  } else {
+    out += "\nCommands:\n" + CommandList(Commands(), std::string(group) + " ");
+  }
   out += "\nGlobal options:\n" + FlagList(GlobalFlags());
   return out +
          "\n`keelctl <command> --help` explains a command. KEELCTL_ENDPOINTS (or "

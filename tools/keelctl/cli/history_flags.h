@@ -47,17 +47,15 @@ inline constexpr std::array<Flag, 4> kDiffFlags = {{
     kOlderArchiveFlag,
     kKeyFileFlag,
 }};
-inline constexpr std::string_view kDiffDetails =
-    "A moment is a revision, an age such as 15m, or a time such as 2026-11-21T12:00:00Z.\n";
 
-inline constexpr std::array<Flag, 10> kUndoFlags = {{
+inline constexpr std::array<Flag, 11> kUndoFlags = {{
     kNoteFlag,
     {"prefix", 0, FlagKind::kText, "", "restore the keys that begin with this prefix ('': all)"},
-    {"to-time", 0, FlagKind::kText, "",
-     "go back to this time: 2026-11-21T12:00:00Z, or an age such as 15m"},
-    {"to-revision", 0, FlagKind::kInteger, "0", "go back to this revision"},
-    {"until", 0, FlagKind::kText, "now",
-     "leave keys alone that were changed after this revision or time"},
+    {"to", 0, FlagKind::kText, "",
+     "go back to this moment: a revision, an age such as 15m, or a time"},
+    kToTimeFlag,
+    kToRevisionFlag,
+    {"until", 0, FlagKind::kText, "now", "leave keys alone that were changed after this moment"},
     {"dry-run", 0, FlagKind::kSwitch, "false", "show the preview, and write nothing"},
     {"yes", 'y', FlagKind::kSwitch, "false", "write without asking"},
     {"force", 0, FlagKind::kSwitch, "false",

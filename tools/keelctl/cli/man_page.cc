@@ -47,8 +47,8 @@ std::string ManPage() {
       ".SH SYNOPSIS\n.B keelctl\n[\\fIglobal options\\fR] \\fIcommand\\fR [\\fIoptions\\fR] "
       "[\\fIarguments\\fR]\n"
       ".SH DESCRIPTION\n"
-      "Commands, flags, output and exit codes that etcdctl has too are the same as there.\n"
-      ".SH COMMANDS\n";
+      "It has the commands of etcdctl, but \\fBsnapshot save\\fR writes Keel's own format.\n.PP\n" +
+      Roff(kDurationDetails) + Roff(kMomentDetails) + ".SH COMMANDS\n";
   for (const Command& command : Commands()) {
     out += ".SS " +
            Roff("keelctl " + std::string(command.name) +

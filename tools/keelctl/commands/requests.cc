@@ -1,6 +1,5 @@
 #include "tools/keelctl/commands/requests.h"
 
-#include <algorithm>
 #include <array>
 #include <optional>
 
@@ -19,7 +18,8 @@ constexpr std::array<Flag, 10> kGetFlags = {{
     {"limit", 0, FlagKind::kInteger, "0", "the most keys to return (0: all)"},
     {"prefix", 0, FlagKind::kSwitch, "false", "use all keys that begin with the key"},
     {"from-key", 0, FlagKind::kSwitch, "false", "use the key and all greater keys"},
-    {"rev", 0, FlagKind::kInteger, "0", "read at this revision (0: the newest)"},
+    {"rev", 0, FlagKind::kText, "0",
+     "read at this revision or moment, such as 15m (0: the newest)"},
     {"keys-only", 0, FlagKind::kSwitch, "false", "return only the keys"},
     {"count-only", 0, FlagKind::kSwitch, "false", "return only the number of keys"},
     {"print-value-only", 0, FlagKind::kSwitch, "false",
@@ -130,7 +130,6 @@ Result<pb::RangeRequest> RangeRequestOf(const FlagValues& flags, const WordList&
   request.set_range_end(range->end);
   request.set_serializable(consistency == "s");
   request.set_limit(flags.Integer("limit"));
-  request.set_revision(std::max<int64_t>(0, flags.Integer("rev")));
   // Keys are in ascending order by default, and etcd's clients then request no order.
   const bool natural = *target == pb::RangeRequest::KEY && *order == pb::RangeRequest::ASCEND;
   request.set_sort_order(natural ? pb::RangeRequest::NONE : *order);
@@ -145,6 +144,12 @@ Result<api::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& wo
   const Status wrong =
       InvalidArgument("put command needs 1 argument and input from stdin or 2 arguments");
   if (words.empty()) return wrong;
+  // etcdctl stores the first word of the value, and silently drops the others.
+  if (words.size() > 2) {
+    return InvalidArgument("put takes a key and one value, but got " +
+                           std::to_string(words.size()) +
+                           " arguments: put a value with spaces in quotes");
+  }
   api::PutRequest request;
   request.set_key(words[0]);
   request.set_ignore_value(flags.Switch("ignore-value"));
@@ -159,17 +164,10 @@ Result<api::PutRequest> PutRequestOf(const FlagValues& flags, const WordList& wo
                           words.size() > 1 ? Result<std::string>(words[1]) : read_value());
     if (words.size() == 1 && request.value().empty()) return wrong;
   }
-  const auto lease = LeaseOf(flags.Text("lease"));
-  if (!lease.ok()) {
-    std::string text(lease.status().message());
-    if (const size_t at = text.find("lease ID arg"); at != std::string::npos) {
-      text.replace(at, 12, "lease ID");
-    }
-    return InvalidArgument(text);
-  }
-  request.set_lease(*lease);
+  KEEL_ASSIGN_OR_RETURN(const int64_t lease, LeaseOf(flags.Text("lease")));
+  request.set_lease(lease);
   if (!flags.IsSet("ttl")) return request;
-  if (*lease != 0 || request.ignore_lease()) {
+  if (lease != 0 || request.ignore_lease()) {
     return InvalidArgument(
         "a key has a lease or a TTL: choose one of --ttl, --lease and --ignore-lease");
   }
@@ -211,26 +209,27 @@ Result<api::AddRequest> AddRequestOf(const FlagValues& flags, const WordList& wo
 }
 
 Result<int64_t> TtlOf(const std::string& text) {
-  const uint64_t ttl_us = ParseDurationUs(text).value_or(0);
+  const bool is_seconds = ParseUint(text, 10).ok();
+  const uint64_t ttl_us = ParseDurationUs(is_seconds ? text + "s" : text).value_or(0);
   if (ttl_us == 0) {
     return InvalidArgument("invalid TTL " + Quote(text) +
-                           ": want a time above 0 with a unit, such as 90s, 30m or 48h");
+                           ": want a duration above 0, such as 90s, 30m or 7d");
   }
   return static_cast<int64_t>(ToMilliseconds(ttl_us).count());
+}
+
+Result<int64_t> LeaseTtlOf(const std::string& text) {
+  // As with etcdctl, the server judges a number: it raises a small one, and refuses a huge one.
+  if (const auto seconds = ParseInt(text, 10); seconds.ok()) return *seconds;
+  KEEL_ASSIGN_OR_RETURN(const int64_t ttl_ms, TtlOf(text));
+  return (ttl_ms + 999) / 1000;
 }
 
 Result<int64_t> LeaseOf(const std::string& text) {
   const auto id = ParseInt(text, 16);
   if (id.ok()) return *id;
-  return InvalidArgument("bad lease ID arg (" + std::string(id.status().message()) +
-                         "), expecting ID in Hex");
-}
-
-Result<uint64_t> MemberOf(const std::string& text) {
-  const auto id = ParseUint(text, 16);
-  if (id.ok()) return *id;
-  return InvalidArgument("bad member ID arg (" + std::string(id.status().message()) +
-                         "), expecting ID in Hex");
+  return InvalidArgument("bad lease ID: " + std::string(id.status().message()) +
+                         "; keelctl lease list shows the IDs");
 }
 
 ExitCode CodeFor(const Status& status) {

@@ -32,6 +32,7 @@ struct KeyRange {
 [[nodiscard]] std::span<const Flag> AddFlagsInTxn();
 
 using WordList = std::vector<std::string>;
+// The caller sets the revision, because --rev may need a call to the cluster.
 [[nodiscard]] Result<etcdserverpb::RangeRequest> RangeRequestOf(const FlagValues& flags,
                                                                 const WordList& words);
 // `read_value` returns all of standard input.
@@ -42,12 +43,12 @@ using WordList = std::vector<std::string>;
                                                                        const WordList& words);
 [[nodiscard]] Result<api::AddRequest> AddRequestOf(const FlagValues& flags, const WordList& words);
 
-// Parses a TTL, such as 30m, to milliseconds.
+// Parses a TTL, such as 30m or a number of seconds, to milliseconds.
 [[nodiscard]] Result<int64_t> TtlOf(const std::string& text);
+// Parses the same to seconds, and rounds up.
+[[nodiscard]] Result<int64_t> LeaseTtlOf(const std::string& text);
 // Parses the id of a lease.
 [[nodiscard]] Result<int64_t> LeaseOf(const std::string& text);
-// Parses the id of a member.
-[[nodiscard]] Result<uint64_t> MemberOf(const std::string& text);
 
 // Returns the exit code for an error of the functions above.
 [[nodiscard]] ExitCode CodeFor(const Status& status);

@@ -175,9 +175,6 @@ bool RunShellLine(const std::string& line, const Environment& environment, Termi
 }  // namespace
 
 ExitCode RunShell(Context& context) {
-  if (!context.words().empty()) {
-    return context.Fail(ExitCode::kBadArguments, "shell takes no arguments");
-  }
   const Environment environment = Inherited(context);
   Terminal& terminal = context.terminal();
 #ifdef KEEL_HAVE_LIBEDIT

@@ -271,9 +271,6 @@ Status RunTour(Context& context) {
 }  // namespace
 
 ExitCode RunDemo(Context& context) {
-  if (!context.words().empty()) {
-    return context.Fail(ExitCode::kBadArguments, "demo takes no arguments");
-  }
   const Status ended = RunTour(context);
   if (!ended.ok() && !interrupt::StopRequested()) return context.Fail(ended);
   context.Out("\nThe demo has stopped its members and deleted their data.\n");

@@ -1,14 +1,12 @@
 #include "tools/keelctl/history/history_access.h"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "keel/archive.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/units.h"
 
@@ -73,15 +71,6 @@ ExitCode HistoryAccess::Fail(const Status& status, const client::KeyRange& range
   return context_->Fail(
       ExitCode::kError,
       words + ": choose a later moment, or add --archive with keeld's archive. " + kKeepHint);
-}
-
-Result<client::Moment> MomentOf(const Context& context, std::string_view flag) {
-  if (!context.flags().IsSet(flag)) return client::Moment();
-  const auto now = std::chrono::duration_cast<std::chrono::milliseconds>(
-      std::chrono::system_clock::now().time_since_epoch());
-  auto moment = ParseMoment(context.flags().Text(flag), static_cast<uint64_t>(now.count()));
-  if (!moment.ok()) return moment.status().WithContext("--" + std::string(flag));
-  return moment;
 }
 
 std::string DescribeOrigin(const client::Origin& origin) {

@@ -1,5 +1,5 @@
 // The common part of `history`, `diff` and `undo`: libkeel's History with the command's archive,
-// its progress and interruptions, and the wording of moments and errors. One thread may use it.
+// its progress and interruptions, and the wording of origins and errors. One thread may use it.
 #pragma once
 
 #include <memory>
@@ -44,8 +44,6 @@ class HistoryAccess {
   uint64_t read_ = 0;
 };
 
-// Returns the moment in a flag, or now if the flag is not set.
-[[nodiscard]] Result<client::Moment> MomentOf(const Context& context, std::string_view flag);
 // Returns "revision 12, 2026-11-21T12:00:00.123Z, by ann: the note" without the unknown parts.
 [[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
 // Asks the user, and returns kSuccess if the answer is yes.

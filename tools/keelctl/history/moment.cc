@@ -1,12 +1,22 @@
 #include "tools/keelctl/history/moment.h"
 
 #include <algorithm>
+#include <chrono>
+#include <string>
 
 #include "base/timestamp.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
+namespace {
+
+uint64_t WallClockMs() {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+}
+
+}  // namespace
 
 Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms) {
   constexpr uint64_t kSmallestTimeMs = 1'000'000'000'000;
@@ -27,6 +37,49 @@ Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms) {
   return InvalidArgument(Quote(text) +
                          " is not a moment: write a revision, an age such as 15m, or a time with "
                          "its zone, such as 2026-11-21T12:00:00Z");
+}
+
+Result<client::Moment> MomentOf(const Context& context, std::string_view flag) {
+  if (!context.flags().IsSet(flag)) return client::Moment();
+  auto moment = ParseMoment(context.flags().Text(flag), WallClockMs());
+  if (!moment.ok()) return moment.status().WithContext("--" + std::string(flag));
+  return moment;
+}
+
+int CountTargetFlags(const Context& context) {
+  int count = 0;
+  for (const std::string_view flag : {"to", "to-time", "to-revision"}) {
+    if (context.flags().IsSet(flag)) ++count;
+  }
+  return count;
+}
+
+Result<client::Moment> TargetMomentOf(const Context& context) {
+  const FlagValues& flags = context.flags();
+  if (flags.IsSet("to-revision")) {
+    const int64_t revision = flags.Integer("to-revision");
+    if (revision <= 0) return InvalidArgument("--to-revision must be greater than 0");
+    return client::Moment::AtRevision(Revision(static_cast<uint64_t>(revision)));
+  }
+  if (!flags.IsSet("to-time")) return MomentOf(context, "to");
+  KEEL_ASSIGN_OR_RETURN(const client::Moment moment, MomentOf(context, "to-time"));
+  if (moment.revision.IsNone()) return moment;
+  return InvalidArgument(
+      "--to-time takes a time such as 2026-11-21T12:00:00Z, or an age such as 15m; for a revision, "
+      "use --to-revision");
+}
+
+Result<int64_t> FindRevisionAt(Context& context, std::string_view text) {
+  if (const Result<int64_t> number = ParseInt(text, 10); number.ok()) return *number;
+  KEEL_ASSIGN_OR_RETURN(const client::Moment moment, ParseMoment(text, WallClockMs()));
+  KEEL_RETURN_IF_ERROR(context.calls().AwaitLeader());
+  const client::History history(&context.calls().client());
+  KEEL_ASSIGN_OR_RETURN(const client::FindRevisionResult found,
+                        history.FindRevision({.time_ms = moment.time_ms.value_or(INT64_MAX)}));
+  if (!found.revision.IsNone()) return static_cast<int64_t>(found.revision.value());
+  return OutOfRange(Quote(text) +
+                    " is before the history of the cluster, which begins at revision " +
+                    std::to_string(found.start.revision.value()));
 }
 
 }  // namespace keel::ctl

@@ -1,4 +1,4 @@
-// Parses the moments of `history`, `diff` and `undo`. A pure function; any thread may call it.
+// Parses moments, which all commands write in the same way.
 #pragma once
 
 #include <cstdint>
@@ -6,11 +6,23 @@
 
 #include "base/result.h"
 #include "keel/history.h"
+#include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
 
 // Accepts a revision ("1234"), a time ("2026-11-21T12:00:00Z", or milliseconds since 1970, which
 // have 13 digits), a duration before `now_ms` ("15m", "-15m" or "15m ago"), and "now".
 [[nodiscard]] Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms);
+// Returns the moment in a flag, or now if the flag is not set.
+[[nodiscard]] Result<client::Moment> MomentOf(const Context& context, std::string_view flag);
+
+// `undo` and `restore` take their target from --to, or from --to-time or --to-revision, which
+// accept only one kind of moment.
+[[nodiscard]] int CountTargetFlags(const Context& context);
+[[nodiscard]] Result<client::Moment> TargetMomentOf(const Context& context);
+
+// For the places where etcdctl takes a revision. A number is returned as it is. For any other
+// moment, the function asks the cluster which revision was the newest then.
+[[nodiscard]] Result<int64_t> FindRevisionAt(Context& context, std::string_view text);
 
 }  // namespace keel::ctl

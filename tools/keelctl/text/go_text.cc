@@ -218,7 +218,7 @@ std::string SignedHex16(int64_t number) {
 namespace {
 
 template <class Number>
-Result<Number> ParseGoNumber(std::string_view text, int base, std::string_view function) {
+Result<Number> ParseGoNumber(std::string_view text, int base) {
   std::string_view digits = text;
   if (digits.size() > 1 && digits.front() == '+' && std::is_signed_v<Number>) {
     digits.remove_prefix(1);
@@ -226,23 +226,23 @@ Result<Number> ParseGoNumber(std::string_view text, int base, std::string_view f
   Number value = 0;
   const char* end = digits.data() + digits.size();
   const auto [last, error] = std::from_chars(digits.data(), end, value, base);
-  const auto refuse = [&](std::string_view why) {
-    return InvalidArgument("strconv." + std::string(function) + ": parsing " + Quote(text) + ": " +
-                           std::string(why));
-  };
-  if (error == std::errc::result_out_of_range) return refuse("value out of range");
-  if (error != std::errc() || last != end || digits.empty()) return refuse("invalid syntax");
+  if (error == std::errc::result_out_of_range)
+    return InvalidArgument(Quote(text) + " is too large");
+  if (error != std::errc() || last != end || digits.empty()) {
+    return InvalidArgument(Quote(text) + " is not a " + (base == 16 ? "hexadecimal" : "whole") +
+                           " number");
+  }
   return value;
 }
 
 }  // namespace
 
 Result<int64_t> ParseInt(std::string_view text, int base) {
-  return ParseGoNumber<int64_t>(text, base, "ParseInt");
+  return ParseGoNumber<int64_t>(text, base);
 }
 
 Result<uint64_t> ParseUint(std::string_view text, int base) {
-  return ParseGoNumber<uint64_t>(text, base, "ParseUint");
+  return ParseGoNumber<uint64_t>(text, base);
 }
 
 }  // namespace keel::ctl

@@ -33,8 +33,8 @@ namespace keel::ctl {
 // Formats a signed number like Go's %016x, which puts the sign first.
 [[nodiscard]] std::string SignedHex16(int64_t number);
 
-// Parses all of `text` as a number in `base` with an optional sign. Returns INVALID_ARGUMENT with
-// the message of Go's strconv if it is not one.
+// Parses all of `text` as a number in `base` with an optional sign. Returns INVALID_ARGUMENT if
+// it is not one.
 [[nodiscard]] Result<int64_t> ParseInt(std::string_view text, int base);
 [[nodiscard]] Result<uint64_t> ParseUint(std::string_view text, int base);
 

@@ -1,10 +1,15 @@
 // auth enable, disable, status; role add, get, list, delete, grant-permission, revoke-permission.
+#include <unistd.h>
+
+#include <algorithm>
 #include <array>
 
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
 namespace {
@@ -56,11 +61,46 @@ Result<authpb::Permission::Type> PermissionNamed(const std::string& name) {
                          ": choose read, write or readwrite");
 }
 
+// Returns a warning if the caller will no longer be able to manage the cluster, otherwise "".
+std::string WarnOfLockout(Context& context) {
+  const std::string user = context.UserName();
+  if (user.empty() || user == "root") return "";
+  const auto get = [&context](const std::string& name) {
+    pb::AuthUserGetRequest request;
+    request.set_name(name);
+    return context.calls().Any<pb::AuthUserGetResponse>(method::kUserGet, request);
+  };
+  // Without the user root, the cluster refuses to enable authentication.
+  if (!get("root").ok()) return "";
+  const auto own = get(user);
+  if (own.ok() && std::ranges::count(own->roles(), "root") > 0) return "";
+  const std::string who =
+      "warning: with authentication you are the user " + Quote(user) +
+      (context.settings().calls.user.empty() ? " (the common name of --cert)" : "");
+  const std::string grant = "keelctl user grant-role " + ShellQuote(user) + " root";
+  if (own.ok()) {
+    return who +
+           ", which lacks the role root and cannot manage the cluster. To change that, run as "
+           "root: " +
+           grant;
+  }
+  return who +
+         ", which does not exist, so your requests will be denied. To change that, run as root: "
+         "keelctl user add " +
+         ShellQuote(user) + " --no-password && " + grant;
+}
+
 }  // namespace
 
 ExitCode RunAuthEnable(Context& context) {
-  if (!context.words().empty()) {
-    return WrongArguments(context, "auth enable command does not accept any arguments");
+  if (const std::string warning = WarnOfLockout(context); !warning.empty()) {
+    context.terminal().Note(warning);
+    // A script for etcdctl must go on, and may well log in as root afterwards.
+    const bool asks = isatty(STDIN_FILENO) == 1 && context.terminal().is_terminal() &&
+                      !context.flags().Switch("yes");
+    const ExitCode answer =
+        asks ? Confirm(context, "Enable authentication anyway?") : ExitCode::kSuccess;
+    if (answer != ExitCode::kSuccess) return answer;
   }
   auto answer =
       context.calls().Any<pb::AuthEnableResponse>(method::kAuthEnable, pb::AuthEnableRequest());
@@ -89,9 +129,6 @@ ExitCode RunAuthEnable(Context& context) {
 }
 
 ExitCode RunAuthDisable(Context& context) {
-  if (!context.words().empty()) {
-    return WrongArguments(context, "auth disable command does not accept any arguments");
-  }
   const auto answer =
       context.calls().Any<pb::AuthDisableResponse>(method::kAuthDisable, pb::AuthDisableRequest());
   if (!answer.ok()) return context.Fail(answer.status());
@@ -100,9 +137,6 @@ ExitCode RunAuthDisable(Context& context) {
 }
 
 ExitCode RunAuthStatus(Context& context) {
-  if (!context.words().empty()) {
-    return WrongArguments(context, "auth status command does not accept any arguments");
-  }
   const auto answer =
       context.calls().Any<pb::AuthStatusResponse>(method::kAuthStatus, pb::AuthStatusRequest());
   if (!answer.ok()) return context.Fail(answer.status());
@@ -134,9 +168,6 @@ ExitCode RunRoleGet(Context& context) {
 }
 
 ExitCode RunRoleList(Context& context) {
-  if (!context.words().empty()) {
-    return WrongArguments(context, "role list command requires no arguments");
-  }
   const auto answer =
       context.calls().Any<pb::AuthRoleListResponse>(method::kRoleList, pb::AuthRoleListRequest());
   if (!answer.ok()) return context.Fail(answer.status());

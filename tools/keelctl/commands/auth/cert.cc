@@ -74,10 +74,6 @@ Status Issue(const std::string& directory, const std::string& client,
 
 ExitCode RunCert(Context& context) {
   const FlagValues& flags = context.flags();
-  if (!context.words().empty()) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "cert takes flags only: name the hosts by --hosts");
-  }
   std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
   for (const std::string& host : flags.List("hosts")) {
     if (std::find(hosts.begin(), hosts.end(), host) == hosts.end()) hosts.push_back(host);

@@ -92,8 +92,6 @@ ExitCode RunUserGet(Context& context) {
 }
 
 ExitCode RunUserList(Context& context) {
-  ExitCode code{};
-  if (WrongCount(context, 0, "user list command requires no arguments", &code)) return code;
   const auto answer =
       context.calls().Any<pb::AuthUserListResponse>(method::kUserList, pb::AuthUserListRequest());
   if (!answer.ok()) return context.Fail(answer.status());

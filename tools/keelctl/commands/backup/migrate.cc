@@ -444,8 +444,6 @@ ExitCode RunStandbyPromote(Context& context) {
 }
 
 ExitCode RunSwitchoverConfirm(Context& context) {
-  if (!context.words().empty())
-    return context.Fail(ExitCode::kBadArguments, "switchover confirm takes no arguments");
   const auto before = ReadStandby(context.calls());
   if (!before.ok()) return context.Fail(before.status());
   if (before->is_standby() || before->fence() != api::FENCE_NONE) {
@@ -465,8 +463,6 @@ ExitCode RunSwitchoverConfirm(Context& context) {
 }
 
 ExitCode RunSwitchoverUndo(Context& context) {
-  if (!context.words().empty())
-    return context.Fail(ExitCode::kBadArguments, "switchover undo takes no arguments");
   const auto before = context.calls().Any<api::StandbyResponse>(
       method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
   if (before.status().code() == Code::kUnimplemented) {

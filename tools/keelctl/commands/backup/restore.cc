@@ -12,6 +12,7 @@
 #include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/commands/endpoints.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -19,22 +20,30 @@ namespace keel::ctl {
 namespace {
 
 Result<restore::Target> TargetOf(const Context& context) {
-  const FlagValues& flags = context.flags();
-  const int64_t revision = flags.Integer("to-revision");
-  const int target_count = (flags.IsSet("to-time") ? 1 : 0) + (flags.IsSet("to-revision") ? 1 : 0) +
-                           (flags.Switch("latest") ? 1 : 0);
-  if (target_count != 1)
-    return InvalidArgument("choose one of --to-time, --to-revision and --latest");
+  if (CountTargetFlags(context) + (context.flags().Switch("latest") ? 1 : 0) != 1) {
+    return InvalidArgument(
+        "name one moment, such as --to 15m, --to 2026-11-21T12:00:00Z or --to 1234, or use "
+        "--latest");
+  }
+  KEEL_ASSIGN_OR_RETURN(const client::Moment moment, TargetMomentOf(context));
   restore::Target target;
-  if (flags.IsSet("to-time")) {
+  if (moment.time_ms.has_value()) {
     target.kind = restore::Target::Kind::kTime;
-    KEEL_ASSIGN_OR_RETURN(target.time_ms, ParseTimestamp(flags.Text("to-time")));
-  } else if (flags.IsSet("to-revision")) {
-    if (revision <= 0) return InvalidArgument("--to-revision must be greater than 0");
+    target.time_ms = *moment.time_ms;
+  } else if (!moment.revision.IsNone()) {
     target.kind = restore::Target::Kind::kRevision;
-    target.revision = Revision(static_cast<uint64_t>(revision));
+    target.revision = moment.revision;
   }
   return target;
+}
+
+// The members of a cluster must restore the same moment, but an age means another one in each run.
+void WarnAboutAge(const Context& context, const restore::Target& target) {
+  const FlagValues& flags = context.flags();
+  const std::string& text = flags.Text(flags.IsSet("to") ? "to" : "to-time");
+  if (target.kind != restore::Target::Kind::kTime || ParseTimestamp(text).ok()) return;
+  context.terminal().Note("restore the other members with --to " + FormatTimestamp(target.time_ms) +
+                          ", because " + Quote(text) + " will then mean a later time");
 }
 
 std::string Summary(const restore::ArchiveRestoreOptions& options,
@@ -119,6 +128,7 @@ ExitCode RunRestore(Context& context) {
     context.terminal().Note("restored from an older base, because a newer one is damaged: " +
                             damage);
   }
+  WarnAboutAge(context, *target);
   if (!point->warning.empty()) context.terminal().Note("warning: " + point->warning);
   return context.Print(Show(context.style(), {.simple = [&] { return Summary(options, *point); },
                                               .json = [&] { return Json(*point); }}));

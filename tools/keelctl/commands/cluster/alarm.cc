@@ -4,18 +4,12 @@
 namespace keel::ctl {
 
 ExitCode RunAlarmList(Context& context) {
-  if (!context.words().empty()) {
-    return context.Fail(ExitCode::kBadArguments, "alarm list command accepts no arguments");
-  }
   const auto answer = context.calls().Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest());
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintAlarms(context.style(), *answer));
 }
 
 ExitCode RunAlarmDisarm(Context& context) {
-  if (!context.words().empty()) {
-    return context.Fail(ExitCode::kBadArguments, "alarm disarm command accepts no arguments");
-  }
   const auto raised = context.calls().Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest());
   if (!raised.ok()) return context.Fail(raised.status());
   pb::AlarmResponse all;

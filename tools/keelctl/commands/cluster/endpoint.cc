@@ -7,6 +7,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/endpoints.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -137,8 +138,10 @@ ExitCode RunEndpointStatus(Context& context) {
 ExitCode RunEndpointHashKv(Context& context) {
   const auto endpoints = EndpointsOf(context);
   if (!endpoints.ok()) return context.Fail(endpoints.status());
+  const auto revision = FindRevisionAt(context, context.flags().Text("rev"));
+  if (!revision.ok()) return context.Fail(revision.status());
   pb::HashKVRequest request;
-  request.set_revision(context.flags().Integer("rev"));
+  request.set_revision(*revision);
   std::vector<EndpointHash> all;
   Status failure;
   for (const std::string& endpoint : *endpoints) {

@@ -4,19 +4,25 @@
 #include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
-#include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/commands/cluster/member_name.h"
 
 namespace keel::ctl {
 namespace {
 
-// Parses the member id, which must be the only argument. If it is missing or invalid, prints an
-// error, sets *code and returns nothing.
+// Finds the member whose name or ID is the only argument. If that fails, prints an error, sets
+// *code and returns nothing.
 std::optional<uint64_t> TakeMember(Context& context, ExitCode* code) {
   if (context.words().size() != 1) {
-    *code = context.Fail(ExitCode::kBadArguments, "member ID is not provided");
+    *code = context.Fail(ExitCode::kBadArguments, "give the name or the ID of one member");
     return std::nullopt;
   }
-  const auto id = MemberOf(context.words()[0]);
+  const auto list =
+      context.calls().Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest());
+  if (!list.ok()) {
+    *code = context.Fail(list.status());
+    return std::nullopt;
+  }
+  const auto id = FindMemberId(*list, context.words()[0]);
   if (id.ok()) return *id;
   *code = context.Fail(ExitCode::kBadArguments, id.status().message());
   return std::nullopt;
@@ -57,11 +63,11 @@ ExitCode RunMemberRemove(Context& context) {
 }
 
 ExitCode RunMemberUpdate(Context& context) {
+  const std::string& urls = context.flags().Text("peer-urls");
+  if (urls.empty()) return context.Fail(ExitCode::kBadArguments, "member peer urls not provided");
   ExitCode code{};
   const auto id = TakeMember(context, &code);
   if (!id) return code;
-  const std::string& urls = context.flags().Text("peer-urls");
-  if (urls.empty()) return context.Fail(ExitCode::kBadArguments, "member peer urls not provided");
   pb::MemberUpdateRequest request;
   request.set_id(*id);
   for (const std::string& url : Split(urls, ',')) request.add_peerurls(url);

@@ -24,6 +24,7 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/cluster/member_name.h"
 #include "tools/keelctl/commands/cluster/start_command.h"
 #include "tools/keelctl/commands/cluster/survey.h"
 #include "tools/keelctl/commands/endpoints.h"
@@ -36,12 +37,6 @@ namespace {
 constexpr std::chrono::milliseconds kReplacePollInterval(200);
 constexpr std::chrono::seconds kRetryTimeout(20);
 constexpr std::chrono::seconds kReminderInterval(10);
-
-// Returns whether `text` is the member's name or its id in hexadecimal.
-bool HasNameOrId(const pb::Member& member, const std::string& text) {
-  return !text.empty() &&
-         (member.name() == text || Hex(member.id()) == text || Hex(member.id(), 16) == text);
-}
 
 std::string NameAndId(const pb::Member& member) {
   return (member.name().empty() ? "a member" : member.name()) + " (" + Hex(member.id()) + ")";

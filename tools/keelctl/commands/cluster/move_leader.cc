@@ -1,37 +1,64 @@
-#include "base/text.h"
+#include <string>
+#include <vector>
+
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
-#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/commands/cluster/member_name.h"
 
 namespace keel::ctl {
+namespace {
+
+struct LeaderEndpoint {
+  std::string endpoint;
+  uint64_t id = 0;
+};
+
+// Only the leader takes the request. The given endpoints come first, because the addresses that the
+// members advertise may not be reachable from here.
+Result<LeaderEndpoint> FindLeaderEndpoint(Context& context, const pb::MemberListResponse& list) {
+  std::vector<std::string> endpoints = context.endpoints();
+  uint64_t named = 0;
+  Status failure = Unavailable("etcdserver: no leader");
+  for (size_t i = 0; i < endpoints.size(); ++i) {
+    const auto status =
+        context.calls().At<pb::StatusResponse>(endpoints[i], method::kStatus, pb::StatusRequest());
+    if (!status.ok()) {
+      failure = status.status();
+      continue;
+    }
+    if (status->header().cluster_id() != list.header().cluster_id()) continue;
+    if (status->header().member_id() == status->leader()) {
+      return LeaderEndpoint{.endpoint = endpoints[i], .id = status->leader()};
+    }
+    if (named != 0) continue;
+    named = status->leader();
+    for (const pb::Member& member : list.members()) {
+      if (member.id() != named) continue;
+      endpoints.insert(endpoints.end(), member.clienturls().begin(), member.clienturls().end());
+    }
+  }
+  return failure;
+}
+
+}  // namespace
 
 ExitCode RunMoveLeader(Context& context) {
   if (context.words().size() != 1) {
-    return context.Fail(ExitCode::kBadArguments, "move-leader command needs 1 argument");
+    return context.Fail(ExitCode::kBadArguments, "give the name or the ID of the new leader");
   }
-  const auto target = ParseUint(context.words()[0], 16);
+  const auto list =
+      context.calls().Any<pb::MemberListResponse>(method::kMemberList, pb::MemberListRequest());
+  if (!list.ok()) return context.Fail(list.status());
+  const auto target = FindMemberId(*list, context.words()[0]);
   if (!target.ok()) return context.Fail(ExitCode::kBadArguments, target.status().message());
-  std::string leader_endpoint;
-  uint64_t leader = 0;
-  for (const std::string& endpoint : context.endpoints()) {
-    const auto status =
-        context.calls().At<pb::StatusResponse>(endpoint, method::kStatus, pb::StatusRequest());
-    if (!status.ok()) return context.Fail(status.status());
-    if (status->header().member_id() != status->leader()) continue;
-    leader_endpoint = endpoint;
-    leader = status->leader();
-    break;
-  }
-  if (leader_endpoint.empty()) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "no leader endpoint given at [" + Join(context.endpoints(), " ") + "]");
-  }
+  const auto leader = FindLeaderEndpoint(context, *list);
+  if (!leader.ok()) return context.Fail(leader.status());
   pb::MoveLeaderRequest request;
   request.set_targetid(*target);
   const auto answer =
-      context.calls().At<pb::MoveLeaderResponse>(leader_endpoint, method::kMoveLeader, request);
+      context.calls().At<pb::MoveLeaderResponse>(leader->endpoint, method::kMoveLeader, request);
   if (!answer.ok()) return context.Fail(answer.status());
-  return context.Print(PrintMoveLeader(context.style(), leader, *target, *answer));
+  return context.Print(PrintMoveLeader(context.style(), leader->id, *target, *answer));
 }
 
 }  // namespace keel::ctl

@@ -15,6 +15,7 @@
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
@@ -273,6 +274,8 @@ ExitCode RunGetTree(Context& context) {
     if (flags.IsSet(name))
       return context.Fail(ExitCode::kBadArguments, "--tree does not take --" + name);
   }
+  const auto revision = FindRevisionAt(context, flags.Text("rev"));
+  if (!revision.ok()) return context.Fail(revision.status());
   const std::string prefix = context.words().empty() ? "" : AsDirectory(context.words()[0]);
   schema::Keys keys;
   size_t left_out = 0;
@@ -281,7 +284,7 @@ ExitCode RunGetTree(Context& context) {
       context.calls(),
       {.prefix = prefix,
        .serializable = flags.Text("consistency") == "s",
-       .revision = std::max<int64_t>(0, flags.Integer("rev"))},
+       .revision = std::max<int64_t>(0, *revision)},
       [&](uint64_t total) { progress.SetTotal(total); },
       [&](const mvccpb::KeyValue& kv) {
         // A file has no leases, so applying it would turn a lock into a permanent key.

@@ -278,8 +278,6 @@ ExitCode RunSchemaRemove(Context& context) {
 }
 
 ExitCode RunSchemaList(Context& context) {
-  if (!context.words().empty())
-    return context.Fail(ExitCode::kBadArguments, "schema list takes no arguments");
   Table table{.heading = {"PREFIX", "CHECKS", "REVISION", "TITLE"}};
   JsonArray json;
   const auto take = [&](const mvccpb::KeyValue& kv) {

@@ -11,6 +11,7 @@
 #include "base/timestamp.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/go_text.h"

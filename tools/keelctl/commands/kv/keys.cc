@@ -9,6 +9,7 @@
 #include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
@@ -58,7 +59,7 @@ ExitCode RunPut(Context& context) {
 
 ExitCode RunGet(Context& context) {
   if (context.flags().Switch("tree") || context.flags().IsSet("output")) return RunGetTree(context);
-  const auto request = RangeRequestOf(context.flags(), context.words());
+  auto request = RangeRequestOf(context.flags(), context.words());
   if (!request.ok()) return context.Fail(CodeFor(request.status()), request.status().message());
   const bool simple = context.style().format == Format::kSimple;
   if (request->count_only() && simple) {
@@ -72,6 +73,9 @@ ExitCode RunGet(Context& context) {
     }
     context.style().value_only = true;
   }
+  const auto revision = FindRevisionAt(context, context.flags().Text("rev"));
+  if (!revision.ok()) return context.Fail(revision.status());
+  request->set_revision(std::max<int64_t>(0, *revision));
   const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, *request);
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintGet(context.style(), *answer));
@@ -149,8 +153,8 @@ ExitCode RunCompaction(Context& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "compaction command needs 1 argument");
   }
-  const auto revision = ParseInt(context.words()[0], 10);
-  if (!revision.ok()) return context.Fail(ExitCode::kError, revision.status().message());
+  const auto revision = FindRevisionAt(context, context.words()[0]);
+  if (!revision.ok()) return context.Fail(revision.status());
   pb::CompactionRequest request;
   request.set_revision(*revision);
   request.set_physical(context.flags().Switch("physical"));

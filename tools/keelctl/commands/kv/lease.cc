@@ -37,11 +37,8 @@ ExitCode RunLeaseGrant(Context& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "lease grant command needs TTL argument");
   }
-  const auto ttl = ParseInt(context.words()[0], 10);
-  if (!ttl.ok()) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "bad TTL (" + std::string(ttl.status().message()) + ")");
-  }
+  const auto ttl = LeaseTtlOf(context.words()[0]);
+  if (!ttl.ok()) return context.Fail(ExitCode::kBadArguments, ttl.status().message());
   pb::LeaseGrantRequest request;
   request.set_ttl(*ttl);
   const auto answer = context.calls().Any<pb::LeaseGrantResponse>(method::kLeaseGrant, request);

@@ -11,6 +11,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/requests.h"
 
 namespace keel::ctl {
 namespace {
@@ -151,7 +152,9 @@ ExitCode RunLock(Context& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "lock takes a lock name argument and an optional command to execute");
   }
-  const auto lease = KeepLease(context, context.flags().Integer("ttl"));
+  const auto ttl = LeaseTtlOf(context.flags().Text("ttl"));
+  if (!ttl.ok()) return context.Fail(ExitCode::kError, ttl.status().message());
+  const auto lease = KeepLease(context, *ttl);
   if (!lease.ok()) return context.Fail(lease.status());
   v3lockpb::LockRequest request;
   request.set_name(context.words()[0]);

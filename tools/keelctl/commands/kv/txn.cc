@@ -1,5 +1,7 @@
 // txn: reads the compares, the requests for success and those for failure, one per line, with an
 // empty line after each of the three lists.
+#include <algorithm>
+
 #include "api/keel/kv.pb.h"
 #include "base/text.h"
 #include "tools/keelctl/text/txn_language.h"
@@ -8,6 +10,7 @@
 #include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -43,6 +46,8 @@ Result<api::RequestOp> RequestOf(const std::string& line, Context& context) {
   } else if (name == "get") {
     auto range = RangeRequestOf(flags, arguments->words);
     if (!range.ok()) return range.status();
+    KEEL_ASSIGN_OR_RETURN(const int64_t revision, FindRevisionAt(context, flags.Text("rev")));
+    range->set_revision(std::max<int64_t>(0, revision));
     *op.mutable_request_range() = *std::move(range);
   } else if (name == "add") {
     KEEL_ASSIGN_OR_RETURN(*op.mutable_request_add(), AddRequestOf(flags, arguments->words));
@@ -103,9 +108,6 @@ Result<api::TxnRequest> ReadTxn(Context& context) {
 }  // namespace
 
 ExitCode RunTxn(Context& context) {
-  if (!context.words().empty()) {
-    return context.Fail(ExitCode::kBadArguments, "txn command does not accept argument");
-  }
   const auto request = ReadTxn(context);
   if (!request.ok()) return context.Fail(ExitCode::kInvalidInput, request.status().message());
   const auto answer = SendTxn(context.calls(), *request);

@@ -9,6 +9,7 @@
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
@@ -52,16 +53,7 @@ Result<client::UndoRequest> UndoRequestOf(const Context& context) {
       .range = is_prefix ? client::KeyRange::Prefix(word) : client::KeyRange::One(word),
       .force = flags.Switch("force")};
   KEEL_ASSIGN_OR_RETURN(request.until, MomentOf(context, "until"));
-  KEEL_ASSIGN_OR_RETURN(request.to, MomentOf(context, "to-time"));
-  if (!request.to.revision.IsNone()) {
-    return InvalidArgument(
-        "--to-time takes a time such as 2026-11-21T12:00:00Z, or an age such as "
-        "15m; for a revision, use --to-revision");
-  }
-  if (!flags.IsSet("to-revision")) return request;
-  const int64_t revision = flags.Integer("to-revision");
-  if (revision <= 0) return InvalidArgument("--to-revision must be greater than 0");
-  request.to = client::Moment::AtRevision(Revision(static_cast<uint64_t>(revision)));
+  KEEL_ASSIGN_OR_RETURN(request.to, TargetMomentOf(context));
   return request;
 }
 
@@ -244,9 +236,10 @@ ExitCode RunUndo(Context& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "undo takes one key, one prefix that ends in /, or --prefix PREFIX");
   }
-  if (flags.IsSet("to-time") == flags.IsSet("to-revision")) {
+  if (CountTargetFlags(context) != 1) {
     return context.Fail(ExitCode::kBadArguments,
-                        "choose one of --to-time and --to-revision; keelctl history shows both");
+                        "name one moment, such as --to 15m or --to 1234; keelctl history shows "
+                        "times and revisions");
   }
   return HistoryAccess::Run(context, Undo);
 }

@@ -12,6 +12,7 @@
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -28,7 +29,7 @@ std::string VariableOf(const Context& context, const std::string& name) {
   return own.empty() ? context.Variable("ETCDCTL_" + name) : own;
 }
 
-Result<WatchCommand> WatchRequestOf(const Context& context, const FlagValues& flags,
+Result<WatchCommand> WatchRequestOf(Context& context, const FlagValues& flags,
                                     const Arguments& arguments) {
   const std::string key = VariableOf(context, "WATCH_KEY");
   const std::string end = VariableOf(context, "WATCH_RANGE_END");
@@ -59,8 +60,11 @@ Result<WatchCommand> WatchRequestOf(const Context& context, const FlagValues& fl
   request.range.begin = words[0].empty() ? std::string(1, '\0') : words[0];
   if (words.size() == 2) request.range.end = words[1];
   if (prefix) request.range.end = PrefixEnd(words[0]);
-  if (flags.Integer("rev") < 0) return InvalidArgument("--rev must not be negative");
-  request.start = Revision(static_cast<uint64_t>(flags.Integer("rev")));
+  KEEL_ASSIGN_OR_RETURN(const int64_t revision, FindRevisionAt(context, flags.Text("rev")));
+  if (revision < 0) return InvalidArgument("--rev must not be negative");
+  // The revision at a time was written before that time.
+  const bool is_time = !ParseInt(flags.Text("rev"), 10).ok();
+  request.start = Revision(static_cast<uint64_t>(revision) + (is_time ? 1 : 0));
   request.previous = flags.Switch("prev-kv");
   request.progress = flags.Switch("progress-notify");
   // Like etcdctl, print only the reports that the server sends without a request.
@@ -174,7 +178,7 @@ class Watches {
                                   ? "etcdserver: mvcc: required revision has been compacted"
                                   : std::string(status.message());
     context_.terminal().Note("watch was canceled (" + words + ")");
-    context_.ExplainCompaction(words);
+    context_.ExplainError(words);
     return context_.Print(PrintWatch(context_.style(), response));
   }
 
@@ -266,7 +270,10 @@ ExitCode RunWatch(Context& context) {
   const bool is_interactive = context.flags().Switch("interactive");
   if (!is_interactive) {
     auto parsed = WatchRequestOf(context, context.flags(), context.arguments());
-    if (!parsed.ok()) return context.Fail(ExitCode::kBadArguments, parsed.status().message());
+    if (parsed.status().code() == Code::kInvalidArgument) {
+      return context.Fail(ExitCode::kBadArguments, parsed.status().message());
+    }
+    if (!parsed.ok()) return context.Fail(parsed.status());
     command = *std::move(parsed);
   }
   // Fail now if there is no leader. Later, the watch waits for one without a timeout.

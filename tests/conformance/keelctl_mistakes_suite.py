@@ -1,0 +1,180 @@
+#!/usr/bin/env python3
+"""Tests that keelctl understands what a newcomer types, or says what is wrong: times, names of
+members, surplus arguments, wrong ports, missing members and missing users."""
+
+import datetime
+import json
+import os
+import pty
+import re
+import subprocess
+import sys
+import time
+
+sys.path.append(sys.path[0] + "/../support")
+
+from adaptive_timeout import wait_for
+from cluster import CHEAP_PASSWORDS, ENVIRONMENT, PATIENT_CLIENT, STEADY_LEADER, end_client
+from keelctl_calls import CODES, ETCDCTL, KEELCTL, identity_of, lines
+from suite import Suite, check, contains, equal
+from tls_cluster import TlsCluster, client_flags
+
+SUITE = Suite("keelctl-mistakes", extra=[STEADY_LEADER, CHEAP_PASSWORDS])
+
+
+def call(cluster, *arguments, code=0, **options):
+    result = cluster.run_client(KEELCTL, *PATIENT_CLIENT, *arguments, **options)
+    equal(result.returncode, code, f"keelctl {' '.join(arguments)}: {result.stderr}")
+    return result
+
+
+def cannot_connect(cluster, words, *arguments, **options):
+    contains(call(cluster, *arguments, code=CODES["connection"], **options).stderr, words)
+
+
+@SUITE.case(nodes=1, starts=False)
+def all_commands_take_the_same_durations_and_moments(cluster):
+    archive = cluster.directory / "archive"
+    archive.mkdir()
+    cluster.start(f"--archive={archive}")
+    for ttl, seconds in (("30m", 1800), ("7d", 604800), ("60", 60)):
+        contains(call(cluster, "lease", "grant", ttl).stdout, f"TTL({seconds}s)")
+        call(cluster, "put", "draft", "x", "--ttl", ttl)
+        call(cluster, "ttl", "draft", ttl)
+        call(cluster, "lock", "job", "--ttl", ttl, "--", "true")
+    call(cluster, "archive", "prune", str(archive), "--keep=1w", "--dry-run")
+
+    revision = str(json.loads(call(cluster, "put", "k", "old", "-w", "json").stdout)["header"]["revision"])
+    time.sleep(0.01)  # times have milliseconds
+    when = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
+    time.sleep(0.01)
+    call(cluster, "put", "k", "new")
+    wait_for("the archive has all writes", lambda: json.loads(
+        call(cluster, "archive", "status", str(archive), "-w", "json").stdout).get("wholeUntilMs", 0)
+        > datetime.datetime.fromisoformat(when).timestamp() * 1000)
+
+    def restore(*flags):
+        directory = cluster.directory / f"restored{time.monotonic_ns()}"
+        return call(cluster, "restore", f"--archive={archive}", f"--data-dir={directory}", *flags)
+
+    for moment in (revision, when):
+        equal(call(cluster, "get", "k", "--rev", moment).stdout, "k\nold\n")
+        contains(call(cluster, "txn", stdin=f"\nget k --rev {moment}\n\n\n").stdout, "k\nold\n")
+        contains(call(cluster, "undo", "k", "--to", moment, "--dry-run").stdout, "+ old")
+        contains(restore("--to", moment).stdout, f"that of revision {revision},")
+    equal(call(cluster, "get", "k", "--rev", "now").stdout, "k\nnew\n")
+    watch = cluster.start_client(KEELCTL, *PATIENT_CLIENT, "watch", "k", "--rev", when)
+    equal(lines(watch, 3), ["PUT\n", "k\n", "new\n"])
+    end_client(watch)
+
+    for flag in ("--to", "--to-time"):
+        refused = call(cluster, "restore", f"--archive={archive}", flag, "1w", code=CODES["error"]).stderr
+        contains(refused, (datetime.datetime.fromisoformat(when) - datetime.timedelta(weeks=1)).strftime("%Y-%m"))
+    contains(call(cluster, "undo", "k", "--to=1m", "--to-revision=2", code=CODES["arguments"]).stderr, "name one moment")
+    equal(call(cluster, "compaction", when).stdout, f"compacted revision {revision}\n")
+    contains(call(cluster, "get", "k", "--rev=1w", code=CODES["error"]).stderr, "is before the history")
+
+
+@SUITE.case(nodes=1)
+def surplus_arguments_are_refused(cluster):
+    contains(call(cluster, "put", "motd", "hello", "world", code=CODES["arguments"]).stderr, "in quotes")
+    contains(call(cluster, "txn", stdin="\nput motd hello world\n\n\n", code=CODES["input"]).stderr, "in quotes")
+    equal(call(cluster, "get", "motd").stdout, "")
+    for command in ("defrag", "endpoint health", "status", "member list"):
+        contains(call(cluster, *command.split(), "n2", code=CODES["arguments"]).stderr, 'takes no arguments, but got "n2"')
+
+
+@SUITE.case(nodes=1, starts=False)
+def only_the_documented_flags_of_etcdctl_are_missing(_):
+    """docs/keelctl.md lists them. Debian's etcdctl may be of version 3.4 or 3.5."""
+    def help_of(program, *command):
+        return subprocess.run([program, *command, "--help"], capture_output=True, text=True, check=False).stdout
+
+    commands = re.findall(r"^\t([a-z-]+(?: [a-z-]+)?)\t", help_of(ETCDCTL), re.MULTILINE)
+    check("put" in commands, commands)
+    missing = set()
+    for command in commands:
+        if command.split()[0] not in ("migrate", "completion", "help"):
+            flags = re.findall(r"^ +(?:-\w, )?(--[a-z-]+)", help_of(ETCDCTL, *command.split()), re.MULTILINE)
+            ours = help_of(KEELCTL, *command.split())
+            missing |= {f"{command} {flag}" for flag in flags if not re.search(rf"{flag}\s", ours)}
+    equal(missing - {"snapshot restore --wal-dir", "make-mirror --rev", "make-mirror --max-txn-ops"}, set())
+
+
+@SUITE.case(nodes=3)
+def members_are_named_by_name_or_id(cluster):
+    follower = cluster.follower()
+    identity = identity_of(cluster, follower)
+    contains(call(cluster, "move-leader", follower.name, endpoints=[follower]).stdout, f"to {identity}")
+    wait_for("the member leads", follower.leads)
+    contains(call(cluster, "member", "update", follower.name, f"--peer-urls={follower.peer_url}").stdout, identity)
+    for command in ("member remove", "member promote", "move-leader"):
+        contains(call(cluster, *command.split(), "zed", code=CODES["arguments"]).stderr, f"{follower.name} ({identity})")
+    other = cluster.follower()
+    call(cluster, "member", "remove", other.name, endpoints=[follower])
+    check(other.peer_url not in call(cluster, "member", "list", endpoints=[follower]).stdout, "the member is removed")
+
+
+@SUITE.case(nodes=1)
+def the_peer_port_tells_clients_what_it_is(cluster):
+    member = cluster.members[0]
+    cannot_connect(cluster, "this is the peer port", "put", "a", "b", f"--endpoints={member.peer_url}")
+    member.client_url = member.peer_url
+    status, text = member.fetch("/console")
+    equal(status, 400)
+    contains(text, "the member's client port")
+
+
+@SUITE.case(nodes=3, starts=False, beside=True, make=TlsCluster)
+def a_new_cluster_names_the_member_that_it_waits_for(cluster):
+    first, second, missing = cluster.members
+    first.start()
+    wait_for("the member names both others", lambda: f"for n2 at {second.peer_url} and n3" in first.fetch("/health")[1])
+    second.start()
+    words = f"waits for n3 at {missing.peer_url};"
+    wait_for("the member has found the second one", lambda: words in first.fetch("/health")[1])
+    cannot_connect(cluster, words, "put", "a", "b", endpoints=[first])
+    cannot_connect(cluster, words, "doctor", endpoints=[missing, first, second])
+    equal(first.fetch("/health")[0], 503)
+    missing.start()
+    cluster.wait_healthy()
+    call(cluster, "put", "a", "b", endpoints=[first])
+
+
+@SUITE.case(nodes=1, make=TlsCluster)
+def wrong_ports_and_schemes_are_explained_with_tls(cluster):
+    member = cluster.members[0]
+    cannot_connect(cluster, "clients must use the client port", "get", "a", f"--endpoints={member.peer_url}")
+    cannot_connect(cluster, "this port speaks TLS", "put", "a", "b", f"--endpoints=http://{member.endpoint}")
+
+
+@SUITE.case(nodes=1, make=TlsCluster)
+def a_certificate_without_a_user_is_named_before_and_after_the_lockout(cluster):
+    cluster.authority.issue("root")
+    root = client_flags(cluster, client="root")
+    call(cluster, "user", "add", "root", "--no-password")
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, b"n\n")
+    asked = subprocess.run(cluster.client_command(KEELCTL, *PATIENT_CLIENT, "auth", "enable"), stdin=terminal, stdout=terminal,
+                           stderr=subprocess.PIPE, text=True, env=ENVIRONMENT, timeout=60, check=False)
+    os.close(keyboard)
+    os.close(terminal)
+    contains(asked.stderr, "anyway? [y/N]")
+    contains(call(cluster, "auth", "status").stdout, "false")
+
+    warning = call(cluster, "auth", "enable", stdin="").stderr
+    contains(warning, 'the user "client" (the common name of --cert), which does not exist')
+    error, explanation = call(cluster, "put", "a", "b", code=CODES["error"]).stderr.splitlines()
+    equal(error, "Error: etcdserver: permission denied")
+    contains(explanation, 'you are the user "client"')
+    call(cluster, "user", "add", "ann:secret", *root)
+    contains(call(cluster, "put", "a", "b", "--user=ann:secret", code=CODES["error"]).stderr, 'you are the user "ann", whose roles')
+
+    for command in warning.partition("run as root: ")[2].split("&&"):
+        call(cluster, *command.split()[1:], *root)
+    call(cluster, "auth", "disable")
+    equal(call(cluster, "auth", "enable", stdin="").stderr, "")
+
+
+if __name__ == "__main__":
+    SUITE.main()

@@ -20,6 +20,7 @@ const withoutLogin = {
     await page.goto(url);
     await page.see('Healthy');
     assert.deepEqual(await page.locator('.protections a').allTextContents(), ['TLS is off', 'Logins are off']);
+    await page.locator('table', { hasText: 'Client URL' }).getByText(new URL(url).host).waitFor();
   },
 
   async 'a key is found by keyboard, and a change in its history is undone'() {

@@ -123,7 +123,7 @@ function memberTable() {
     return {
       id: member.id,
       cells: [
-        [h(`strong.dot.${member.colour}`, member.name), h('small.mono', member.peerUrls[0]?.replace(/^\w+:\/\//, ''))],
+        [h(`strong.dot.${member.colour}`, member.name), h('small.mono', member.clientUrls[0]?.replace(/^\w+:\/\//, ''))],
         badge(role.text, role.level),
         lagOf(member),
         links.length > 0 ? `${links.filter((each) => each.is_open).length} / ${links.length}` : '–',
@@ -132,7 +132,7 @@ function memberTable() {
       ],
     };
   };
-  return table([t('Member'), t('Role'), t('Lag'), t('Links'), t('Disk'), ''], cluster.members.map(toRow));
+  return table([`${t('Member')} / ${t('Client URL')}`, t('Role'), t('Lag'), t('Links'), t('Disk'), ''], cluster.members.map(toRow));
 }
 
 function showMember(member) {

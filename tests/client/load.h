@@ -21,7 +21,8 @@ struct LoadOptions {
 };
 
 // Runs coroutines that each put and get a key of their own, for `seconds`, or until `count`
-// operations are done if `seconds` is 0. No operation may fail, and each put must take effect once.
+// operations are done if `seconds` is 0, or until the standard input ends if both are 0. No
+// operation may fail, and each put must take effect once.
 [[nodiscard]] bool LoadCoroutines(const LoadOptions& options);
 // Puts one key `count` times through a FaultyChannel. Each put must take effect exactly once and
 // return the version that it wrote.

@@ -1,3 +1,4 @@
+#include <atomic>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -5,6 +6,7 @@
 #include <chrono>
 #include <future>
 #include <iostream>
+#include <limits>
 #include <map>
 #include <string>
 #include <vector>
@@ -34,22 +36,26 @@ struct Tally {
   }
 };
 
-// Decides when the coroutines end: after a time, or after a number of operations. They share it on
-// one thread.
+// Decides when the coroutines end: after a time, after a number of operations, or without either
+// when End is called. They share it on one thread, and any thread may call End.
 class Allowance {
  public:
   explicit Allowance(const LoadOptions& options)
       : by_time_(options.seconds > 0),
         end_(Clock::now() + std::chrono::seconds(options.seconds)),
-        left_(options.count) {}
+        left_(options.count == 0 ? UINT64_MAX : options.count) {}
 
-  [[nodiscard]] bool IsLeft() const { return by_time_ ? Clock::now() < end_ : left_ > 0; }
+  [[nodiscard]] bool IsLeft() const {
+    return by_time_ ? Clock::now() < end_ : left_ > 0 && !has_ended_;
+  }
   void NoteOne() { left_ -= left_ > 0 ? 1 : 0; }
+  void End() { has_ended_ = true; }
 
  private:
   const bool by_time_;
   const Clock::time_point end_;
   uint64_t left_;
+  std::atomic<bool> has_ended_ = false;
 };
 
 boost::asio::awaitable<void> Count(Kv kv, std::string key, Allowance* allowance, Tally* tally) {
@@ -95,6 +101,10 @@ bool LoadCoroutines(const LoadOptions& options) {
     running.push_back(co_spawn(client.get_executor(),
                                Count(kv, "key" + std::to_string(i), &allowance, &tallies[i]),
                                boost::asio::use_future));
+  }
+  if (options.seconds == 0 && options.count == 0) {
+    std::cin.ignore(std::numeric_limits<std::streamsize>::max());
+    allowance.End();
   }
   for (std::future<void>& each : running) each.get();
   Tally all;

@@ -12,7 +12,7 @@ DEFINE_string(mode, "", "coroutines, locks, once, silence or watch");
 DEFINE_string(endpoints, "", "client addresses of the cluster, separated by commas");
 DEFINE_uint64(count, 1000,
               "number of puts in `once`, of changes in `watch`, and of operations in `coroutines` "
-              "if --seconds is 0");
+              "if --seconds is 0; if both are 0, `coroutines` runs until its input ends");
 DEFINE_uint64(seconds, 10, "duration of `coroutines` and `locks`, in seconds");
 DEFINE_uint64(in_flight, 64, "number of coroutines, or of puts that may run at once");
 DEFINE_uint64(seed, 1, "seed of the random network faults");

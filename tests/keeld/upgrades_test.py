@@ -55,13 +55,21 @@ def a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster):
     first, second, third = cluster.members
     assert first.put("order/1", "paid")
     assert "Nothing to do" in keelctl(cluster, "cluster", "upgrade").stdout
+    assert "under way" not in keelctl(cluster, "status").stdout
     install([first, second], "keeld-next")
-    assert "only n1, n2 can use version 2" in keelctl(cluster, "status").stdout
+    for command in (["status"], ["cluster", "upgrade", "--dry-run"]):
+        shown = keelctl(cluster, *command).stdout
+        for part in (" on n3; keel 99.0.0 on n1, n2\n", "next step   n3 supports only version 1", "way back    open"):
+            assert part in shown, shown
+    early = cluster.run_client(program(cluster, "keelctl"), *PATIENT_CLIENT, "put", "next/1", "new", endpoints=[first])
+    assert "the cluster version is too old" in early.stderr, early
     refused = keelctl(cluster, "cluster", "upgrade")
     assert refused.returncode == 1 and "n3 supports only version 1" in refused.stderr, refused
 
     install([third], "keeld-next")
-    assert "all members can use version 2" in keelctl(cluster, "status").stdout
+    assert "raise the cluster version to 2" in keelctl(cluster, "status").stdout
+    progress = json.loads(keelctl(cluster, "cluster", "upgrade", "--dry-run", "-w", "json").stdout)
+    assert progress["ready"] and progress["releases"] == {"keel 99.0.0": ["n1", "n2", "n3"]}, progress
     install([first], "keeld")
     first.await_values({"order/1": "paid"})
     assert first.stop() == 0
@@ -73,10 +81,13 @@ def a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster):
     assert upgraded.returncode == 0 and "is now 2" in upgraded.stdout, upgraded
     expect_version(cluster, 2)
     assert json.loads(keelctl(cluster, "status", "-w", "json").stdout)["clusterVersion"] == 2
+    assert "way back    closed" in keelctl(cluster, "cluster", "upgrade", "--dry-run").stdout
+    assert "under way" not in keelctl(cluster, "status").stdout
+    assert second.put("next/1", "new")
     start(first, "keeld")
     expect_refused_start(first)
     install([first], "keeld-next")
-    first.await_values({"order/1": "paid"})
+    first.await_values({"order/1": "paid", "next/1": "new"})
 
 
 @SUITE.case(starts=False)

@@ -8,6 +8,7 @@
 #include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
 #include "tools/keelctl/commands/cluster/screens.h"
+#include "tools/keelctl/commands/cluster/upgrade_progress.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/go_text.h"
@@ -40,12 +41,6 @@ std::string MetricOf(const SurveyedMember& member, std::string_view name,
                      std::string (*format)(double)) {
   const auto value = member.metrics.Find(name);
   return value ? format(*value) : "-";
-}
-
-std::string VersionOf(const SurveyedMember& member) {
-  if (!member.answers) return "-";
-  const auto builds = member.metrics.ByLabel("keel_build_info", "version");
-  return builds.empty() ? "etcd " + member.status.version() : "keel " + builds.begin()->first;
 }
 
 std::string Verdict(const Terminal& terminal, const Survey& survey) {
@@ -84,20 +79,11 @@ std::string StandbyLine(const SurveyedMember& member) {
          (behind > 0 ? "   " + HumanCount(behind) + " revisions behind" : "") + "\n";
 }
 
-std::string VersionLine(const Survey& survey) {
-  const uint32_t version = survey.ClusterVersion();
-  if (version == 0) return "";
-  std::vector<std::string> newer;
-  for (const SurveyedMember& each : survey.members) {
-    if (each.version_max() > version) newer.push_back(each.name());
-  }
-  const std::string line = "cluster version " + std::to_string(version);
-  if (newer.empty()) return line + "\n";
-  const std::string next = " version " + std::to_string(version + 1);
-  if (newer.size() < survey.members.size()) {
-    return line + "   only " + Join(newer, ", ") + " can use" + next + "\n";
-  }
-  return line + "   all members can use" + next + ": keelctl cluster upgrade (cannot be undone)\n";
+std::string VersionLines(const Survey& survey) {
+  const UpgradeProgress progress = UpgradeProgress::Of(survey);
+  if (progress.version == 0) return "";
+  return "cluster version " + std::to_string(progress.version) +
+         (progress.IsUnderWay() ? "   an upgrade is under way\n" + progress.Describe() : "\n");
 }
 
 std::string MomentOf(double seconds) {
@@ -153,7 +139,7 @@ std::string AsJson(const Survey& survey) {
                     .Text("name", each.name())
                     .Text("endpoint", each.endpoint)
                     .Text("role", RoleOf(survey, each))
-                    .Text("version", VersionOf(each))
+                    .Text("version", ReleaseOf(each))
                     .Unsigned("clusterVersionMax", each.version_max())
                     .Unsigned("raftTerm", each.status.raftterm())
                     .Unsigned("raftAppliedIndex", each.status.raftappliedindex())
@@ -206,7 +192,7 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
                                              each.metrics.ValueOr("keel_log_size_bytes", 0))
                              : "-",
                           MetricOf(each, "process_resident_memory_bytes", HumanEstimate),
-                          up ? Fixed(each.answered_in_ms, 1) + " ms" : "-", VersionOf(each)});
+                          up ? Fixed(each.answered_in_ms, 1) + " ms" : "-", ReleaseOf(each)});
     if (!up) silent += each.name() + " does not answer: " + each.reason + "\n";
   }
   out += table.DrawWithin(terminal.width(), {"TERM", "VERSION", "ID", "MEMORY", "APPLIED", "DISK"});
@@ -221,7 +207,7 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
                       : "") +
            "   revision " + (revision == 0 ? "-" : std::to_string(revision)) + "   leases " +
            MetricOf(*source, "etcd_debugging_lease_leases", HumanCount) + "\n" +
-           StandbyLine(*source) + VersionLine(survey) + BackupLine(terminal, survey);
+           StandbyLine(*source) + VersionLines(survey) + BackupLine(terminal, survey);
   }
   out += "read " + (survey.read_ms ? Fixed(*survey.read_ms, 1) + " ms through consensus"
                                    : terminal.Paint(Colour::kRed, "fails: " + survey.read_reason));

@@ -1,0 +1,59 @@
+#include "tools/keelctl/commands/cluster/upgrade_progress.h"
+
+#include "base/text.h"
+
+namespace keel::ctl {
+
+std::string ReleaseOf(const SurveyedMember& member) {
+  if (!member.answers) return "-";
+  const auto builds = member.metrics.ByLabel("keel_build_info", "version");
+  return builds.empty() ? "etcd " + member.status.version() : "keel " + builds.begin()->first;
+}
+
+UpgradeProgress UpgradeProgress::Of(const Survey& survey) {
+  UpgradeProgress progress{.version = survey.ClusterVersion()};
+  for (const SurveyedMember& each : survey.members) {
+    // Without its metrics, the release of a member is unknown.
+    if (each.version_max() != 0) progress.releases[ReleaseOf(each)].push_back(each.name());
+    if (!survey.IsUp(each)) {
+      progress.obstacles.push_back(each.name() +
+                                   " is down: start it, or remove it from the cluster");
+    } else if (each.version_max() > progress.version) {
+      progress.has_next = true;
+    } else if (each.version_max() != 0) {
+      progress.obstacles.push_back(each.name() + " supports only version " +
+                                   std::to_string(each.version_max()) +
+                                   ": install the new release on it");
+    }
+  }
+  return progress;
+}
+
+std::string UpgradeProgress::NextStep() const {
+  if (!has_next) {
+    return releases.size() > 1 ? "install the same release on all members"
+                               : "none: no running member supports a later cluster version";
+  }
+  if (!obstacles.empty()) return Join(obstacles, "; ");
+  return "save a snapshot, then raise the cluster version to " + std::to_string(version + 1) +
+         ": keelctl cluster upgrade";
+}
+
+std::string UpgradeProgress::WayBack() const {
+  const std::string number = std::to_string(version);
+  if (has_next) return "open until the cluster version rises above " + number;
+  if (version > 1 && releases.size() <= 1) {
+    return "closed to releases that do not support cluster version " + number;
+  }
+  return "open to every release that supports cluster version " + number;
+}
+
+std::string UpgradeProgress::Describe() const {
+  std::vector<std::string> groups;
+  for (const auto& [release, names] : releases)
+    groups.push_back(release + " on " + Join(names, ", "));
+  return "  releases    " + Join(groups, "; ") + "\n  next step   " + NextStep() +
+         "\n  way back    " + WayBack() + "\n";
+}
+
+}  // namespace keel::ctl

@@ -1,4 +1,4 @@
-foreach(folder base simfs support raft wal kv auth net schema backup s3 node peer api archive keeld console client clients shop deploy docs conformance migration faults crash tools scenarios sim nodesim jepsen lint bench fuzz)
+foreach(folder base simfs support raft wal kv auth net schema backup s3 node peer api archive keeld formats console client clients shop deploy docs conformance migration faults crash tools scenarios sim nodesim jepsen lint bench fuzz)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

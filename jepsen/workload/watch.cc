@@ -80,7 +80,7 @@ class WatchWorkload final : public Workload {
 
   // Reads the current revision, so that all watchers start at the beginning of the history.
   void Prepare(std::function<void(Status)> done) override {
-    Range(&slots()[0], RangeOf("/chaos/probe"),
+    Range(&slots()[0], RangeOf(std::string(kWatchPrefix)),
           [this, done](const Result<etcdserverpb::RangeResponse>& answer) {
             if (answer.ok()) from_.assign(from_.size(), answer->header().revision() + 1);
             done(answer.status());

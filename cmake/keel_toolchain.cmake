@@ -130,6 +130,11 @@ find_program(KEEL_MOLD mold)
 find_program(KEEL_LLD ld.lld)
 if(KEEL_MOLD AND NOT KEEL_SANITIZE)
   add_link_options(-fuse-ld=mold)
+  if(CMAKE_CROSSCOMPILING)
+    # A cross compiler does not look for mold in PATH.
+    cmake_path(GET KEEL_MOLD PARENT_PATH mold_directory)
+    add_link_options(-B${mold_directory})
+  endif()
   # The linker takes the first copy of each inline function. The objects of a test are not optimised,
   # so the libraries come first, which mold allows. Otherwise node_test takes 57 s of CPU time
   # instead of 36, and optimising the tests would double the time to compile them.

@@ -55,6 +55,7 @@ configure() {
   case "$1" in
     release | debug | tsan) ensure_packages build ;;
     asan-ubsan | clang | fuzz | lint) ensure_packages build clang ;;
+    arm64) ensure_packages build arm64; unpack_arm64_libraries ;;
     *) die_usage "unknown preset '$1'" ;;
   esac
   [[ -f "$(directory_of "$1")/build.ninja" ]] || cmake --preset "$1" --log-level=WARNING >&2

@@ -31,6 +31,8 @@ readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-de
 readonly PACKAGES_PEERS="etcd-server"
 readonly PACKAGES_PACKAGING="build-essential debhelper patchelf"
 readonly PACKAGES_WHEEL="flit"
+# A cross compiler, and an emulator for its programs.
+readonly PACKAGES_ARM64="g++-aarch64-linux-gnu qemu-user"
 # These tools test Keel's Debian packages in a clean system, read its image, and install its wheel.
 readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo python3-venv"
 readonly PACKAGES_CLANG="clang lld libclang-rt-dev"
@@ -74,6 +76,7 @@ packages_of() {
     packaging) say "${PACKAGES_PACKAGING}" ;;
     wheel) say "${PACKAGES_WHEEL}" ;;
     packaging-test) say "${PACKAGES_PACKAGING_TEST}" ;;
+    arm64) say "${PACKAGES_ARM64}" ;;
     clang) say "${PACKAGES_CLANG}" ;;
     format) say "${PACKAGES_FORMAT}" ;;
     lint) say "${PACKAGES_LINT}" ;;
@@ -135,6 +138,16 @@ unpack() {
     dpkg-deb --extract "$1"_*.deb .
     rm -f "$1"_*.deb
   )
+}
+
+# Unpacks the arm64 variant of each library of the build, for cmake/keel_arm64.cmake.
+unpack_arm64_libraries() {
+  local package
+  local -a libraries=(libstdc++6)
+  for package in ${PACKAGES_BUILD}; do
+    if [[ "${package}" == lib* || "${package}" == *-dev ]]; then libraries+=("${package}"); fi
+  done
+  python3 -B scripts/packaging/sysroot.py build/arm64-sysroot "${libraries[@]}" >&2
 }
 
 install_packages() {

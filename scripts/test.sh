@@ -16,6 +16,7 @@ seeds       |  30 | new seeds for the simulators, the model of the store and the
 includes    |  20 | each file compiles alone, so it includes what it uses
 kubernetes  |  15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
 packages    |  15 | every file of ./run release installs and runs; the Debian packages also upgrade under load and purge
+arm64       |  20 | under qemu, the tests of the formats pass, and a member agrees with members of this machine
 docs        |  10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
 benchmarks  |   9 | the benchmarks of single parts run to their end, on a small store
 current     |  40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
@@ -172,6 +173,17 @@ stage_packages() {
   ensure_packages packaging-test
   /usr/bin/python3 -B tests/deploy/release_test.py
   /usr/bin/python3 -B tests/deploy/packages_test.py
+}
+
+# These unit tests cover the formats: checksums, encryption, the log, the store, backups and the
+# messages between members.
+stage_arm64() {
+  local -a tests=(base_test wal_test kv_test backup_test peer_test schema_test)
+  build release keeld keelctl
+  build arm64 keeld keelctl keel-sandbox "${tests[@]}"
+  ensure_packages conformance
+  run_ctest arm64 --parallel "$(jobs)" --tests-regex "^($(IFS='|' && say "${tests[*]}"))\$"
+  /usr/bin/python3 -B tests/deploy/arm64_test.py
 }
 
 # The slow cases mostly wait, so they run beside the others.

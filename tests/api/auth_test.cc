@@ -87,11 +87,12 @@ std::map<std::string, MethodRow> AllMethods() {
   pb::AuthUserAddRequest user;
   user.set_name("eve");
   methods["/etcdserverpb.Auth/UserAdd"] = {Who::kRoot, Encode(user)};
-  for (const char* path : {"/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke",
-                           "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
-                           "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Cluster/MemberList",
-                           "/etcdserverpb.Maintenance/Status", "/keel.api.Session/Open",
-                           "/keel.api.Session/Close", "/keel.api.History/RevisionAt"}) {
+  for (const char* path :
+       {"/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke",
+        "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
+        "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Cluster/MemberList",
+        "/etcdserverpb.Maintenance/Status", "/keel.api.Session/Open", "/keel.api.Session/Close",
+        "/keel.api.History/RevisionAt", "/keel.api.History/ListKept"}) {
     methods[path] = {Who::kEveryUser, {}};
   }
   for (const char* path :

@@ -100,6 +100,7 @@ ROOT_ONLY = {
                          "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
     "keel.api.Admin": "Upgrade GetClusterToken",
     "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
+    "keel.api.History": "Keep",
     "keel.api.Console": "ListSlowRequests ListArchive",
 }
 TABLE = {
@@ -115,6 +116,7 @@ TABLE = {
     "/keel.api.Session/Close": [Attack("an unknown session", b"\x08\x01")],
     "/keel.api.History/Changes": [Attack("large values", field(1, LARGE["key"]) + field(2, LARGE["range_end"])),
                                   Attack("many keys", field(1, GONE["key"]) + field(2, GONE["range_end"]), 3)],
+    "/keel.api.History/ListKept": [Attack("all prefixes", b"", 20)],
     "/keel.api.History/RevisionAt": [Attack("a far time", b"\x08" + b"\xff" * 8 + b"\x7f")],
     "/etcdserverpb.Auth/Authenticate": [Attack("a long password", field(1, b"other") + field(2, LONG), 1, result="INVALID_ARGUMENT")],
     KV + "Range": [Attack("a large value", GET_LARGE, 1_000), Attack("large values", rpc.RangeRequest(**LARGE), 1_000),

@@ -132,7 +132,7 @@ def check_a_lost_reply(keel):
 
 
 def check_ttls(keel):
-    for words in ("--ttl 30", "--ttl 0s", "--ttl 1h --lease 7b"):
+    for words in ("--ttl soon", "--ttl 0s", "--ttl 1h --lease 7b"):
         contains(keelctl(keel, f"put login ann {words}", code=128), "TTL")
     before_ms = int(post(keel, "keel/txn", {})["time_ms"])
     deadline = put(keel, "login", "ann")

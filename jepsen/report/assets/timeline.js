@@ -134,7 +134,7 @@
     const intervals = d3.range(first, last + 1);
     const values = lines.flatMap(([field]) => intervals.map((at) => valueOf(field, at))).filter((value) => value !== null);
     const axis = makeAxis(values).orient('left').tickSize(x.range()[0] - x.range()[1]).tickPadding(8);
-    const y = axis.scale().range([CHART_PX - 7, 7]);
+    const y = axis.scale().range([CHART_PX - 10, 10]);
     const svg = addPart(title, lines.map(([, label, tone]) => [label, tone]), CHART_PX);
     svg.append('g').attr({ class: 'value-axis', transform: `translate(${x.range()[0]})` }).call(axis);
     for (const [field, , tone] of lines) {

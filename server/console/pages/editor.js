@@ -58,7 +58,8 @@ export async function editKey(name, kv) {
     throw new Error(t('Somebody has changed this key meanwhile, as shown above. Save again to overwrite that change.'));
   };
   const content = [
-    released && note('warn', t('{name} has a release. Its instances will not get this change, so abort it first.', { name: escapeBytes(released) })),
+    released && note('warn',
+      t('{name} has a release. Its instances will not get this change, so abort it first.', { name: escapeBytes(released) })),
     keyInput && field(t('Key'), keyInput),
     h('div.sides', value.element, h('div', h('h3', t('Changes')), verdict, changes)),
     h('div.sides', noteField(), ttlField(kv)),

@@ -31,6 +31,7 @@ struct Finding {
   bool is_corrupt = false;
   bool is_full = false;
   bool is_learner = false;
+  bool is_joining = false;  // it will become a voter, and refuses clients until then
   bool is_fenced = false;
   bool is_damaged = false;  // this member's store has damage that is not repaired yet
 };

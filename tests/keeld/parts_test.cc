@@ -108,6 +108,13 @@ TEST(Health, ReportsProblemsWithTheTextsOfEtcd) {
             R"({"health":"false","reason":"RAFT NO LEADER"})");
 }
 
+TEST(Health, AMemberThatRefusesClientsUntilItVotesIsAliveButNotHealthy) {
+  admin::Finding finding = kWell;
+  finding.is_joining = true;
+  EXPECT_EQ(admin::HealthResponse(finding, "").status, 503);
+  EXPECT_EQ(admin::HealthResponse(finding, "serializable=true").status, 200);
+}
+
 // kubeadm uses this as its liveness probe. Kubernetes must not restart a member only because it has
 // no quorum.
 TEST(Health, SerializableCheckNeedsOnlyThisMember) {

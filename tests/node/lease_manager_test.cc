@@ -173,6 +173,18 @@ TEST_F(LeaseManagerTest, HoldersGetTimeToReturnAfterALongPause) {
   EXPECT_FALSE(leases().contains(LeaseId(2)));
 }
 
+TEST_F(LeaseManagerTest, RepeatedPausesDoNotKeepALeaseAlive) {
+  Grant(1, 3);
+  Elect();
+  for (int pause = 0; pause < 4; ++pause) {
+    role_.SetStalled(true);
+    world_.RunFor(3 * kSecondUs);
+    role_.SetStalled(false);
+    RunAndCommit(1);
+  }
+  EXPECT_TRUE(leases().empty());
+}
+
 TEST_F(LeaseManagerTest, EveryCutOffGivesDelayedRenewalsAWholeTick) {
   Grant(1, 2);
   Elect();

@@ -226,7 +226,7 @@ export function widen(state, target) {
   const { json, targets } = state.release;
   if (targets.some((old) => includes(old, target))) throw new Error(t('These instances already get the candidate.'));
   const wider = [...targets.filter((old) => !includes(target, old)), target];
-  const record = { ...json, targets: wider.map(targetJson), chosen: countChosen(state.reports, wider) };
+  const record = { ...json, targets: wider.map(targetJson), chosen: state.reports ? countChosen(state.reports, wider) : json.chosen };
   return commit([isSameRelease(state)], [putRecord(RELEASES + state.prefix, record)]);
 }
 

@@ -181,12 +181,13 @@ void LeaseManager::TickLater() {
 // the renewals that have piled up meanwhile get one more tick to arrive.
 //
 // After a long pause, such as that of all virtual machines of a cluster, the holders have given up
-// their requests. They get as long to return as the pause has lasted, up to a limit.
+// their requests. They get as long to return as the pause has lasted, up to a limit. Further pauses
+// do not extend that, or a leader that is always late would keep every lease alive.
 void LeaseManager::CheckExpiry(uint64_t due_ms) {
   constexpr uint64_t kLongPauseMs = 2'000;
   constexpr uint64_t kReturnMsMax = 10'000;
   const uint64_t paused_ms = std::max(options_.clock->MonotonicMs(), due_ms) - due_ms;
-  if (paused_ms >= kLongPauseMs) {
+  if (paused_ms >= kLongPauseMs && postponed_until_ms_ == 0) {
     postponed_until_ms_ = due_ms + paused_ms + std::min(paused_ms, kReturnMsMax);
   }
   if (expiring_ || due_ms < postponed_until_ms_) return;

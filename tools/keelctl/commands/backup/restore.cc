@@ -33,6 +33,8 @@ Result<restore::Target> TargetOf(const Context& context) {
   } else if (!moment.revision.IsNone()) {
     target.kind = restore::Target::Kind::kRevision;
     target.revision = moment.revision;
+  } else if (!context.flags().Switch("latest")) {
+    return InvalidArgument("an archive has no moment \"now\": use --latest for all that it has");
   }
   return target;
 }

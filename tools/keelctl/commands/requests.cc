@@ -219,7 +219,7 @@ Result<int64_t> TtlOf(const std::string& text) {
 }
 
 Result<int64_t> LeaseTtlOf(const std::string& text) {
-  // As with etcdctl, the server judges a number: it raises a small one, and refuses a huge one.
+  // A number without a unit is sent as it is, because the server checks the limits of a TTL.
   if (const auto seconds = ParseInt(text, 10); seconds.ok()) return *seconds;
   KEEL_ASSIGN_OR_RETURN(const int64_t ttl_ms, TtlOf(text));
   return (ttl_ms + 999) / 1000;

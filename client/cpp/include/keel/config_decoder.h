@@ -93,7 +93,7 @@ Result<T> DecodeConfig(const std::string& prefix, const ConfigValues& values) {
           !(as_text && as_text->is_null())) {
         return ValueHasKeysBelow(prefix + name);
       }
-      // As in the other languages, a string must be UTF-8. ConfigInfo::raw has any bytes.
+      // A string field takes only UTF-8. A program reads other bytes from ConfigInfo::raw.
       if (as_text && as_text->is_string() && !IsUtf8(text)) return ValueDoesNotFit(prefix + name);
       if (!as_text) {
         value = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);

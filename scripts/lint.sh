@@ -47,21 +47,21 @@ Usage: ./run lint [--all]
 Checks the format and the house rules, and runs clang-tidy on the files that differ from the last
 commit.
 
-  --all  Run clang-tidy on every file.
+  --all  Run clang-tidy on every file. Its analyzer then follows calls only into small functions.
 HELP
 }
 
 command_lint() {
-  local sources failed=0
+  local check_tidy failed=0
   case "${1:-}" in
-    '') sources="$(changed_sources)" ;;
-    --all) sources="$(cpp_files | grep '\.cc$')" ;;
+    '') check_tidy=tidy_changed_files ;;
+    --all) check_tidy=tidy_all_files ;;
     *) die_usage "lint: unknown option '$1'" ;;
   esac
   ensure_packages build clang format lint
   check_format || failed=1
   python3 tests/lint/house_rules.py || failed=1
-  check_tidy "${sources}" || failed=1
+  "${check_tidy}" || failed=1
   if ((failed)); then
     say "lint: failed"
     exit 1
@@ -69,24 +69,32 @@ command_lint() {
   say "lint: ok"
 }
 
+# prepare_to_read PRESET: brings the compile commands and the generated headers up to date.
+prepare_to_read() {
+  configure "$1"
+  ninja -C "$(directory_of "$1")" -j "$(jobs)" generated_headers
+}
+
 # Compiles each file alone. The other builds read many files as one, so a file may rely on an
 # include of another file.
 check_each_file_alone() {
-  configure lint
-  cmake build/lint >/dev/null
-  ninja -C build/lint -j "$(jobs)" generated_headers
+  prepare_to_read lint
   python3 -B tests/lint/compile_alone.py build/lint/compile_commands.json --jobs "$(jobs)"
 }
 
+tidy_all_files() {
+  prepare_to_read clang
+  python3 -B tests/lint/tidy_all.py build/clang/compile_commands.json --jobs "$(jobs)"
+}
+
 # Runs clang-tidy with the compile commands of a configuration that is never built.
-check_tidy() {
-  [[ -n "$1" ]] || return 0
-  configure lint
-  cmake build/lint >/dev/null
-  local compiled
+tidy_changed_files() {
+  local sources compiled source
+  sources="$(changed_sources)"
+  [[ -n "${sources}" ]] || return 0
+  prepare_to_read lint
   compiled="$(grep '"file":' build/lint/compile_commands.json)"
-  local source
-  for source in $1; do
+  for source in ${sources}; do
     # Files that this build does not compile, such as fuzzers, are checked by the build that
     # compiles them.
     if grep -qF "/${source}\"" <<<"${compiled}"; then say "${source}"; fi

@@ -138,6 +138,19 @@ class MishapsTest(ServerTest):
                 wait_for("both addresses are asked", lambda: has_alias() and sent_to_stranger())
             self.assertEqual(set(sent_to_stranger()), {()})
 
+    def test_a_login_that_is_refused_unchecked_is_no_outage(self):
+        with Cluster(KEELD, 1, extra=["--bcrypt-cost=4"]) as cluster:
+            for command in "user add root:pw", "user grant-role root root", "auth enable":
+                cluster.etcdctl(*command.split())
+            with keel.Client(cluster.members[0].endpoint, user="root", password="no") as client:
+
+                def is_refused_unchecked():
+                    with self.assertRaises(keel.LoginError) as caught:
+                        client.get("a")
+                    return "too many wrong passwords" in str(caught.exception)
+
+                wait_for("the member stops checking", is_refused_unchecked, pause_s=0)
+
     def test_a_waiter_that_loses_its_lease_queues_again(self):
         def keys():
             return {entry.key for entry in self.client.scan("l/")}

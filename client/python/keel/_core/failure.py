@@ -48,6 +48,7 @@ _ERROR_BY_WORDS: dict[str, tuple[type[errors.KeelError], str]] = {
     "TTL": (errors.InvalidArgumentError, ""),
     "not a decimal": (errors.InvalidArgumentError, ""),
     "authentication failed": (errors.LoginError, ""),
+    "too many wrong passwords": (errors.LoginError, ""),
     "user name is empty": (errors.LoginError, ": the cluster requires a user and a password"),
     "larger than max": (errors.InvalidArgumentError, _TOO_LARGE),
     "request is too large": (errors.InvalidArgumentError, _TOO_LARGE),

@@ -112,6 +112,16 @@ class RetriesTest {
   }
 
   @Test
+  void aLoginThatIsRefusedUncheckedIsDeniedAndNoOutage() throws Exception {
+    try (KeelClient user = member.builder().login("ann", "wrong").build()) {
+      var get = user.async().get("k");
+      String text = "etcdserver: too many wrong passwords: try again in a second";
+      member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, text);
+      assertFails(KeelException.Denied.class, get);
+    }
+  }
+
+  @Test
   void aWriteThatIsInterruptedOrClosedHasAnUnknownOutcome() throws Exception {
     var interrupted = new CompletableFuture<Boolean>();
     var thread =

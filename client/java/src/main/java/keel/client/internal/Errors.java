@@ -34,7 +34,7 @@ final class Errors {
     String text = textOf(status);
     // Some messages end with a quoted key, which may contain any words.
     String words = text.split("\"", 2)[0];
-    if (words.contains("authentication failed")) {
+    if (words.contains("authentication failed") || words.contains("too many wrong passwords")) {
       return new KeelException.Denied("the login failed: check the user and password: " + text);
     }
     if (words.contains("user name is empty")) {

@@ -5,12 +5,11 @@ import collections
 import dataclasses
 import decimal
 import enum
-import importlib.util
 import os
 import pathlib
 import tempfile
 import unittest
-from typing import Annotated, Any, Literal, Optional, TypedDict, Union
+from typing import Any, Literal, Optional, TypedDict, Union
 from unittest import mock
 
 import keel
@@ -124,28 +123,6 @@ class TypesTest(unittest.TestCase):
             ("too many levels", dict, {"a/" * 5000: "1"}),
         ]:
             self.assert_misfit(text, build, hint, values)
-
-    # Only the lint's environment has Pydantic.
-    if importlib.util.find_spec("pydantic"):
-
-        def test_a_pydantic_model_gets_texts_and_numbers_by_its_fields(self):
-            import pydantic
-
-            class Model(pydantic.BaseModel):
-                release: str
-                password: pydantic.SecretStr
-                size: Annotated[int, pydantic.Field(alias="max-size", gt=0, strict=True)]
-                db: Optional[Database] = None
-                modes: list[Mode] = []
-
-            values = {"release": "1.10", "password": "123", "max-size": "5", "other": b"\xff"}
-            model = build(Model, {**values, "db/host": "1", "modes": "[7]"})
-            self.assertEqual(
-                (model.release, model.password.get_secret_value(), model.size, model.db),
-                ("1.10", "123", 5, Database("1")),
-            )
-            self.assertEqual(model.modes, [Mode.SEVEN])
-            self.assert_misfit('"shop/db/port"', build, Model, {**values, "db/port": "hunter2"})
 
 
 class ReleasesTest(unittest.TestCase):

@@ -47,7 +47,7 @@ case $task in
     done
     "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel"
     # These use the installed library, with the newest grpcio and protobuf.
-    "$tools/python" -c 'import keel'
+    "$tools/python" "$library/tests/with_pydantic.py"
     if [[ -n ${KEEL_BIN:-} ]]; then
       "$tools/python" -m unittest discover --start-directory "$library/tests"
       "$tools/python" "$library/tests/under_gunicorn.py"

@@ -50,7 +50,7 @@ TEST_F(ArchiverTest, ANewLeaderSyncsTheFilesOfADeadOne) {
     Lead(1 - log_.leader);
     world_.RunFor(3'000 * kMs);  // there is nothing new to archive
     ClearFaults();
-    log_.base = log_.marked;     // now only the archive has these entries
+    log_.base = log_.marked;  // now only the archive has these entries
     files_.Crash({.mode = simfs::LossMode::kEverything});
     PutFor(1'000);
   }

@@ -32,6 +32,8 @@ type fakeMember struct {
 	// put returns the error of each put, and watch serves each watch.
 	put   func(ctx context.Context) error
 	watch func(request *pb.WatchCreateRequest, stream grpc.ServerStream) error
+	// These return the error of each login and of each revocation.
+	login, revoke func(ctx context.Context) error
 	// listed has the URLs in the member list.
 	listed    []string
 	clusterID uint64
@@ -78,6 +80,14 @@ func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 		if err := f.put(stream.Context()); err != nil {
 			return err
 		}
+	case methodLogin.path:
+		if err := f.login(stream.Context()); err != nil {
+			return err
+		}
+	case methodGrant.path:
+		return stream.SendMsg(&pb.LeaseGrantResponse{Header: header, ID: 7, TTL: 3600})
+	case methodRevoke.path:
+		return f.revoke(stream.Context())
 	case methodStatus.path:
 		if f.leads {
 			return stream.SendMsg(&pb.StatusResponse{Header: header, Leader: 1})
@@ -112,6 +122,7 @@ var (
 	errDenied      = status.Error(codes.PermissionDenied, "etcdserver: permission denied")
 	errOldToken    = status.Error(codes.Unauthenticated, "etcdserver: invalid auth token")
 	errNoSuchLease = status.Error(codes.NotFound, "etcdserver: requested lease not found")
+	errGuessing    = status.Error(codes.ResourceExhausted, "etcdserver: too many wrong passwords: try again in a second")
 	errInternal    = status.Error(codes.Internal, "a bug")
 )
 
@@ -286,4 +297,31 @@ func TestWatchesHaveAConnectionOfTheirOwn(t *testing.T) {
 	succeeds(t, err)
 	_, err = client.Put(background, "key", "")
 	succeeds(t, err)
+}
+
+// The member has not checked the password, so a watch tries again. But it is no outage either.
+func TestTooManyWrongPasswordsDenyACallButDoNotEndAWatch(t *testing.T) {
+	created := func(_ *pb.WatchCreateRequest, stream grpc.ServerStream) error {
+		return stream.SendMsg(&pb.WatchResponse{Created: true})
+	}
+	member := (&fakeMember{login: failWith(errGuessing, errGuessing), watch: created}).start(t)
+	client := newClient(t, Config{Endpoints: []string{member.address}, User: "ann"})
+	_, err := client.Get(background, "key")
+	failsWith(t, err, ErrPermissionDenied)
+	_, err = client.Watch(background, Key("key"), FromRevision(1), Brief())
+	succeeds(t, err)
+}
+
+// Otherwise a waiter whose lease Close has revoked could queue again, and block the lock for its TTL.
+func TestAClientThatIsBeingClosedGrantsNoLease(t *testing.T) {
+	revoking := make(chan struct{})
+	onRevoke := sync.OnceFunc(func() { close(revoking) })
+	member := (&fakeMember{revoke: func(ctx context.Context) error { onRevoke(); <-ctx.Done(); return ctx.Err() }}).start(t)
+	client := newClient(t, Config{Endpoints: []string{member.address}})
+	_, err := client.Grant(background, time.Hour)
+	succeeds(t, err)
+	go func() { client.Close(); onRevoke() }()
+	<-revoking
+	_, err = client.Grant(background, time.Hour)
+	failsWith(t, err, ErrClosed)
 }

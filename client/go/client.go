@@ -30,6 +30,8 @@ type Client struct {
 	// lateCalls counts the calls that a second goroutine supervises.
 	lateCalls atomic.Int64
 	closing   sync.Once
+	// isClosing is set before Close looks for leases, so that Grant adds none that Close would miss.
+	isClosing atomic.Bool
 }
 
 // New checks the settings, reads the TLS files, and returns a client, which connects when it is
@@ -76,6 +78,7 @@ func New(config Config) (*Client, error) {
 // watches, goroutines and connections. It always returns nil.
 func (c *Client) Close() error {
 	c.closing.Do(func() {
+		c.isClosing.Store(true)
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		var revoking sync.WaitGroup

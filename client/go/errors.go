@@ -56,6 +56,7 @@ var refusals = []struct {
 	{"has been compacted", ErrCompacted, "read a newer revision"},
 	{"requested lease not found", ErrLeaseNotFound, "it has expired or was revoked"},
 	{"authentication failed", ErrPermissionDenied, "check the user and the password"},
+	{tooManyLogins, ErrPermissionDenied, "check the password, also in other programs at this address"},
 	{"user name is empty", ErrPermissionDenied, "the cluster needs a login with a user and a password"},
 	{"invalid auth token", ErrPermissionDenied, ""},
 	{"permission denied", ErrPermissionDenied, ""},

@@ -58,7 +58,7 @@ func (c *Client) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	}
 	l.ctx, l.end = context.WithCancelCause(context.Background())
 	c.leases.Store(l, nil)
-	if !c.tasks.start(l.keepRenewing) {
+	if c.isClosing.Load() || !c.tasks.start(l.keepRenewing) {
 		return nil, errClientClosed
 	}
 	return l, nil

@@ -2,12 +2,16 @@ package keel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
+
+// A member refuses a login with these words without checking its password.
+const tooManyLogins = "too many wrong passwords"
 
 // A login keeps the token of a client's user.
 type login struct {
@@ -37,6 +41,11 @@ func (l *login) await(ctx context.Context) error {
 		l.client.discovery.refresh()
 		return nil
 	})
+}
+
+// maySucceedLater reports whether a login has failed before a member has checked its password.
+func maySucceedLater(err error) bool {
+	return err != nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTLS) || strings.Contains(err.Error(), tooManyLogins))
 }
 
 // expire notes that a member has refused a token, and reports whether that was still in use.

@@ -3,7 +3,6 @@ package keel
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"strings"
@@ -193,7 +192,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := c.login.await(ctx); errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTLS) {
+		if err := c.login.await(ctx); maySucceedLater(err) {
 			w.failures++
 			continue
 		} else if err != nil {

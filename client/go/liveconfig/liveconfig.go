@@ -107,6 +107,10 @@ func Load[T any](ctx context.Context, client *keel.Client, prefix string, option
 	if !strings.HasSuffix(prefix, "/") || !utf8.ValidString(prefix) {
 		return nil, invalidf("the prefix of the config is %q: want UTF-8 that ends in a slash, such as \"shop/\"", prefix)
 	}
+	// A config that contains its own reports would change with each of them.
+	if strings.HasPrefix(prefix, "__keel/") {
+		return nil, invalidf("the prefix of the config is %q: Keel itself uses __keel/", prefix)
+	}
 	if err := checkType(reflect.TypeFor[T]()); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package liveconfig
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -55,10 +56,20 @@ func TestOnlyAReleaseThatConcernsAnInstanceCausesARead(t *testing.T) {
 	equal(t, causesRead(15, "shop/a", ""), true)
 }
 
+// Otherwise an instance would leave its candidate if a second login succeeded.
+func TestARefusedLoginIsNoMissingPermissionForTheRelease(t *testing.T) {
+	var s source
+	denial := func(text string) error { return fmt.Errorf("%w: etcdserver: %s", keel.ErrPermissionDenied, text) }
+	equal(t, s.toleratesDenial(denial("too many wrong passwords: try again in a second")), false)
+	equal(t, s.toleratesDenial(denial("permission denied")), true)
+}
+
 func TestWrongArgumentsSayWhatToDo(t *testing.T) {
 	client := newClient(t)
 	_, err := Load(background, client, "shop", Options[database]{})
 	failsWith(t, err, keel.ErrInvalidArgument, "ends in a slash")
+	_, err = Load(background, client, "__keel/instances/", Options[database]{AllowEmpty: true})
+	failsWith(t, err, keel.ErrInvalidArgument, "Keel itself")
 	_, err = Load(background, client, "shop/", Options[int]{})
 	failsWith(t, err, keel.ErrInvalidArgument, "want a struct or a map")
 	_, err = Load(background, client, "shop/", Options[struct{ port int }]{})

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 
 	keel "keel/client"
 	"keel/client/internal/follow"
@@ -40,7 +41,7 @@ func (s *source) read(ctx context.Context) (o offer, err error) {
 	result, err := s.client.Commit(ctx, keel.Txn{Then: []keel.Op{
 		keel.OpGet(keel.Key(s.releaseKey())), keel.OpGet(keel.Prefix(expected)),
 	}})
-	if errors.Is(err, keel.ErrPermissionDenied) {
+	if lacksPermission(err) {
 		return s.readWithoutRelease(ctx, err)
 	}
 	if err != nil {
@@ -95,9 +96,14 @@ func (s *source) list(ctx context.Context, prefix string, revision int64) (map[s
 	return valuesOf(prefix, found), nil
 }
 
+// lacksPermission is false for a refused login, which has the same kind of error.
+func lacksPermission(err error) bool {
+	return errors.Is(err, keel.ErrPermissionDenied) && strings.Contains(err.Error(), "etcdserver: permission denied")
+}
+
 // toleratesDenial reports whether an error about a release is a missing permission, and warns once.
 func (s *source) toleratesDenial(err error) bool {
-	if !errors.Is(err, keel.ErrPermissionDenied) {
+	if !lacksPermission(err) {
 		return false
 	}
 	if !s.wasDenied {

@@ -204,11 +204,13 @@ class Client:
         should change nothing outside the transaction. If it raises an exception, nothing is
         written. If the conflicts last until the timeout, this raises `ConflictError`.
         """
-        if inspect.iscoroutinefunction(function):
-            raise InvalidArgumentError("the function is async: use keel.AsyncClient")
 
         async def run(workspace: Workspace) -> T:
-            return function(Transaction(workspace))
+            result = function(Transaction(workspace))
+            if inspect.iscoroutine(result):
+                result.close()
+                raise InvalidArgumentError("the function is async: use keel.AsyncClient")
+            return result
 
         return run_blocking(transact(self._store, run, timeout))
 

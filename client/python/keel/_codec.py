@@ -82,6 +82,13 @@ def _to_json(value: Any) -> Any:
     raise TypeError(f"{type(value).__name__} has no JSON form; use a dataclass, a dict or bytes")
 
 
+def check_value_type(kind: object) -> None:
+    """Refuses a value in the place of a type, such as the default that `dict.get` takes there."""
+    is_hint = type(kind).__module__ in ("typing", "typing_extensions", "types")
+    if not (isinstance(kind, type) or is_hint or hasattr(kind, "__supertype__")):
+        raise InvalidArgumentError(f"invalid type {kind!r}: want the value's type, such as int")
+
+
 def decode(key: bytes, data: bytes, kind: type[T]) -> T:
     """Returns the value of a key as the given type."""
     try:
@@ -114,6 +121,15 @@ def _decode(data: bytes, kind: Any) -> Any:
 def find_fields(kind: Any) -> dict[str, Any]:
     hints = typing.get_type_hints(kind)
     return {field.name: hints[field.name] for field in dataclasses.fields(kind) if field.init}
+
+
+@functools.lru_cache(maxsize=1024)
+def find_items(kind: Any) -> tuple[dict[str, Any], set[str]]:
+    """Returns the types of a TypedDict's items, and the names of the required ones."""
+    # `__required_keys__` overlooks a NotRequired in an annotation that is a string.
+    marked = typing.get_type_hints(kind, include_extras=True)
+    optional = {k for k in marked if str(typing.get_origin(marked[k])).endswith(".NotRequired")}
+    return typing.get_type_hints(kind), set(kind.__required_keys__) - optional
 
 
 def _expect(value: Any, *kinds: type) -> Any:
@@ -149,6 +165,11 @@ def from_json(value: Any, hint: Any, strict: bool = False) -> Any:
         fields = find_fields(kind)
         known = {name: each for name, each in _expect(value, dict).items() if name in fields}
         return kind(**{name: convert(each, fields[name]) for name, each in known.items()})
+    if hasattr(kind, "__required_keys__"):
+        hints, required = find_items(kind)
+        if missing := required - set(_expect(value, dict)):
+            raise ValueError(f"the field {min(missing)!r} is missing")
+        return {name: convert(each, hints.get(name, Any)) for name, each in value.items()}
     if kind in SEQUENCES:
         # Go writes an empty slice or map as null.
         items = [] if value is None else _expect(value, list)

@@ -50,7 +50,18 @@ class CounterOutOfRangeError(KeelError):
 
 
 class AlreadyExistsError(KeelError):
-    """A put with `create_only` has found its key."""
+    """A put with `create_only` has found its key.
+
+    Attributes:
+        key: That key. The cluster may shorten one of more than 255 bytes.
+    """
+
+    def __init__(self, key: str) -> None:
+        super().__init__(key)
+        self.key = key
+
+    def __str__(self) -> str:
+        return f"the key {self.key!r} already exists"
 
 
 class LeaseNotFoundError(KeelError):

@@ -95,8 +95,12 @@ def narrow(keys: Key | Range, after: Key | None, reverse: bool) -> Range:
     if after is None:
         return whole
     last = encode_key(after)
+    if last not in whole:
+        raise InvalidArgumentError(
+            f"invalid after {after!r}: want a whole key within {keys!r}, such as entry.key"
+        )
     if not reverse:
-        return Range(max(whole.begin, last + _ZERO), whole.end)
-    if last <= whole.begin:
+        return Range(last + _ZERO, whole.end)
+    if last == whole.begin:
         return Range(b"\1", b"\1")  # This range is empty.
-    return Range(whole.begin, last) if last in whole else whole
+    return Range(whole.begin, last)

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Generic, TypeVar
 
 from . import _proto as pb
+from ._codec import check_value_type
 from ._core.methods import SCAN
 from ._core.waiting import run_blocking
 from ._entries import Entry
@@ -39,6 +40,7 @@ class _Scan(Generic[T]):
         page_size: int,
         revision: int,
     ) -> None:
+        check_value_type(type)
         self._store, self._keys, self._type, self._reverse = store, keys, type, reverse
         self._left = None if limit is None else check_integer(limit, "limit", 0)
         self._page_size = check_integer(page_size, "page_size", 1)

@@ -7,7 +7,7 @@ from collections.abc import Coroutine
 from typing import Any, Callable, TypeVar
 
 from . import _proto as pb
-from ._codec import decode
+from ._codec import check_value_type, decode
 from ._conditions import missing
 from ._core import fork, methods
 from ._core.engine import Engine
@@ -79,6 +79,7 @@ class Store:
         return self.engine.call(self.waiter, method, request, self.timeout_s(timeout))
 
     async def get(self, key: Key, type: type[T], timeout: Duration | None) -> T | None:
+        check_value_type(type)
         encoded = encode_key(key)
         kvs = (await self.call(methods.RANGE, pb.RangeRequest(key=encoded), timeout)).kvs
         return decode(encoded, kvs[0].value, type) if kvs else None
@@ -86,6 +87,7 @@ class Store:
     async def entry(
         self, key: Key, type: type[T], revision: int, timeout: Duration | None
     ) -> Entry[T] | None:
+        check_value_type(type)
         request = pb.RangeRequest(
             key=encode_key(key), revision=check_integer(revision, "revision", 0)
         )
@@ -108,7 +110,7 @@ class Store:
         when = [missing(key)] if create_only else []
         result = await self.txn(Txn(when, [Put(key, value, ttl=ttl, lease=lease)], []), timeout)
         if not result:
-            raise AlreadyExistsError(f"the key {decode_key(encode_key(key))!r} already exists")
+            raise AlreadyExistsError(decode_key(encode_key(key)))
         return result.revision
 
     async def delete(self, keys: Key | Range, timeout: Duration | None) -> int:

@@ -5,14 +5,14 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Awaitable
-from typing import Any, Callable, TypeVar, overload
+from typing import Any, Callable, TypeVar, cast, overload
 
-from ._codec import decode
+from ._codec import check_value_type, decode
 from ._core.waiting import run_blocking
 from ._entries import Entry
 from ._errors import ConflictError, UnavailableError
 from ._keys import Key, Range, check_integer, encode_key, narrow, prefix, to_bytes
-from ._number import Number
+from ._number import Number, fill_in
 from ._operations import LeaseOrId, make_add, make_put
 from ._settings import Duration
 from ._store import Store
@@ -34,8 +34,10 @@ async def transact(
         workspace = Workspace(store, timeout_s, deadline)
         try:
             result = await function(workspace)
+            numbers = workspace.numbers_with_placeholders()
+            fill_in(result, numbers)  # If this fails, it must do so before the commit.
             if not workspace.has_conflict and await workspace.commit():
-                return result
+                return cast(T, fill_in(result, numbers))
         except Exception as error:
             if conflicts and isinstance(error, UnavailableError) and time.monotonic() >= deadline:
                 raise _conflict_error(timeout_s, conflicts) from error
@@ -97,6 +99,7 @@ class _Transaction:
         return addition.number
 
     async def _get(self, key: Key, type: type[T]) -> T | None:
+        check_value_type(type)
         encoded = encode_key(key)
         data = await self._workspace.get(encoded)
         return None if data is None else decode(encoded, data, type)
@@ -106,6 +109,7 @@ class _Transaction:
     ) -> list[Entry[T]]:
         workspace = self._workspace
         workspace.check_open()
+        check_value_type(type)
         if limit is not None:
             check_integer(limit, "limit", 0)
         if not isinstance(keys, Range):

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Generator, Iterator
 from typing import Any, Generic, TypeVar
 
 from . import _proto as pb
+from ._codec import check_value_type
 from ._core.methods import RANGE
 from ._core.waiting import run_blocking
 from ._core.watches import Subscription
@@ -27,6 +28,7 @@ class Watcher(Generic[T]):
     def __init__(
         self, store: Store, keys: Key | Range, type: type[T], start: int = 0, previous: bool = False
     ) -> None:
+        check_value_type(type)
         self._store, self._type = store, type
         self._begin, end = to_bounds(keys)
         self._engine = engine = store.engine

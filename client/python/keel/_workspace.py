@@ -112,6 +112,9 @@ class Workspace:
     def _additions(self) -> list[Addition]:
         return [write for write in self._log if isinstance(write, Addition)]
 
+    def numbers_with_placeholders(self) -> list[Number]:
+        return [each.number for each in self._additions() if each.number._placeholder]
+
     def _numbers_in(self, text: bytes | None) -> list[Addition]:
         """Returns the additions whose placeholders are in the text, and are left to the cluster."""
         return [
@@ -195,7 +198,7 @@ class Workspace:
         else:
             exists = not self._numbers_in(key) and await self._fetch(key) is not None
         if exists:
-            raise AlreadyExistsError(f"the key {decode_key(key)!r} already exists")
+            raise AlreadyExistsError(decode_key(key))
 
     async def _changes_in(self, keys: Range) -> dict[bytes, Change]:
         """Returns the pending changes in a range, with all their numbers."""

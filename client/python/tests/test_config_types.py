@@ -57,6 +57,11 @@ class TypesTest(unittest.TestCase):
         self.assertIn(text, str(caught.exception))
         self.assertNotIn("hunter2", str(caught.exception))
 
+    def test_a_typed_dict_in_one_value_is_checked(self):
+        self.assertEqual(build_field(Named, '{"name": "a", "new": 1}'), {"name": "a", "new": 1})
+        for value in '{"name": 1}', '{"other": "hunter2"}':
+            self.assert_misfit("must be Named in JSON", build_field, Named, value)
+
     def test_the_type_of_a_field_decides_how_its_value_is_read(self):
         for hint, text, value in [
             *[(str, text, text) for text in ("1.10", "007", "true", "null", '"a"', "")],

@@ -1,7 +1,9 @@
 """Compares `transact` with a model, and tests the corners of counters and TTLs in it."""
 
 import asyncio
+import dataclasses
 import functools
+import pathlib
 import random
 
 from servers import ServerTest
@@ -88,9 +90,36 @@ class TransactTest(ServerTest):
         self.assertEqual(self.client.get(f"rows/63/{keel.pad(1)}", int), 63)
 
     def test_a_number_has_no_value_before_the_commit(self):
-        with self.assertRaisesRegex(keel.InvalidArgumentError, "before the commit"):
-            self.client.transact(lambda txn: txn.add("n").value)
+        for use in int, hash, lambda n: n < 0, lambda n: n == 1, lambda n: f"{n:06d}":
+            with self.assertRaisesRegex(keel.InvalidArgumentError, "before the commit"):
+                self.client.transact(lambda txn, use=use: use(txn.add("n")))
         self.assertIsNone(self.client.get("n"))
+
+    def test_a_committed_number_compares_and_formats_like_an_integer(self):
+        one, two = self.client.transact(lambda txn: (txn.add("a"), txn.add("b", 2)))
+        self.assertEqual((one, {two}, f"{one:03d}", f"{one}"), (1, {2}, "001", keel.pad(1)))
+        self.assertTrue(0 < one < two <= 2 and one != two and one != "1")
+
+    def test_the_result_gets_the_numbers_for_its_placeholders(self):
+        order = dataclasses.make_dataclass("Order", ["key", "rest"], frozen=True)
+
+        def describe(number):
+            return [f"o/{number}", {str(number): (f"{number}".encode(),)}, order(str(number), self)]
+
+        result = self.client.transact(lambda txn: describe(txn.add("n")))
+        self.assertEqual(result, describe(keel.pad(1)))
+
+    def test_a_result_that_would_keep_a_placeholder_fails_before_the_commit(self):
+        with self.assertRaisesRegex(keel.InvalidArgumentError, "return the number itself"):
+            self.client.transact(lambda txn: pathlib.Path(f"o/{txn.add('n')}"))
+        self.assertIsNone(self.client.get("n"))
+
+    def test_the_blocking_client_refuses_a_function_that_returns_a_coroutine(self):
+        async def write(txn):
+            txn.put("a", 1)
+
+        for function in write, lambda txn: write(txn):
+            self.assertRaises(keel.InvalidArgumentError, self.client.transact, function)
 
     def test_a_transaction_cannot_be_used_after_its_function(self):
         txn = self.client.transact(lambda txn: txn)

@@ -216,6 +216,13 @@ class Retrier:
         message = f"no answer within {self._call.timeout_s:.3g} s from {names}"
         if last_failure := self._last_failure or engine.last_failure:
             message += f"; the last failure was at {last_failure}"
+        # A member without a leader holds a request for longer than most attempts last.
+        if leaderless := ", ".join(
+            str(member.address)
+            for member in engine.members.voters()
+            if member.leaderless_at is not None and member.leaderless_at > self._call.began
+        ):
+            message += f"; these members answer but have no leader: {leaderless}"
         self.fail(UnavailableError(message))
 
     def fail(self, error: Exception) -> None:

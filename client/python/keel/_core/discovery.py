@@ -139,6 +139,7 @@ class Discovery:
         took_s = time.monotonic() - began
         member.round_trip_s = min(member.round_trip_s or took_s, took_s)
         member.is_learner = status.isLearner
+        member.leaderless_at = None if status.leader else began + took_s
         self._members.identify(member, status.header.cluster_id, status.header.member_id)
         self._members.note_leader(member, status.leader, status.raftTerm)
         self.connected.set()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 
 from .. import _errors as errors
+from .._keys import decode_key
 
 
 class Outcome(enum.Enum):
@@ -39,7 +40,8 @@ _OUTCOME_BY_BEGINNING = {
 _UNKNOWN_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "UNKNOWN", "INTERNAL")
 _ENTRY_CODES = ("PERMISSION_DENIED", "UNAUTHENTICATED", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED")
 
-_TOO_LARGE = ": split the request"
+_TOO_LARGE = ": write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"
+_TOO_MANY = ": split the transaction, or raise the server's --max-txn-ops (128 by default)"
 _ERROR_BY_WORDS: dict[str, tuple[type[errors.KeelError], str]] = {
     "the counter would": (errors.CounterOutOfRangeError, ""),
     "has been compacted": (errors.CompactedError, ""),
@@ -52,13 +54,12 @@ _ERROR_BY_WORDS: dict[str, tuple[type[errors.KeelError], str]] = {
     "user name is empty": (errors.LoginError, ": the cluster requires a user and a password"),
     "larger than max": (errors.InvalidArgumentError, _TOO_LARGE),
     "request is too large": (errors.InvalidArgumentError, _TOO_LARGE),
-    "too many operations": (errors.InvalidArgumentError, _TOO_LARGE + ", or raise --max-txn-ops"),
+    "too many operations": (errors.InvalidArgumentError, _TOO_MANY),
 }
 _ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {
     "INVALID_ARGUMENT": errors.InvalidArgumentError,
     "PERMISSION_DENIED": errors.PermissionDeniedError,
     "UNAUTHENTICATED": errors.LoginError,
-    "ALREADY_EXISTS": errors.AlreadyExistsError,
     "UNAVAILABLE": errors.UnavailableError,
 }
 
@@ -104,7 +105,10 @@ class Failure:
                 f"the server lacks this feature; counters and TTLs need Keel, not etcd ({self})"
             )
         # The server's own words come before any key that the message quotes.
-        words = self.message.partition('"')[0]
+        words, _, quoted = self.message.partition('"')
+        if self.code == "ALREADY_EXISTS":
+            key = quoted[:-1].encode().decode("unicode_escape").encode("latin-1")
+            return errors.AlreadyExistsError(decode_key(key))
         for part, (kind, advice) in _ERROR_BY_WORDS.items():
             if part in words:
                 return kind(self.message + advice)

@@ -22,6 +22,7 @@ class Member:
         self.cluster_id = 0
         self.is_learner = False
         self.is_silent = False
+        self.leaderless_at: float | None = None  # the time of its last status, if it had no leader
         self.round_trip_s = 0.0
         self.failures = 0
         self.down_until = 0.0

@@ -15,7 +15,7 @@ import typing
 from collections.abc import Mapping
 from typing import Any
 
-from .._codec import SEQUENCES, TEXTS, TIMES, UNIONS, find_fields, from_json
+from .._codec import SEQUENCES, TEXTS, TIMES, UNIONS, find_fields, find_items, from_json
 from .._errors import InvalidArgumentError
 
 _NONE = type(None)
@@ -135,11 +135,11 @@ def _convert(node: _Node, hint: Any) -> Any:
         return _convert_dataclass(node, kind)
     name_hint, item_hint = arguments or (str, Any)
     # The fields of a TypedDict have types of their own.
-    hints = typing.get_type_hints(kind) if hasattr(kind, "__required_keys__") else {}
+    hints, required = find_items(kind) if hasattr(kind, "__required_keys__") else ({}, set())
     items = {}
     for name, child in node.split().items():
         items[_convert_name(child, name, name_hint)] = _convert(child, hints.get(name, item_hint))
-    for name in sorted(set(getattr(kind, "__required_keys__", ())) - set(items)):
+    for name in sorted(required - set(items)):
         raise node.make_child(name).misfit("is missing")
     return items
 

@@ -44,7 +44,7 @@ public final class PendingNumber {
     return value != null && value < 0 ? value.toString() : text();
   }
 
-  void resolve(long committed) {
+  void resolve(Long committed) {
     value = committed;
   }
 }

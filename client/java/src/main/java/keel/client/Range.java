@@ -65,7 +65,7 @@ public final class Range {
     return new Range(request.toBuilder().setLimit(positive("limit", limit)), after, pageSize);
   }
 
-  /** Reads only the keys that follow this whole key in the order of the range. */
+  /** Reads only the keys that follow this whole key, which must be in the range, in its order. */
   public Range after(CharSequence key) {
     return new Range(request.toBuilder(), Key.bytesOf(key), pageSize);
   }
@@ -104,6 +104,10 @@ public final class Range {
     return test.test(request.getKey()) || test.test(request.getRangeEnd()) || test.test(after);
   }
 
+  boolean hasRevision() {
+    return request.getRevision() != 0;
+  }
+
   /** Returns the request for all keys of the range. */
   RangeRequest toRequest() {
     if (after.isEmpty()) {
@@ -111,11 +115,15 @@ public final class Range {
     }
     ByteString begin = request.getKey();
     ByteString end = request.getRangeEnd().isEmpty() ? successorOf(begin) : request.getRangeEnd();
+    if (compare(after, begin) < 0 || (!end.equals(ZERO) && compare(after, end) >= 0)) {
+      throw new KeelException.InvalidArgument(
+          "invalid after \"" + after.toStringUtf8() + "\": want a whole key within " + this);
+    }
     if (request.getSortOrder() != RangeRequest.SortOrder.DESCEND) {
-      begin = compare(after, begin) >= 0 ? successorOf(after) : begin;
+      begin = successorOf(after);
     } else if (after.equals(ZERO)) {
       return empty().request.toBuilder().setRevision(request.getRevision()).build();
-    } else if (end.equals(ZERO) || compare(after, end) < 0) {
+    } else {
       end = after;
     }
     return request.toBuilder().setKey(begin).setRangeEnd(end).build();

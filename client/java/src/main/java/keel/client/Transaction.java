@@ -44,7 +44,7 @@ public final class Transaction {
 
   /** Reads a range. A put or a delete in the part that it returns is a conflict. */
   public List<KeyValue> list(Range range) {
-    if (range.toRequest().getRevision() != 0) {
+    if (range.hasRevision()) {
       throw new KeelException.InvalidArgument(
           "a transaction reads at its own revision: use the client to read at another one");
     }
@@ -107,8 +107,9 @@ public final class Transaction {
       var txn = new Transaction(caller.values(), snapshot);
       try {
         T result = function.apply(txn);
+        txn.workspace.checkResult(result);
         if (!snapshot.isCompacted() && txn.commit(send)) {
-          return result;
+          return txn.workspace.fillInResult(result);
         }
       } catch (RuntimeException e) {
         if (conflicts > 0 && e instanceof KeelException.Unavailable && Time.nowUs() >= deadlineUs) {

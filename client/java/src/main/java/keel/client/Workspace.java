@@ -7,6 +7,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.Objects;
 import java.util.TreeMap;
 import java.util.regex.Pattern;
 import keel.client.internal.api.Compare;
@@ -152,6 +153,37 @@ final class Workspace {
           }
         });
     return txn.addAllCompare(snapshot.toConditions(isEtcd)).build();
+  }
+
+  /** Refuses a result of the function that would still have a placeholder after the commit. */
+  void checkResult(Object result) {
+    List<String> placeholders =
+        adds.stream().map(add -> add.number.placeholder).filter(Objects::nonNull).toList();
+    if (placeholders.isEmpty() || result instanceof String) {
+      return;
+    }
+    // The result may contain the numbers themselves, so they must not show their placeholders.
+    adds.forEach(add -> add.number.resolve(0L));
+    try {
+      if (placeholders.stream().anyMatch(String.valueOf(result)::contains)) {
+        throw new KeelException.InvalidArgument(
+            "the function has returned an object with the placeholder of a number: return the"
+                + " number itself or a String");
+      }
+    } finally {
+      adds.forEach(add -> add.number.resolve(null));
+    }
+  }
+
+  /** Replaces the placeholders in a result that is a String. Call it after the commit. */
+  @SuppressWarnings("unchecked")
+  <T> T fillInResult(T result) {
+    for (Add add : adds) {
+      if (add.number.placeholder != null && result instanceof String text) {
+        result = (T) text.replace(add.number.placeholder, add.number.toString());
+      }
+    }
+    return result;
   }
 
   void onCommitted(TxnResponse reply) {

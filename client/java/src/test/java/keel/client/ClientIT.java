@@ -155,6 +155,22 @@ class ClientIT {
   }
 
   @Test
+  void noPlaceholderLeavesATransactionInItsResult() {
+    assertEquals("r/" + Key.pad(1), keel.transact(txn -> "r/" + txn.add("r.counter", 1)));
+    assertThrows(
+        KeelException.InvalidArgument.class,
+        () -> keel.transact(txn -> List.of("r/" + txn.add("r.counter", 1))));
+    List<PendingNumber> numbers =
+        keel.transact(
+            txn -> {
+              PendingNumber number = txn.add("r.counter", 1);
+              txn.put("r/" + number, "v");
+              return List.of(number);
+            });
+    assertEquals(2, numbers.get(0).value());
+  }
+
+  @Test
   void aLostLockFailsTheTransactionThatChecksIt() {
     try (Lock lock = keel.lock("fence", LONG)) {
       assertThrows(
@@ -182,7 +198,9 @@ class ClientIT {
     assertEquals(keys.subList(3, 5), keysOf(Range.prefix(keys.get(3)).pageSize(1)));
     assertEquals(List.of(keys.get(1), keys.get(0)), keysOf(all.descending().after(keys.get(2))));
     assertEquals(List.of(), keysOf(all.descending().after(keys.get(0))));
-    assertEquals(List.of(), keysOf(Range.prefix(keys.get(0)).after("z")));
+    for (Range outside : List.of(Range.prefix("p/").after("3"), Range.prefix("p/").after("z"))) {
+      assertThrows(KeelException.InvalidArgument.class, () -> keysOf(outside));
+    }
   }
 
   private static List<Key> keysOf(Range range) {

@@ -14,6 +14,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
@@ -89,7 +90,7 @@ final class FakeMember implements AutoCloseable {
     return client;
   }
 
-  /** Waits for the next call of a method, such as "Put". */
+  /** Waits for the next call of a method, such as "Put", or "Config" for a key with "config/". */
   Received next(String method) throws InterruptedException {
     return queueOf(method).take();
   }
@@ -111,6 +112,9 @@ final class FakeMember implements AutoCloseable {
       public void onMessage(byte[] message) {
         var received = new Received(call, metadata, message);
         String method = call.getMethodDescriptor().getBareMethodName();
+        if (new String(message, StandardCharsets.UTF_8).contains("config/")) {
+          method = "Config";
+        }
         switch (method) {
           case "Open" ->
               received.reply(

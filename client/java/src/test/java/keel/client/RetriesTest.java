@@ -15,6 +15,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import keel.client.config.RawConfig;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
 import keel.client.internal.etcdserverpb.LeaseGrantResponse;
 import keel.client.internal.etcdserverpb.LeaseRevokeRequest;
@@ -119,6 +120,41 @@ class RetriesTest {
       member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, text);
       assertFails(KeelException.Denied.class, get);
     }
+  }
+
+  @Test
+  void aConfigDoesNotTakeARefusedLoginForAMissingPermission() throws Exception {
+    try (KeelClient user = member.builder().login("ann", "old").build()) {
+      var load = CompletableFuture.runAsync(() -> user.loadConfig("config/", RawConfig.class));
+      member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("t").build());
+      var read = member.next("Config");
+      while (!ByteString.copyFrom(read.bytes()).toStringUtf8().contains("__keel/releases/")) {
+        read.reply(DONE.toBuilder().setHeader(ResponseHeader.newBuilder().setRevision(1)).build());
+        read = member.next("Config");
+      }
+      read.fail(Status.UNAUTHENTICATED, "etcdserver: invalid auth token");
+      member
+          .next("Authenticate")
+          .fail(Status.INVALID_ARGUMENT, "etcdserver: authentication failed");
+      assertFails(KeelException.Denied.class, load);
+    }
+  }
+
+  @Test
+  void aTimeoutSaysThatTheMemberHasNoLeader() {
+    var hasty = keel.withTimeout(Duration.ofSeconds(1));
+    String text;
+    do {
+      text = assertThrows(KeelException.class, () -> hasty.put("k", "v")).getMessage();
+    } while (!text.contains("it answers but has no leader"));
+  }
+
+  @Test
+  void aRequestThatIsTooLargeNamesTheLimit() throws Exception {
+    var put = keel.async().put("k", "v");
+    member.next("Put").fail(Status.INVALID_ARGUMENT, "etcdserver: request is too large");
+    String text = assertThrows(CompletionException.class, put::join).getMessage();
+    assertTrue(text.contains("--max-request-bytes"), text);
   }
 
   @Test

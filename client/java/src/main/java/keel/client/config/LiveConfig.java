@@ -255,6 +255,7 @@ public final class LiveConfig<T> implements AutoCloseable {
     try {
       return keel.watch(Range.key(Offers.RELEASES + prefix), next);
     } catch (KeelException.Denied e) {
+      Offers.rethrowRefusedLogin(e);
       // The read of the release has warned of that.
       return null;
     }

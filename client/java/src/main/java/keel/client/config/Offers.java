@@ -52,6 +52,13 @@ final class Offers {
     }
   }
 
+  /** A refused login has the same class as a missing permission, but says nothing about it. */
+  static void rethrowRefusedLogin(KeelException.Denied error) {
+    if (!error.getMessage().contains("permission denied")) {
+      throw error;
+    }
+  }
+
   private Optional<RawConfig> readCandidate(KeelClient keel, long revision) {
     try {
       Optional<JsonNode> release =
@@ -66,6 +73,7 @@ final class Offers {
       return Optional.of(RawConfig.of(CANDIDATES + prefix, keys))
           .filter(raw -> raw.version().equals(release.get().path("version").textValue()));
     } catch (KeelException.Denied e) {
+      rethrowRefusedLogin(e);
       if (!hasWarned) {
         LOG.warn(
             "This instance runs only promoted config, because it may not read {} or {}: {}",

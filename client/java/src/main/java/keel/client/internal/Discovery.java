@@ -124,6 +124,7 @@ final class Discovery {
   private void noteStatus(Member member, StatusResponse status) {
     identify(member, status.getHeader());
     member.isLearner = status.getIsLearner();
+    member.leaderlessUs = status.getLeader() == 0 ? Time.nowUs() : 0;
     // If members name different leaders, the one with the higher term is right.
     if (member.isCandidate()
         && !member.isSilent

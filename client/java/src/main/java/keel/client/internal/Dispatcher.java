@@ -81,7 +81,8 @@ public final class Dispatcher {
     /** Returns the error of a request that should give up, or null. Call it once per tick. */
     KeelException check(long nowUs) {
       if (nowUs >= startedUs + limitUs) {
-        KeelException error = members.toError("no reply within " + limitUs / 1000 + " ms");
+        KeelException error =
+            members.toError("no reply within " + limitUs / 1000 + " ms", startedUs);
         error.initCause(new TimeoutException());
         return error;
       }
@@ -94,7 +95,7 @@ public final class Dispatcher {
           waitedUs >= FIRST_CONTACT_US
               || members.allCandidates(Member::refusesTls)
               || (waitedUs >= FIRST_CONTACT_US / 2 && members.allCandidates(Member::refusesCalls));
-      return isHopeless ? members.toError("cannot connect to any endpoint") : null;
+      return isHopeless ? members.toError("cannot connect to any endpoint", startedUs) : null;
     }
   }
 

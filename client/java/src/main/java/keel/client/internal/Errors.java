@@ -49,10 +49,15 @@ final class Errors {
     }
     if (words.contains("too many operations in txn")) {
       return new KeelException.InvalidArgument(
-          text + ": split the transaction, or raise the server's --max-txn-ops");
+          text + ": split the transaction, or raise the server's --max-txn-ops (128 by default)");
     }
-    if (words.contains("message larger than max")
-        || words.contains("not a decimal 64-bit number")) {
+    if (words.contains("request is too large") || words.contains("message larger than max")) {
+      return new KeelException.InvalidArgument(
+          text
+              + ": write less at once, or raise the server's --max-request-bytes"
+              + " (1.5 MiB by default)");
+    }
+    if (words.contains("not a decimal 64-bit number")) {
       return new KeelException.InvalidArgument(text);
     }
     return switch (status.getCode()) {

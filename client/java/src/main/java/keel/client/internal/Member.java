@@ -25,6 +25,8 @@ final class Member {
   long id;
   long roundTripUs;
   long downUntilUs;
+  // The time of its last status if it had no leader then, or else 0.
+  long leaderlessUs;
   // The size of the uploads in flight.
   long uploadBytes;
   // When the first of its unanswered probes was sent, and the time from which its delay counts.

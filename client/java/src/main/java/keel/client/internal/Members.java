@@ -110,11 +110,11 @@ final class Members {
   }
 
   /** Returns the error for a request that gives up, with the last failure of each endpoint. */
-  KeelException toError(String summary) {
+  KeelException toError(String summary, long startedUs) {
     String text =
         all.stream()
             .filter(Member::isCandidate)
-            .map(member -> member + ": " + describe(member))
+            .map(member -> member + ": " + describe(member, startedUs))
             .collect(Collectors.joining("; ", summary + ": ", ""));
     boolean isTls =
         all.stream().anyMatch(Member::refusesTls)
@@ -131,7 +131,11 @@ final class Members {
         .toList();
   }
 
-  private static String describe(Member member) {
+  private static String describe(Member member, long startedUs) {
+    // A member without a leader holds a request for longer than most attempts last.
+    if (member.leaderlessUs > startedUs) {
+      return "it answers but has no leader";
+    }
     if (member.failure != null) {
       return Errors.explain(member.failure, member.endpoint);
     }

@@ -184,7 +184,7 @@ func (k *call) timeoutError(cause error) error {
 		return fmt.Errorf("%w: %w", err, cause)
 	}
 	return errorf(ErrUnavailable, "%w: no reply within %v from %s",
-		cause, time.Since(k.beganAt).Round(time.Millisecond), k.client.pool.describe(k.lastFailure))
+		cause, time.Since(k.beganAt).Round(time.Millisecond), k.client.pool.describe(k.lastFailure, k.beganAt))
 }
 
 // fail returns the error of a call that has no reply from the cluster.

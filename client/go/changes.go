@@ -223,7 +223,9 @@ func (tx *Tx) read(ctx context.Context, key string, list *listSettings) ([]KeyVa
 		if list != nil {
 			settings := *list
 			settings.after = tx.fillInSums(list.after)
-			r.keys, canHaveKeys = settings.rangeOf(r.keys.start)
+			if r.keys, canHaveKeys, err = settings.rangeOf(r.keys.start); err != nil {
+				return nil, err
+			}
 			r.limit, r.isDescending = list.limit, list.isDescending
 		}
 		if !canHaveKeys {

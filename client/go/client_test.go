@@ -22,10 +22,32 @@ func TestPagesHandleKeysAtTheEndsOfTheRange(t *testing.T) {
 		succeeds(t, err)
 		store[key] = ""
 	}
-	for _, after := range append(keys, "", "\x00", "a") {
+	for _, after := range append(keys, "") {
 		equal(t, listAll(t, client, "\xff", PageSize(1), After(after)), store.list("\xff", after, false, 0))
 		equal(t, listAll(t, client, "\xff", PageSize(2), After(after), Descending(), Limit(3)), store.list("\xff", after, true, 3))
 	}
+}
+
+func TestAListingRefusesToContinueAfterAKeyWithoutItsPrefix(t *testing.T) {
+	client := newClient(t, Config{})
+	failsWith(t, client.Transact(background, func(ctx context.Context, tx *Tx) (err error) {
+		for _, err = range tx.List(ctx, "p/", After("3")) {
+		}
+		return err
+	}), ErrInvalidArgument)
+	var err error
+	for _, err = range client.List(background, "p/", After("z"), Descending()) {
+	}
+	failsWith(t, err, ErrInvalidArgument)
+}
+
+func TestATimeoutNamesTheMembersThatHaveNoLeader(t *testing.T) {
+	member := (&fakeMember{put: func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }}).start(t)
+	client := newClient(t, Config{Endpoints: []string{member.address}, Timeout: time.Second})
+	waitFor(t, "the error names the member", func() bool {
+		_, err := client.Put(background, "k", "v")
+		return strings.Contains(err.Error(), "have no leader: "+member.address)
+	})
 }
 
 func TestGetAndListReadAnOldRevision(t *testing.T) {

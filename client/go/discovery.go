@@ -118,7 +118,10 @@ func (d *discovery) onStatus(m *member, status *pb.StatusResponse, took time.Dur
 	if !m.isVerified {
 		return
 	}
-	m.isLearner = status.IsLearner
+	m.isLearner, m.leaderlessAt = status.IsLearner, time.Time{}
+	if status.Leader == 0 {
+		m.leaderlessAt = time.Now()
+	}
 	if m.roundTrip == 0 || took < m.roundTrip {
 		m.roundTrip = took
 	}

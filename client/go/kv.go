@@ -96,7 +96,10 @@ func (c *Client) List(ctx context.Context, prefix string, options ...ListOption)
 }
 
 func (c *Client) list(ctx context.Context, prefix string, settings listSettings, yield func(KeyValue, error) bool) (err error) {
-	keys, hasMore := settings.rangeOf(prefix)
+	keys, hasMore, err := settings.rangeOf(prefix)
+	if err != nil {
+		return err
+	}
 	revision := settings.atRevision
 	if revision != 0 {
 		*settings.revision = revision

@@ -40,6 +40,7 @@ type member struct {
 	// connectFailure says why the last request could not be sent.
 	connectFailure error
 	roundTrip      time.Duration // the shortest one so far
+	leaderlessAt   time.Time     // the time of its last status, if it had no leader
 	// The first unanswered probe was sent at probedAt, and its delay counts from busyUntil.
 	probedAt, busyUntil time.Time
 }
@@ -241,18 +242,26 @@ func (p *pool) connectError() (hasWorked bool, err error) {
 }
 
 // describe names the members, and the last failure of any of them unless a call has its own.
-func (p *pool) describe(failure *attempt) string {
+func (p *pool) describe(failure *attempt, since time.Time) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var names []string
+	var names, leaderless []string
 	for _, m := range p.members {
 		names = append(names, m.String())
+		if m.leaderlessAt.After(since) {
+			leaderless = append(leaderless, m.String())
+		}
 	}
+	text := strings.Join(names, ", ")
 	if failure == nil {
 		failure = p.lastFailure
 	}
-	if failure == nil {
-		return strings.Join(names, ", ")
+	if failure != nil {
+		text += "; the last failure: " + failure.String()
 	}
-	return strings.Join(names, ", ") + "; the last failure: " + failure.String()
+	// A member without a leader holds a request for longer than most attempts last.
+	if len(leaderless) > 0 {
+		text += "; these members answer but have no leader: " + strings.Join(leaderless, ", ")
+	}
+	return text
 }

@@ -144,7 +144,7 @@ func Descending() ListOption { return func(s *listSettings) { s.isDescending = t
 func Limit(keys int) ListOption { return func(s *listSettings) { s.limit = keys } }
 
 // After continues a listing after a whole key, such as the last one of the previous page. An empty
-// key means the beginning.
+// key means the beginning, and a key without the prefix is an error.
 func After(key string) ListOption { return func(s *listSettings) { s.after = key } }
 
 // PageSize sets how many keys [Client.List] reads with one call. The default is 1,000.
@@ -182,9 +182,14 @@ func newListSettings(options []ListOption) (listSettings, error) {
 }
 
 // rangeOf returns the keys to list, and reports whether there can be any.
-func (s *listSettings) rangeOf(prefix string) (Range, bool) {
+func (s *listSettings) rangeOf(prefix string) (Range, bool, error) {
+	keys := Prefix(prefix)
 	if s.after == "" {
-		return Prefix(prefix), true
+		return keys, true, nil
 	}
-	return Prefix(prefix).after(s.after, s.isDescending)
+	if !keys.contains(s.after) {
+		return keys, false, errorf(ErrInvalidArgument, "After has %q: want a whole key with the prefix %q", s.after, prefix)
+	}
+	keys, canHaveKeys := keys.after(s.after, s.isDescending)
+	return keys, canHaveKeys, nil
 }

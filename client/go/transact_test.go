@@ -87,7 +87,7 @@ func (r *trial) step(tx *Tx) {
 		equal(r.T, string(kv.Value), r.model[modelKey])
 	case 6:
 		prefix, limit, isDescending := r.prefix+[]string{"", "a/"}[r.random.IntN(2)], r.random.IntN(3), r.random.IntN(2) == 0
-		if r.random.IntN(2) == 0 {
+		if r.random.IntN(2) == 0 || !strings.HasPrefix(key, prefix) {
 			key, modelKey = "", ""
 		}
 		options := []ListOption{After(key), Limit(limit)}

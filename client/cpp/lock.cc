@@ -45,6 +45,7 @@ Result<Lock> Lock::Acquire(const Client* client, std::string name, Options optio
   lock.client_ = client;
   lock.view_ = std::move(options.view);
   lock.key_ = std::move(turn.key);
+  lock.revision_ = turn.revision;
   lock.lease_id_ = holding.id;
   lock.lease_ = std::move(holding.own);
   return lock;
@@ -54,6 +55,7 @@ Lock::Lock(Lock&& other) noexcept
     : client_(std::exchange(other.client_, nullptr)),
       view_(std::move(other.view_)),
       key_(std::move(other.key_)),
+      revision_(other.revision_),
       lease_id_(other.lease_id_),
       lease_(std::move(other.lease_)) {}
 
@@ -63,6 +65,7 @@ Lock& Lock::operator=(Lock&& other) noexcept {
     client_ = std::exchange(other.client_, nullptr);
     view_ = std::move(other.view_);
     key_ = std::move(other.key_);
+    revision_ = other.revision_;
     lease_id_ = other.lease_id_;
     lease_ = std::move(other.lease_);
   }

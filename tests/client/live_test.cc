@@ -264,6 +264,16 @@ TEST_F(Live, ALockHasOneHolder) {
   EXPECT_FALSE(late->succeeded);
 }
 
+TEST_F(Live, TheCheckOfAReleasedLockStaysFalseIfItsLeaseQueuesAgain) {
+  const Result<Lease> lease = Lease::Grant(&client_, {.ttl = kLongTtl});
+  ASSERT_TRUE(lease.ok()) << lease.status();
+  const Lock::Options options{.lease = lease->id(), .view = {.prefix = prefix_}};
+  const Compare released = Lock::Acquire(&client_, "door", options).value().Held();
+  const Result<Lock> again = Lock::Acquire(&client_, "door", options);
+  EXPECT_TRUE(MakeKv().Commit(Txn().If(again.value().Held())).value().succeeded);
+  EXPECT_FALSE(MakeKv().Commit(Txn().If(released)).value().succeeded);
+}
+
 TEST_F(Live, ElectionsHaveOneLeader) {
   const Elections elections(&client_, {.prefix = prefix_});
   const Result<std::optional<KeyValue>> no_leader = elections.Leader({.name = "primary"});

@@ -318,6 +318,21 @@ TEST_F(Transactions, ANumberedRowCanHaveNumberedChildren) {
   EXPECT_TRUE(Stored().contains("lines/" + PadNumber(1) + "/" + PadNumber(1))) << StoredKeys();
 }
 
+TEST_F(Transactions, CountersMayHaveANumberInTheirKeyOrValue) {
+  ASSERT_TRUE(kv_.Put("k/" + PadNumber(1), "5").ok());
+  const auto add_twice = [](Transaction& txn) {
+    const std::string key = "k/" + txn.Add("n", 1).text();
+    txn.Add(key, 1);
+    return txn.Add(key, 1);
+  };
+  EXPECT_EQ(Transact(kv_, add_twice).value().value(), 7);
+  const auto add_to_number = [](Transaction& txn) {
+    txn.Put("copy", txn.Add("n", 1).text());
+    return txn.Add("copy", 10);
+  };
+  EXPECT_EQ(Transact(kv_, add_to_number).value().value(), 12);
+}
+
 TEST_F(Transactions, UpdatesKeepTheLease) {
   const LeaseId lease = Leases(&client_).Grant({.ttl = kFarTtl}).value().id;
   for (const char* key : {"blind", "read", "typed"}) {

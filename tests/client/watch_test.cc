@@ -220,6 +220,32 @@ TEST_F(Watching, ARefusalEndsTheWatch) {
   EXPECT_EQ(watcher_->Next().status().code(), Code::kPermissionDenied);
 }
 
+TEST_F(Watching, OutlastsARateLimit) {
+  etcdserverpb::WatchResponse refused = Created(4);
+  refused.set_canceled(true);
+  refused.set_cancel_reason(
+      "rpc error: code = ResourceExhausted desc = etcdserver: too many requests: the rate limit");
+  for (int i = 0; i < 20; ++i) scripts_.Add({.responses = {refused}});
+  scripts_.Add({.responses = {Created(4), Puts({{5, "a"}})}});
+  Watch();
+  EXPECT_EQ(Received(1), "5:a");
+}
+
+// The member has not checked the password, so a watch tries again. But it is no outage either.
+TEST_F(Watching, OutlastsTooManyWrongPasswordsWhichDenyACall) {
+  members_.Serve("/etcdserverpb.Auth/Authenticate", [logins = 0](const ReceivedRequest&) mutable {
+    const Status refusal = ResourceExhausted("etcdserver: too many wrong passwords: try again");
+    return FakeMembers::Answer{.status = ++logins < 20 ? refusal : Status()};
+  });
+  scripts_.Add({.responses = {Created(4), Puts({{5, "a"}})}});
+  Options options = members_.ClientOptions();
+  options.user = "ann";
+  client_ = std::make_unique<Client>(std::move(options));
+  EXPECT_EQ(ErrorKindOf(Kv(client_.get()).Get("k").status()), ErrorKind::kDenied);
+  watcher_ = std::make_unique<Watcher>(client_.get(), WatchRequest{.range = KeyRange::All()});
+  EXPECT_EQ(Received(1), "5:a");
+}
+
 TEST_F(Watching, ReportsAnErrorThatFollowsEachCreation) {
   const Status too_large = ResourceExhausted("received message larger than max (9 vs. 8)");
   for (int i = 0; i < 20; ++i) scripts_.Add({.responses = {Created(4)}, .end = too_large});

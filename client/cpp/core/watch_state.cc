@@ -85,6 +85,8 @@ void Watcher::State::Open() {
   if (!core_->status().ok()) return End(core_->status());
   if (core_->login().is_needed()) {
     return core_->login().Await([self = shared_from_this()](const Status& status) {
+      // After too many wrong passwords, the member has not checked this one.
+      if (status.code() == Code::kResourceExhausted) return self->OpenLater();
       // A watch outlasts an outage of any length, so a login that times out does not end it.
       status.ok() || status.code() == Code::kDeadlineExceeded ? self->Open() : self->End(status);
     });
@@ -135,9 +137,13 @@ void Watcher::State::OnFailure(const Status& status) {
   if (const Status contact = core_->pool().CheckFirstContact(begun_us_, status); !contact.ok()) {
     return End(contact);
   }
-  ++setbacks_.failures;
   failed_at_ = stream_.endpoint;
   if (!IsNetworkFailure(status.code()) && ++setbacks_.refusals == kRefusalsMax) return End(status);
+  OpenLater();
+}
+
+void Watcher::State::OpenLater() {
+  ++setbacks_.failures;
   // The first failure may concern only one member, so try another member at once.
   const uint64_t wait_us = setbacks_.failures <= 1 ? 0 : core_->BackoffUs(setbacks_.failures);
   core_->executor().PostAfter(wait_us, [self = shared_from_this()] { self->Open(); });
@@ -238,7 +244,8 @@ bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {
     return false;
   }
   const std::string& reason = response.cancel_reason();
-  if (core_->login().IsRefusal(Unauthenticated(reason))) {
+  const bool is_rate_limited = reason.find("etcdserver: too many requests") != std::string::npos;
+  if (is_rate_limited || core_->login().IsRefusal(Unauthenticated(reason))) {
     OnFailure(Unavailable(reason));
     return false;
   }

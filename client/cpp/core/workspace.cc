@@ -189,9 +189,10 @@ Result<Workspace::Changes> Workspace::ApplyLog() {
     if (write.indexes.find_entries) pending.indexes = &write.indexes;
     if (write.number != nullptr) {
       write.is_local = write.is_local || is_etcd_ || !is_first;
-      // The server takes no placeholder from a counter whose own key is numbered.
-      if (!write.number->placeholder.empty() &&
-          FindPlaceholder(change->first) != std::string::npos) {
+      // The server takes no placeholder from a counter whose own key is numbered, and the client
+      // can add only if it knows the key and the value.
+      if ((write.is_local || !write.number->placeholder.empty()) &&
+          FindPlaceholder(change->first + '\0' + pending.value.value_or("")) != std::string::npos) {
         MakeNumbersLocal();
         must_repeat = true;
       }

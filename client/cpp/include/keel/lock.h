@@ -38,7 +38,7 @@ class Lock {
   // False once this client knows that the lock may be lost. Only Held() checks the lock in the
   // cluster.
   [[nodiscard]] bool alive() const;
-  [[nodiscard]] Compare Held() const { return Exists(key_); }
+  [[nodiscard]] Compare Held() const { return CreateRevisionOf(key_) == revision_; }
   // Releases the lock and waits for the reply.
   Status Unlock();
 
@@ -50,6 +50,8 @@ class Lock {
   const Client* client_ = nullptr;
   ViewOptions view_;
   std::string key_;
+  // A later request with the same lease has the same key, also while it only waits.
+  Revision revision_;
   LeaseId lease_id_;
   std::optional<Lease> lease_;
 };

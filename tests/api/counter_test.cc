@@ -8,6 +8,8 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/session.pb.h"
+#include "server/api/schema/schema_index.h"
+#include "server/api/translate/translate.h"
 #include "tests/api/auth_fixture.h"
 #include "tests/api/keel_txn.h"
 
@@ -132,6 +134,31 @@ TEST(KeelTxn, ACounterMustNotChangeAKeyUnderASchema) {
     EXPECT_EQ(beside.response.responses(0).response_add().value(), 1);
     const Status expiring = CallTxn(&cluster, PutText("app7/t", "value: '1' ttl_ms: 5")).status;
     EXPECT_EQ(expiring.ok(), scope == "values") << expiring;
+  }
+}
+
+TEST(KeelTxn, APlaceholderMayOccurInTheKeyOfASchema) {
+  ApiCluster cluster;
+  ASSERT_EQ(cluster.Put("__keel/schemas/values/app/", "{}").status, Status());
+  const std::string text = AddText("next", "delta: 1 placeholder: '__'") + PutText("order/__") +
+                           PutText("app/n", "value: '1'");
+  EXPECT_EQ(CallTxn(&cluster, text).status, Status());
+}
+
+// The permissions for numbered keys are checked only at apply, so any writer can name such keys.
+TEST(KeelTxn, ANumberedKeyGetsNoTurnAmongTheWritesToTreesAndSchemas) {
+  using Kind = node::WriteCheck::Kind;
+  ApiCluster cluster;
+  ASSERT_EQ(cluster.Put("__keel/schemas/tree/shop/", "{}").status, Status());
+  const auto index = server_api::SchemaIndex::Load(*cluster.sim().at(0).node().view()).value();
+  const auto classify = [&](const std::string& text) {
+    api::TxnRequest request = ParseTxn(AddText("next", "placeholder: 'h'") + text);
+    return index->Classify(server_api::ToTxn(&request).value());
+  };
+  for (const std::string key : {"shop/a", "__keel/schemas/a"}) {
+    EXPECT_EQ(classify(PutText(key)), Kind::kPlain) << key;
+    const std::string empty_range = "key: '" + key + "' range_end: 'A'";
+    EXPECT_EQ(classify("success { request_delete_range { " + empty_range + " } }"), Kind::kPlain);
   }
 }
 

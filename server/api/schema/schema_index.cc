@@ -55,7 +55,8 @@ bool AnyWrite(const Variant& operation, const Test& test) {
 }
 
 bool Overlaps(const kv::KeyRange& a, const kv::KeyRange& b) {
-  return a.Contains(b.begin) || b.Contains(a.begin);
+  const std::string& later_begin = std::max(a.begin, b.begin);
+  return a.Contains(later_begin) && b.Contains(later_begin);
 }
 
 bool Covers(const kv::KeyRange& outer, const kv::KeyRange& prefix) {
@@ -285,7 +286,8 @@ bool SchemaIndex::MayAffect(const kv::Operation& operation) const {
 
 node::WriteCheck::Kind SchemaIndex::Classify(const kv::Operation& operation) const {
   using Kind = node::WriteCheck::Kind;
-  if (!MayAffect(operation)) return Kind::kPlain;
+  // Check refuses a computed write. Its numbered keys are not authorised, so it must get no turn.
+  if (!MayAffect(operation) || FindComputedWrite(operation).has_value()) return Kind::kPlain;
   if (WritesInto(operation, kv::PrefixRange(kSchemaPrefix))) return Kind::kSchema;
   const auto is_written = [&](const kv::KeyRange& keys) { return WritesInto(operation, keys); };
   return std::ranges::any_of(trees_and_schemas_, is_written) ? Kind::kTree : Kind::kPlain;
@@ -404,11 +406,14 @@ Result<std::vector<kv::Compare>> SchemaIndex::Check(const kv::ReadView& view,
     }
     KEEL_RETURN_IF_ERROR(CheckTarget(*target, nullptr, &job));
   }
+  const kv::Placeholders placeholders =
+      txn == nullptr ? kv::Placeholders() : kv::Placeholders(*txn);
   for (const Entry& entry : entries_) {
     if (!WritesInto(command.operation, entry.keys)) continue;
     KEEL_RETURN_IF_ERROR(CheckTarget(entry.target, &entry, &job));
-    // Apply would refuse a compare of a key that the user may not read.
+    // Apply would refuse a compare of a key that has a placeholder, or that the user may not read.
     kv::KeyRange key{.begin = entry.target.Key()};
+    if (placeholders.OccurIn(key)) continue;
     if (view.auth().CheckKeys(command.origin, key, KeyAccessKind::kRead) != kv::KvError::kNone)
       continue;
     compares.push_back(

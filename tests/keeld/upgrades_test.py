@@ -90,6 +90,22 @@ def a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster):
     first.await_values({"order/1": "paid", "next/1": "new"})
 
 
+@SUITE.case(nodes=2, starts=False)
+def the_progress_names_a_member_that_keelctl_cannot_reach(cluster):
+    first, hidden = cluster.members
+    hidden.start(advertise_client_urls=first.client_url)
+    start(first, "keeld-next")
+    cluster.wait_healthy()
+
+    def upgrade(*flags):
+        return cluster.run_client(program(cluster, "keelctl"), *PATIENT_CLIENT, "cluster", "upgrade", *flags, endpoints=[first])
+    wait_for("both members have their names", lambda: "keel 99.0.0 on n1; unknown on n2\n" in upgrade("--dry-run").stdout)
+    progress = json.loads(upgrade("--dry-run", "-w", "json").stdout)
+    assert not progress["ready"] and progress["releases"]["unknown"] == ["n2"], progress
+    assert progress["nextStep"].startswith("check the release on n2"), progress
+    assert upgrade().returncode == 1, "the leader knows that n2 is too old"
+
+
 @SUITE.case(starts=False)
 def a_new_cluster_has_the_version_that_all_founders_support(cluster):
     for member, release in zip(cluster.members, ("keeld-next", "keeld", "keeld-next")):

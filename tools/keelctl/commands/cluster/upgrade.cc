@@ -12,7 +12,9 @@ namespace {
 ExitCode PrintProgress(Context& context, const UpgradeProgress& progress) {
   const auto as_json = [&] {
     JsonObject releases;
-    for (const auto& [release, names] : progress.releases) {
+    auto groups = progress.releases;
+    if (!progress.unknown.empty()) groups["unknown"] = progress.unknown;
+    for (const auto& [release, names] : groups) {
       JsonArray members;
       for (const std::string& name : names) members.Add(JsonString(name));
       releases.Raw(release, members.End());
@@ -20,7 +22,8 @@ ExitCode PrintProgress(Context& context, const UpgradeProgress& progress) {
     return JsonObject()
                .Unsigned("clusterVersion", progress.version)
                .Raw("releases", releases.End())
-               .Bool("ready", progress.has_next && progress.obstacles.empty())
+               .Bool("ready",
+                     progress.has_next && progress.obstacles.empty() && progress.unknown.empty())
                .Text("nextStep", progress.NextStep())
                .Text("wayBack", progress.WayBack())
                .End() +
@@ -56,9 +59,12 @@ ExitCode RunClusterUpgrade(Context& context) {
   }
   if (context.flags().Switch("dry-run")) return PrintProgress(context, progress);
   if (!progress.has_next) {
-    return PrintVersion(context, current,
-                        "Nothing to do: the cluster has version " + std::to_string(current) +
-                            ", and no running member supports a later one.");
+    return PrintVersion(
+        context, current,
+        "Nothing to do: the cluster has version " + std::to_string(current) +
+            (progress.unknown.empty()
+                 ? ", and no running member supports a later one."
+                 : ", and no member whose metrics can be read supports a later one."));
   }
   if (!progress.obstacles.empty()) {
     return context.Fail(ExitCode::kError, "the cluster stays at version " +

@@ -13,8 +13,8 @@ std::string ReleaseOf(const SurveyedMember& member) {
 UpgradeProgress UpgradeProgress::Of(const Survey& survey) {
   UpgradeProgress progress{.version = survey.ClusterVersion()};
   for (const SurveyedMember& each : survey.members) {
-    // Without its metrics, the release of a member is unknown.
-    if (each.version_max() != 0) progress.releases[ReleaseOf(each)].push_back(each.name());
+    (each.version_max() == 0 ? progress.unknown : progress.releases[ReleaseOf(each)])
+        .push_back(each.name());
     if (!survey.IsUp(each)) {
       progress.obstacles.push_back(each.name() +
                                    " is down: start it, or remove it from the cluster");
@@ -30,13 +30,18 @@ UpgradeProgress UpgradeProgress::Of(const Survey& survey) {
 }
 
 std::string UpgradeProgress::NextStep() const {
+  std::string raise = "save a snapshot, then raise the cluster version to " +
+                      std::to_string(version + 1) + ": keelctl cluster upgrade";
+  if (has_next && !obstacles.empty()) return Join(obstacles, "; ");
+  if (!unknown.empty()) {
+    return "check the release on " + Join(unknown, ", ") +
+           ", whose metrics cannot be read from here" + (has_next ? "; " + raise : "");
+  }
   if (!has_next) {
     return releases.size() > 1 ? "install the same release on all members"
                                : "none: no running member supports a later cluster version";
   }
-  if (!obstacles.empty()) return Join(obstacles, "; ");
-  return "save a snapshot, then raise the cluster version to " + std::to_string(version + 1) +
-         ": keelctl cluster upgrade";
+  return raise;
 }
 
 std::string UpgradeProgress::WayBack() const {
@@ -52,6 +57,7 @@ std::string UpgradeProgress::Describe() const {
   std::vector<std::string> groups;
   for (const auto& [release, names] : releases)
     groups.push_back(release + " on " + Join(names, ", "));
+  if (!unknown.empty()) groups.push_back("unknown on " + Join(unknown, ", "));
   return "  releases    " + Join(groups, "; ") + "\n  next step   " + NextStep() +
          "\n  way back    " + WayBack() + "\n";
 }

@@ -19,6 +19,7 @@ struct UpgradeProgress {
   bool has_next = false;  // whether any member supports a later one
   // The names of the members that answer, by their release.
   std::map<std::string, std::vector<std::string>> releases;
+  std::vector<std::string> unknown;  // the names of the members whose metrics cannot be read
   // The reasons why the version cannot rise yet, each with what to do. The leader checks this
   // again, also for members that cannot be reached from here.
   std::vector<std::string> obstacles;

@@ -24,8 +24,9 @@ namespace {
 
 constexpr auto kStopTimeout = std::chrono::seconds(20);
 
-// The other half of the cores is for Raft, the log, the state and scans. The number is limited
-// because each further thread makes the batches for the node smaller.
+// Clients that never finish a handshake must not use up the files that a first start needs.
+constexpr size_t kWaitingHandshakesMax = 64;
+
 uint64_t DrawRandom() {
   std::random_device device;
   uint64_t drawn = 0;
@@ -53,9 +54,10 @@ class WaitingPorts {
     for (const net::Address& address : MergeTls(config_->client_addresses)) {
       // The certificate of --auto-tls is made after the first start.
       if (address.tls != net::Address::Tls::kOff && tls_ == nullptr) continue;
-      auto listener =
-          net::RefusingListener::Listen(core_, {.address = address, .tls = {.contexts = tls_}},
-                                        std::bind_front(&PeerPort::ExplainBootstrapWait, peers_));
+      auto listener = net::RefusingListener::Listen(
+          core_,
+          {.address = address, .tls = {.contexts = tls_, .handshakes_max = kWaitingHandshakesMax}},
+          std::bind_front(&PeerPort::ExplainBootstrapWait, peers_));
       // The member reports a port that is in use when it begins to serve.
       if (listener.ok()) listeners_.push_back(*std::move(listener));
     }

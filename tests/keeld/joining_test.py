@@ -3,7 +3,10 @@
 
 Usage: joining_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
+import contextlib
 import json
+import os
+import socket
 import sys
 import urllib.request
 
@@ -12,6 +15,7 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for
 from cluster import STEADY_LEADER
 from suite import Suite, check
+from tls_cluster import TlsCluster
 
 SUITE = Suite("joining", extra=[STEADY_LEADER])
 READY = "ready to serve client requests"
@@ -64,6 +68,18 @@ def a_learner_can_be_promoted_once_it_is_ready(cluster):
     learner = join(cluster, is_learner=True)
     members = wait_for("the promotion", lambda: post(cluster.members[0], "cluster/member/promote", ID=learner))["members"]
     check(not any(member.get("isLearner") for member in members), "both members vote")
+
+
+@SUITE.case(nodes=2, starts=False, beside=True, make=TlsCluster)
+def silent_clients_do_not_use_up_the_files_of_a_founder(cluster):
+    member = cluster.members[0]
+    member.start()
+    wait_for("the member says that it waits", lambda: member.fetch("/health")[0] == 503)
+    with contextlib.ExitStack() as clients:
+        for _ in range(500):
+            clients.enter_context(socket.create_connection(tuple(member.endpoint.split(":"))))
+        check(member.fetch("/health")[0] == 503, "the member has accepted all of them, and still answers")
+        check(len(os.listdir(f"/proc/{member.process.pid}/fd")) < 250, "most of their connections are closed")
 
 
 @SUITE.case(nodes=4, starts=False)

@@ -18,6 +18,16 @@ Executor* OrPool(Executor* executor, const Services::Environment& environment) {
   return executor != nullptr ? executor : environment.pool;
 }
 
+// A member that will vote refuses clients until it does. The membership says whether it will, and
+// arrives a moment later than the state.
+bool HasJoined(const node::NodeStatus& status) {
+  const raft::Member* const self = status.config->Find(status.id);
+  if (self == nullptr) return false;
+  if (self->IsVoter()) return true;
+  const node::MemberInfo* const info = status.membership->Find(status.id);
+  return info != nullptr && !info->votes_once_started && !self->promote_when_caught_up;
+}
+
 }  // namespace
 
 SharedState::SharedState(const ServiceOptions& options, const Services::Environment& environment)
@@ -104,7 +114,7 @@ void Services::Register(net::MethodTable* methods) {
 
 void Services::ReportHealthyOnceCaughtUp() {
   if (parts_->streams->is_stopped()) return;
-  if (holds_state()) return health_->SetAll(true);
+  if (holds_state() && HasJoined(parts_->context->node().status())) return health_->SetAll(true);
   parts_->context->client_thread().PostAfter(kStatePollUs, [this] { ReportHealthyOnceCaughtUp(); });
 }
 

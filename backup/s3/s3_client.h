@@ -32,6 +32,9 @@ struct S3Request {
   bool is_cleanup = false;  // it is sent once, even after an interruption
 };
 
+// Every upload needs this check, because a proxy may answer with 200 although nothing was stored.
+[[nodiscard]] inline bool HasEtag(const HttpReply& reply) { return !reply.Header("etag").empty(); }
+
 class S3Client {
  public:
   struct Options {

@@ -56,10 +56,8 @@ class S3Store final : public ObjectStore {
 
   Status Prepare() override { return {}; }
   Status Put(const std::string& name, std::string_view bytes) override {
-    // Only S3 sends an ETag, so a web server that answers everything with 200 is no backup.
-    const auto has_etag = [](const HttpReply& reply) { return !reply.Header("etag").empty(); };
     return client_
-        ->Send({.method = "PUT", .key = prefix_ + name, .body = bytes, .is_valid = has_etag})
+        ->Send({.method = "PUT", .key = prefix_ + name, .body = bytes, .is_valid = HasEtag})
         .status();
   }
   Result<std::unique_ptr<ObjectWriter>> Create(const std::string& name) override {

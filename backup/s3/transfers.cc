@@ -148,7 +148,8 @@ class Upload final : public ObjectWriter {
 
   Status Complete() override {
     if (upload_id_.empty()) {
-      return client_->Send({.method = "PUT", .key = key_, .body = part_}).status();
+      return client_->Send({.method = "PUT", .key = key_, .body = part_, .is_valid = HasEtag})
+          .status();
     }
     const std::string end = part_.substr(part_.size() - std::min(part_.size(), kComparedBytes));
     KEEL_RETURN_IF_ERROR(SendPart());
@@ -199,7 +200,7 @@ class Upload final : public ObjectWriter {
                .key = key_,
                .query = {{"partNumber", std::to_string(number)}, {"uploadId", upload_id_}},
                .body = part,
-               .is_valid = [](const HttpReply& reply) { return !reply.Header("etag").empty(); }});
+               .is_valid = HasEtag});
         }));
     return {};
   }

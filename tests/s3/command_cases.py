@@ -21,8 +21,10 @@ ETCD = shutil.which("etcd") or TOOLS / "usr/bin/etcd"
 @SUITE.case(nodes=1, archives=False)
 def a_snapshot_is_saved_checked_and_restored(cluster):
     revision, address = cluster.load.write(20), f"{cluster.folder}/daily (1).keel"
+    faults = ["error in 200"]
+    cluster.proxy.choose_fault = lambda request: faults.pop() if faults and request.does("put") else None
     contains(cluster.succeeds("snapshot", "save", address), address)
-    equal(cluster.objects(), [f"{cluster.prefix}/daily (1).keel"], "objects")
+    equal((cluster.objects(), faults), ([f"{cluster.prefix}/daily (1).keel"], []), "objects and unused faults")
     contains(cluster.succeeds("snapshot", "verify", address), "complete and consistent")
     equal(json.loads(cluster.succeeds("snapshot", "status", address, "-w", "json"))["revision"], revision, "the revision")
     with cluster.restored_by_keelctl("snapshot", "restore", address) as member:

@@ -163,7 +163,7 @@ def a_member_joins_a_restored_cluster(cluster):
 
 @SUITE.case(nodes=1)
 def a_snapshot_needs_its_key_and_every_byte(cluster):
-    """Encrypts a snapshot. A restore without the key, with another one or of a damaged file fails."""
+    """Encrypts a snapshot. A restore without the key, with another one, or of a damaged or replaced file fails."""
     fill(cluster)
     one = cluster.members[0]
     key, other = (os.path.join(cluster.directory, name) for name in ("key", "other"))
@@ -190,6 +190,10 @@ def a_snapshot_needs_its_key_and_every_byte(cluster):
         refused("saved.keel", f"--key-file={key}")
     pathlib.Path(path).write_bytes(whole[:-1])
     refused("cut off", f"--key-file={key}")
+    check(cluster.etcdctl("snapshot", "save", path).returncode == 0, "etcdctl replaces the file")
+    refused("not encrypted", f"--key-file={key}")
+    os.truncate(path, os.path.getsize(path) - 32)
+    refused("no checksum")
 
 
 @SUITE.case(nodes=1)

@@ -1,6 +1,7 @@
 // snapshot status, verify, restore: the commands that work on a snapshot file and need no member.
 #include <unordered_set>
 
+#include "backup/crypt.h"
 #include "backup/etcd/database.h"
 #include "backup/snapshot_check.h"
 #include "backup/snapshot_reader.h"
@@ -32,10 +33,13 @@ struct CheckedSnapshot {
   uint32_t hash = 0;
 };
 
-Result<CheckedSnapshot> CheckEtcdSnapshot(FileSystem* files, const std::string& path) {
-  KEEL_ASSIGN_OR_RETURN(
-      const auto database,
-      backup::EtcdDatabase::Open({.files = files, .path = path, .requires_sum = false}));
+// Files of etcd are never encrypted, so anybody could have put one in the place of a snapshot.
+Status RefuseKeyForEtcd(const std::string& path, const std::string& key) {
+  return backup::OpenCipher({.file = path, .key = key, .is_encrypted = false}).status();
+}
+
+Result<CheckedSnapshot> CheckEtcdSnapshot(const backup::EtcdDatabase::Options& options) {
+  KEEL_ASSIGN_OR_RETURN(const auto database, backup::EtcdDatabase::Open(options));
   const backup::EtcdDatabase::Facts& facts = database->facts();
   CheckedSnapshot checked{.is_etcd = true,
                           .file = {.file_bytes = facts.file_bytes},
@@ -65,10 +69,14 @@ uint32_t ShortHash(const std::string& sum) {
 }
 
 // Reads and checks the complete file.
-Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path) {
+Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path,
+                                      bool requires_sum) {
   SnapshotFiles files(path, &context.terminal());
-  if (backup::EtcdDatabase::Recognises(&files, path)) return CheckEtcdSnapshot(&files, path);
   KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
+  if (backup::EtcdDatabase::Recognises(&files, path)) {
+    KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(path, key));
+    return CheckEtcdSnapshot({.files = &files, .path = path, .requires_sum = requires_sum});
+  }
   KEEL_ASSIGN_OR_RETURN(
       auto source, backup::SnapshotFileReader::Open({.files = &files, .path = path, .key = key}));
   Progress progress(&context.terminal(), BytesOf("verified"));
@@ -152,6 +160,7 @@ std::string Findings(const CheckedSnapshot& snapshot) {
 
 Result<restore::Restored> RestoreAny(Context& context, const restore::RestoreOptions& member) {
   if (!restore::IsEtcdData(member.files, member.snapshot)) return restore::Restore(member);
+  KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(member.snapshot, member.key));
   const FlagValues& flags = context.flags();
   restore::EtcdRestoreOptions options{.member = member,
                                       .skips_hash_check = flags.Switch("skip-hash-check"),
@@ -179,7 +188,7 @@ ExitCode RunSnapshotStatus(Context& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "snapshot status requires exactly one argument");
   }
-  const auto snapshot = CheckSnapshot(context, context.words()[0]);
+  const auto snapshot = CheckSnapshot(context, context.words()[0], /*requires_sum=*/false);
   if (!snapshot.ok()) return FailFor(context, context.words()[0], snapshot.status());
   return context.Print(PrintSummary(context.style(), *snapshot));
 }
@@ -188,7 +197,7 @@ ExitCode RunSnapshotVerify(Context& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "snapshot verify requires exactly one argument");
   }
-  const auto snapshot = CheckSnapshot(context, context.words()[0]);
+  const auto snapshot = CheckSnapshot(context, context.words()[0], /*requires_sum=*/true);
   if (!snapshot.ok()) return FailFor(context, context.words()[0], snapshot.status());
   context.Out(context.words()[0] + " is complete and consistent\n" + Findings(*snapshot));
   return ExitCode::kSuccess;

@@ -131,19 +131,27 @@ Status FoundingRestore::CheckEarlierRestores(bool is_chosen_moment) {
   if (config_.archive.empty()) return {};
   KEEL_ASSIGN_OR_RETURN(const auto place,
                         backup::OpenStore(config_.archive, StoreEnvironmentOf(environment_)));
-  const auto earlier = backup::FindDescendants(place.get(), parent_.cluster_id);
+  const auto earlier = backup::FindEarlierRestores(place.get(), parent_.cluster_id);
   if (earlier.status().code() == Code::kNotFound) return {};
   if (!earlier.ok())
     return earlier.status().WithContext("--archive cannot be searched for newer data");
   const uint64_t bump = parent_.first_revision - parent_.revision;
-  for (const backup::Descendant& cluster : *earlier) {
+  // Another restore may have undone this cluster, and clients may have seen its revisions. It may
+  // still run, so only its first revision is the same for all members.
+  parent_.first_revision = std::max(parent_.first_revision, earlier->first_revision_max + bump);
+  for (const backup::Descendant& cluster : earlier->descendants) {
     if (cluster.has_changed && (cluster.restored == parent_.revision || !is_chosen_moment)) {
       const std::string address = place->Folder(cluster.id)->address();
       if (cluster.founders == parent_.founders) {
+        const std::string& newest = earlier->descendants.front().id;
         return FailedPrecondition(
-            "this backup was restored before, and that cluster has archived newer data: set "
-            "--restore-from=" +
-            address + " to get it, or set --archive to another address to give it up");
+            "the cluster " + cluster.id + " goes back to revision " +
+            std::to_string(cluster.restored.value()) +
+            " of this backup's cluster, and has archived newer data: set --restore-from=" +
+            address + " to get it, or set --archive to another address to give it up" +
+            (newest == cluster.id
+                 ? ""
+                 : "; the newest restored cluster is in " + place->Folder(newest)->address()));
       }
       KEEL_LOG(kWarning, "restore_incomplete")
           .Text("reason", address +

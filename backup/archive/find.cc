@@ -1,6 +1,7 @@
 #include "backup/archive/find.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <optional>
 #include <utility>
@@ -139,15 +140,17 @@ Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const Archi
   return InvalidArgument(std::move(message));
 }
 
-Result<std::vector<Descendant>> FindDescendants(ObjectStore* place, uint64_t cluster_id) {
+Result<EarlierRestores> FindEarlierRestores(ObjectStore* place, uint64_t cluster_id) {
   bool is_archive = false;
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> ids, ListClusters(place, &is_archive));
   std::multimap<std::string, Descendant> by_parent;
+  Revision first_max;
   for (const std::string& id : ids) {
     const auto archive = place->Folder(id);
     KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, ListCatalogue(archive.get()));
     if (!catalogue.parent.has_value()) continue;
     const Revision first = catalogue.parent->first_revision;
+    first_max = std::max(first_max, first);
     const Revision newest = ReadNewestRevision(archive.get(), catalogue);
     by_parent.emplace(HexNumber(catalogue.parent->cluster_id),
                       Descendant{.id = id,
@@ -167,7 +170,8 @@ Result<std::vector<Descendant>> FindDescendants(ObjectStore* place, uint64_t clu
   take_children(HexNumber(cluster_id), Revision());
   for (size_t i = 0; i < found.size(); ++i)
     take_children(std::string(found[i].id), found[i].restored);
-  return found;
+  std::ranges::sort(found, std::greater<>(), &Descendant::newest);
+  return EarlierRestores{.descendants = std::move(found), .first_revision_max = first_max};
 }
 
 }  // namespace keel::backup

@@ -40,7 +40,11 @@ struct Descendant {
   bool has_base = false;
   bool has_changed = false;  // since its restore
 };
-[[nodiscard]] Result<std::vector<Descendant>> FindDescendants(ObjectStore* place,
-                                                              uint64_t cluster_id);
+struct EarlierRestores {
+  std::vector<Descendant> descendants;  // the one with the highest revision comes first
+  // The highest revision at which any restored cluster has begun, even one that is no descendant.
+  Revision first_revision_max;
+};
+[[nodiscard]] Result<EarlierRestores> FindEarlierRestores(ObjectStore* place, uint64_t cluster_id);
 
 }  // namespace keel::backup

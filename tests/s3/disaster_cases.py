@@ -191,14 +191,20 @@ def a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster):
     contains(await_refusal(founder), "keelctl member replace")
 
 
+def newest_id(cluster):
+    """Returns the id of the cluster whose base has the highest revision."""
+    return max(cluster.objects("base"), key=lambda key: int(key.rpartition("/")[2].split("-")[3])).split("/")[-2]
+
+
 @SUITE.case(nodes=1, extra=QUICK)
 def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     member = cluster.members[0]
     write_and_destroy(cluster)
-    first = f"--restore-from={cluster.archive}/{cluster.objects('base')[0].split('/')[-2]}"
+    first = f"--restore-from={cluster.archive}/{newest_id(cluster)}"
     cluster.start(first)
     cluster.load.rewind(cluster.check_restored())
     write_and_destroy(cluster, 10)
+    undone = newest_id(cluster)
     member.start(first)
     contains(await_refusal(member), "has archived newer data")
     # An earlier moment is a new decision. Its cluster replaces both others, and repeats no revision.
@@ -210,13 +216,18 @@ def a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     # The first address alone would bring back the writes that this restore has undone.
     cluster.destroy()
     member.start(first)
-    contains(await_refusal(member), "has archived newer data")
+    contains(await_refusal(member), f"/{newest_id(cluster)} to get it")
     # On other machines, the newest cluster could be a drill, so a restore lets the operator choose.
     with cluster.beside(starts=False) as other:
         other.start(f"--restore-from={cluster.archive}")
         contains(await_refusal(other), "several clusters")
     cluster.start(f"--restore-from={cluster.archive}")
     equal(cluster.check_restored(), 23, "writes of the newest cluster")
+    # A return to the cluster that was undone repeats no revision either.
+    seen = revision_of(member)
+    cluster.destroy()
+    cluster.start(f"--restore-from={cluster.archive}/{undone}")
+    check(revision_of(member) > seen, "no revision is used twice after the return")
 
 
 @SUITE.case(nodes=1, extra=[*QUICK, "--archive-rehearsal-interval=0"])

@@ -62,9 +62,9 @@ var refusals = []struct {
 	{"permission denied", ErrPermissionDenied, ""},
 	{"future revision", ErrInvalidArgument, ""},
 	{"too large lease TTL", ErrInvalidArgument, ""},
-	{"too many operations", ErrInvalidArgument, "split the transaction, or raise the server's --max-txn-ops"},
-	{"request is too large", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes"},
-	{"larger than max", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes"},
+	{"too many operations", ErrInvalidArgument, "split the transaction, or raise the server's --max-txn-ops (128 by default)"},
+	{"request is too large", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"},
+	{"larger than max", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"},
 }
 
 // refusalError turns the error with which a server has refused a request into an error of this

@@ -19,7 +19,7 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT
 from keelctl_calls import KEELCTL
-from suite import Suite, equal
+from suite import Suite, contains, equal
 
 SUITE = Suite("keelctl-refusals", shared=True)
 # A command that hangs is killed after this time. Its own timeout is one second, unless it must get a reply.
@@ -146,6 +146,13 @@ def a_wrong_flag_gives_one_error_line(cluster):
 
 
 @SUITE.case
+def a_request_that_is_too_large_names_the_limit(cluster):
+    puts = "".join(f"put {number} v\n" for number in range(129))
+    for command, text, flag in (("put k", "v" * 1_600_000, "--max-request-bytes"), ("txn", f"\n{puts}\n\n", "--max-txn-ops")):
+        contains(cluster.run_client(KEELCTL, *command.split(), stdin=text).stderr, flag)
+
+
+@SUITE.case
 def an_unreachable_cluster_gives_one_error_line(_):
     judge(NOBODY, OFFLINE)
 
@@ -158,6 +165,7 @@ def a_missing_majority_gives_one_error_line(cluster):
     # A watch that has begun waits for the next leader.
     wait_for("the last member has no leader", lambda: last.metric("etcd_server_has_leader") == 0)
     judge(last.endpoint, ALONE)
+    wait_for("a timeout names the member", lambda: f"no leader: {last.endpoint}" in call(last.endpoint, "", "put", timeout_s=1).stderr)
     for member in others:
         member.start()
     cluster.wait_healthy()

@@ -353,6 +353,13 @@ void Dispatcher::GiveUp(Call* call) {
                       " ms from " + pool_.Names();
   const Status& failure = call->last_failure.ok() ? last_failure_ : call->last_failure;
   if (!failure.ok()) words += "; the last failure: " + failure.ToString();
+  // A member without a leader holds a request for longer than most attempts last.
+  std::string leaderless;
+  for (const auto& endpoint : pool_.endpoints()) {
+    if (endpoint->leaderless_at_us <= call->begun_us) continue;
+    leaderless += (leaderless.empty() ? "" : ",") + endpoint->name;
+  }
+  if (!leaderless.empty()) words += "; these members answer but have no leader: " + leaderless;
   Fail(call, DeadlineExceeded(std::move(words)));
 }
 

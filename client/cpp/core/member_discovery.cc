@@ -104,6 +104,7 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   }
   endpoint->member = NodeId(status.header().member_id());
   endpoint->learner = status.islearner();
+  endpoint->leaderless_at_us = status.leader() == 0 ? began_us + took_us : 0;
   if (status.leader() == 0 || status.islearner() || endpoint->silent) {
     second_best_ = endpoint;
   } else if (environment_.picks_first && pool->first() == nullptr) {

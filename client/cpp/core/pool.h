@@ -67,6 +67,8 @@ class EndpointPool {
     uint64_t latency_us = 0;  // 0: not measured
     // The shortest time in which it has reported its status; 0: not measured.
     uint64_t round_trip_us = 0;
+    // When it reported that it has no leader; 0 if its last status named one.
+    uint64_t leaderless_at_us = 0;
     bool silent = false;
     // The total size of the large requests that are running at it.
     uint64_t upload_bytes = 0;

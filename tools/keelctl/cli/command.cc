@@ -50,6 +50,11 @@ void Context::ExplainError(std::string_view words) const {
   if (IsCompacted(words)) {
     terminal().Note(
         "keeld keeps 1 hour of history by default; --auto-compaction-retention=0 keeps all of it");
+  } else if (says("etcdserver: too many operations in txn request")) {
+    terminal().Note("split the transaction, or raise keeld's --max-txn-ops (128 by default)");
+  } else if (says("etcdserver: request is too large") || says("message larger than max")) {
+    terminal().Note(
+        "write less at once, or raise keeld's --max-request-bytes (1.5 MiB by default)");
   } else if (says("etcdserver: user name is empty")) {
     terminal().Note("this cluster has users and roles: give --user NAME, or a user's --cert");
   } else if (says("etcdserver: permission denied") && !UserName().empty()) {
@@ -82,7 +87,10 @@ ExitCode Context::Fail(const Status& status) const {
   }
   std::string words = DescribeFailure(status);
   if (status.code() == Code::kDeadlineExceeded) {
-    words += ": no reply in time (run keelctl doctor to find out why)";
+    const size_t leaderless = status.message().find("; these members answer but have no leader");
+    words += ": no reply in time";
+    if (leaderless != std::string_view::npos) words += status.message().substr(leaderless);
+    words += " (run keelctl doctor to find out why)";
   }
   return Fail(NeverSent(status) ? ExitCode::kBadConnection : ExitCode::kError, words);
 }

@@ -107,8 +107,10 @@ std::string MakeHelp(const std::string& program) {
 
 Status CheckCommand(const std::string& name, const Words& words) {
   const auto* const command = std::ranges::find(kCommands, name, &CommandEntry::name);
-  if (command == kCommands.end())
-    return InvalidArgument("unknown command '" + name + "'; see --help");
+  if (command == kCommands.end()) {
+    const std::string advice = name.starts_with("un") ? "use heal to end a fault" : "see --help";
+    return InvalidArgument("unknown command '" + name + "'; " + advice);
+  }
   const bool lacks_dashes = name == "start" && !words.empty() && !words[0].starts_with('-');
   const bool lacks_members = name == "restart" && !words.empty() && words[0].starts_with('-');
   if (words.size() < command->words_min || words.size() > command->words_max || lacks_dashes ||

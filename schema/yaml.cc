@@ -86,6 +86,7 @@ class YamlReader {
     while (event_.type != YAML_STREAM_END_EVENT) {
       KEEL_RETURN_IF_ERROR(Next());
       if (event_.type != YAML_DOCUMENT_START_EVENT) continue;
+      anchors_.clear();
       KEEL_RETURN_IF_ERROR(Next());
       KEEL_ASSIGN_OR_RETURN(documents.emplace_back(), ReadNode(0));
     }
@@ -154,11 +155,13 @@ class YamlReader {
       return found->second.value;
     }
     const std::string name = YamlText(event_.data.scalar.anchor);
+    // An alias means the last anchor of its name in the text, even if that lies within this node.
+    anchors_.erase(name);
     KEEL_RETURN_IF_ERROR(CheckTag());
     Result<Value> value = event_.type == YAML_SCALAR_EVENT           ? ReadScalar(false)
                           : event_.type == YAML_SEQUENCE_START_EVENT ? ReadList(depth)
                                                                      : ReadMap(depth);
-    if (value.ok() && !name.empty()) {
+    if (value.ok() && !name.empty() && !anchors_.contains(name)) {
       Anchor& anchor = anchors_[name] = {.value = *value};
       Measure(*value, 0, &anchor);
       KEEL_RETURN_IF_ERROR(CountCopy(anchor, depth));
@@ -200,6 +203,7 @@ class YamlReader {
       if (event_.type == YAML_MAPPING_END_EVENT) break;
       if (event_.type != YAML_SCALAR_EVENT) return Error("a name must be a scalar");
       KEEL_RETURN_IF_ERROR(CheckTag());
+      anchors_.erase(YamlText(event_.data.scalar.anchor));  // an alias of a name is not supported
       KEEL_ASSIGN_OR_RETURN(const Value name, ReadScalar(true));
       const bool merges = name.text == "<<" && event_.data.scalar.plain_implicit != 0;
       if (!merges && !names.insert(name.text).second) {

@@ -57,6 +57,16 @@ TEST(Schema, ChecksEachDocumentOfAYamlValue) {
   EXPECT_THAT(YamlError(schema, "a: 1\n b: 2"), HasSubstr("must be YAML: line 2"));
 }
 
+TEST(Schema, ChecksTheValueThatOtherParsersGiveToAnAlias) {
+  const std::string schema = R"({"properties":{"port":{"maximum":99}}})";
+  EXPECT_EQ(YamlError(schema, "a: &x 100\nb: &x 1\nport: *x"), "");
+  EXPECT_THAT(YamlError(schema, "a: &x {b: &x 100}\nport: *x"), HasSubstr("must be at most 99"));
+  for (const std::string text :
+       {"a: &x 1\n---\nport: *x", "a: &x 1\n&x 100: b\nport: *x", "a: &x 1\nb: &x [*x]"}) {
+    EXPECT_THAT(YamlError(schema, text), HasSubstr("has no anchor")) << text;
+  }
+}
+
 TEST(Schema, RefusesYamlThatWouldTakeLongToRead) {
   std::string doubling = "a0: &a0 [x]\n";
   for (int i = 1; i < 40; ++i) {

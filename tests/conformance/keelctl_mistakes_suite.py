@@ -73,6 +73,8 @@ def all_commands_take_the_same_durations_and_moments(cluster):
     contains(call(cluster, "undo", "k", "--to=1m", "--to-revision=2", code=CODES["arguments"]).stderr, "name one moment")
     for future in ("2999-01-01T00:00:00Z", str(2**64 - 1)):
         contains(call(cluster, "compaction", future, code=CODES["error"]).stderr, "nor a time in the past")
+        for command, flag in (("undo", "--to"), ("diff", "--from"), ("history", "--from")):
+            contains(call(cluster, command, "k", flag, future, code=CODES["feature"]).stderr, "nor a time in the past")
     contains(call(cluster, "restore", f"--archive={archive}", "--to=now", code=CODES["arguments"]).stderr, "use --latest")
     equal(call(cluster, "compaction", when).stdout, f"compacted revision {revision}\n")
     contains(call(cluster, "get", "k", "--rev=1w", code=CODES["error"]).stderr, "is before the history")

@@ -7,6 +7,7 @@
 #include "keel/archive.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/rollout/rollout.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -91,6 +92,18 @@ ExitCode Confirm(const Context& context, std::string_view question) {
   const std::string_view answer = Trim(*line);
   if (answer == "y" || answer == "Y" || answer == "yes") return ExitCode::kSuccess;
   return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
+}
+
+void WarnOfRelease(Context& context, const std::string& key) {
+  for (const client::KeyRange& range : ListOuterKeys(client::kReleasesPrefix, key + "/")) {
+    const auto release = client::Kv(&context.calls().client()).Get(range.begin);
+    if (!release.ok() || !release->has_value()) continue;
+    const std::string prefix = Printable(range.begin.substr(client::ReleaseKey("").size()));
+    context.terminal().Note(("Warning: " + prefix)
+                                .append(" has a release, whose instances do not get these changes: "
+                                        "run keelctl rollout abort --prefix ")
+                                .append(prefix));
+  }
 }
 
 Result<std::optional<client::KeepRequest>> FindKeptPrefix(const client::History& history,

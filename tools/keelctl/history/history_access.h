@@ -52,4 +52,7 @@ class HistoryAccess {
 [[nodiscard]] Result<std::optional<client::KeepRequest>> FindKeptPrefix(
     const client::History& history, const std::string& prefix);
 
+// Warns if a staged release covers the key or prefix, because its instances miss direct changes.
+void WarnOfRelease(Context& context, const std::string& key);
+
 }  // namespace keel::ctl

@@ -69,16 +69,18 @@ Result<client::Moment> TargetMomentOf(const Context& context) {
       "use --to-revision");
 }
 
+Status CheckIsPast(const client::Moment& moment) {
+  constexpr uint64_t kClockSkewMsMax = 60'000;
+  if (moment.time_ms.value_or(0) <= WallClockMs() + kClockSkewMsMax) return {};
+  return InvalidArgument("the moment is neither a revision nor a time in the past; it is now " +
+                         FormatTimestamp(WallClockMs()));
+}
+
 Result<int64_t> FindRevisionAt(Context& context, std::string_view text) {
   if (const Result<int64_t> number = ParseInt(text, 10); number.ok()) return *number;
   KEEL_ASSIGN_OR_RETURN(const client::Moment moment, ParseMoment(text, WallClockMs()));
   // The newest revision would be the answer, and a compaction there would delete all history.
-  constexpr uint64_t kClockSkewMsMax = 60'000;
-  if (moment.time_ms.value_or(0) > WallClockMs() + kClockSkewMsMax) {
-    return InvalidArgument(Quote(text) +
-                           " is neither a revision nor a time in the past; it is now " +
-                           FormatTimestamp(WallClockMs()));
-  }
+  KEEL_RETURN_IF_ERROR(CheckIsPast(moment).WithContext(Quote(text)));
   KEEL_RETURN_IF_ERROR(context.calls().AwaitLeader());
   const client::History history(&context.calls().client());
   KEEL_ASSIGN_OR_RETURN(const client::FindRevisionResult found,

@@ -21,6 +21,9 @@ namespace keel::ctl {
 [[nodiscard]] int CountTargetFlags(const Context& context);
 [[nodiscard]] Result<client::Moment> TargetMomentOf(const Context& context);
 
+// Refuses a time in the future, which would stand for the newest revision and hide all changes.
+[[nodiscard]] Status CheckIsPast(const client::Moment& moment);
+
 // For the places where etcdctl takes a revision. A number is returned as it is. For any other
 // moment, the function asks the cluster which revision was the newest then.
 [[nodiscard]] Result<int64_t> FindRevisionAt(Context& context, std::string_view text);

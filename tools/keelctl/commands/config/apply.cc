@@ -7,7 +7,6 @@
 #include "base/text.h"
 #include "keel/changes.h"
 #include "keel/kv.h"
-#include "keel/releases.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
@@ -226,16 +225,6 @@ Result<std::string> KeepOrOfferHistory(Context& context) {
   return std::string();
 }
 
-void WarnOfRelease(Context& context) {
-  const std::string prefix = AsDirectory(context.flags().Text("prefix"));
-  const auto release = client::Kv(&context.calls().client()).Get(client::ReleaseKey(prefix));
-  if (!release.ok() || !release->has_value()) return;
-  context.terminal().Note("Warning: " + Printable(prefix) +
-                          " has a release, whose instances do not get these changes: run keelctl "
-                          "rollout abort --prefix " +
-                          Printable(prefix));
-}
-
 }  // namespace
 
 ExitCode RunApply(Context& context) {
@@ -269,7 +258,7 @@ ExitCode RunApply(Context& context) {
   };
   const ExitCode code = context.Print(
       Show(context.style(), {[&] { return ApplyText(context, *plan, report); }, json}));
-  if (!plan->changes.empty()) WarnOfRelease(context);
+  if (!plan->changes.empty()) WarnOfRelease(context, AsDirectory(context.flags().Text("prefix")));
   if (!offer->empty() && !plan->changes.empty() && context.style().format != Format::kJson)
     context.terminal().Note(*offer);
   return code;

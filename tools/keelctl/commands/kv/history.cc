@@ -76,6 +76,7 @@ std::string EntryText(const Terminal& terminal, const client::HistoryEntry& entr
 Result<client::DiffRequest> BoundsOf(const Context& context) {
   client::DiffRequest bounds;
   KEEL_ASSIGN_OR_RETURN(bounds.from, MomentOf(context, "from"));
+  KEEL_RETURN_IF_ERROR(CheckIsPast(bounds.from).WithContext("--from"));
   KEEL_ASSIGN_OR_RETURN(bounds.to, MomentOf(context, "to"));
   return bounds;
 }

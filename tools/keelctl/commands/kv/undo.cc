@@ -54,6 +54,7 @@ Result<client::UndoRequest> UndoRequestOf(const Context& context) {
       .force = flags.Switch("force")};
   KEEL_ASSIGN_OR_RETURN(request.until, MomentOf(context, "until"));
   KEEL_ASSIGN_OR_RETURN(request.to, TargetMomentOf(context));
+  KEEL_RETURN_IF_ERROR(CheckIsPast(request.to).WithContext("--to"));
   return request;
 }
 
@@ -219,6 +220,7 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
     if (warning.empty()) continue;
     is_json ? terminal.Note(warning) : context.Out(terminal.Paint(Colour::kYellow, warning) + "\n");
   }
+  if (!plan->changes.empty()) WarnOfRelease(context, plan->changes.front().key);
   if (const ExitCode answer = asks ? Confirm(context, "Write these changes?") : ExitCode::kSuccess;
       answer != ExitCode::kSuccess) {
     return answer;

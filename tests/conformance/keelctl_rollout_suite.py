@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 import sys
+from itertools import takewhile
 
 sys.path.append(sys.path[0] + "/../support")
 
@@ -71,7 +72,8 @@ def a_release_widens_and_is_promoted_in_one_revision(cluster):
     wanted = {"limit": "6", "new": "x"}
     contains(run(cluster, *start_arguments(cluster, wanted, "--prune", "--percent=100", "--dry-run")), "2 instances")
     equal(contents(cluster, "__keel/releases/"), {})
-    process = cluster.start_client(KEELCTL, *start_arguments(cluster, wanted, "--prune", "--label=zone=a", "--wait", "-m", "more"))
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, wanted, "--prune", "--label=zone=a", "--wait", "--soak=0",
+                                                             "-m", "more"))
     await_release(cluster)
     equal((contents(cluster, "shop/"), contents(cluster, "__keel/candidates/shop/")), (OLD, wanted))
     equal(as_json(cluster, "rollout", "status", "shop")["instances"], {"chosen": 1, "running": 0, "waiting": 1, "rejections": []})
@@ -126,6 +128,38 @@ def a_candidate_whose_instances_stop_goes_no_further(cluster):
 
 
 @SUITE.case
+def a_crash_is_noticed_by_default_although_the_instance_starts_again(cluster):
+    prepare(cluster)
+    report(cluster, "a", NEW)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait"))
+    contains("".join(takewhile(lambda line: "Watching" not in line, process.stdout)), "1 instance now")
+    run(cluster, "put", "__keel/instances/shop/@again", contents(cluster, "__keel/instances/shop/@")["a"])
+    run(cluster, "del", "__keel/instances/shop/@a")
+    contains(process.stdout.read(), "1 of 1 chosen instances have stopped")
+    equal((process.wait(), contents(cluster, "__keel/releases/")), (1, {}))
+
+
+@SUITE.case
+def doctor_names_the_instances_that_reject_their_config(cluster):
+    prepare(cluster)
+    for rejects in (None, OLD):
+        report(cluster, "a", NEW, rejects=rejects)
+        equal("rejected their config: a of shop/" in keelctl(cluster, "doctor", "--watch-for=1ms").stdout, bool(rejects))
+
+
+@SUITE.case
+def a_long_name_in_a_draft_stays_marked_as_unverified(cluster):
+    prepare(cluster)
+    draft = as_json(cluster, "rollout", "propose", "shop/", "-f", file_of(cluster, NEW))["id"]
+    head = json.loads(contents(cluster, "__keel/drafts/shop/")[""])
+    run(cluster, "put", "__keel/drafts/shop/", json.dumps({**head, "proposer": "the boss" + " " * 200}))
+    run(cluster, "compaction", "now")
+    run(cluster, "rollout", "start", "shop/", "--draft", draft, "--percent=10")
+    run(cluster, "rollout", "promote", "shop/")
+    contains(run(cluster, "history", "shop/", "--limit=1"), "(unverified)")
+
+
+@SUITE.case
 def a_promotion_fails_after_any_change_of_the_prefix(cluster):
     for change in (["put", "shop/mode", "slow"], ["del", "shop/mode"], ["put", "shop/new", "x"]):
         prepare(cluster, "--prune")
@@ -136,6 +170,7 @@ def a_promotion_fails_after_any_change_of_the_prefix(cluster):
         run(cluster, "rollout", "abort", "shop/")
     run(cluster, *start_arguments(cluster, NEW, "--percent=10"))
     contains(keelctl(cluster, "apply", "--prefix=shop/", "-f", file_of(cluster, NEW), "--dry-run").stderr, "has a release")
+    contains(keelctl(cluster, "undo", "shop/limit", "--to=1", "--dry-run").stderr, "shop/ has a release")
     run(cluster, "put", "__keel/candidates/shop/limit", "7")
     fails(cluster, "changed by hand", "rollout", "promote", "shop/", "--force")
 

@@ -95,7 +95,7 @@ const reportsOf = memoize((kvs, prefix) =>
 async function proposerOf(kv, claimed, signal) {
   const bounds = { min_revision: kv.mod_revision, max_revision: kv.mod_revision };
   const page = cluster.leader && (await call('history/changes', { key: kv.key, ...bounds, keys_only: true }, signal));
-  return page?.changes ? page.changes[0].user ?? '' : claimed && `${claimed} (unverified)`;
+  return page?.changes ? page.changes[0].user ?? '' : claimed && `${cut(claimed, 100)} (unverified)`;
 }
 
 // Reads all parts at one revision. A part is missing if the user may not read it, and a draft or

@@ -21,7 +21,7 @@ inline constexpr Flag kRolloutWaitFlag = {
 inline constexpr Flag kRolloutTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "1m",
                                              "with --wait, also abort after this time"};
 inline constexpr Flag kRolloutSoakFlag = {
-    "soak", 0, FlagKind::kDuration, "1s",
+    "soak", 0, FlagKind::kDuration, "15s",
     "with --wait, watch the instances for this long; a crash shows after 10s"};
 inline constexpr Flag kDespiteRejectionFlag = {
     "force", 0, FlagKind::kSwitch, "false",

@@ -8,16 +8,6 @@
 #include "tools/keelctl/output/print_changes.h"
 
 namespace keel::ctl {
-namespace {
-
-// Cuts UTF-8 text between two characters.
-std::string CutText(std::string text, size_t bytes_max) {
-  text.resize(std::min(text.size(), bytes_max));
-  while (!IsUtf8(text)) text.pop_back();
-  return text;
-}
-
-}  // namespace
 
 std::string DescribeLabels(const client::Labels& labels) {
   std::vector<std::string> pairs;

@@ -4,6 +4,7 @@
 #include <tuple>
 #include <utility>
 
+#include "base/text.h"
 #include "keel/history.h"
 #include "keel/pages.h"
 #include "tools/keelctl/text/go_text.h"
@@ -12,6 +13,7 @@ namespace keel::ctl {
 namespace {
 
 constexpr uint64_t kRolloutPageKeys = 2'000;
+constexpr size_t kClaimedNameBytesMax = 100;
 
 std::vector<client::KeyValue> ToKeys(const std::string& prefix,
                                      const client::ConfigValues& values) {
@@ -29,6 +31,12 @@ client::Compare IsUnchanged(const client::KeyValue& kv) {
 }
 
 }  // namespace
+
+std::string CutText(std::string text, size_t bytes_max) {
+  text.resize(std::min(text.size(), bytes_max));
+  while (!IsUtf8(text)) text.pop_back();
+  return text;
+}
 
 void StoredConfig::Guard(client::Txn* txn) const {
   const auto range = client::KeyRange::Prefix(prefix);
@@ -134,16 +142,16 @@ Result<StoredConfig> Rollout::ReadDraft() const {
   return ReadConfig(client::DraftKey(prefix_), Revision());
 }
 
-Result<std::vector<client::InstanceReport>> Rollout::ReadReports() const {
+Result<std::vector<StoredReport>> Rollout::ReadReports() const {
   const auto range = client::KeyRange::Prefix(prefix_.empty() ? client::kInstancesPrefix
                                                               : client::ReportsPrefix(prefix_));
-  std::vector<client::InstanceReport> reports;
+  std::vector<StoredReport> reports;
   client::Pages pages = client::Kv(client_).List({.range = range}, kRolloutPageKeys);
   for (const client::KeyValue& kv : pages) {
     std::optional<client::InstanceReport> report = client::InstanceReport::Parse(kv.value);
     if (report.has_value() && kv.key.starts_with(client::ReportsPrefix(report->prefix)) &&
         (prefix_.empty() || report->prefix == prefix_)) {
-      reports.push_back(*std::move(report));
+      reports.push_back({*std::move(report), kv.create_revision});
     }
   }
   KEEL_RETURN_IF_ERROR(pages.status());
@@ -154,13 +162,15 @@ Result<std::vector<client::InstanceReport>> Rollout::ReadReports() const {
 }
 
 Uptake Rollout::CountUptake(const client::Release& release,
-                            const std::vector<client::InstanceReport>& reports) const {
+                            const std::vector<StoredReport>& reports,
+                            std::optional<Revision> since) const {
   Uptake uptake;
-  for (const client::InstanceReport& report : reports) {
+  for (const StoredReport& report : reports) {
     const bool rejects = report.rejected.has_value() && report.rejected->version == release.version;
     if (rejects) uptake.rejecting.push_back(report);
     if (!release.Chooses(prefix_, report.instance)) continue;
     ++uptake.chosen;
+    if (since.has_value() && report.created > *since) ++uptake.newcomers;
     if (report.version == release.version) {
       ++uptake.running;
     } else if (!rejects) {
@@ -177,7 +187,8 @@ std::string Rollout::FindAuthor(const std::string& key, Revision revision,
                                                           .revision_max = revision,
                                                           .keys_only = true});
   if (page.ok() && !page->entries.empty()) return page->entries.front().origin.user;
-  return claimed.empty() ? "" : claimed + " (unverified)";
+  // The note of a promotion cuts long names, and would lose the mark.
+  return claimed.empty() ? "" : CutText(claimed, kClaimedNameBytesMax) + " (unverified)";
 }
 
 Status Rollout::CheckSchemas(const RolloutState& state, const client::ConfigValues& values) const {

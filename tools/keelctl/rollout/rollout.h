@@ -31,9 +31,14 @@ struct StoredConfig {
   std::string temporary_key;  // one with a lease or a TTL, if there is any
 };
 
+struct StoredReport : client::InstanceReport {
+  Revision created;  // a program makes a new report at each start
+};
+
 // Says how the instances take a release.
 struct Uptake {
   size_t chosen = 0;
+  size_t newcomers = 0;  // the chosen ones that have started after a given revision
   size_t running = 0;
   std::vector<client::InstanceReport> rejecting;
   std::vector<std::string> silent;  // chosen, but they report neither of these
@@ -53,7 +58,10 @@ struct RolloutState {
   std::optional<client::Release> release;  // nothing also if its key cannot be parsed
 };
 
-// Returns the keys of the releases or drafts of all prefixes around this one.
+// Cuts UTF-8 text between two characters.
+[[nodiscard]] std::string CutText(std::string text, size_t bytes_max);
+
+// Returns the keys of the releases or drafts of all prefixes around this one, which ends in /.
 [[nodiscard]] std::vector<client::KeyRange> ListOuterKeys(const char* family,
                                                           const std::string& prefix);
 
@@ -66,9 +74,10 @@ class Rollout {
   [[nodiscard]] Result<RolloutState> Read() const;
   [[nodiscard]] Result<StoredConfig> ReadDraft() const;
   // Without a prefix, it returns the reports on all configs. They are sorted by prefix and name.
-  [[nodiscard]] Result<std::vector<client::InstanceReport>> ReadReports() const;
+  [[nodiscard]] Result<std::vector<StoredReport>> ReadReports() const;
   [[nodiscard]] Uptake CountUptake(const client::Release& release,
-                                   const std::vector<client::InstanceReport>& reports) const;
+                                   const std::vector<StoredReport>& reports,
+                                   std::optional<Revision> since = {}) const;
   // Returns the user who wrote this version of a key, or else the name that it claims, with a mark.
   [[nodiscard]] std::string FindAuthor(const std::string& key, Revision revision,
                                        const std::string& claimed) const;

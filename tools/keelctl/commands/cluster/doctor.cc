@@ -6,10 +6,29 @@
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/rollout/describe.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
 namespace {
+
+// A user who may not read the reports of the instances gets no finding.
+void CheckInstances(const client::Client& client, std::vector<Finding>* findings) {
+  const auto reports = Rollout(&client, "").ReadReports();
+  if (!reports.ok()) return;
+  std::vector<std::string> names;
+  for (const StoredReport& report : *reports) {
+    if (report.rejected.has_value()) names.push_back(report.instance.name + " of " + report.prefix);
+  }
+  if (names.empty()) return;
+  findings->push_back(
+      {.severity = Finding::Severity::kWarning,
+       .name = "config-rejected",
+       .what = "these instances have rejected their config: " + ListSomeNames(names),
+       .meaning = "they run an older version, and may fail to start again",
+       .advice = "see the reasons with `keelctl instances`, then correct or undo the change, or "
+                 "abort its release"});
+}
 
 std::string AsJson(const std::vector<Finding>& findings) {
   JsonArray array;
@@ -55,7 +74,8 @@ ExitCode RunDoctor(Context& context) {
   if (!after.ok()) return context.Fail(after.status());
   Thresholds thresholds;
   thresholds.slow_sync_seconds = static_cast<double>(context.flags().DurationUs("slow-sync")) / 1e6;
-  const auto findings = Diagnose(*before, *after, thresholds);
+  std::vector<Finding> findings = Diagnose(*before, *after, thresholds);
+  if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },
                              .json = [&] { return AsJson(findings); }}));

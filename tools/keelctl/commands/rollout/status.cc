@@ -33,7 +33,7 @@ struct StatusScreen {
   JsonObject json;
 };
 
-void AddVersions(const RolloutState& state, const std::vector<client::InstanceReport>& reports,
+void AddVersions(const RolloutState& state, const std::vector<StoredReport>& reports,
                  StatusScreen* screen) {
   const std::string promoted = state.promoted.version();
   std::map<std::string, size_t> counts;

@@ -16,7 +16,7 @@ namespace keel::ctl {
 namespace {
 
 using RolloutClock = std::chrono::steady_clock;
-using Reports = std::vector<client::InstanceReport>;
+using Reports = std::vector<StoredReport>;
 
 // The report of an instance that has died stays for ten seconds.
 constexpr std::chrono::seconds kSilenceMax(15);
@@ -62,9 +62,14 @@ Result<client::Release::Target> TargetOf(const FlagValues& flags) {
   return target;
 }
 
+// A program that crashes is usually started again, so a new report does not make up for a lost one.
+uint64_t CountStopped(const client::Release& release, const Uptake& uptake) {
+  return release.chosen - std::min<uint64_t>(release.chosen, uptake.chosen - uptake.newcomers);
+}
+
 // An instance that crashes cannot report a rejection. A few may stop for other reasons.
 bool HaveManyStopped(const client::Release& release, const Uptake& uptake) {
-  return release.chosen > 0 && 2 * uptake.chosen <= release.chosen;
+  return release.chosen > 0 && 2 * CountStopped(release, uptake) >= release.chosen;
 }
 
 // Returns why the candidate should not go further, or "".
@@ -74,8 +79,7 @@ std::string FindObjection(const client::Release& release, const Uptake& uptake) 
            " rejected the candidate:" + DescribeRejections(uptake);
   }
   if (HaveManyStopped(release, uptake)) {
-    return std::to_string(release.chosen - uptake.chosen) + " of " +
-           std::to_string(release.chosen) +
+    return std::to_string(CountStopped(release, uptake)) + " of " + std::to_string(release.chosen) +
            " chosen instances have stopped, perhaps because of the candidate";
   }
   if (uptake.silent.empty()) return "";
@@ -84,7 +88,8 @@ std::string FindObjection(const client::Release& release, const Uptake& uptake) 
 
 struct UptakeWait {
   RolloutClock::duration timeout;
-  RolloutClock::duration soak = {};  // counts from the first time that all run the candidate
+  RolloutClock::duration soak = {};   // counts from the first time that all run the candidate
+  std::optional<Revision> step = {};  // instances that start after it replace no stopped ones
 };
 
 // Reads the reports until the candidate has passed or failed. It outlasts failures of the cluster
@@ -100,9 +105,12 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
     const auto now = RolloutClock::now();
     const bool is_over = now >= soak_end.value_or(start) + wait.timeout;
     if (reports.ok()) {
-      Uptake uptake = rollout.CountUptake(release, *reports);
+      Uptake uptake = rollout.CountUptake(release, *reports, wait.step);
       if (is_over || !uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
       if (uptake.silent.empty()) {
+        if (!soak_end.has_value() && wait.soak > std::chrono::seconds(1))
+          context.terminal().Note(
+              "The chosen instances run it. Watching them until --soak is over.");
         if (!soak_end.has_value()) soak_end = now + wait.soak;
         if (now >= *soak_end) return uptake;
       } else if (now - start > std::chrono::seconds(1) && !std::exchange(has_printed, true)) {
@@ -155,9 +163,15 @@ Result<uint64_t> CountChosen(const Context& context, const Rollout& rollout,
   return chosen;
 }
 
+struct StepRevisions {
+  Revision started;  // of the release
+  Revision step;
+};
+
 // Follows --wait for a release that has just been written, and prints the result.
 Status FinishStep(Context& context, const Rollout& rollout, const client::Release& release,
-                  Revision started, JsonObject json) {
+                  StepRevisions revisions) {
+  JsonObject json = StepJson(rollout, release.version, revisions.step);
   const std::string text = "The candidate " + release.version + " goes to " +
                            DescribeTargets(release) + ": " + CountInstances(release.chosen) +
                            " now.";
@@ -169,14 +183,15 @@ Status FinishStep(Context& context, const Rollout& rollout, const client::Releas
   const Result<Uptake> uptake =
       AwaitUptake(context, rollout, release,
                   {.timeout = ToMilliseconds(context.flags().DurationUs("timeout")),
-                   .soak = ToMilliseconds(context.flags().DurationUs("soak"))});
+                   .soak = ToMilliseconds(context.flags().DurationUs("soak")),
+                   .step = revisions.step});
   if (!uptake.ok()) {
     context.terminal().Note("The release goes on: see keelctl rollout status.");
     return uptake.status();
   }
   const std::string objection = FindObjection(release, *uptake);
   if (!objection.empty()) {
-    const Status aborted = rollout.Abort(started, "aborted by --wait").status();
+    const Status aborted = rollout.Abort(revisions.started, "aborted by --wait").status();
     if (WantsJson(context))
       PrintStep(context, "",
                 json.Raw("instances", UptakeJson(*uptake).End()).Bool("aborted", aborted.ok()));
@@ -188,9 +203,8 @@ Status FinishStep(Context& context, const Rollout& rollout, const client::Releas
                                          DescribeFailure(aborted) +
                                          "): run keelctl rollout abort."));
   }
-  if (uptake->chosen < release.chosen) {
-    context.terminal().Note("Warning: " + CountInstances(release.chosen - uptake->chosen) +
-                            " stopped meanwhile.");
+  if (const uint64_t stopped = CountStopped(release, *uptake); stopped > 0) {
+    context.terminal().Note("Warning: " + CountInstances(stopped) + " stopped meanwhile.");
   }
   PrintStep(context,
             "It runs on " + CountInstances(uptake->running) + ", and none has rejected it.",
@@ -262,8 +276,7 @@ Status StartRelease(Context& context, const Rollout& rollout, const client::Rele
   KEEL_ASSIGN_OR_RETURN(
       const Revision started,
       rollout.Start(state, release, values, draft.has_value() ? &*draft : nullptr));
-  return FinishStep(context, rollout, release, started,
-                    StepJson(rollout, release.version, started));
+  return FinishStep(context, rollout, release, {.started = started, .step = started});
 }
 
 bool Includes(const client::Release::Target& wide, const client::Release::Target& narrow) {
@@ -283,8 +296,8 @@ Status WidenRelease(Context& context, const Rollout& rollout,
   release.targets.push_back(target);
   KEEL_ASSIGN_OR_RETURN(release.chosen, CountChosen(context, rollout, release));
   KEEL_ASSIGN_OR_RETURN(const Revision revision, rollout.Widen(state, release));
-  return FinishStep(context, rollout, release, state.release_key->create_revision,
-                    StepJson(rollout, release.version, revision));
+  return FinishStep(context, rollout, release,
+                    {.started = state.release_key->create_revision, .step = revision});
 }
 
 Status ProposeDraft(Context& context, const Rollout& rollout, client::ConfigValues files) {

@@ -141,7 +141,8 @@ class YamlReader {
     const std::string tag = YamlText(event_.data.scalar.tag);
     const bool is_standard = tag.starts_with("tag:yaml.org,2002:") && tag.size() <= kTagBytesMax;
     if (tag.empty() || tag == "!" || is_standard) return {};
-    return Error("the tag " + QuoteName(tag) + " is not supported");
+    // The tag may be a password that lacks its quotes, and errors reach the audit log.
+    return Error("this tag is not supported: put text that begins with ! in quotes");
   }
 
   // Reads the node that begins with the current event.

@@ -158,6 +158,8 @@ TEST(Schema, AnErrorNamesTheKeyThePlaceAndTheRuleButNotTheValue) {
               HasSubstr("key \"app/db/host\" is required"));
   EXPECT_THAT(ValueError(schema, "{\"password\": \"secret"),
               testing::AllOf(HasSubstr("line 1, column 21"), testing::Not(HasSubstr("secret"))));
+  EXPECT_THAT(YamlError(schema, "password: !secret"),
+              testing::AllOf(HasSubstr("line 1, column 11"), testing::Not(HasSubstr("secret"))));
 }
 
 TEST(Schema, AKeyOfATreeIsAStringOnlyIfTheSchemaWantsOne) {

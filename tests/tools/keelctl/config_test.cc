@@ -68,7 +68,7 @@ TEST(ConfigFiles, AnErrorNamesTheFileAndThePlace) {
       {"a.yaml", "a: 1\nb: [\n", "a.yaml: line 3"},
       {"a.yaml", "a: 1\na: 2\n", "line 2, column 1: the name \"a\" occurs twice"},
       {"a.yaml", "a: {b: 1}\na/b: 2\n", "\"a/b\" is already set by a.yaml"},
-      {"a.yaml", "a: !vault x", "tag \"!vault\""},
+      {"a.yaml", "a: !vault x", "this tag is not supported"},
       {"a.yaml", "a: &a [*a]", "no anchor"},
       {"a.yaml", "- 1", "want a map"},
       {"a.yaml", "a: [!!binary /w==]", "binary"},

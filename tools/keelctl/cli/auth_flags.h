@@ -16,9 +16,9 @@ inline constexpr std::array<Flag, 4> kCertFlags = {{
 }};
 inline constexpr std::string_view kCertDetails =
     "Writes ca.pem, server.pem and client.pem for the client port, and peer-ca.pem and peer.pem\n"
-    "for the peer port, each with its key. If the CAs exist, the command keeps them and replaces\n"
-    "the others. With another --client it adds a certificate for that client. Members and\n"
-    "clients notice new files without a restart.\n";
+    "for the peer port, each with its key. A later run keeps the CAs, and writes the certificate\n"
+    "of --client. It replaces server.pem and peer.pem only if you give --hosts, which must then\n"
+    "list all hosts. Members and clients notice new files without a restart.\n";
 inline constexpr std::array<Flag, 1> kAuthEnableFlags = {
     {{"yes", 'y', FlagKind::kSwitch, "false", "do not ask, even if it locks you out"}}};
 inline constexpr std::string_view kAuthEnableDetails =

@@ -28,25 +28,30 @@ Status Save(const std::string& path, const KeyPair& pair) {
   return WriteFile(path + ".pem", pair.certificate);
 }
 
-// Reads the CA of an earlier run, or creates one.
-Result<KeyPair> OpenCa(const std::string& path, const net::tls::IssueOptions& options) {
+Result<KeyPair> ReadCa(const std::string& path) {
   const Result<std::string> certificate = ReadFile(path + ".pem");
   const Result<std::string> key = ReadFile(path + ".key");
   if (certificate.ok() && key.ok()) return KeyPair{.certificate = *certificate, .key = *key};
+  const Status why = certificate.ok() ? key.status() : certificate.status();
+  return FailedPrecondition(std::string(why.message()) +
+                            ": put this file of the CA back, or make new CAs in another --dir");
+}
+
+bool IsMissing(const std::string& path) {
+  return ReadFile(path).status().code() == Code::kNotFound;
+}
+
+// Reads the CA of an earlier run, or creates one.
+Result<KeyPair> OpenCa(const std::string& path, const net::tls::IssueOptions& options) {
   // Never replace a CA, because others may trust it.
-  for (const Result<std::string>* const file : {&certificate, &key}) {
-    if (file->ok() || file->status().code() != Code::kNotFound) {
-      return FailedPrecondition(path + ".pem and " + path +
-                                ".key belong together, and one of them is missing");
-    }
-  }
+  if (!IsMissing(path + ".pem") || !IsMissing(path + ".key")) return ReadCa(path);
   KEEL_ASSIGN_OR_RETURN(KeyPair ca, net::tls::IssueCertificate(options));
   KEEL_RETURN_IF_ERROR(Save(path, ca));
   return ca;
 }
 
-Status Issue(const std::string& directory, const std::string& client,
-             const std::vector<std::string>& hosts, int64_t valid_s) {
+Status IssueForMembers(const std::string& directory, const std::vector<std::string>& hosts,
+                       int64_t valid_s) {
   std::error_code error;
   std::filesystem::create_directories(directory, error);
   if (error) return FailedPrecondition("cannot make " + directory + ": " + error.message());
@@ -64,7 +69,11 @@ Status Issue(const std::string& directory, const std::string& client,
       const KeyPair server,
       net::tls::IssueCertificate({.common_name = "keel server", .hosts = hosts, .valid_s = valid_s},
                                  &ca));
-  KEEL_RETURN_IF_ERROR(Save(directory + "/server", server));
+  return Save(directory + "/server", server);
+}
+
+Status IssueForClient(const std::string& directory, const std::string& client, int64_t valid_s) {
+  KEEL_ASSIGN_OR_RETURN(const KeyPair ca, ReadCa(directory + "/ca"));
   KEEL_ASSIGN_OR_RETURN(const KeyPair user, net::tls::IssueCertificate(
                                                 {.common_name = client, .valid_s = valid_s}, &ca));
   return Save(directory + "/" + client, user);
@@ -89,14 +98,25 @@ ExitCode RunCert(Context& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "--client " + Quote(client) + " is no name for a client and its files");
   }
-  const Status issued = Issue(directory, client, hosts, days * kSecondsPerDay);
+  // Running members reload their files, and certificates for localhost would lock out all clients.
+  const bool includes_members = flags.IsSet("hosts") || (IsMissing(directory + "/server.pem") &&
+                                                         IsMissing(directory + "/peer.pem"));
+  const int64_t valid_s = days * kSecondsPerDay;
+  Status issued = includes_members ? IssueForMembers(directory, hosts, valid_s) : Status();
+  if (issued.ok()) issued = IssueForClient(directory, client, valid_s);
   if (!issued.ok()) return context.Fail(ExitCode::kError, issued.message());
-  context.Out(
-      "Valid for " + Join(hosts, ", ") + ", for " + std::to_string(days) + " days:\n  " +
-      directory + "/ca.pem, server.pem, server.key: for the client port of every member\n  " +
-      directory + "/peer-ca.pem, peer.pem, peer.key: for the peer port of every member\n  " +
-      directory + "/ca.pem, " + client + ".pem, " + client + ".key: for the client " + client +
-      "\nKeep ca.key and peer-ca.key, which sign more of them, away from the servers.\n");
+  const std::string period = "for " + std::to_string(days) + " days:\n  ";
+  if (includes_members) {
+    context.Out("Valid for " + Join(hosts, ", ") + ", " + period + directory +
+                "/ca.pem, server.pem, server.key: for the client port of every member\n  " +
+                directory +
+                "/peer-ca.pem, peer.pem, peer.key: for the peer port of every member\n  ");
+  } else {
+    context.Out("server.pem and peer.pem are unchanged; --hosts replaces them.\nValid " + period);
+  }
+  context.Out(directory + "/ca.pem, " + client + ".pem, " + client + ".key: for the client " +
+              client +
+              "\nKeep ca.key and peer-ca.key, which sign more of them, away from the servers.\n");
   return ExitCode::kSuccess;
 }
 

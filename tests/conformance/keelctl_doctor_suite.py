@@ -18,6 +18,7 @@ from adaptive_timeout import wait_for
 from keelctl_calls import KEELCTL, keelctl
 from steady_cluster import SteadyCluster
 from suite import Suite, contains, equal
+from tls_cluster import TlsCluster
 
 # Each case mostly waits for its cluster to start, so three cases run at a time.
 SUITE = Suite("keelctl-doctor", make=SteadyCluster, parallel=3)
@@ -217,6 +218,17 @@ def a_leader_that_dies_during_the_check(cluster):
             process.send_signal(signal.SIGCONT)
         findings = [each["name"] for each in json.loads(process.communicate(timeout=60)[0])]
     equal("elections" in findings and "member-down" in findings, True, str(findings))
+
+
+@SUITE.case(nodes=1, make=TlsCluster)
+def certificates_that_expire_within_a_day(cluster):
+    await_findings(cluster, ["certificate-expires"], PATIENT)
+    said = keelctl(cluster, "doctor", "--watch-for=1ms").stdout
+    for port in ("client", "peer"):
+        contains(said, f"the certificate of the {port} port of member n1 expires in ")
+    issued = keelctl(cluster, "cert", f"--dir={cluster.authority.directory}", "--hosts=localhost", "--days=15")
+    equal(issued.returncode, 0, issued.stderr)
+    await_findings(cluster, [], PATIENT)
 
 
 if __name__ == "__main__":

@@ -146,6 +146,7 @@ def member_add_and_remove_print_the_same(cluster):
             added = wait_for("a successful member add", lambda p=program: (lambda r: r if r.returncode == 0 else None)(
                 cluster.run_client(p, "member", "add", "joiner", "--peer-urls=http://127.0.0.1:1", "--learner", "-w", name,
                      endpoints=voters)))
+            equal("--initial-cluster-token" in added.stderr, (program, name) == (KEELCTL, "simple"), "the hint for keeld")
             listed = run(cluster, "member", "list", endpoints=voters)
             identity = next(line.split(",")[0] for line in listed.splitlines() if "unstarted" in line)
             removed = cluster.run_client(program, "member", "remove", identity, "-w", name, endpoints=voters)

@@ -30,6 +30,24 @@ void CheckInstances(const client::Client& client, std::vector<Finding>* findings
                  "abort its release"});
 }
 
+// Warns as early as the alert KeelCertificateExpires.
+void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findings) {
+  constexpr double kLeftSecondsMin = 14 * 86'400;
+  for (const auto& [port, expiry] :
+       member.metrics.ByLabel("keel_tls_certificate_expiry_timestamp_seconds", "port")) {
+    const double left = expiry - member.metrics.ValueOr("keel_clock_seconds", 0);
+    if (expiry == 0 || left >= kLeftSecondsMin) continue;
+    findings->push_back(
+        {.severity = Finding::Severity::kWarning,
+         .name = "certificate-expires",
+         .what = "the certificate of the " + port + " port of member " + member.name() +
+                 (left > 0 ? " expires in " + HumanSeconds(left) : " has expired"),
+         .meaning = "with an expired certificate, new connections to that port fail",
+         .advice = "write a new certificate over the old files, which needs no restart; with "
+                   "--auto-tls or --peer-auto-tls, restart the member"});
+  }
+}
+
 std::string AsJson(const std::vector<Finding>& findings) {
   JsonArray array;
   for (const Finding& each : findings) {
@@ -75,6 +93,7 @@ ExitCode RunDoctor(Context& context) {
   Thresholds thresholds;
   thresholds.slow_sync_seconds = static_cast<double>(context.flags().DurationUs("slow-sync")) / 1e6;
   std::vector<Finding> findings = Diagnose(*before, *after, thresholds);
+  for (const SurveyedMember& each : after->members) CheckCertificates(each, &findings);
   if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },

@@ -47,8 +47,15 @@ ExitCode RunMemberAdd(Context& context) {
   request.set_islearner(context.flags().Switch("learner"));
   const auto answer = context.calls().Any<pb::MemberAddResponse>(method::kMemberAdd, request);
   if (!answer.ok()) return context.Fail(answer.status());
-  return context.Print(
+  const ExitCode printed = context.Print(
       PrintMemberAdd(context.style(), {.name = words[0], .peer_urls = urls}, *answer));
+  if (context.style().format == Format::kSimple) {
+    context.terminal().Note(
+        "\nNow start keeld on the new host, with these variables or the flags of the same names.\n"
+        "It also needs an empty --data-dir, its own listen and client URLs, and the other\n"
+        "members' --initial-cluster-token and flags for TLS, encryption and the archive.");
+  }
+  return printed;
 }
 
 ExitCode RunMemberRemove(Context& context) {

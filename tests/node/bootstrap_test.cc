@@ -27,6 +27,7 @@ class BootstrapTest : public testing::Test {
     std::unique_ptr<Bootstrap> bootstrap;
     std::unique_ptr<SimExecutor> node_role;
     std::unique_ptr<SimExecutor> wal_role;
+    std::vector<MemberInfo> initial = {{.name = "a"}, {.name = "b"}, {.name = "c"}};
     std::vector<Status> ends;
     std::map<std::string, int> silent;
     std::string backup;  // the state that --restore-from gives; empty: the flag is not set
@@ -74,7 +75,7 @@ class BootstrapTest : public testing::Test {
     options.roles.node = member.node_role.get();
     options.roles.wal = member.wal_role.get();
     options.name = name;
-    options.initial = {{.name = "a"}, {.name = "b"}, {.name = "c"}};
+    options.initial = member.initial;
     options.files = member.files.get();
     options.member_prober = &member;
     options.on_unresponsive = [&member](const std::string& silent, const Status& why) {
@@ -208,6 +209,21 @@ TEST_F(BootstrapTest, MembersThatRestoredDifferentStatesPromiseNothing) {
   for (auto& [name, member] : members_) Restore(name, "y");
   world_.RunFor(5'000'000);
   for (auto& [name, member] : members_) EXPECT_EQ(EndOf(name), "runs");
+}
+
+TEST_F(BootstrapTest, NamesAMemberThatWaitsBecauseItsListIsLonger) {
+  members_.at("a").initial.pop_back();
+  for (const char* backup : {"x", ""}) {
+    Restore("a", backup);
+    Restore("b", backup);
+    world_.RunFor(5'000'000);
+    members_.at("a").silent.clear();
+    world_.RunFor(5'000'000);
+    EXPECT_GT(members_.at("a").silent["b"], 10) << backup;
+    EXPECT_THAT(members_.at("a").bootstrap->ExplainWait(), HasSubstr("waits for b; it answers"));
+    Stop("a");
+    Stop("b");
+  }
 }
 
 TEST_F(BootstrapTest, AllMembersMustRestoreOrNone) {

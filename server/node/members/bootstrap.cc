@@ -26,6 +26,17 @@ Status RefuseEmptyMember(const MemberInfo& self, const MemberDescription& runnin
       " --peer-urls=" + url + endpoints + "`; then start keeld again with the same flags");
 }
 
+// Returns whether the other member has yet to take a step that this one has taken.
+bool IsBehind(const MemberDescription& other, const MemberDescription& self) {
+  return other.phase == MemberPhase::kNew &&
+         (self.phase != MemberPhase::kNew ||
+          (other.restore_point.empty() && !self.restore_point.empty()));
+}
+
+constexpr char kWhyBehind[] =
+    "it answers, but is still restoring or waits for another member: read its log, and check that "
+    "all members have the same --initial-cluster";
+
 }  // namespace
 
 MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self,
@@ -125,6 +136,11 @@ std::string Bootstrap::ExplainWait() const {
     missing.push_back(member.name + " at " + Join(member.peer_urls, ","));
   }
   const std::string start = "the new cluster has not started yet: member " + options_.name;
+  for (const auto& [name, reply] : replies_) {
+    if (missing.empty() && IsBehind(reply, DescribeSelf())) {
+      return start + " waits for " + name + "; " + kWhyBehind;
+    }
+  }
   if (missing.empty()) return start + " has found all other members, and is starting";
   return start + " waits for " + Join(missing, " and ") +
          "; a first start needs every member of --initial-cluster, so start the missing ones, or "
@@ -158,6 +174,9 @@ void Bootstrap::OnReply(const std::string& name, const Result<MemberDescription>
   replies_.erase(name);
   if (reply.ok()) {
     replies_.emplace(name, *reply);
+    if (options_.on_unresponsive && IsBehind(*reply, DescribeSelf())) {
+      options_.on_unresponsive(name, Unavailable(kWhyBehind));
+    }
   } else if (options_.on_unresponsive) {
     options_.on_unresponsive(name, reply.status());
   }

@@ -81,7 +81,7 @@ class Bootstrap {
     uint64_t retry_us = 200'000;
     MemberFiles* files = nullptr;
     MemberProber* member_prober = nullptr;
-    // Called on the node role when a member did not answer in this round, with the reason.
+    // Called on the node role with the reason when a member does not answer, or is a step behind.
     // Bootstrap asks that member again, and waits until all members have answered. May be null.
     std::function<void(const std::string& name, const Status& why)> on_unresponsive;
 

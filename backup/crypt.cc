@@ -150,8 +150,8 @@ Result<std::unique_ptr<Cipher>> OpenCipher(const CipherRequest& wanted) {
     return FailedPrecondition(
         wanted.file +
         " is not encrypted, although a key was given: somebody without the key may have put it "
-        "there. If you trust it, leave "
-        "out --key-file of keelctl");
+        "there, so keeld with --archive-key-file never accepts it. If you trust it, read or "
+        "restore it with keelctl, and leave out --key-file");
   }
   if (wanted.key.empty()) {
     return FailedPrecondition(wanted.file +

@@ -128,6 +128,9 @@ Status ErrnoStatus(int error_number, std::string_view context) {
   std::string message(context);
   // generic_category is safe on any thread, unlike strerror.
   message.append(": ").append(std::generic_category().message(error_number));
+  if (error_number == EROFS) {
+    message.append(" (check the mount; under systemd, add the directory to ReadWritePaths)");
+  }
   return {CodeOfErrno(error_number), std::move(message)};
 }
 

@@ -104,7 +104,8 @@ Result<std::string> AwsSettings::Endpoint(const std::string& service) const {
   const std::string region = Region();
   if (LowerCase(region).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") !=
       std::string::npos) {
-    return FailedPrecondition("invalid region: set AWS_REGION to a name such as eu-central-1");
+    return FailedPrecondition("invalid region \"" + region +
+                              "\": set AWS_REGION to a name such as eu-central-1");
   }
   std::string url = CustomEndpoint(service);
   if (url.empty()) {
@@ -112,13 +113,15 @@ Result<std::string> AwsSettings::Endpoint(const std::string& service) const {
            (region.starts_with("cn-") ? ".cn" : "");
   }
   while (url.ends_with('/')) url.pop_back();
-  // The message does not show the URL, because it may contain a password.
   if ((url.starts_with("http://") || url.starts_with("https://")) &&
       url.find_first_of("@?# ") == std::string::npos) {
     return url;
   }
-  return FailedPrecondition(
-      "invalid endpoint: set AWS_ENDPOINT_URL to http://HOST[:PORT] or https://HOST[:PORT]");
+  // A URL with one of these characters may contain a password.
+  const bool may_be_secret = url.find_first_of("@?") != std::string::npos;
+  return FailedPrecondition("invalid endpoint " +
+                            (may_be_secret ? "with an @ or a ?" : '"' + url + '"') +
+                            ": set AWS_ENDPOINT_URL to http://HOST[:PORT] or https://HOST[:PORT]");
 }
 
 }  // namespace keel::backup

@@ -183,16 +183,18 @@ class Restoration {
       KEEL_ASSIGN_OR_RETURN(const uint64_t whole_until_ms, WholeUntil(end));
       if (target.time_ms <= whole_until_ms) return {};
     }
+    const std::string use_latest =
+        "restore everything in the archive (keelctl: use --latest; keeld: remove --restore-to-time "
+        "and --restore-to-revision)";
     // The missing entries may have the same time in milliseconds as the last one.
     if (catalogue_.HasGapNote(end.index)) {
       return OutOfRange("the archive has a gap after " + at +
-                        ", and there is no base after it yet; choose a moment before it, or use "
-                        "--latest to restore everything in the archive");
+                        ", and there is no base after it yet; choose a moment before it, or " +
+                        use_latest);
     }
     if (target.kind == Target::Kind::kTime && target.time_ms <= replayed.time_ms) return {};
     return OutOfRange("the archive ends before the target, at " + at +
-                      (lost.empty() ? "" : " (" + lost + ")") +
-                      ": use --latest to restore everything in the archive");
+                      (lost.empty() ? "" : " (" + lost + ")") + ": " + use_latest);
   }
 
   Result<uint64_t> WholeUntil(const backup::ArchivePosition& end) {

@@ -109,12 +109,14 @@ TEST_F(AwsTest, TheMostSpecificEndpointCounts) {
   EXPECT_EQ(Load()->Endpoint("s3").value(), "http://all");
   variables_["AWS_ENDPOINT_URL_S3"] = "https://one:9000";
   EXPECT_EQ(Load()->Endpoint("s3").value(), "https://one:9000");
-  for (const char* wrong : {"one:9000", "http://id:hush@one"}) {
+  for (const char* wrong : {"one:9000", "http://id:hush@one", "http://one?token=hush"}) {
     variables_["AWS_ENDPOINT_URL_S3"] = wrong;
     const std::string error = Load()->Endpoint("s3").status().ToString();
     EXPECT_THAT(error, HasSubstr("AWS_ENDPOINT_URL"));
     EXPECT_THAT(error, testing::Not(HasSubstr("hush")));
   }
+  variables_["AWS_ENDPOINT_URL_S3"] = "https://one # a comment";
+  EXPECT_THAT(Load()->Endpoint("s3").status().ToString(), HasSubstr("\"https://one # a comment\""));
 }
 
 TEST_F(AwsTest, ReadsOnlyTheChosenProfile) {

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Follows docs/reference/recovery.md on real members after a damaged log, and after an entry that stops them.
+"""Follows docs/reference/recovery.md on real members after a damaged log, an entry that stops them, or a refused restore.
 
 Usage: ways_out_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
 """
 
 import re
+import secrets
 import shutil
 import sys
 
@@ -247,6 +248,52 @@ def an_entry_that_stops_all_members_is_named_and_voided(cluster):
         member.kill()
     with Cluster(cluster.program, nodes=1, starts=False) as restored:
         demand_void(restore_alone(restored, "restore", f"--archive={archive}", "--latest"))
+
+
+def make_key(cluster, name):
+    path = cluster.directory / name
+    path.touch(0o600)
+    path.write_text(secrets.token_hex(32), encoding="ascii")
+    return path
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_refused_restore_gives_advice_that_fits_keeld(cluster):
+    member, archive, key = cluster.members[0], cluster.directory / "archive", make_key(cluster, "key")
+    archive.mkdir()
+    cluster.extra += [f"--archive={archive}", f"--archive-key-file={key}"]
+
+    def write_and_destroy(name):
+        """Returns the folder of the cluster's archive."""
+        write(member, name)
+        wait_until_archived(cluster)
+        member.kill()
+        shutil.rmtree(member.data_dir)
+        return max(archive.glob("*/base-*"), key=lambda base: int(base.name.split("-")[3])).parent
+
+    cluster.start()
+    wait_until_archived(cluster)  # so that the first base is before the writes
+    write(member, "early", "late")
+    plain, sealed = (str(cluster.directory / name) for name in ("plain.keel", "sealed.keel"))
+    succeeds("snapshot", "save", plain, member=member)
+    succeeds("snapshot", "save", sealed, f"--key-file={key}", member=member)
+    first = write_and_destroy("last")
+    contains(start_refused(member, f"--restore-from={plain}"), "restore it with keelctl")
+    contains(start_refused(member, f"--restore-from={first}", "--restore-to-time=2200-01-01T00:00:00Z"), "remove --restore-to-time")
+
+    # The snapshot has revision 3, and is never restored.
+    cluster.start(f"--restore-from={first}", "--restore-to-revision=3")
+    second = write_and_destroy("second")
+    cluster.start(f"--restore-from={first}", "--restore-to-revision=4")
+    third = write_and_destroy("third")
+    refusal = start_refused(member, f"--restore-from={sealed}")
+    contains(refusal, f"the cluster {second.name} goes back to revision 3 ")
+    contains(refusal, f"the newest restored cluster is in {third}")
+
+    for segment in third.glob("segment-*"):
+        segment.unlink()
+    succeeds("archive", "status", str(third), f"--key-file={key}")
+    contains(keelctl("archive", "status", str(third), f"--key-file={make_key(cluster, 'wrong')}").stderr, "another key")
 
 
 if __name__ == "__main__":

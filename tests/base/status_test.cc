@@ -120,6 +120,7 @@ TEST(Status, SystemErrorsMapToStatusCodes) {
   EXPECT_EQ(ErrnoStatus(EAGAIN, "f").code(), Code::kUnavailable);
   EXPECT_EQ(ErrnoStatus(EPIPE, "f").code(), Code::kInternal);
   EXPECT_EQ(ErrnoStatus(ENOENT, "opening f").message(), "opening f: No such file or directory");
+  EXPECT_NE(ErrnoStatus(EROFS, "f").message().find("ReadWritePaths"), std::string_view::npos);
 }
 
 Status StopAt(const Status& step, int* steps_done) {

@@ -37,6 +37,7 @@ def all_commands_take_the_same_durations_and_moments(cluster):
     archive = cluster.directory / "archive"
     archive.mkdir()
     cluster.start(f"--archive={archive}")
+    wait_for("the archive has a base", lambda: list(archive.glob("*/base-*")))
     for ttl, seconds in (("30m", 1800), ("7d", 604800), ("60", 60)):
         contains(call(cluster, "lease", "grant", ttl).stdout, f"TTL({seconds}s)")
         call(cluster, "put", "draft", "x", "--ttl", ttl)

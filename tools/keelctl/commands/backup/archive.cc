@@ -6,6 +6,7 @@
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/retention.h"
 #include "backup/archive/verify.h"
+#include "backup/crypt.h"
 #include "backup/snapshot_reader.h"
 #include "base/timestamp.h"
 #include "net/io/system_clock.h"
@@ -95,6 +96,15 @@ Result<ArchiveReport> SurveyArchives(OpenArchive* named) {
   KEEL_ASSIGN_OR_RETURN(const auto tip, backup::ReadTip(named->store.get(), catalogue));
   const auto header = backup::ReadFileHeader(named->store.get(), catalogue.Newest()->name);
   if (!header.ok()) return header.status().WithContext(catalogue.Newest()->name);
+  // An archive without segments has not needed the key so far.
+  if (!named->key.empty()) {
+    const auto cipher = backup::OpenCipher({.file = catalogue.Newest()->name,
+                                            .key = named->key,
+                                            .is_encrypted = header->is_encrypted,
+                                            .salt = header->salt,
+                                            .key_check = header->key_check});
+    KEEL_RETURN_IF_ERROR(cipher.status());
+  }
   report.cluster_id = header->cluster_id;
   named->is_encrypted = header->is_encrypted;
   if (tip.has_value()) report.ApplyTip(*tip);

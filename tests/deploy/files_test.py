@@ -110,6 +110,32 @@ def only_the_peer_ca_of_keelctl_cert_signs_for_the_peer_port(keeld):
 
 
 @case
+def keelctl_cert_replaces_the_certificates_of_members_only_with_hosts(keeld):
+    with tempfile.TemporaryDirectory(prefix="keel_certs_") as name:
+        folder = pathlib.Path(name)
+
+        def cert(*flags, code=0):
+            ended, said = run(pathlib.Path(keeld).with_name("keelctl"), "cert", f"--dir={folder}", *flags)
+            equal(ended, code, said)
+            return said, {path.read_text() for pattern in ("server.*", "peer.*") for path in folder.glob(pattern)}
+        first = cert("--hosts=10.0.0.1", "--client=root")[1]
+        equal(cert("--client=billing")[1], first, "the files of the members")
+        equal(run("openssl", "verify", "-CAfile", folder / "ca.pem", folder / "billing.pem")[0], 0)
+        equal(cert("--hosts=10.0.0.1")[1] & first, set(), "files that were not renewed")
+        for file in ("ca.key", "ca.pem"):
+            (folder / file).unlink()
+            said = cert("--client=late", code=1)[0]
+            check(f"{file}: No such file" in said, said)
+
+
+@case
+def systemd_gives_up_only_after_wrong_flags(keeld):
+    unit = dict(re.findall(r"^(\w+)=(.*)", (DEPLOY / "keeld.service").read_text(), re.MULTILINE))
+    equal((unit["Restart"], unit["StartLimitIntervalSec"]), ("on-failure", "0"))
+    equal(unit["RestartPreventExitStatus"], str(run(keeld, "--no-such-flag")[0]))
+
+
+@case
 def prometheus_accepts_the_example_configuration(_keeld):
     example = re.search(r"```yaml\n(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)[1]
     with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:

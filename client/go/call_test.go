@@ -32,6 +32,7 @@ type fakeMember struct {
 	// put returns the error of each put, and watch serves each watch.
 	put   func(ctx context.Context) error
 	watch func(request *pb.WatchCreateRequest, stream grpc.ServerStream) error
+	txn   func(stream grpc.ServerStream) error
 	// These return the error of each login and of each revocation.
 	login, revoke func(ctx context.Context) error
 	// listed has the URLs in the member list.
@@ -84,6 +85,8 @@ func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 		if err := f.login(stream.Context()); err != nil {
 			return err
 		}
+	case "/etcdserverpb.KV/Txn":
+		return f.txn(stream)
 	case methodGrant.path:
 		return stream.SendMsg(&pb.LeaseGrantResponse{Header: header, ID: 7, TTL: 3600})
 	case methodRevoke.path:
@@ -309,6 +312,21 @@ func TestTooManyWrongPasswordsDenyACallButDoNotEndAWatch(t *testing.T) {
 	_, err := client.Get(background, "key")
 	failsWith(t, err, ErrPermissionDenied)
 	_, err = client.Watch(background, Key("key"), FromRevision(1), Brief())
+	succeeds(t, err)
+}
+
+func TestAWaiterForALockOutlastsTooManyWrongPasswords(t *testing.T) {
+	// The waiter joins the queue, and its token is refused when it looks for the key before its own.
+	refuse := failWith(nil, errOldToken)
+	txn := func(stream grpc.ServerStream) error {
+		if err := refuse(stream.Context()); err != nil {
+			return err
+		}
+		none := &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: &pb.RangeResponse{}}}
+		return stream.SendMsg(&pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 2}, Succeeded: true, Responses: []*pb.ResponseOp{none}})
+	}
+	member := (&fakeMember{login: failWith(nil, errGuessing), txn: txn, revoke: failWith(errNoSuchLease)}).start(t)
+	_, err := newClient(t, Config{Endpoints: []string{member.address}, User: "ann"}).Lock(background, "door", time.Hour)
 	succeeds(t, err)
 }
 

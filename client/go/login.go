@@ -45,7 +45,11 @@ func (l *login) await(ctx context.Context) error {
 
 // maySucceedLater reports whether a login has failed before a member has checked its password.
 func maySucceedLater(err error) bool {
-	return err != nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTLS) || strings.Contains(err.Error(), tooManyLogins))
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTLS) || isUncheckedLogin(err)
+}
+
+func isUncheckedLogin(err error) bool {
+	return err != nil && strings.Contains(err.Error(), tooManyLogins)
 }
 
 // expire notes that a member has refused a token, and reports whether that was still in use.

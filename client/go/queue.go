@@ -105,6 +105,10 @@ func (q *queue) wait(ctx context.Context, p *place) error {
 		youngestBefore.KeysOnly, youngestBefore.MaxCreateRevision = true, p.revision-1
 		seen, err := q.client.Commit(ctx, Txn{If: []Condition{p.Held()}, Then: []Op{opRange(youngestBefore)}})
 		switch {
+		case isUncheckedLogin(err) && p.Err() == nil:
+			// Somebody else's wrong passwords must not cost a waiter its place.
+			q.client.tasks.sleep(ctx, backoffMax)
+			continue
 		case err != nil:
 			return err
 		case !seen.Succeeded:

@@ -160,6 +160,7 @@ class ReleasesTest(unittest.TestCase):
                 lambda: client.load_config("a/", Database()),
                 lambda: client.load_config("a/", dict, check=check),
                 lambda: client.load_config("a/", dict, labels={"a": 1}),
+                lambda: client.load_config("__keel/instances/", dict, allow_empty=True),
                 lambda: client.register("a/b", "x:1"),
                 lambda: client.register("a", ""),
                 lambda: client.register("a", "x:1", weight=10_001),

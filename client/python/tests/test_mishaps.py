@@ -1,5 +1,6 @@
 """Tests interrupts, refusals and other rare events, by causing each at an exact moment."""
 
+import asyncio
 import concurrent.futures
 import functools
 import threading
@@ -9,6 +10,8 @@ from servers import KEELD, Cluster, ServerTest, wait_for
 
 import keel
 from keel._core import transport
+from keel._core.failure import Failure
+from keel._core.leases import LeaseKeeper
 from keel._core.session import Session
 
 
@@ -150,6 +153,42 @@ class MishapsTest(ServerTest):
                     return "too many wrong passwords" in str(caught.exception)
 
                 wait_for("the member stops checking", is_refused_unchecked, pause_s=0)
+
+    def test_a_watch_outlasts_too_many_wrong_passwords(self):
+        revision = self.client.put("a", "seen")
+        login = self.client._store.engine.login
+        text = "etcdserver: too many wrong passwords: try again in a second"
+        refusals = [Failure("RESOURCE_EXHAUSTED", text).to_error() for _ in range(3)]
+
+        async def log_in():
+            if refusals:
+                raise refusals.pop()
+            login.is_needed = False
+
+        login.task, login.is_needed = mock.Mock(join=log_in), True
+        with self.client.watch("a", start=revision) as watch:
+            self.assertEqual(next(watch).value, "seen")
+
+    def test_a_client_that_is_being_closed_joins_no_queue(self):
+        revoke, has_tried = LeaseKeeper.try_to_revoke, threading.Event()
+
+        async def revoke_late(keeper, timeout_s):
+            while not has_tried.is_set():
+                await asyncio.sleep(0.01)
+            await revoke(keeper, timeout_s)
+
+        client = keel.Client(self.member.endpoint)
+        client.lease(3600)
+        engine = client._store.engine
+        with mock.patch.object(LeaseKeeper, "try_to_revoke", revoke_late):
+            engine.post(engine.close)
+            try:
+                wait_for("it is being closed", lambda: engine.is_closing)
+                self.assertRaises(keel.ClosedError, client.lock, "l", ttl=3600)
+            finally:
+                has_tried.set()
+                client.close()
+        self.assertEqual(list(self.client.scan("l/")), [])
 
     def test_a_waiter_that_loses_its_lease_queues_again(self):
         def keys():

@@ -44,7 +44,8 @@ class LeaseKeeper:
             if not keeper._is_gone and keeper._left_s() > 0:
                 break
             timeout_s = max(_RETRY_S, timeout_s - (time.monotonic() - began))
-        if not engine.post(keeper._start):
+        # Closing has already revoked the leases, and would miss this one.
+        if engine.is_closing or not engine.post(keeper._start):
             raise engine.closed_error()
         return keeper
 

@@ -164,6 +164,12 @@ class WatchStream:
             try:
                 await self._engine.prepare()
             except KeelError as error:
+                # The member has not checked the password, so the next login may succeed.
+                if "too many wrong passwords" in str(error):
+                    self._engine.last_failure = f"the login: {error}"
+                    await asyncio.sleep(backoff_s(self._failures))
+                    self._failures += 1
+                    continue
                 self.fail_all(error)
             if not self._subscriptions:
                 break

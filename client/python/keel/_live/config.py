@@ -129,6 +129,9 @@ class ConfigJob(Job):
         self._prefix = to_bytes(prefix)
         if not self._prefix.endswith(b"/"):
             raise InvalidArgumentError(f'invalid prefix {prefix!r}: want a final /, as in "shop/"')
+        # A config that contains its own reports would change with each of them.
+        if self._prefix.startswith(b"__keel/"):
+            raise InvalidArgumentError(f"invalid prefix {prefix!r}: Keel itself uses __keel/")
         tree.check_type(type)
         super().__init__(store, f"the config {decode_key(self._prefix)!r}")
         self._type, self._allows_empty = type, allow_empty

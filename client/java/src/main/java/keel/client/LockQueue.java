@@ -4,6 +4,8 @@ import com.google.protobuf.ByteString;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.Optional;
+import java.util.concurrent.locks.LockSupport;
+import keel.client.internal.Dispatcher;
 import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
@@ -14,6 +16,7 @@ import keel.client.internal.etcdserverpb.RangeRequest;
 final class LockQueue {
   // A waiting client watches only the key before its own, so it checks its own key this often.
   private static final long CHECK_INTERVAL_US = 3_000_000;
+  private static final Duration LOGIN_PAUSE = Duration.ofMillis(500);
 
   private final Caller caller;
   private final CharSequence name;
@@ -90,7 +93,17 @@ final class LockQueue {
             .build();
     Txn poll = Txn.of(Op.read(previous), Op.get(key));
     while (true) {
-      TxnResult seen = caller.call(Operation.commit(caller.values(), poll));
+      TxnResult seen;
+      try {
+        seen = caller.call(Operation.commit(caller.values(), poll));
+      } catch (KeelException.Denied e) {
+        // Somebody else's wrong passwords must not cost a waiter its place.
+        if (!Dispatcher.isUncheckedLogin(e) || !lease.isAlive() || Time.nowUs() >= deadlineUs) {
+          throw e;
+        }
+        LockSupport.parkNanos(LOGIN_PAUSE.toNanos());
+        continue;
+      }
       if (!lease.isAlive()
           || seen.get(1).filter(own -> own.createRevision() == revision).isEmpty()) {
         throw new KeelException.LeaseNotFound("the lease was lost while waiting");

@@ -15,12 +15,14 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import keel.client.config.ConfigOptions;
 import keel.client.config.RawConfig;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
 import keel.client.internal.etcdserverpb.LeaseGrantResponse;
 import keel.client.internal.etcdserverpb.LeaseRevokeRequest;
 import keel.client.internal.etcdserverpb.PutResponse;
 import keel.client.internal.etcdserverpb.ResponseHeader;
+import keel.client.internal.etcdserverpb.TxnResponse;
 import keel.client.internal.etcdserverpb.WatchRequest;
 import keel.client.internal.etcdserverpb.WatchResponse;
 import org.junit.jupiter.api.AfterEach;
@@ -32,6 +34,8 @@ import org.junit.jupiter.api.Timeout;
 class RetriesTest {
   private static final String TIMED_OUT = "etcdserver: request timed out";
   private static final String NO_SESSION = "etcdserver: session not found";
+  private static final String OLD_TOKEN = "etcdserver: invalid auth token";
+  private static final String GUESSING = "etcdserver: too many wrong passwords: try again";
   private static final PutResponse DONE = PutResponse.getDefaultInstance();
 
   private final FakeMember member = new FakeMember();
@@ -120,6 +124,49 @@ class RetriesTest {
       member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, text);
       assertFails(KeelException.Denied.class, get);
     }
+  }
+
+  @Test
+  void aWatchOutlastsTooManyWrongPasswords() throws Exception {
+    try (KeelClient user = member.builder().login("ann", "right").build()) {
+      var opening = user.async().watch(Range.prefix(""));
+      member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("a").build());
+      var stream = member.next("Watch");
+      stream.send(WatchResponse.newBuilder().setCreated(true).build());
+      try (Watch<Event> watch = opening.join()) {
+        stream.fail(Status.UNAUTHENTICATED, OLD_TOKEN);
+        member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, GUESSING);
+        member.next("Authenticate").fail(Status.INVALID_ARGUMENT, "authentication failed");
+        var error = assertThrows(KeelException.Denied.class, watch.iterator()::hasNext);
+        assertTrue(error.getMessage().contains("authentication failed"));
+      }
+    }
+  }
+
+  @Test
+  void aWaiterForALockOutlastsTooManyWrongPasswords() throws Exception {
+    try (KeelClient user = member.builder().login("ann", "right").build()) {
+      var locking = CompletableFuture.runAsync(() -> user.lock("l", Duration.ofMinutes(10)));
+      member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("a").build());
+      member.next("LeaseGrant").reply(LeaseGrantResponse.newBuilder().setID(7).setTTL(600).build());
+      var seen = TxnResponse.newBuilder().setSucceeded(true);
+      seen.getHeaderBuilder().setRevision(2);
+      seen.addResponsesBuilder().getResponseRangeBuilder();
+      member.next("Txn").reply(seen.build());
+      member.next("Txn").fail(Status.UNAUTHENTICATED, OLD_TOKEN);
+      member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, GUESSING);
+      member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("b").build());
+      seen.addResponsesBuilder().getResponseRangeBuilder().addKvsBuilder().setCreateRevision(2);
+      member.next("Txn").reply(seen.build());
+      locking.join();
+    }
+  }
+
+  @Test
+  void aConfigMustNotContainItsOwnReports() {
+    assertThrows(
+        KeelException.InvalidArgument.class,
+        () -> keel.loadConfig("__keel/instances/", ConfigOptions.of(RawConfig.class).allowEmpty()));
   }
 
   @Test

@@ -69,6 +69,11 @@ public final class LiveConfig<T> implements AutoCloseable {
       throw new KeelException.InvalidArgument(
           "invalid prefix \"" + prefix + "\" of a config: it must end in /, as in shop/");
     }
+    // A config that contains its own reports would change with each of them.
+    if (prefix.startsWith("__keel/")) {
+      throw new KeelException.InvalidArgument(
+          "invalid prefix \"" + prefix + "\" of a config: Keel itself uses __keel/");
+    }
     this.keel = keel;
     this.prefix = prefix;
     identity = Identity.of(options, System.getenv());

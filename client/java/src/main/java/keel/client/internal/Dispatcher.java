@@ -161,6 +161,11 @@ public final class Dispatcher {
     return error.getCause() instanceof TimeoutException;
   }
 
+  /** Returns whether a member has refused the login without checking the password. */
+  public static boolean isUncheckedLogin(KeelException error) {
+    return error.getMessage().contains("too many wrong passwords");
+  }
+
   /** Starts a call of the client itself, and passes either its reply or its error. */
   <T> void submitOwn(Request request, Parser<T> parser, BiConsumer<T, KeelException> then) {
     submitOwn(request, timeoutUs, parser, then);

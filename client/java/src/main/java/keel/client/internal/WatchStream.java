@@ -142,7 +142,9 @@ public final class WatchStream implements Dispatcher.Task {
   private void onLogin(KeelException error) {
     if (error == null) {
       open();
-    } else if (isEstablished && !(error instanceof KeelException.Denied)) {
+    } else if (error instanceof KeelException.Denied
+        ? Dispatcher.isUncheckedLogin(error)
+        : isEstablished) {
       reopen();
     } else {
       fail(error);

@@ -1,7 +1,10 @@
 // Tests that wrong settings fail early, and that a client which has reached a member is patient.
 #include <gtest/gtest.h>
 
+#include <array>
 #include <atomic>
+#include <chrono>
+#include <future>
 
 #include "keel/kv.h"
 #include "keel/watch.h"
@@ -75,6 +78,39 @@ TEST(FirstContact, AWatchOutlastsALoginThatTimesOut) {
     EXPECT_EQ(Kv(&client).Get("k").status().code(), Code::kDeadlineExceeded);
   }
   EXPECT_TRUE(watcher.status().ok()) << watcher.status();
+}
+
+TEST(FirstContact, AnAdvertisedAddressThatLeadsToAnotherClusterGetsNoCalls) {
+  constexpr const char* kStatusMethod = "/etcdserverpb.Maintenance/Status";
+  constexpr size_t kStranger = 1;
+  FakeMembers members(3);
+  members.Serve(kRangeMethod, [](const ReceivedRequest&) { return FakeMembers::Answer{}; });
+  members.Serve(kStatusMethod, [](const ReceivedRequest& received) {
+    etcdserverpb::StatusResponse response;
+    if (received.member == kStranger) response.mutable_header()->set_cluster_id(7);
+    return FakeMembers::Answer{.message = response.SerializeAsString()};
+  });
+  const Client client(members.ClientOptions());
+  std::array<int, 3> reads{};
+  while (reads[2] < 3) {
+    ASSERT_TRUE(Kv(&client).Get("k").ok());
+    ++reads.at(members.RequestsTo(kRangeMethod).back().member);
+  }
+  EXPECT_EQ(reads[kStranger], 0);
+}
+
+TEST(FirstContact, ACallEndsAlthoughAWatchKeepsLookingForAMember) {
+  FakeMembers members(2);
+  members.SetDown(0, true);
+  members.SetFault(1, FakeMembers::Fault::kFrozen);
+  Options options = members.ClientOptions();
+  options.endpoints.push_back(FakeMembers::NameOf(1));
+  options.balance = Balance::kPickFirst;
+  const Client client(options);
+  const Watcher watcher(&client, {.range = KeyRange::All()});
+  std::future<Status> read = BeginWithTimeout(client, Milliseconds(50), /*puts=*/false);
+  ASSERT_EQ(read.wait_for(std::chrono::seconds(30)), std::future_status::ready);
+  EXPECT_EQ(read.get().code(), Code::kDeadlineExceeded);
 }
 
 }  // namespace

@@ -199,6 +199,7 @@ TEST_F(PoolOfThree, FollowsTheMemberListOfTheCluster) {
   options_.endpoints = {"a:1"};
   Fill();
   pool_->SetListed({"http://a:1", "http://d:1"});
+  pool_->Add("d:1")->verified = true;
   EXPECT_EQ(Spread({}, 4), (std::map<std::string, int>{{"a:1", 2}, {"d:1", 2}}));
   pool_->SetListed({"http://a:1"});
   EXPECT_EQ(Spread({}, 4), (std::map<std::string, int>{{"a:1", 4}}));

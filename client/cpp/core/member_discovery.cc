@@ -49,13 +49,14 @@ void MemberDiscovery::Round() {
   last_round_us_ = environment_.clock->MonotonicUs();
   again_ = false;
   listed_ = false;
+  has_voter_ = false;
   leader_term_ = 0;
   failures_.clear();
   second_best_ = nullptr;
   // Endpoints that are added during this round are queried in the next one.
   std::vector<EndpointPool::Endpoint*> all;
   for (const auto& endpoint : environment_.pool->endpoints()) {
-    if (endpoint->IsCandidate()) all.push_back(endpoint.get());
+    if (endpoint->seed || endpoint->listed) all.push_back(endpoint.get());
   }
   running_ = all.size();
   for (EndpointPool::Endpoint* const endpoint : all) RequestStatus(endpoint);
@@ -78,9 +79,12 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
                                const net::UnaryResult& result) {
   EndpointPool* const pool = environment_.pool;
   etcdserverpb::StatusResponse status;
+  const bool has_status = result.status.ok() && status.ParseFromString(result.response);
+  if (has_status && status.header().cluster_id() == cluster_id_) endpoint->verified = true;
+  if (!endpoint->IsCandidate()) return;
   endpoint->refuses_tls = IsTlsRefusal(result.status);
   if (IsReplyOfMember(result.status)) pool->OnContact();
-  if (!result.status.ok() || !status.ParseFromString(result.response)) {
+  if (!has_status) {
     failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
                  std::string(result.status.message());
     if (result.status.code() == Code::kUnavailable ||
@@ -105,7 +109,9 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   endpoint->member = NodeId(status.header().member_id());
   endpoint->learner = status.islearner();
   endpoint->leaderless_at_us = status.leader() == 0 ? began_us + took_us : 0;
-  if (status.leader() == 0 || status.islearner() || endpoint->silent) {
+  const bool is_suitable = status.leader() != 0 && !status.islearner() && !endpoint->silent;
+  has_voter_ = has_voter_ || is_suitable;
+  if (!is_suitable) {
     second_best_ = endpoint;
   } else if (environment_.picks_first && pool->first() == nullptr) {
     pool->SetFirst(endpoint);
@@ -134,6 +140,7 @@ void MemberDiscovery::RequestMemberList(EndpointPool::Endpoint* endpoint) {
                      for (const auto& member : list.members()) {
                        for (const auto& url : member.clienturls()) addresses.push_back(url);
                      }
+                     cluster_id_ = list.header().cluster_id();
                      environment_.pool->SetListed(addresses);
                    }
                    OnAnswer();
@@ -150,8 +157,11 @@ void MemberDiscovery::OnAnswer() {
   running_ = strangers.size();
   for (EndpointPool::Endpoint* const endpoint : strangers) RequestStatus(endpoint);
   if (running_ > 0) return;
-  if (again_) return RefreshSoon();
+  // The waiting calls have no timers, and a watch asks for further rounds throughout an outage. So
+  // the calls wait for the next round only if this one has found a suitable member.
+  if (again_ && has_voter_) return RefreshSoon();
   if (environment_.picks_first && environment_.pool->first() == nullptr) PickSecondBest();
+  if (again_) RefreshSoon();
 }
 
 // Uses this member only for the calls that are waiting now, because it refuses most calls.

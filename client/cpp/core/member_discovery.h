@@ -57,7 +57,9 @@ class MemberDiscovery {
   uint64_t running_ = 0;  // running calls of this round
   uint64_t last_round_us_ = 0;
   bool again_ = false;
-  bool listed_ = false;  // this round has requested the member list
+  bool listed_ = false;      // this round has requested the member list
+  bool has_voter_ = false;   // a voter that knows a leader has replied in this round
+  uint64_t cluster_id_ = 0;  // of the last member list
   uint64_t leader_term_ = 0;
   // A learner, or a member that knows no leader, that has replied in this round.
   EndpointPool::Endpoint* second_best_ = nullptr;

@@ -57,6 +57,9 @@ class EndpointPool {
     // list them.
     bool seed = false;
     bool listed = false;
+    // It has named the id of the cluster that lists it. A member may advertise an address, such as
+    // localhost, that leads to another cluster here.
+    bool verified = false;
     // MemberDiscovery has requested its status.
     bool status_requested = false;
     uint32_t weight = 1;
@@ -74,7 +77,7 @@ class EndpointPool {
     uint64_t upload_bytes = 0;
 
     // Returns whether calls may go to it if any member can serve them.
-    [[nodiscard]] bool IsCandidate() const { return seed || listed; }
+    [[nodiscard]] bool IsCandidate() const { return seed || (listed && verified); }
   };
 
   struct Environment {

@@ -42,6 +42,10 @@ void Pages::Fetch() {
   }
   GetRequest request = request_;
   if (left_ != 0) request.limit = std::min(left_, request.limit);
+  // In a view, a range from "\0" includes the empty key, so the page after that key has it again.
+  const bool repeats_empty_key = count_ != 0 && request.order != GetRequest::Order::kDescend &&
+                                 request.range.begin == KeyRange::All().begin;
+  if (repeats_empty_key) ++request.limit;
   Result<GetResult> page = kv_.Get(std::move(request));
   if (!page.ok()) {
     status_ = page.status();
@@ -49,6 +53,8 @@ void Pages::Fetch() {
     return;
   }
   page_ = std::move(*page);
+  if (repeats_empty_key)
+    std::erase_if(page_.kvs, [](const KeyValue& kv) { return kv.key.empty(); });
   if (count_ == 0) {
     count_ = page_.count;
     if (request_.revision.IsNone()) request_.revision = page_.header.revision;

@@ -111,6 +111,16 @@ TEST_F(Live, ListReadsAllPagesAtOneRevision) {
   EXPECT_EQ(limited, 130);
 }
 
+TEST_F(Live, ListGoesPastAKeyThatIsThePrefixOfTheView) {
+  const Kv kv = MakeKv();
+  for (const char* const key : {"", "a", "b"}) ASSERT_TRUE(kv.Put(key, "v").ok());
+  std::vector<std::string> keys;
+  for (const KeyValue& each : kv.List({.range = KeyRange::All(), .limit = 5}, 1)) {
+    keys.push_back(each.key);
+  }
+  EXPECT_EQ(keys, (std::vector<std::string>{"", "a", "b"}));
+}
+
 TEST_F(Live, TransactionsCanCompareAndBeNested) {
   const Kv kv = MakeKv();
   ASSERT_TRUE(kv.Put("stock", "7").ok());
@@ -387,6 +397,7 @@ TEST_F(Live, ReturnsResultsThroughFuturesAndCallbacks) {
 
 boost::asio::awaitable<void> CountUp(Kv kv, int* done) {
   for (int i = 0; i < 20; ++i) {
+    // NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): the analyzer does not know coroutines.
     const Result<PutResult> put = co_await kv.Put("a", std::to_string(i), use_awaitable);
     EXPECT_TRUE(put.ok()) << put.status();
     ++*done;

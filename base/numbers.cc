@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <utility>
 
 namespace keel {
@@ -34,7 +35,7 @@ std::optional<uint64_t> ParseDurationNs(std::string_view text) {
     text.remove_prefix(end);
   }
   if (total_ns > static_cast<double>(INT64_MAX)) return std::nullopt;
-  return static_cast<uint64_t>(total_ns + 0.5);
+  return static_cast<uint64_t>(std::round(total_ns));
 }
 
 std::string HexNumber(uint64_t number) {

@@ -47,6 +47,7 @@ class OnceCallback {
     return *this;
   }
   ~OnceCallback() {
+    // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): each constructor sets it.
     if (operations_ != nullptr) operations_->move(storage_, nullptr);
   }
 
@@ -61,6 +62,7 @@ class OnceCallback {
   static constexpr size_t kStorageBytes = 3 * sizeof(void*);
   template <class Function>
   static constexpr bool kFits =
+      // NOLINTNEXTLINE(misc-redundant-expression): only for some functions are both tests the same.
       sizeof(Function) <= kStorageBytes &&
       alignof(Function) <= alignof(void*) && std::is_nothrow_move_constructible_v<Function>;
 

@@ -43,6 +43,7 @@ class [[nodiscard]] Result {
   Result& operator=(const Result&) = default;
   ~Result() = default;
 
+  // NOLINTNEXTLINE(performance-noexcept-move-constructor): that depends on T.
   Result(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T>)
       : state_(Take(std::move(other))) {}
 

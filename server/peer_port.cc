@@ -20,7 +20,7 @@ PeerPort::~PeerPort() { node_ = nullptr; }
 Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
   peers::TransportOptions options;
   options.listen = MergeTls(config_.peer_addresses);
-  options.tls = std::move(tls);
+  options.tls = tls;
   options.peer_urls = config_.initial_advertise_peer_urls;
   options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
   options.seed = seed;

@@ -74,10 +74,11 @@ Status Log::MakeDurable(const RecoveredSegment& newest) {
   KEEL_ASSIGN_OR_RETURN(const auto found,
                         files_->OpenReadable(newest.path, AccessPattern::kSequential));
   KEEL_ASSIGN_OR_RETURN(const size_t count, found->ReadAt(offset, bytes));
-  if (count != bytes.size())
+  if (count != bytes.size()) {
     return DataLoss(
         newest.path +
         " became shorter after it was read: make sure that no other process uses the directory");
+  }
   KEEL_ASSIGN_OR_RETURN(const auto file, files_->OpenWritable(newest.path, OpenMode::kExisting));
   const std::string_view piece = bytes;
   if (!bytes.empty()) KEEL_RETURN_IF_ERROR(file->WriteAt(offset, {&piece, 1}));

@@ -114,9 +114,10 @@ VoteFile::~VoteFile() = default;
 
 Result<std::unique_ptr<VoteFile>> VoteFile::Create(FileSystem* files, const Options& options) {
   KEEL_ASSIGN_OR_RETURN(const bool exists, files->Exists(options.path));
-  if (exists)
+  if (exists) {
     return AlreadyExists(options.path +
                          ": the file exists, so this member has started before: open it instead");
+  }
   // The file has a temporary name until it is complete, so that every vote file has a valid slot.
   const std::string draft = options.path + ".new";
   KEEL_ASSIGN_OR_RETURN(auto file, files->OpenWritable(draft, OpenMode::kCreateOrEmpty));

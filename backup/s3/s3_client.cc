@@ -200,9 +200,10 @@ Result<HttpReply> S3Client::Send(const S3Request& request) {
                    : request.is_slow  ? kSlowStallS
                                       : kStallS * std::min(attempt, 4);
     // The kernel takes some megabytes at once, and a slow link then sends them without any sign.
-    if (attempt > 1)
+    if (attempt > 1) {
       http.stall_s +=
           static_cast<long>(std::min(request.body.size(), kSocketBufferBytes) / kSlowBytesPerS);
+    }
     Result<HttpReply> reply = SendOnce(request, http);
     const Code code = reply.status().code();
     if (reply.ok() || code == Code::kCancelled) return reply;

@@ -287,9 +287,10 @@ Result<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const std::string& path)
   while (true) {
     KEEL_ASSIGN_OR_RETURN(PosixFile file, PosixFile::Open(path, {.flags = O_RDWR | O_CREAT}));
     if (::flock(file.descriptor(), LOCK_EX | LOCK_NB) != 0) {
-      if (errno == EWOULDBLOCK)
+      if (errno == EWOULDBLOCK) {
         return Unavailable("lock " + path +
                            ": another process holds it; stop that process or choose another path");
+      }
       return file.Failure("lock");
     }
     // The previous holder may have renamed or removed the file after it was opened here. A lock on

@@ -109,19 +109,19 @@ Result<Value> EdnReader::ReadCharacter() {
   Value value;
   value.kind = ValueKind::kCharacter;
   value.text = name;
-  if (name == "newline")
+  if (name == "newline") {
     value.text = "\n";
-  else if (name == "return")
+  } else if (name == "return") {
     value.text = "\r";
-  else if (name == "space")
+  } else if (name == "space") {
     value.text = " ";
-  else if (name == "tab")
+  } else if (name == "tab") {
     value.text = "\t";
-  else if (name == "formfeed")
+  } else if (name == "formfeed") {
     value.text = "\f";
-  else if (name == "backspace")
+  } else if (name == "backspace") {
     value.text = "\b";
-  else if (name.size() == 5 && name[0] == 'u') {
+  } else if (name.size() == 5 && name[0] == 'u') {
     const int32_t code = ParseHex(name.substr(1));
     if (code < 0) return ErrorAt(start, "\\u needs four hexadecimal digits");
     value.text.clear();

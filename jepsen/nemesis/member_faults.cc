@@ -85,7 +85,8 @@ class Replacement {
     const auto write = [&] {
       return Change<etcdserverpb::PutResponse>("/etcdserverpb.KV/Put", put).ok();
     };
-    return write() && write();
+    if (!write()) return false;
+    return write();
   }
 
   // Sends the change to the node that has just confirmed the member list, because that node can

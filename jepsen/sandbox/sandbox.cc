@@ -277,9 +277,10 @@ Status Sandbox::StartMembers(const Ends& members) {
     if (started.ok()) started = cluster_->StartNode(node);
     if (started.ok()) started = cluster_->AwaitPort(node);
     // The code must not be kNotYet, because the command has had an effect.
-    if (!started.ok())
+    if (!started.ok()) {
       return Internal("cannot start " + cluster_->NameOf(node) + ": " +
                       std::string(started.message()));
+    }
   }
   return {};
 }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/check.h"
 #include "kv/read/key_blocks.h"
 #include "kv/read/read_view.h"
 
@@ -154,6 +155,7 @@ void VersionIterator::StopFillingCache() {
 }
 
 void VersionIterator::ReadAhead() {
+  KEEL_CHECK(view_ != nullptr);
   read_ahead_keys_ = std::min(2 * read_ahead_keys_, kReadAheadKeysMax);
   VersionIterator ahead(*view_, Bounds{prefix_, records_.end}, at_, /*fill_cache=*/true);
   for (size_t bytes = 0;

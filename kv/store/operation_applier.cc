@@ -248,6 +248,7 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
   }
   PutOp* const completed = NeedsCompletion(op) ? &completed_puts_.emplace_back(op) : nullptr;
   if (op.sets_deadline()) {
+    KEEL_CHECK(completed != nullptr);
     completed->expires_at_ms = std::max(op.expires_at_ms, parts_.now_ms + op.ttl_ms);
   }
   if (op.ignore_value || op.ignore_lease) {

@@ -22,9 +22,10 @@ std::string_view View(boost::beast::string_view text) { return {text.data(), tex
 
 // Returns the reason for closing that belongs to the status of a refused request.
 Session::Cut CutOf(int status) {
-  if (status == 408)
+  if (status == 408) {
     return {.word = close_reasons::kRequestTimeout,
             .detail = "the client did not finish a request in time"};
+  }
   if (status == 413) return {.word = close_reasons::kRequestTooLarge, .detail = "the body"};
   if (status == 431)
     return {.word = close_reasons::kRequestTooLarge, .detail = "the header fields"};

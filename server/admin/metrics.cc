@@ -188,9 +188,10 @@ void Metrics::AddTo(net::MethodTable* table, Executor* client_thread) {
   table->AddUnary("/keel.api.Metrics/Get", [this, client_thread, unread](net::ServerCall call,
                                                                          const net::CallContext&,
                                                                          std::string_view) {
-    if (!unread->TryAdd(call))
+    if (!unread->TryAdd(call)) {
       return call.Finish(
           ResourceExhausted("too many requests for metrics: read the earlier replies first"));
+    }
     Request(client_thread, [call](const Printed& page) { call.Reply(page.message); });
   });
 }

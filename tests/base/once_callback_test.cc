@@ -10,6 +10,9 @@
 namespace keel {
 namespace {
 
+// Some of these tests check what is left after a move.
+// NOLINTBEGIN(bugprone-use-after-move, clang-analyzer-cplusplus.Move)
+
 TEST(Task, RunsItsWorkOnce) {
   int runs = 0;
   Task task = [&runs] { ++runs; };
@@ -92,6 +95,8 @@ TEST(OnceCallbackDeathTest, CallingAnEmptyCallbackIsABug) {
   std::move(task)();
   EXPECT_DEATH(std::move(task)(), "an empty callback was called");
 }
+
+// NOLINTEND(bugprone-use-after-move, clang-analyzer-cplusplus.Move)
 
 }  // namespace
 }  // namespace keel

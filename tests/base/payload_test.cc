@@ -19,6 +19,7 @@ TEST(Payload, DefaultPayloadIsEmpty) {
 TEST(Payload, CopiesShareTheirBytes) {
   // A long string, which is not stored inside the string object.
   const Payload payload = Payload::Of(std::string(100, 'k'));
+  // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): the copy is what is tested.
   const Payload copy = payload;
   EXPECT_EQ(copy.view().data(), payload.view().data());
   EXPECT_EQ(copy.size(), 100u);

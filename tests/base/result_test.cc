@@ -10,6 +10,9 @@
 namespace keel {
 namespace {
 
+// Some of these tests check what is left after a move.
+// NOLINTBEGIN(bugprone-use-after-move, clang-analyzer-cplusplus.Move)
+
 Result<std::string> NameIf(bool known) {
   if (known) return "keel";
   return NotFound("no name");
@@ -116,6 +119,8 @@ TEST(Result, AssignOrReturnAssignsTheValueOrReturnsTheError) {
   EXPECT_EQ(*UnboxedLength(true), 4u);
   EXPECT_EQ(UnboxedLength(false).status(), NotFound("no name"));
 }
+
+// NOLINTEND(bugprone-use-after-move, clang-analyzer-cplusplus.Move)
 
 }  // namespace
 }  // namespace keel

@@ -10,6 +10,9 @@
 namespace keel {
 namespace {
 
+// Some of these tests check what is left after a move.
+// NOLINTBEGIN(bugprone-use-after-move, clang-analyzer-cplusplus.Move)
+
 TEST(Status, OkStatusHasTheSizeOfAPointer) {
   const Status status;
   EXPECT_TRUE(status.ok());
@@ -136,6 +139,8 @@ TEST(Status, ReturnIfErrorReturnsOnlyForAnError) {
   EXPECT_EQ(StopAt(Aborted("m"), &steps_done), Aborted("m"));
   EXPECT_EQ(steps_done, 1);
 }
+
+// NOLINTEND(bugprone-use-after-move, clang-analyzer-cplusplus.Move)
 
 }  // namespace
 }  // namespace keel

@@ -150,6 +150,7 @@ BENCHMARK(Heartbeat);
 void FindTermInALogOfManyElections(benchmark::State& state) {
   Log log;
   const uint64_t terms = static_cast<uint64_t>(state.range(0));
+  KEEL_CHECK(4 * terms > 0);
   for (uint64_t index = 1; index <= 4 * terms; ++index) {
     log.Append({.term = Term(1 + index / 4), .index = Index(index)});
     log.Evict(Index(index), 0);

@@ -457,7 +457,8 @@ TEST_F(Transactions, OnlyEtcdLimitsTheLengthOfAListAndRefusesTtls) {
 TEST(RefusedCertificate, FailsACallAndAWatchWithoutATimeout) {
   Options options = LiveOptions();
   options.timeout = Milliseconds(0);
-  options.tls = TlsOptions{.trusted_ca_file = std::getenv("KEEL_CA")};
+  const char* const ca = std::getenv("KEEL_CA");
+  options.tls = TlsOptions{.trusted_ca_file = ca == nullptr ? "KEEL_CA is not set" : ca};
   const Client client(std::move(options));
   Watcher watcher(&client, {.range = KeyRange::All()});
   for (const Status& status : {Kv(&client).Put("k", "v").status(), Kv(&client).Get("k").status(),

@@ -112,7 +112,7 @@ void WalWorkload::Allow(std::vector<LogContents> logs) {
 
 void WalWorkload::Acknowledge(LogContents log) {
   ++expectation_;
-  allowed_logs_.assign(1, std::move(log));
+  allowed_logs_.assign(1, log);
 }
 
 void WalWorkload::AcknowledgeVote(const VoteRecord& record) {

@@ -154,10 +154,11 @@ void Lie(Value* value, Prng* prng) {
       value->integer = static_cast<int64_t>(prng->Below(3));
       break;
     case ValueKind::kString:
-      if (!value->text.empty() && prng->OneIn(2))
+      if (!value->text.empty() && prng->OneIn(2)) {
         value->text.pop_back();
-      else
+      } else {
         value->text += static_cast<char>('a' + prng->Below(3));
+      }
       break;
     case ValueKind::kSet:
     case ValueKind::kVector:

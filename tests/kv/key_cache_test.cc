@@ -42,9 +42,10 @@ TEST(KeyCache, ReturnsTheLatestMetadataOrNothing) {
                        .version = prng.Below(300),
                        .lease = LeaseId(prng.Next()),
                        .value_bytes = prng.Below(100'000)};
-      if (prng.OneIn(2))
+      if (prng.OneIn(2)) {
         head.pointer = {1 + prng.Below(300), prng.Next(), static_cast<uint32_t>(head.value_bytes),
                         static_cast<uint32_t>(prng.Next())};
+      }
       if (prng.OneIn(2)) head.expires_at_ms = prng.Next();
       cache.Put(key, head);
       truth[key] = head;

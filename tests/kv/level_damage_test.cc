@@ -55,9 +55,10 @@ class DamageTest : public testing::Test {
     const uint64_t last = any ? std::stoull(value) : 0;
     for (uint64_t number = 1; number <= kWritesInAll; ++number) {
       KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get("key" + std::to_string(number), &value));
-      if (found != (number <= last))
+      if (found != (number <= last)) {
         *wrong = "write " + std::to_string(number) + " of " + std::to_string(last) + ": found " +
                  std::to_string(found);
+      }
       if (found && value != values_[number]) *wrong = "a value has changed";
     }
     const auto iterator = engine->Iterate({});

@@ -221,7 +221,8 @@ TEST_F(GrpcClientSessionTest, ACallDoesNotSeeTheDataOfAnEarlierOne) {
   (void)Take(&session_);
   // The first call ends inside a message, with an error status.
   session_.Receive(
-      frames::Headers(1, kOkHeaders) + frames::Data(1, frames::Message("whole") + "\0\0") +
+      frames::Headers(1, kOkHeaders) +
+          frames::Data(1, frames::Message("whole") + std::string(2, '\0')) +
           Trailers({{"grpc-status", "8"}, {"grpc-message", "full"}, {"x-first", "yes"}}),
       kClientNowUs);
   ASSERT_EQ(first.done, 1);

@@ -186,9 +186,10 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
     return "the gap from " + Name(gap.missing.first) + " on is not recorded in the archive";
   }
   const Index marked = options_.shared_archive->marked();
-  if (bases.empty())
+  if (bases.empty()) {
     return marked.IsNone() ? ""
                            : "the archive is empty, but members were allowed to delete log entries";
+  }
   for (auto base = bases.begin(); base != bases.end();) {
     const Index end = crashed_archive->reach.at(base->index);
     if (end >= marked || base->index >= marked) break;

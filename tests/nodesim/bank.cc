@@ -110,9 +110,10 @@ void Bank::Move(OpNumber number, kv::TxnOp txn) {
                       const auto* applied = std::get_if<node::Applied>(outcome);
                       if (applied == nullptr) return;
                       const kv::TxnResult* result = TxnOf(applied->outcome);
-                      if (result == nullptr)
+                      if (result == nullptr) {
                         return tracker_->Report(
                             "no-error", "the outcome of a transfer has no transaction result");
+                      }
                       op.outcome = Outcome::kOk;
                       op.done = result->succeeded;
                       op.revision = applied->outcome.revision;

@@ -135,7 +135,7 @@ TEST(Replication, LeaderMakesAllLogsEqual) {
     for (NodeId id : Ids({1, 2, 3, 4, 5})) {
       std::vector<Entry> log = of_term[prng.Below(of_term.size())];
       log.resize(log.size() - prng.Below(log.size() + 1));
-      cluster.Add(id, Disk({7_term, {}}, {.config = config}, std::move(log)));
+      cluster.Add(id, Disk({7_term, {}}, {.config = config}, log));
     }
     for (NodeId id : Ids({1, 2, 3, 4, 5})) cluster.Start(id);
     cluster.Advance(20'000);

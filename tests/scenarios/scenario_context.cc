@@ -35,7 +35,7 @@ Disk MakeDisk(const ScenarioContext::PreparedDisk& prepared, std::shared_ptr<con
   }
   Vote vote = prepared.vote;
   if (vote.term < last) vote = {last, NodeId()};
-  return Disk(vote, {.last = prepared.base, .config = std::move(config)}, std::move(entries));
+  return Disk(vote, {.last = prepared.base, .config = std::move(config)}, entries);
 }
 
 }  // namespace

@@ -85,6 +85,7 @@ bool Watchdog::IsFarBehind(const Host& leader) const {
 
 void Watchdog::CheckSlowLeader(const Host* leader) {
   if (leader == nullptr || !IsFarBehind(*leader)) leader_was_fit_at_ = world_->now();
+  if (leader == nullptr) return;
   if (world_->now() <= leader_was_fit_at_ + 2 * world_->profile().election_timeout()) return;
   world_->checker().Report("slow-leader-yields", leader->id(),
                            "it leads on although the disks of a majority are far ahead of its own");

@@ -74,7 +74,7 @@ class Writable final : public WritableFile {
 // Releases the lock when it is destroyed, unless a crash has released it.
 class SimulatedLock final : public FileLock {
  public:
-  SimulatedLock(std::function<void()> release) : release_(std::move(release)) {}
+  explicit SimulatedLock(std::function<void()> release) : release_(std::move(release)) {}
   ~SimulatedLock() override { release_(); }
 
  private:

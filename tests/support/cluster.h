@@ -11,6 +11,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "tests/support/checks.h"
@@ -100,7 +101,7 @@ class Cluster final : public TraceSink {
   void Step(NodeId id, Event event);
 
   // ---- what happened ----
-  [[nodiscard]] std::vector<std::string> TakeTrace() { return std::move(trace_lines_); }
+  [[nodiscard]] std::vector<std::string> TakeTrace() { return std::exchange(trace_lines_, {}); }
   void AddTraceLine(std::string line) { trace_lines_.push_back(std::move(line)); }
   [[nodiscard]] const std::vector<std::string>& violations() const { return checks_.violations(); }
   [[nodiscard]] const Checks& checks() const { return checks_; }

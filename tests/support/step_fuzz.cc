@@ -53,7 +53,7 @@ Disk AnyDisk(ByteSource& source) {
                        .payload = Payload::Of("past")});
   }
   const Vote vote{Term(term + source.Below(2)), NodeId(source.Below(4))};
-  return Disk(vote, std::move(base), std::move(entries));
+  return Disk(vote, std::move(base), entries);
 }
 
 class World {

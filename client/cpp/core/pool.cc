@@ -174,12 +174,12 @@ EndpointPool::Endpoint* EndpointPool::Choose(const std::vector<Endpoint*>& from,
     return a->latency_us <= b->latency_us ? a : b;
   }
   int64_t total = 0;
-  Endpoint* best = nullptr;
+  Endpoint* best = from.front();
   for (Endpoint* const endpoint : from) {
     const int64_t weight = balance == Balance::kWeighted ? endpoint->weight : 1;
     total += weight;
     endpoint->credit += weight;
-    if (best == nullptr || endpoint->credit > best->credit) best = endpoint;
+    if (endpoint->credit > best->credit) best = endpoint;
   }
   best->credit -= total;
   return best;

@@ -29,7 +29,9 @@ Async<Json> Execute(Service* service, const Request& request, Transaction& txn) 
   txn.Put(key, transfer);
   co_await txn.Commit(kOrThrow);
   if (transfer.card == "twice") Spawn(AnswerAgain(service, request.context.request_id, transfer));
-  if (transfer.card == "slow") co_await Sleep(kSlowReplyDelay);
+  if (transfer.card == "slow") {
+    co_await Sleep(kSlowReplyDelay);
+  }
   co_return transfer;
 }
 

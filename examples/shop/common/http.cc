@@ -62,7 +62,9 @@ http::response<http::string_body> Convert(HttpReply reply, bool keep_alive) {
 
 struct HttpServer::State {
   Async<> Accept() {
-    if (!acceptor.is_open()) co_return co_await Sleep(1h);
+    if (!acceptor.is_open()) {
+      co_return co_await Sleep(1h);
+    }
     boost::system::error_code error;
     tcp::socket socket = co_await acceptor.async_accept(redirect_error(use_awaitable, error));
     if (error == boost::asio::error::operation_aborted) co_return;

@@ -266,7 +266,9 @@ Async<Json> Service::Call(Context context, std::string service, std::string path
 
 // Grants a lease and renews it. Returns when the lease is lost.
 Async<> Service::KeepLease() {
-  if (is_stopping_) co_return co_await Sleep(kShutdownTimeout);
+  if (is_stopping_) {
+    co_return co_await Sleep(kShutdownTimeout);
+  }
   const client::Leases leases(Keel());
   const client::GrantRequest grant{.ttl = LeaseTtl()};
   const auto granted = co_await leases.Grant(grant, kOrThrow);

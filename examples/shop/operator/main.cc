@@ -73,7 +73,9 @@ Async<Json> PutEvent(const Request& request, Transaction& txn) {
 }
 
 Async<Json> ReviveTask(const Request& request, Transaction& txn) {
-  for (const Queue* queue : kQueues) co_await queue->Revive(txn, request.id);
+  for (const Queue* queue : kQueues) {
+    co_await queue->Revive(txn, request.id);
+  }
   co_return Json::object();
 }
 

@@ -47,14 +47,18 @@ Async<Json> PutItem(const Request& request, Transaction& txn) {
 }
 
 Cart CartIn(const Request& request) {
-  const Error invalid(400, "bad_request",
-                      R"('items' must have up to 20 counts from 1 to 99, such as {"teapot": 1})");
+  const auto invalid = [] {
+    return Error(400, "bad_request",
+                 R"('items' must have up to 20 counts from 1 to 99, such as {"teapot": 1})");
+  };
   const auto items = request.body.find("items");
   if (items == request.body.end() || !items->is_object() || items->size() > kCartItemsMax) {
-    throw invalid;
+    throw invalid();
   }
   for (const auto& [id, count] : items->items()) {
-    if (!IsName(id) || !count.is_number_unsigned() || count < 1 || count > kCountMax) throw invalid;
+    if (!IsName(id) || !count.is_number_unsigned() || count < 1 || count > kCountMax) {
+      throw invalid();
+    }
   }
   return items->get<Cart>();
 }

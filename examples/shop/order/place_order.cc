@@ -26,7 +26,9 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
     const Item item = Require(co_await kItems.Get(txn, item_id, kOrThrow), "item");
     // If the cart holds enough, the order reads nothing that other buyers change.
     int64_t held = 0;
-    if (cart[item_id] < count) held = co_await CountHeldByOthers(txn, order.user, item_id);
+    if (cart[item_id] < count) {
+      held = co_await CountHeldByOthers(txn, order.user, item_id);
+    }
     txn.Add(kSold + item_id, count, {.max = item.supplied - held});
     order.cents += count * item.cents;
   }

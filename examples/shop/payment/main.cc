@@ -111,7 +111,9 @@ Async<> CancelIfUnpaid(const Context& context, Transaction& txn, std::string ord
 }
 
 Async<> RunTask(Service* service, const Context& context, const Json& task, Transaction& txn) {
-  if (task.contains("expire")) co_return co_await CancelIfUnpaid(context, txn, task["expire"]);
+  if (task.contains("expire")) {
+    co_return co_await CancelIfUnpaid(context, txn, task["expire"]);
+  }
   const Transfer transfer = task.at("transfer");
   const Invoice invoice = co_await GetInvoice(txn, transfer.order);
   if (!IsWaitingFor(invoice, transfer)) co_return;

@@ -61,7 +61,9 @@ void Worker::Wake() {
 // Starts the tasks that are due and free. Then waits until a task is new or due.
 Async<> Worker::StartDueTasks() {
   const client::LeaseId lease = service_->lease();
-  if (lease.IsNone() || service_->is_stopping()) co_return co_await Sleep(100ms);
+  if (lease.IsNone() || service_->is_stopping()) {
+    co_return co_await Sleep(100ms);
+  }
   was_woken_ = false;
   const std::string ready = queue_.prefix_ + "ready/";
   const std::string claims = queue_.prefix_ + "claims/";
@@ -100,7 +102,9 @@ Async<> Worker::Run(client::KeyValue stored, client::LeaseId lease) {
   bool has_failed = false;
   try {
     task = co_await Claim(key, stored, lease);
-    if (task) co_await Release(key, lease, *task, false);
+    if (task) {
+      co_await Release(key, lease, *task, false);
+    }
   } catch (const std::exception& error) {
     has_failed = true;
     if (task) task->error = error.what();
@@ -114,11 +118,15 @@ Async<> Worker::Run(client::KeyValue stored, client::LeaseId lease) {
                  {"result", has_failed ? task->error : result}});
   }
   try {
-    if (task && has_failed) co_await Release(key, lease, *task, true);
+    if (task && has_failed) {
+      co_await Release(key, lease, *task, true);
+    }
   } catch (const std::exception& error) {
     Log("failed", {{"request_id", task->request_id}, {"error", error.what()}});
   }
-  if (has_failed) co_await Sleep(kFirstRetryDelay);
+  if (has_failed) {
+    co_await Sleep(kFirstRetryDelay);
+  }
   if (running_.size() == kRunningTasksMax) Wake();
   running_.erase(key);
 }

@@ -174,7 +174,9 @@ Async<> SendMail(const Context& /*context*/, const Json& mail, Transaction& txn)
 Async<> CreateClerk(std::string password) {
   Transaction txn(Home(Context("", 5s)));
   const auto existing = co_await kAccounts.Get(txn, "clerk", kOrThrow);
-  if (existing) co_return co_await Sleep(1h);
+  if (existing) {
+    co_return co_await Sleep(1h);
+  }
   Account account{.role = "clerk"};
   account.password_hash = co_await HashPassword(password, NewSalt());
   kAccounts.Put(txn, "clerk", account);

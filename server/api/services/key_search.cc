@@ -65,6 +65,7 @@ void FindFirstKey(const PartsPtr& parts, const Caller& caller,
     parts->context->ToPool(
         [parts, turn, view, why, request = *std::move(request), done = std::move(done)]() mutable {
           if (!why.ok()) return std::move(done)(why);
+          // NOLINTNEXTLINE(modernize-make-unique): with clang 14, it cannot make an aggregate.
           ContinueSearch(std::unique_ptr<KeySearch>(
               new KeySearch{parts, turn, view, std::move(request), std::move(done)}));
         });

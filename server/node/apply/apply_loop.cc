@@ -58,7 +58,7 @@ void ApplyLoop::Close(OnceCallback<Status> done) {
     const Status status = ended_ ? Status() : machine_->Sync();
     ended_ = true;
     options_.roles.node->Post(
-        [status, done = std::move(done)]() mutable { std::move(done)(std::move(status)); });
+        [status, done = std::move(done)]() mutable { std::move(done)(status); });
   });
 }
 

@@ -22,7 +22,7 @@ LeaseMode LeaseModeOf(const kv::Store& store) {
 
 Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
                                                          std::unique_ptr<kv::Engine> engine) {
-  std::unique_ptr<StateMachine> machine(new StateMachine(std::move(options)));
+  std::unique_ptr<StateMachine> machine(new StateMachine(options));
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
   const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max,
                                   .secret = machine->options_.key_cache_secret[0]};

@@ -100,7 +100,7 @@ class StateMachine {
  private:
   // For the apply role, which needs no lock for this because no other thread replaces the store.
   [[nodiscard]] kv::Store& own_store() const KEEL_NO_LOCK_ANALYSIS { return *store_; }
-  explicit StateMachine(Options options) : options_(std::move(options)) {}
+  explicit StateMachine(const Options& options) : options_(options) {}
   [[nodiscard]] Status OpenStore(std::shared_ptr<kv::Engine> engine);
   // Returns an error if the member must stop, and sets *damage if a later try may succeed.
   [[nodiscard]] Status ApplyToStore(std::span<const kv::LogEntry> entries, Status* damage);

@@ -205,9 +205,10 @@ bool ReadAppendFields(const Payload& frame, std::string_view bytes, raft::Append
     const std::string_view payload = fields.Bytes(4).value_or("");
     if (!fields.AtEnd() || kind > static_cast<uint64_t>(raft::EntryKind::kConfig)) return false;
     // Most entries of a batch have about the same size.
-    if (append->entries.empty())
+    if (append->entries.empty()) {
       append->entries.reserve(bytes.size() / (entry->size() + raft::kEntryOverheadBytes) * 5 / 4 +
                               1);
+    }
     append->entries.push_back({.term = term,
                                .index = index,
                                .kind = static_cast<raft::EntryKind>(kind),

@@ -264,7 +264,7 @@ net::Network::ConnectResult SimTcp::Accept(NodeId from, NodeId to) {
     if (HostOf(to).on_accept) HostOf(to).on_accept(std::move(stream));
   });
   return {.stream = open(&pair->dialer, &pair->acceptor, from)};
-}
+}  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the posted task owns its stream.
 
 // ---- bytes ----
 

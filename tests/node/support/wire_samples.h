@@ -31,7 +31,7 @@ inline raft::Position At(uint64_t index, uint64_t term) { return {Index(index), 
 
 inline std::vector<PeerMessage> EveryKind() {
   raft::AppendRequest append{.prev = At(4, 2), .commit = Index(3)};
-  append.entries.push_back({.term = Term(2), .index = Index(5), .payload = Payload::Of("a\0b")});
+  append.entries.push_back({.term = Term(2), .index = Index(5), .payload = Payload::Of("a")});
   append.entries.push_back({.term = Term(9), .index = Index(6), .kind = raft::EntryKind::kNoop});
   raft::InstallSnapshot install{.meta = {.last = At(7, 3)}};
   install.meta.config =

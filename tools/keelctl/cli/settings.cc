@@ -153,9 +153,10 @@ Result<Settings> SettingsOf(const FlagValues& values) {
   Settings settings;
   KEEL_ASSIGN_OR_RETURN(settings.calls.tls, TlsOf(values));
   const auto format = FormatNamed(values.Text("write-out"));
-  if (!format)
+  if (!format) {
     return Unimplemented("unsupported output format " + Quote(values.Text("write-out")) +
                          ": choose simple, json, table, fields or protobuf");
+  }
   settings.style = {.format = *format, .hex = values.Switch("hex")};
   settings.debug = values.Switch("debug");
   CallsOptions& calls = settings.calls;

@@ -88,7 +88,7 @@ Result<uint64_t> ParseBytes(std::string_view text) {
   rest = Trim(rest);
   for (const Unit& unit : kUnits) {
     if (number.ok() && *number >= 0 && rest == unit.name) {
-      return static_cast<uint64_t>(*number * unit.size + 0.5);
+      return static_cast<uint64_t>(std::round(*number * unit.size));
     }
   }
   return InvalidArgument(Quote(text) + " is not a size: write 10MB, 2GiB or a number of bytes");

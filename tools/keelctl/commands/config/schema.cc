@@ -169,9 +169,10 @@ ExitCode ReportSchema(Context& context, const SchemaTarget& target, const Violat
   };
   const ExitCode code = context.Print(Show(context.style(), {simple, json}));
   if (found.count == 0 || (revision != 0 && context.flags().Switch("force"))) return code;
-  if (revision != 0)
+  if (revision != 0) {
     return context.Fail(ExitCode::kError,
                         "keys that were written meanwhile break the schema: correct them");
+  }
   return context.Fail(
       ExitCode::kError,
       found.suggests_tree
@@ -237,9 +238,10 @@ ExitCode RunSchemaSet(Context& context) {
   if (!revision.ok()) return context.Fail(revision.status());
   // Other clients may have written between the first check and the schema.
   found = FindViolations(context, schema);
-  if (!found.ok())
+  if (!found.ok()) {
     return context.Fail(
         found.status().WithContext("the schema is set, but checking the keys failed"));
+  }
   return ReportSchema(context, target, *found, *revision);
 }
 

@@ -51,9 +51,10 @@ void AddVersions(const RolloutState& state, const std::vector<StoredReport>& rep
                     ") runs on " + CountInstances(count) + ".\n";
     versions.Unsigned(version, count);
   }
-  if (rejecting > 0)
+  if (rejecting > 0) {
     screen->text += "  " + CountInstances(rejecting) +
                     " rejected the promoted version: see keelctl instances.\n";
+  }
   screen->json.Text("prefix", state.promoted.prefix)
       .Text("version", promoted)
       .Raw("instances_by_version", versions.End());

@@ -108,9 +108,10 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
       Uptake uptake = rollout.CountUptake(release, *reports, wait.step);
       if (is_over || !uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
       if (uptake.silent.empty()) {
-        if (!soak_end.has_value() && wait.soak > std::chrono::seconds(1))
+        if (!soak_end.has_value() && wait.soak > std::chrono::seconds(1)) {
           context.terminal().Note(
               "The chosen instances run it. Watching them until --soak is over.");
+        }
         if (!soak_end.has_value()) soak_end = now + wait.soak;
         if (now >= *soak_end) return uptake;
       } else if (now - start > std::chrono::seconds(1) && !std::exchange(has_printed, true)) {
@@ -192,9 +193,10 @@ Status FinishStep(Context& context, const Rollout& rollout, const client::Releas
   const std::string objection = FindObjection(release, *uptake);
   if (!objection.empty()) {
     const Status aborted = rollout.Abort(revisions.started, "aborted by --wait").status();
-    if (WantsJson(context))
+    if (WantsJson(context)) {
       PrintStep(context, "",
                 json.Raw("instances", UptakeJson(*uptake).End()).Bool("aborted", aborted.ok()));
+    }
     return FailedPrecondition(objection + "\n" +
                               (aborted.ok() ? "The release was aborted."
                                : aborted.code() == Code::kAborted
@@ -258,9 +260,10 @@ Status StartRelease(Context& context, const Rollout& rollout, const client::Rele
     return {};
   }
   // Versions are short enough for a proposer to make two alike, and instances would not switch.
-  if (release.version == release.base)
+  if (release.version == release.base) {
     return FailedPrecondition(
         "the candidate has the version of the promoted keys: change any value");
+  }
   if (!WantsJson(context)) context.Out(DiffText(context.terminal(), changes));
   KEEL_RETURN_IF_ERROR(rollout.CheckSchemas(state, values));
   KEEL_ASSIGN_OR_RETURN(release.chosen, CountChosen(context, rollout, release));

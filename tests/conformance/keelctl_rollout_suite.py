@@ -5,7 +5,9 @@ themselves; tests/clients runs releases with the real libraries."""
 import base64
 import hashlib
 import json
+import signal
 import sys
+import time
 from itertools import takewhile
 
 sys.path.append(sys.path[0] + "/../support")
@@ -137,6 +139,22 @@ def a_crash_is_noticed_by_default_although_the_instance_starts_again(cluster):
     run(cluster, "del", "__keel/instances/shop/@a")
     contains(process.stdout.read(), "1 of 1 chosen instances have stopped")
     equal((process.wait(), contents(cluster, "__keel/releases/")), (1, {}))
+
+
+@SUITE.case
+def a_new_report_after_an_outage_is_no_crash(cluster):
+    prepare(cluster)
+    report(cluster, "a", NEW)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait"))
+    contains("".join(takewhile(lambda line: "Watching" not in line, process.stdout)), "1 instance now")
+    # For keelctl, a pause of its own looks like an outage of the cluster.
+    process.send_signal(signal.SIGSTOP)
+    run(cluster, "put", "__keel/instances/shop/@again", contents(cluster, "__keel/instances/shop/@")["a"])
+    run(cluster, "del", "__keel/instances/shop/@a")
+    time.sleep(5.5)
+    process.send_signal(signal.SIGCONT)
+    contains(process.stdout.read(), "It runs on 1 instance")
+    equal(process.wait(), 0)
 
 
 @SUITE.case

@@ -20,6 +20,8 @@ using Reports = std::vector<StoredReport>;
 
 // The report of an instance that has died stays for ten seconds.
 constexpr std::chrono::seconds kSilenceMax(15);
+// In a longer outage, running instances may lose their leases, and then they make new reports too.
+constexpr std::chrono::seconds kHarmlessOutageMax(5);
 
 void PrintStep(Context& context, const std::string& text, const JsonObject& json) {
   context.Out((WantsJson(context) ? json.End() : text) + "\n");
@@ -99,13 +101,16 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
   const auto start = RolloutClock::now();
   std::optional<RolloutClock::time_point> soak_end;
   bool has_printed = false;
+  auto last_read = start;
+  std::optional<Revision> step = wait.step;
   while (!interrupt::StopRequested()) {
     const auto began = RolloutClock::now();
     const Result<Reports> reports = rollout.ReadReports();
     const auto now = RolloutClock::now();
     const bool is_over = now >= soak_end.value_or(start) + wait.timeout;
     if (reports.ok()) {
-      Uptake uptake = rollout.CountUptake(release, *reports, wait.step);
+      if (now - std::exchange(last_read, now) > kHarmlessOutageMax) step.reset();
+      Uptake uptake = rollout.CountUptake(release, *reports, step);
       if (is_over || !uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
       if (uptake.silent.empty()) {
         if (!soak_end.has_value() && wait.soak > std::chrono::seconds(1)) {

@@ -22,7 +22,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROTOBUF = "google/protobuf/message.h"
 LARGE_HEADERS = {"gtest/gtest.h", "gmock/gmock.h", "boost/asio/any_io_executor.hpp", PROTOBUF,
                  "functional", "memory", "sstream", "string", "vector", "map"}
-GENERATED = (".pb.cc", "/embedded_files.cc")
 INCLUDE = re.compile(r'^#include ["<](.*?)[">]', re.MULTILINE)
 
 
@@ -62,8 +61,9 @@ def main():
     parser.add_argument("compile_commands")
     parser.add_argument("--jobs", type=int, default=1)
     arguments = parser.parse_args()
+    generated = pathlib.Path(arguments.compile_commands).resolve().parent
     with open(arguments.compile_commands, encoding="utf-8") as file:
-        entries = {entry["file"]: entry for entry in json.load(file) if not entry["file"].endswith(GENERATED)}
+        entries = {entry["file"]: entry for entry in json.load(file) if generated not in pathlib.Path(entry["file"]).parents}
     groups = collections.defaultdict(list)
     for path, entry in entries.items():
         groups[large_headers_of(pathlib.Path(path))].append(entry)

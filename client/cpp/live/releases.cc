@@ -162,8 +162,8 @@ std::optional<InstanceReport> InstanceReport::Parse(std::string_view json) {
         .instance = {.name = object.Text("instance"), .labels = object.Texts("labels")},
         .version = object.Text("version")};
     if (object.Has("rejected")) {
-      const JsonObject rejected = object.Object("rejected");
-      report.rejected = {.version = rejected.Text("version"), .reason = rejected.Text("reason")};
+      const JsonObject refusal = object.Object("rejected");
+      report.rejected = {.version = refusal.Text("version"), .reason = refusal.Text("reason")};
     }
     return report;
   });

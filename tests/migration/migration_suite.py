@@ -235,6 +235,10 @@ def a_running_etcd_is_migrated_through_interruptions(keel):
                 assert copier.wait() != 0
             keel.wait_healthy()
             writer.wait_for_writes()
+            # A copier that is killed just after its last write leaves its download.
+            source_id = run(*direct, "--dry-run").partition("the cluster ")[2].partition(",")[0]
+            (keel.directory / "work").mkdir(exist_ok=True)
+            (keel.directory / f"work/keelctl-source-{source_id}.db").touch()
             report = json.loads(run(*direct, "--switch", "--write-out=json"))
             wait_for("the source refuses writes", lambda: writer.failure)
         print(report)

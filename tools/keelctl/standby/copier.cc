@@ -147,6 +147,7 @@ Status Copier::Resume() {
   auth_ = {Revision(standby.auth_revision()), standby.auth_enabled()};
   ForgetLeases();
   if (!standby.is_standby() || standby.is_loading()) KEEL_RETURN_IF_ERROR(Load(standby));
+  source_.RemoveDownloads();
   KEEL_RETURN_IF_ERROR(BlameSource(source_.CheckHistory(*target_, revision_)));
   is_resumed_ = true;
   return {};
@@ -158,7 +159,7 @@ Status Copier::Load(const api::StandbyResponse& standby) {
   const Revision compacted = image.contents.compacted;
   const bool is_same = image.is_repeatable && compacted.value() == standby.compacted();
   if (revision_ > Revision(1) && compacted > revision_.Next() && !is_same) {
-    source_.OnLoaded();
+    source_.RemoveDownloads();
     return OutOfRange("the source has compacted what the interrupted copy still needs" +
                       std::string(kStartAgain));
   }
@@ -174,12 +175,10 @@ Status Copier::Load(const api::StandbyResponse& standby) {
   KEEL_ASSIGN_OR_RETURN(const uint64_t total, CountVersions(image.contents, revision_));
   progress.SetTotal(total);
   uint64_t versions = 0;
-  KEEL_RETURN_IF_ERROR(restore::LoadImage(image.contents, revision_, [&](kv::SourceUpdate update) {
+  return restore::LoadImage(image.contents, revision_, [&](kv::SourceUpdate update) {
     progress.Update(versions += update.changes.size());
     return Send(std::move(update));
-  }));
-  source_.OnLoaded();
-  return {};
+  });
 }
 
 Status Copier::TryRound(Round round) {

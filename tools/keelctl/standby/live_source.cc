@@ -53,7 +53,12 @@ class LiveSource final : public Source {
     for (kv::CopiedLease& lease : image.contents.leases) lease.remaining_s = 0;
     return image;
   }
-  void OnLoaded() override { (void)files_.Remove(ImagePath()); }
+  void RemoveDownloads() override {
+    for (const std::string& path : {ImagePath(), UsersPath()}) {
+      (void)files_.Remove(path);
+      (void)files_.Remove(path + ".part");
+    }
+  }
 
   // Compares the number of keys and the key that has changed last, which is cheap for any size.
   Status CheckHistory(Calls& standby, Revision at) override {
@@ -155,9 +160,8 @@ class LiveSource final : public Source {
   }
 
   Result<kv::CopiedAuth> ReadAuth() override {
-    const std::string path = work_directory_ + "/keelctl-users.db";
-    const auto database = OpenSnapshot(path, true);
-    (void)files_.Remove(path);
+    const auto database = OpenSnapshot(UsersPath(), true);
+    (void)files_.Remove(UsersPath());
     KEEL_RETURN_IF_ERROR(database.status());
     return (*database)->facts().auth;
   }
@@ -186,6 +190,7 @@ class LiveSource final : public Source {
             .expires_at_ms = from.expires_at_ms};
   }
 
+  [[nodiscard]] std::string UsersPath() const { return work_directory_ + "/keelctl-users.db"; }
   [[nodiscard]] std::string ImagePath() const {
     return work_directory_ + "/keelctl-source-" + Hex(id_) + ".db";
   }

@@ -33,7 +33,8 @@ class Source {
   };
   // `resumes` says that the standby has a part of an earlier image.
   [[nodiscard]] virtual Result<Image> ReadImage(bool resumes) = 0;
-  virtual void OnLoaded() {}
+  // Also removes those of an earlier run that was killed, because they hold the source's secrets.
+  virtual void RemoveDownloads() {}
 
   // Returns an error if the source shows that it has another history than the standby up to that
   // revision. A cluster that is created anew or restored may have the id of the earlier one.

@@ -104,10 +104,14 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
     witnesses_.clear();  // all have answered as new members
     const Status built = restore_.Build(&options);
     if (built.code() == Code::kCancelled) return built;
+    // An outage of the storage, or a missing mount, may pass.
+    needs_operator_ =
+        !built.ok() && built.code() != Code::kUnavailable && built.code() != Code::kNotFound;
     // This code makes the member remove its new directory.
     if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
     if (const auto survivor = FindSurvivor(members); survivor.has_value()) {
       witnesses_ = {*survivor};
+      needs_operator_ = true;
       return FailedPrecondition(
           "the cluster of the backup is still running: run `keelctl member replace` instead of "
           "restoring it");

@@ -47,6 +47,10 @@ class FirstStart {
   // the cluster refuses this member, and CANCELLED after a signal. After an error, a bootstrap may
   // use `files` until the roles have ended.
   [[nodiscard]] Status BecomeMember(node::MemberFiles* files);
+  // Returns whether a restore was refused, and must not be repeated without an operator. Each
+  // attempt reads the whole backup. And if the cluster still runs, an attempt during a partition
+  // would start a second one.
+  [[nodiscard]] bool needs_operator() const { return needs_operator_; }
 
  private:
   [[nodiscard]] Status JoinOrFound(node::MemberFiles* files);
@@ -66,6 +70,7 @@ class FirstStart {
   FoundingRestore restore_;
   // The members that may know a running cluster, if the bootstrap is refused.
   std::vector<node::MemberInfo> witnesses_;
+  bool needs_operator_ = false;
 };
 
 }  // namespace keel::server

@@ -33,7 +33,7 @@ namespace keel::server {
 namespace {
 
 constexpr int kExitFailed = 1;
-constexpr int kExitUsage = 2;
+constexpr int kExitUsage = 2;  // systemd does not restart the member
 
 #ifdef KEEL_MUTANTS
 // Only in the build for the chaos tool: activates the bug that CHAOS_MUTANT names. Must run before
@@ -130,7 +130,8 @@ int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
     return 0;
   }
   PosixFileSystem files;
-  return Fail(ExplainFullDisk(ending, &files, config.data_dir));
+  const int code = Fail(ExplainFullDisk(ending, &files, config.data_dir));
+  return member.needs_operator() ? kExitUsage : code;
 }
 
 Result<Config> ReadConfig(int count, char** arguments) {

@@ -140,6 +140,7 @@ Status Member::OpenDirectory() {
   RunOn(threads_->core.executor(), [&] { waiting_ports->Close(); });
   // A refused start leaves nothing, so that the next one may have any flags.
   if (became.code() == Code::kFailedPrecondition) directory_.EraseIfNew();
+  needs_operator_ = !became.ok() && first_start.needs_operator();
   KEEL_RETURN_IF_ERROR(became);
   return directory_.StartEncryption(keys, inbox_);
 }

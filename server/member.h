@@ -43,6 +43,8 @@ class Member {
 
   // Returns CANCELLED if a signal arrived first.
   [[nodiscard]] Status Start();
+  // Returns whether Start() has failed, and a service manager must not try again.
+  [[nodiscard]] bool needs_operator() const { return needs_operator_; }
   // Stops everything that Start() has started. Returns an error if something could not be made
   // durable.
   [[nodiscard]] Status Stop();
@@ -68,6 +70,7 @@ class Member {
   const Config config_;
   Inbox* const inbox_;
   const net::SystemClock clock_;
+  bool needs_operator_ = false;
   DataDirectory directory_{config_, &clock_};
   std::unique_ptr<TlsContexts> tls_;
   std::unique_ptr<AuditFile> audit_;       // null without --audit-log-path

@@ -41,11 +41,11 @@ def wait_for_line(member, pattern, since=0):
     return wait_for(f"{member.name} logs {pattern}", lambda: re.search(pattern, member.log()[since:]))
 
 
-def start_refused(member, *flags):
+def start_refused(member, *flags, code=1):
     """Returns what the member has logged."""
     since = len(member.log())
     member.start(*flags)
-    equal(wait_for_end(member.process, TIMEOUT_S), 1, f"the exit code with {flags}")
+    equal(wait_for_end(member.process, TIMEOUT_S), code, f"the exit code with {flags}")
     return member.log()[since:]
 
 
@@ -278,15 +278,16 @@ def a_refused_restore_gives_advice_that_fits_keeld(cluster):
     succeeds("snapshot", "save", plain, member=member)
     succeeds("snapshot", "save", sealed, f"--key-file={key}", member=member)
     first = write_and_destroy("last")
-    contains(start_refused(member, f"--restore-from={plain}"), "restore it with keelctl")
-    contains(start_refused(member, f"--restore-from={first}", "--restore-to-time=2200-01-01T00:00:00Z"), "remove --restore-to-time")
+    start_refused(member, f"--restore-from={cluster.directory}/not-mounted", code=1)
+    contains(start_refused(member, f"--restore-from={plain}", code=2), "restore it with keelctl")
+    contains(start_refused(member, f"--restore-from={first}", "--restore-to-time=2200-01-01T00:00:00Z", code=2), "remove --restore-to-time")
 
     # The snapshot has revision 3, and is never restored.
     cluster.start(f"--restore-from={first}", "--restore-to-revision=3")
     second = write_and_destroy("second")
     cluster.start(f"--restore-from={first}", "--restore-to-revision=4")
     third = write_and_destroy("third")
-    refusal = start_refused(member, f"--restore-from={sealed}")
+    refusal = start_refused(member, f"--restore-from={sealed}", code=2)
     contains(refusal, f"the cluster {second.name} goes back to revision 3 ")
     contains(refusal, f"the newest restored cluster is in {third}")
 

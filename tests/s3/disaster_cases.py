@@ -189,6 +189,7 @@ def a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster):
     shutil.rmtree(founder.data_dir)
     founder.start(f"--restore-from={cluster.archive}", initial_cluster=alone)
     contains(await_refusal(founder), "keelctl member replace")
+    equal(founder.process.returncode, 2, "the exit code after which systemd does not try again")
 
 
 def newest_id(cluster):

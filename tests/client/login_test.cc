@@ -2,7 +2,9 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <future>
 #include <string>
+#include <utility>
 
 #include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/kv.pb.h"
@@ -44,7 +46,7 @@ class LoginTest : public testing::Test {
   }
 
   std::atomic<int> logins_ = 0;
-  FakeMembers members_{1};
+  FakeMembers members_{2};
 };
 
 TEST_F(LoginTest, OneLoginServesAllCallsUntilItExpires) {
@@ -54,6 +56,20 @@ TEST_F(LoginTest, OneLoginServesAllCallsUntilItExpires) {
   ++logins_;  // the member forgets the token
   EXPECT_TRUE(Kv(&client).Get("k").ok());
   EXPECT_EQ(logins_, 3);
+}
+
+// A program that only watches makes no further call that would start a discovery.
+TEST_F(LoginTest, TheOtherMembersAreDiscoveredAfterTheLogin) {
+  std::promise<void> found;
+  bool is_found = false;
+  members_.Serve("/etcdserverpb.Maintenance/Status", [&](const ReceivedRequest& received) {
+    if (received.token.empty()) return Answer{.status = InvalidArgument("user name is empty")};
+    if (received.member == 1 && !std::exchange(is_found, true)) found.set_value();
+    return Answer{};
+  });
+  const Client client(As("ann", "secret"));
+  ASSERT_TRUE(Kv(&client).Get("k").ok());
+  EXPECT_EQ(found.get_future().wait_for(Seconds(60)), std::future_status::ready);
 }
 
 TEST_F(LoginTest, AWrongPasswordIsReportedAtOnce) {

@@ -210,9 +210,14 @@ void Dispatcher::Authenticate(std::function<void(Status, std::string token)> don
                 .retry = Retry::kRead,
                 .timeout_us = ToUs(options_.timeout),
                 .by_client = true};
-  spec.done = [done = std::move(done)](const Result<std::string>& answer) {
+  spec.done = [this, done = std::move(done)](const Result<std::string>& answer) {
     etcdserverpb::AuthenticateResponse response;
-    if (answer.ok() && response.ParseFromString(*answer)) return done({}, response.token());
+    if (answer.ok() && response.ParseFromString(*answer)) {
+      done({}, response.token());
+      // Members name each other only to a client that has logged in.
+      if (options_.discover && !closing_) member_discovery_.RefreshSoon();
+      return;
+    }
     const bool is_off = answer.status().message().find("not enabled") != std::string_view::npos;
     done(is_off ? Status() : answer.status(), {});
   };

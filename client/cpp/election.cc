@@ -168,7 +168,9 @@ Status Elections::Observe(const std::string& name,
                           .order_by = GetRequest::Target::kCreate};
   KeyValue leader;
   while (true) {
-    KEEL_ASSIGN_OR_RETURN(const GetResult found, Kv(client_, patient).Get(oldest));
+    Result<GetResult> read = Kv(client_, patient).Get(oldest);
+    if (PauseIfLoginWasUnchecked(read.status())) continue;
+    KEEL_ASSIGN_OR_RETURN(const GetResult found, std::move(read));
     KeyRange changing = oldest.range;
     if (!found.kvs.empty()) {
       changing = KeyRange::One(found.kvs[0].key);

@@ -330,6 +330,16 @@ func TestAWaiterForALockOutlastsTooManyWrongPasswords(t *testing.T) {
 	succeeds(t, err)
 }
 
+func TestAnObserverOutlastsTooManyWrongPasswords(t *testing.T) {
+	wrong := status.Error(codes.InvalidArgument, "etcdserver: authentication failed, invalid user ID or password")
+	member := (&fakeMember{login: failWith(errGuessing, errGuessing, wrong, wrong)}).start(t)
+	for _, err := range newClient(t, Config{Endpoints: []string{member.address}, User: "ann"}).Observe(background, "office") {
+		if !errors.Is(err, ErrPermissionDenied) || isUncheckedLogin(err) {
+			t.Fatalf("got %v, want the refusal of the password", err)
+		}
+	}
+}
+
 // Otherwise a waiter whose lease Close has revoked could queue again, and block the lock for its TTL.
 func TestAClientThatIsBeingClosedGrantsNoLease(t *testing.T) {
 	revoking := make(chan struct{})

@@ -94,6 +94,10 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[KeyValu
 			if err == nil {
 				err = c.awaitChange(ctx, changing, revision)
 			}
+			if isUncheckedLogin(err) {
+				c.tasks.sleep(ctx, backoffMax)
+				continue
+			}
 			// Like a watch, an observer outlasts any outage.
 			isOutage := hasWorked && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded)
 			if err != nil && !isOutage {

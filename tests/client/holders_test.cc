@@ -138,6 +138,39 @@ TEST_F(Holders, ALockLeavesTheQueueHoweverLongTheClusterIsAway) {
   EXPECT_FALSE(queued);
 }
 
+TEST_F(Holders, WaitingLeavingAndObservingOutlastTooManyWrongPasswords) {
+  // Every second request has an old token, and the next login is refused.
+  int logins = 0;
+  int requests = 0;
+  members_.Serve("/etcdserverpb.Auth/Authenticate", [&](const ReceivedRequest&) {
+    const Status refusal = ResourceExhausted("etcdserver: too many wrong passwords: try again");
+    return FakeMembers::Answer{.status = ++logins % 2 == 0 ? refusal : Status()};
+  });
+  const FakeMembers::Answer old_token{.status = Unauthenticated("etcdserver: invalid auth token")};
+  members_.Serve("/etcdserverpb.KV/Txn", [&](const ReceivedRequest&) {
+    // This reply says that the client has joined, and then that its key is gone.
+    etcdserverpb::TxnResponse response;
+    response.mutable_header()->set_revision(5);
+    response.set_succeeded(true);
+    for (int i = 0; i < 2; ++i) response.add_responses()->mutable_response_range();
+    return ++requests % 2 == 0 ? old_token
+                               : FakeMembers::Answer{.message = response.SerializeAsString()};
+  });
+  members_.Serve("/etcdserverpb.KV/Range", [&](const ReceivedRequest&) {
+    etcdserverpb::RangeResponse response;
+    response.add_kvs()->set_key("office/1");
+    return ++requests % 2 == 0 ? old_token
+                               : FakeMembers::Answer{.message = response.SerializeAsString()};
+  });
+  Options options = members_.ClientOptions();
+  options.user = "ann";
+  const Client client(std::move(options));
+  const Status failure = Lock::Acquire(&client, "door", {.lease = LeaseId(7)}).status();
+  EXPECT_EQ(failure.code(), Code::kFailedPrecondition) << failure;
+  EXPECT_EQ(requests, 5) << "one request joins, two look at the queue, and two leave it";
+  EXPECT_EQ(Elections(&client).Observe("office", [](const KeyValue&) { return false; }), Status());
+}
+
 TEST_F(Holders, ALockWhoseLeaseIsLostWhileItWaitsIsNotAcquired) {
   std::atomic<bool> lost = false;
   members_.Serve(kKeepAlive, [](const ReceivedRequest& /*received*/) { return Renewed(0); });

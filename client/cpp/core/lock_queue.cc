@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <chrono>
+#include <string_view>
+#include <thread>
 
 #include "base/numbers.h"
 #include "client/cpp/core/dispatcher.h"
@@ -18,6 +20,7 @@ using Time = std::chrono::steady_clock::time_point;
 // How often a waiting client checks that its own key still exists. It watches only the preceding
 // key, so it would not notice that its own lease has expired.
 constexpr Milliseconds kQueueCheckInterval{3'000};
+constexpr Milliseconds kLoginPause{500};
 
 struct Queue {
   const Client* client;
@@ -103,11 +106,19 @@ void Queue::Leave() const {
   // The revision is unknown if the request that created the key got no reply.
   if (!turn.revision.IsNone()) leave.If(CreateRevisionOf(turn.key) == turn.revision);
   leave.Then(DeleteRequest{.range = KeyRange::One(turn.key)});
-  while (IsOutcomeUnknown(patient_kv.Commit(leave).status())) {
-  }
+  Status left;
+  do {
+    left = patient_kv.Commit(leave).status();
+  } while (IsOutcomeUnknown(left) || PauseIfLoginWasUnchecked(left));
 }
 
 }  // namespace
+
+bool PauseIfLoginWasUnchecked(const Status& status) {
+  if (status.message().find("too many wrong passwords") == std::string_view::npos) return false;
+  std::this_thread::sleep_for(kLoginPause);
+  return true;
+}
 
 Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
                          const QueueRequest& queue_request) {
@@ -125,6 +136,7 @@ Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
     const Result<Queue::Before> before = queue.Poll();
     if (before.ok() && before->key.empty()) return queue.turn;
     Status failure = before.status();
+    if (queue.AdaptiveTimeout().count() != 0 && PauseIfLoginWasUnchecked(failure)) continue;
     if (before.ok()) failure = queue.AwaitEnd(*before);
     if (failure.ok() && queue.AdaptiveTimeout().count() == 0) {
       failure =

@@ -36,4 +36,8 @@ struct Turn {
 [[nodiscard]] Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
                                        const QueueRequest& queue_request);
 
+// Somebody else's wrong passwords must not end a wait. If they have caused `status`, this sleeps
+// for a moment and returns true, and the caller tries again.
+[[nodiscard]] bool PauseIfLoginWasUnchecked(const Status& status);
+
 }  // namespace keel::client

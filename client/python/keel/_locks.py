@@ -16,10 +16,17 @@ from typing import Generic, NamedTuple, TypeVar
 from . import _proto as pb
 from ._conditions import Condition, create_revision, missing
 from ._core.leases import LeaseKeeper
+from ._core.login import is_unchecked_login
 from ._core.methods import RANGE
 from ._core.waiting import run_blocking
 from ._entries import Entry
-from ._errors import CompactedError, LeaseNotFoundError, UnavailableError, WaitTimeoutError
+from ._errors import (
+    CompactedError,
+    LeaseNotFoundError,
+    LoginError,
+    UnavailableError,
+    WaitTimeoutError,
+)
 from ._keys import Key, Range, decode_key, encode_key, prefix
 from ._lease import AsyncLease, Lease, _Lease, grant
 from ._operations import Get, Put, Txn, txn_method
@@ -96,7 +103,14 @@ async def _wait_for_predecessor(store: Store, queue: Range, turn: Turn, deadline
         compare=[(create_revision(turn.key) == turn.revision)._compare],
         success=[pb.RequestOp(request_range=find)],
     )
-    reply = await store.call(txn_method(needs_keel=False, writes=False), request)
+    try:
+        reply = await store.call(txn_method(needs_keel=False, writes=False), request)
+    except LoginError as error:
+        # Somebody else's wrong passwords must not cost a waiter its place.
+        if not (is_unchecked_login(error) and turn.keeper.is_alive and time.monotonic() < deadline):
+            raise
+        await store.waiter.sleep(_CHECK_INTERVAL_S)
+        return True
     if not reply.succeeded or not turn.keeper.is_alive:
         raise LeaseNotFoundError(f"the lease was lost while waiting for {name!r}")
     kvs = reply.responses[0].response_range.kvs
@@ -228,6 +242,11 @@ class _Observer(Generic[T]):
                 if self._store.engine.discovery.connected.is_set:
                     continue  # Like a watch, an observer outlasts any outage.
                 raise
+            except LoginError as error:
+                if not is_unchecked_login(error):
+                    raise
+                await self._store.waiter.sleep(_CHECK_INTERVAL_S)
+                continue
             leader = Entry(reply.kvs[0], self._type) if reply.kvs else None
             if leader is not None and leader != self._leader:
                 self._leader = leader

@@ -169,6 +169,20 @@ class MishapsTest(ServerTest):
         with self.client.watch("a", start=revision) as watch:
             self.assertEqual(next(watch).value, "seen")
 
+    def test_waiters_and_observers_outlast_too_many_wrong_passwords(self):
+        call, refused = self.client._store.call, set()
+
+        def refuse_each_read_once(method, request, *more):
+            if "sort_target" in str(request) and type(request) not in refused:
+                refused.add(type(request))
+                raise keel.LoginError("etcdserver: too many wrong passwords: try again in a second")
+            return call(method, request, *more)
+
+        patch = mock.patch.object(self.client._store, "call", refuse_each_read_once)
+        with patch, self.client.campaign("office", "ann"):
+            self.assertEqual(next(self.client.observe("office")).value, "ann")
+        self.assertEqual(len(refused), 2)
+
     def test_a_client_that_is_being_closed_joins_no_queue(self):
         revoke, has_tried = LeaseKeeper.try_to_revoke, threading.Event()
 

@@ -14,6 +14,11 @@ if TYPE_CHECKING:
     from .engine import Engine
 
 
+def is_unchecked_login(error: KeelError) -> bool:
+    """Returns whether a member has not checked the password, so that the next login may succeed."""
+    return "too many wrong passwords" in str(error)
+
+
 class Login:
     """The client's token. Any thread may read `is_needed` and `metadata`."""
 

@@ -14,6 +14,7 @@ from .. import _proto as pb
 from .._errors import CompactedError, KeelError, PermissionDeniedError
 from .failure import Failure, Outcome
 from .hedging import stay_s
+from .login import is_unchecked_login
 from .members import Member
 from .methods import WATCH
 from .transport import Stream
@@ -164,8 +165,7 @@ class WatchStream:
             try:
                 await self._engine.prepare()
             except KeelError as error:
-                # The member has not checked the password, so the next login may succeed.
-                if "too many wrong passwords" in str(error):
+                if is_unchecked_login(error):
                     self._engine.last_failure = f"the login: {error}"
                     await asyncio.sleep(backoff_s(self._failures))
                     self._failures += 1

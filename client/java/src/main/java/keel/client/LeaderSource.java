@@ -2,6 +2,8 @@ package keel.client;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.LockSupport;
+import keel.client.internal.Dispatcher;
 import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;
 import keel.client.internal.etcdserverpb.RangeResponse;
@@ -38,8 +40,11 @@ final class LeaderSource {
       } catch (KeelException.Compacted e) {
         // The next read returns the current leader.
       } catch (KeelException e) {
-        leaders.fail(e);
-        return null;
+        if (!Dispatcher.isUncheckedLogin(e)) {
+          leaders.fail(e);
+          return null;
+        }
+        LockSupport.parkNanos(LockQueue.LOGIN_PAUSE.toNanos());
       }
     }
   }

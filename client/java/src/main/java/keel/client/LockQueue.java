@@ -16,7 +16,7 @@ import keel.client.internal.etcdserverpb.RangeRequest;
 final class LockQueue {
   // A waiting client watches only the key before its own, so it checks its own key this often.
   private static final long CHECK_INTERVAL_US = 3_000_000;
-  private static final Duration LOGIN_PAUSE = Duration.ofMillis(500);
+  static final Duration LOGIN_PAUSE = Duration.ofMillis(500);
 
   private final Caller caller;
   private final CharSequence name;

@@ -163,6 +163,17 @@ class RetriesTest {
   }
 
   @Test
+  void anObserverOutlastsTooManyWrongPasswords() throws Exception {
+    try (KeelClient user = member.builder().login("ann", "right").build();
+        Watch<KeyValue> leaders = user.observe("office")) {
+      member.next("Authenticate").fail(Status.RESOURCE_EXHAUSTED, GUESSING);
+      member.next("Authenticate").fail(Status.INVALID_ARGUMENT, "authentication failed");
+      var error = assertThrows(KeelException.Denied.class, leaders.iterator()::hasNext);
+      assertTrue(error.getMessage().contains("authentication failed"));
+    }
+  }
+
+  @Test
   void aConfigMustNotContainItsOwnReports() {
     assertThrows(
         KeelException.InvalidArgument.class,

@@ -20,7 +20,7 @@ class Number:
     Before the commit, `str(number)` is a placeholder. Use it in the keys and values of the same
     transaction, as in `f"orders/{number}"`, and the cluster replaces it by the number with 20
     digits. After the commit, `str(number)` is these digits, and `value` is the integer. The number
-    then also compares and formats like that integer, but `json.dumps` needs `int(number)`.
+    then compares, hashes and formats like that integer, but `json.dumps` needs `int(number)`.
 
     Inside a JSON value it becomes a padded string, such as "00000000000000000042", so the field
     must be a `str`.
@@ -42,6 +42,9 @@ class Number:
 
     def __int__(self) -> int:
         return self.value
+
+    def __bool__(self) -> bool:
+        return self.value != 0
 
     def __eq__(self, other: object) -> bool:
         return self.value == other if isinstance(other, (int, float, Number)) else NotImplemented

@@ -95,6 +95,12 @@ class TransactTest(ServerTest):
                 self.client.transact(lambda txn, use=use: use(txn.add("n")))
         self.assertIsNone(self.client.get("n"))
 
+    def test_a_number_is_true_or_false_only_after_the_commit(self):
+        with self.assertRaisesRegex(keel.InvalidArgumentError, "not known before the commit"):
+            self.client.transact(lambda txn: bool(txn.add("stock", 1)))
+        self.assertTrue(self.client.transact(lambda txn: txn.add("stock", 1)))
+        self.assertFalse(self.client.transact(lambda txn: txn.add("stock", -1)))
+
     def test_a_committed_number_compares_and_formats_like_an_integer(self):
         one, two = self.client.transact(lambda txn: (txn.add("a"), txn.add("b", 2)))
         self.assertEqual((one, {two}, f"{one:03d}", f"{one}"), (1, {2}, "001", keel.pad(1)))

@@ -153,8 +153,23 @@ def a_new_report_after_an_outage_is_no_crash(cluster):
     run(cluster, "del", "__keel/instances/shop/@a")
     time.sleep(5.5)
     process.send_signal(signal.SIGCONT)
-    contains(process.stdout.read(), "It runs on 1 instance")
+    output = process.stdout.read()
+    contains(output, "Watching for longer")
+    contains(output, "It runs on 1 instance")
     equal(process.wait(), 0)
+
+
+@SUITE.case
+def the_soak_outlasts_the_leases_that_a_new_leader_prolongs(cluster):
+    prepare(cluster)
+    report(cluster, "a", NEW)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait"))
+    check(any("Watching them" in line for line in process.stdout), "the soak begins")
+    cluster.members[0].kill()
+    cluster.start()
+    check(any("Watching for longer" in line for line in process.stdout), "the soak begins again")
+    run(cluster, "del", "__keel/instances/shop/@a")
+    contains(process.stdout.read(), "1 of 1 chosen instances have stopped")
 
 
 @SUITE.case

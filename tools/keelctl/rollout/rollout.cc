@@ -161,6 +161,12 @@ Result<std::vector<StoredReport>> Rollout::ReadReports() const {
   return reports;
 }
 
+Result<Term> Rollout::ReadTerm() const {
+  const client::GetRequest any{.range = client::KeyRange::One(client::ReportsPrefix(prefix_))};
+  KEEL_ASSIGN_OR_RETURN(const client::GetResult found, client::Kv(client_).Get(any));
+  return found.header.term;
+}
+
 Uptake Rollout::CountUptake(const client::Release& release,
                             const std::vector<StoredReport>& reports,
                             std::optional<Revision> since) const {

@@ -75,6 +75,7 @@ class Rollout {
   [[nodiscard]] Result<StoredConfig> ReadDraft() const;
   // Without a prefix, it returns the reports on all configs. They are sorted by prefix and name.
   [[nodiscard]] Result<std::vector<StoredReport>> ReadReports() const;
+  [[nodiscard]] Result<Term> ReadTerm() const;
   [[nodiscard]] Uptake CountUptake(const client::Release& release,
                                    const std::vector<StoredReport>& reports,
                                    std::optional<Revision> since = {}) const;

@@ -94,22 +94,50 @@ struct UptakeWait {
   std::optional<Revision> step = {};  // instances that start after it replace no stopped ones
 };
 
+// Notices failovers and pauses of the cluster. Both prolong the lease of an instance that has died.
+class Disruptions {
+ public:
+  // Returns whether there was one since the last read, which was `gap` ago.
+  bool OnRead(Term term, RolloutClock::duration gap) {
+    gap_min_ = std::min(gap_min_, gap);
+    return std::exchange(term_, term) != term || gap - gap_min_ > kPauseMin;
+  }
+
+ private:
+  // The leader prolongs leases after a pause of two seconds.
+  static constexpr std::chrono::milliseconds kPauseMin{1'500};
+
+  Term term_;
+  RolloutClock::duration gap_min_ = RolloutClock::duration::max();
+};
+
 // Reads the reports until the candidate has passed or failed. It outlasts failures of the cluster
 // within the timeout.
 Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
                            const client::Release& release, const UptakeWait& wait) {
   const auto start = RolloutClock::now();
   std::optional<RolloutClock::time_point> soak_end;
+  auto deadline = start + wait.timeout;
+  Disruptions disruptions;
   bool has_printed = false;
   auto last_read = start;
   std::optional<Revision> step = wait.step;
   while (!interrupt::StopRequested()) {
     const auto began = RolloutClock::now();
     const Result<Reports> reports = rollout.ReadReports();
+    const Result<Term> term = reports.ok() ? rollout.ReadTerm() : Result<Term>(reports.status());
     const auto now = RolloutClock::now();
-    const bool is_over = now >= soak_end.value_or(start) + wait.timeout;
-    if (reports.ok()) {
-      if (now - std::exchange(last_read, now) > kHarmlessOutageMax) step.reset();
+    const bool is_over = now >= std::max(deadline, soak_end.value_or(start));
+    if (term.ok()) {
+      const RolloutClock::duration gap = now - std::exchange(last_read, now);
+      if (gap > kHarmlessOutageMax) step.reset();
+      const auto settled = now + std::min<RolloutClock::duration>(wait.soak, kSilenceMax);
+      if (disruptions.OnRead(*term, gap) && soak_end.has_value() && *soak_end < settled) {
+        if (now >= deadline)
+          return Unavailable("the cluster was too unsteady to show a crash within --timeout");
+        context.terminal().Note("A failover or a pause can hide a crash. Watching for longer.");
+        soak_end = settled;
+      }
       Uptake uptake = rollout.CountUptake(release, *reports, step);
       if (is_over || !uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
       if (uptake.silent.empty()) {
@@ -117,14 +145,17 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
           context.terminal().Note(
               "The chosen instances run it. Watching them until --soak is over.");
         }
-        if (!soak_end.has_value()) soak_end = now + wait.soak;
+        if (!soak_end.has_value()) {
+          soak_end = now + wait.soak;
+          deadline = *soak_end + wait.timeout;
+        }
         if (now >= *soak_end) return uptake;
       } else if (now - start > std::chrono::seconds(1) && !std::exchange(has_printed, true)) {
         context.terminal().Note("Waiting for " + ListSomeNames(uptake.silent) +
                                 " to report the candidate.");
       }
-    } else if (is_over || reports.status().code() == Code::kPermissionDenied) {
-      return reports.status();
+    } else if (is_over || term.status().code() == Code::kPermissionDenied) {
+      return term.status();
     }
     // Thousands of reports take a while to read, and the cluster has other work.
     const RolloutClock::duration pause = std::chrono::milliseconds(soak_end.has_value() ? 250 : 50);

@@ -246,7 +246,8 @@ ExitCode RunArchivePrune(Context& context) {
   }
   context.Out(std::to_string(plan->names.size()) +
               (is_dry ? " objects would be removed" : " objects were removed") +
-              "; every moment from " + FormatTimestamp(from_ms) + " on can still be restored\n");
+              "; every archived moment from " + FormatTimestamp(from_ms) +
+              " on can still be restored\n");
   return ExitCode::kSuccess;
 }
 

@@ -34,8 +34,11 @@ void CheckSnapshots(const Survey& survey, const Backups& backups, std::vector<Fi
 
 void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
   if (!backups.without_archive.empty()) {
+    const SurveyedMember* const leader = survey.leader();
+    const bool has_stopped =
+        leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 1) == 0;
     findings->push_back(
-        {.severity = Finding::Severity::kWarning,
+        {.severity = has_stopped ? Finding::Severity::kFault : Finding::Severity::kWarning,
          .name = "archive-partial",
          .what = "--archive is set on " + Join(backups.with_archive, ", ") + ", but not on " +
                  Join(backups.without_archive, ", "),

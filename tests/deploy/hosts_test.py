@@ -28,9 +28,9 @@ from pages import shell_blocks
 
 PAGE = "docs/guides/hosts.md"
 BLOCK = re.compile(r"# on ([a-e ]+): ([^\n]+)\n(.*)", re.DOTALL)
-TITLES = ["make certificates", "install", "start", "check the health", "enable authentication", "add d", "join",
-          "replace b, and leave it running", "take the place of b", "list the members", "upgrade", "save", "restore",
-          "check the data"]
+TITLES = ["make certificates", "install", "start", "check the health", "enable authentication", "add an application",
+          "add d", "join", "replace b, and leave it running", "take the place of b", "list the members",
+          "upgrade", "save", "restore", "check the data"]
 HOSTS = "abcde"
 BLOCK_SECONDS = 120
 
@@ -210,6 +210,7 @@ def follow_page(page, hosts, keeld, keelctl):
     page.run_step("start")
     page.run_step("check the health")
     page.run_step("enable authentication")
+    page.run_step("add an application")
     started = [hosts[name] for name in "ac"]
     with Load(started, writers=2, readers=1, pause_s=0.01, credentials=credentials) as load:
         page.run_step("add d")

@@ -287,6 +287,16 @@ TEST(Diagnosis, ReportsMembersThatWouldNotArchiveAsLeaders) {
   EXPECT_THAT(NamesOf(survey), ElementsAre("archive-unwritable"));
 }
 
+TEST(Diagnosis, ALeaderWithoutTheArchiveIsAFault) {
+  for (const uint64_t id : {1, 2}) {
+    Survey survey = Archived();
+    survey.members[id - 1] = Member(id, "keel_archive_enabled 0\n");
+    const Finding finding = Diagnose(Healthy(), survey).at(0);
+    EXPECT_EQ(finding.name, "archive-partial");
+    EXPECT_EQ(finding.severity == Finding::Severity::kFault, id == 1);
+  }
+}
+
 TEST(Diagnosis, ReportsAnAddressWithTheArchivesOfOtherClusters) {
   EXPECT_THAT(NamesOf(Archived("keel_archive_ambiguous 1\n")), ElementsAre("archive-ambiguous"));
 }

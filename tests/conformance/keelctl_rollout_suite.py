@@ -160,6 +160,16 @@ def a_new_report_after_an_outage_is_no_crash(cluster):
 
 
 @SUITE.case
+def a_timeout_does_not_skip_the_soak(cluster):
+    prepare(cluster)
+    report(cluster, "a", NEW)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait", "--timeout=0", "--soak=5m"))
+    check(any("Watching them" in line for line in process.stdout), "the soak begins")
+    run(cluster, "del", "__keel/instances/shop/@a")
+    contains(process.stdout.read(), "The release was aborted")
+
+
+@SUITE.case
 def the_soak_outlasts_the_leases_that_a_new_leader_prolongs(cluster):
     prepare(cluster)
     report(cluster, "a", NEW)

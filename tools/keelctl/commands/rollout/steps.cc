@@ -131,6 +131,9 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
     if (term.ok()) {
       const RolloutClock::duration gap = now - std::exchange(last_read, now);
       if (gap > kHarmlessOutageMax) step.reset();
+      Uptake uptake = rollout.CountUptake(release, *reports, step);
+      if (!uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
+      if (is_over && !uptake.silent.empty()) return uptake;
       const auto settled = now + std::min<RolloutClock::duration>(wait.soak, kSilenceMax);
       if (disruptions.OnRead(*term, gap) && soak_end.has_value() && *soak_end < settled) {
         if (now >= deadline)
@@ -138,8 +141,6 @@ Result<Uptake> AwaitUptake(const Context& context, const Rollout& rollout,
         context.terminal().Note("A failover or a pause can hide a crash. Watching for longer.");
         soak_end = settled;
       }
-      Uptake uptake = rollout.CountUptake(release, *reports, step);
-      if (is_over || !uptake.rejecting.empty() || HaveManyStopped(release, uptake)) return uptake;
       if (uptake.silent.empty()) {
         if (!soak_end.has_value() && wait.soak > std::chrono::seconds(1)) {
           context.terminal().Note(

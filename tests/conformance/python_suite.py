@@ -149,6 +149,8 @@ def a_watch_at_a_follower_continues_when_the_leader_dies(cluster):
     cancel()
     leader.start()
     cluster.wait_healthy()
+    # All clients of a process share gRPC's pause after a failed connection, also those of the next cases.
+    once_taken("a read from the restarted member", lambda: connect(leader).get("py-after"))
 
 
 @SUITE.case(beside=True)

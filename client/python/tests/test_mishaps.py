@@ -73,9 +73,9 @@ class MishapsTest(ServerTest):
         program = """if True:
             import os, keel
             from keel._core import fork
-            fork._has_grpc_stopped = lambda: False
+            # A fork during gRPC's shutdown can hang, so this only pretends to wait in vain.
             wait = fork._wait_until
-            fork._wait_until = lambda met, *limit: print(*limit, end="") or wait(met, 0)
+            fork._wait_until = lambda met, *limit: print(*limit, end="") or wait(met, 60) and False
             client = keel.Client()
             for _ in range(2):
                 client.get("a")

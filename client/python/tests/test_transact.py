@@ -40,7 +40,7 @@ def play(txn, seed):
     choices, numbers, seen = random.Random(seed), [], []
     for _ in range(choices.randint(1, 9)):
         number = choices.choice(numbers) if numbers and choices.random() < 0.5 else None
-        name = str(number) if number else choices.choice(["a", "b", *map(keel.pad, (1, 2, 3))])
+        name = choices.choice(["a", "b", *map(keel.pad, (1, 2, 3))]) if number is None else number
         key, step = f"{choices.choice('xy')}/{name}", choices.randrange(8)
         if step == 0:
             seen.append(txn.get(key))

@@ -1,5 +1,6 @@
 #include "tests/sim/liveness_phase.h"
 
+#include <algorithm>
 #include <string>
 
 #include "base/numbers.h"
@@ -19,6 +20,11 @@ constexpr Micros kStormsEchoFor = 5 * kSecond;
 constexpr Micros kPollTimeouts = 20 * kMillisecond;
 
 std::string Name(NodeId id) { return HexNumber(id.value()); }
+
+uint64_t PriorityOf(const Host& host) {
+  const raft::Member* const self = host.core().config().Find(host.id());
+  return self == nullptr ? 0 : self->priority;
+}
 
 }  // namespace
 
@@ -203,15 +209,20 @@ bool LivenessPhase::AllMembersCanRead() {
       if (!world_->RunUntil(world_->now() + kPollTimeouts)) return false;
     }
   }
-  return Await(
-      5, "reads-after-heal",
-      [&] {
-        for (const OpId op : requested) {
-          if (world_->clients().history().At(op).outcome != Outcome::kOk) return false;
-        }
-        return true;
-      },
+  const auto all_answered = [&] {
+    return std::ranges::all_of(requested, [this](OpId op) {
+      return world_->clients().history().At(op).outcome == Outcome::kOk;
+    });
+  };
+  // A preferred member may get the leadership late, and the core then refuses the open reads.
+  const auto was_outranked = [&] {
+    const Host* const successor = WorkingLeader();
+    return successor != nullptr && PriorityOf(*successor) > PriorityOf(leader);
+  };
+  const bool has_ended = Await(
+      5, "reads-after-heal", [&] { return all_answered() || was_outranked(); },
       [] { return std::string("a member does not answer a linearizable read"); });
+  return has_ended && (all_answered() || (StaysQuiet() && AllMembersCanRead()));
 }
 
 bool LivenessPhase::JudgeHistory() {

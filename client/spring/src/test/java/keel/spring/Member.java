@@ -119,10 +119,11 @@ final class Member implements AutoCloseable {
 
   /** Releases a candidate to the instances in zone a, and returns its version. */
   String release(String prefix, String... lines) {
-    String candidates = "__keel/candidates/" + prefix;
-    write(candidates, lines);
+    write("__keel/candidates/" + prefix, lines);
+    // The library loads no config from __keel/, and a copy has the same version.
+    write("copies/" + prefix, lines);
     String version =
-        LiveConfig.prepare(client, candidates, ConfigOptions.of(RawConfig.class))
+        LiveConfig.prepare(client, "copies/" + prefix, ConfigOptions.of(RawConfig.class))
             .current()
             .version();
     String release =

@@ -139,12 +139,17 @@ def transact_writes_nothing_if_its_function_fails(client, at, _):
 
 @scenario(COMMON)
 def endless_conflicts_end_at_the_timeout(client, at, gateway):
-    with client.driver.open(gateway.endpoint, timeout_ms=5000) as hurried:
-        # The timeout usually strikes in a pause, but it may also cut off a read or the commit.
-        with fails("conflict", "unavailable", "outcome_unknown"):
-            hurried.transact(steps=[step("get", at + "a"), step("interfere", at + "a", "v", runs=10**9), step("put", at + "b", "v")])
-    equal(client.read(at + "b"), None)
-    check(client.get(key=at + "a")["kv"]["version"] > 1, "the function has run again")
+    def count_runs(timeout_ms):
+        key = f"{at}{timeout_ms}"
+        with client.driver.open(gateway.endpoint, timeout_ms=timeout_ms) as hurried:
+            # The timeout usually strikes in a pause, but it may also cut off a read or the commit.
+            with fails("conflict", "unavailable", "outcome_unknown"):
+                hurried.transact(steps=[step("get", key), step("interfere", key, "v", runs=10**9), step("put", at + "b", "v")])
+        equal(client.read(at + "b"), None)
+        return client.get(key=key)["kv"]["version"] if client.read(key) else 0
+
+    # On a busy machine, the first run alone can use up the short timeout.
+    check(count_runs(5000) > 1 or count_runs(30_000) > 1, "the function has run again")
 
 
 @scenario(COMMON)

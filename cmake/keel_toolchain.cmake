@@ -99,7 +99,11 @@ if(KEEL_SANITIZE)
     add_compile_options("SHELL:-mllvm -asan-instrumentation-with-call-threshold=0"
                         -fno-sanitize=null,alignment,vptr,object-size)
   endif()
-  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    # clang 14 cannot compile coroutines with its check of function pointers. Folders that have
+    # coroutines add this option.
+    set(KEEL_COROUTINE_OPTIONS -fno-sanitize=function)
+  else()
     # In instrumented code g++ wrongly warns of uninitialised variables.
     add_compile_options(-Wno-maybe-uninitialized)
   endif()

@@ -6,7 +6,7 @@ find_library(KEEL_CRYPT crypt REQUIRED)
 
 # Optimising would triple the time of the build. In a unity build g++ 12 wrongly warns of coroutines that
 # use private types.
-add_compile_options(-O0 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+add_compile_options(-O0 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage> ${KEEL_COROUTINE_OPTIONS})
 # The seven programs would each spend most of their time on these headers.
 set(KEEL_PCH_NAME keel_pch_shop)
 set(KEEL_PCH_HEADERS <boost/asio/awaitable.hpp> <boost/asio/io_context.hpp> <boost/asio/steady_timer.hpp>

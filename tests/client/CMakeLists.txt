@@ -2,6 +2,7 @@
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 find_package(GTest REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
+add_compile_options(${KEEL_COROUTINE_OPTIONS})
 
 keel_program(client_live_test SOURCES live_test.cc config_live.cc sharding_live.cc transaction_live.cc undo_model_live.cc
              DEPS keel_client LINKS GTest::gtest GTest::gtest_main)

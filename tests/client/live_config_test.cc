@@ -70,6 +70,7 @@ TEST(DecodeConfig, AValueThatItsFieldWouldChangeIsRefused) {
       {{"is_on", "1"}},
       {{"ratio", "true"}},
       {{"levels", "[1, 256]"}},
+      {{"levels", "[1, -1e30]"}},
       {{"pools", R"({"a": {"port": 70000}})"}},
       {{"pools", std::string(100'000, '[') + std::string(100'000, ']')}}};
   for (const ConfigValues& values : kCases) {

@@ -61,6 +61,16 @@ inline nlohmann::json& FieldAt(nlohmann::json* root, const std::vector<std::stri
   return true;
 }
 
+// Converting a large or negative float to an integer can be undefined behaviour. So the decoder
+// first tries a copy with harmless floats, which an integer field does not keep either.
+[[nodiscard]] inline nlohmann::json WithSmallFloats(nlohmann::json value) {
+  if (value.is_number_float()) return 0.5;
+  if (value.is_structured()) {
+    for (nlohmann::json& item : value) item = WithSmallFloats(std::move(item));
+  }
+  return value;
+}
+
 // Returns the value that the field has after it was set to `value`, or nothing if it cannot be.
 template <class T>
 std::optional<nlohmann::json> TryField(nlohmann::json defaults,
@@ -98,6 +108,10 @@ Result<T> DecodeConfig(const std::string& prefix, const ConfigValues& values) {
       if (!as_text) {
         value = nlohmann::json::parse(text, nullptr, /*allow_exceptions=*/false);
         if (value.is_discarded() || IsTooDeep(value)) return ValueDoesNotFit(prefix + name);
+        if (const nlohmann::json harmless = WithSmallFloats(value); harmless != value) {
+          const std::optional<nlohmann::json> tried = TryField<T>(defaults, path, harmless);
+          if (tried && !KeepsNumbers(harmless, *tried)) return ValueDoesNotFit(prefix + name);
+        }
         const std::optional<nlohmann::json> stored = TryField<T>(defaults, path, value);
         if (!stored || !KeepsNumbers(value, *stored)) return ValueDoesNotFit(prefix + name);
       }

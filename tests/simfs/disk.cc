@@ -152,9 +152,9 @@ class ImageBuilder {
 };
 
 // Collects every node that has a name now or on the durable disk.
-void ForEachNode(const Node& directory, std::map<uint64_t, const Node*>* found) {
+void ForEachNode(const Node& directory, std::map<uint64_t, NodeRef>* found) {
   const auto visit = [found](const NodeRef& node) {
-    if (node == nullptr || !found->emplace(node->id, node.get()).second) return;
+    if (node == nullptr || !found->emplace(node->id, node).second) return;
     if (node->is_directory) ForEachNode(*node, found);
   };
   for (const auto& [name, node] : directory.names) visit(node);
@@ -194,11 +194,11 @@ Disk::Disk(const Image& image) : Disk() {
     const std::string* const bytes = image.Find(path);
     if (bytes != nullptr && bytes == image.Find(first)) Link(*PlaceOf(path), *Find(first));
   }
-  std::map<uint64_t, const Node*> nodes;
+  std::map<uint64_t, NodeRef> nodes;
   ForEachNode(*root_, &nodes);
   // A sync frees the files that links have replaced.
   std::erase_if(nodes, [](const auto& entry) { return !entry.second->is_directory; });
-  for (const auto& [id, node] : nodes) SyncDirectory(const_cast<Node*>(node));
+  for (const auto& [id, node] : nodes) SyncDirectory(node.get());
   SyncDirectory(root_.get());
 }
 
@@ -308,9 +308,9 @@ void Disk::SyncDirectory(Node* directory) {
   if (crossing == 0) return;
   // The journal stores a rename between directories as one entry, so this sync also makes its other
   // half and all earlier changes durable.
-  std::map<uint64_t, const Node*> nodes;
+  std::map<uint64_t, NodeRef> nodes;
   ForEachNode(*root_, &nodes);
-  for (const auto& [id, node] : nodes) MakeNamesDurable(const_cast<Node*>(node), crossing);
+  for (const auto& [id, node] : nodes) MakeNamesDurable(node.get(), crossing);
   MakeNamesDurable(root_.get(), crossing);
 }
 
@@ -349,9 +349,9 @@ Image Disk::ImageAfter(const Loss& loss) const {
 Image Disk::ImageNow() const { return ImageBuilder(nullptr).Build(*root_); }
 
 std::vector<uint64_t> Disk::Unsynced() const {
-  std::map<uint64_t, const Node*> nodes;
+  std::map<uint64_t, NodeRef> nodes;
   ForEachNode(*root_, &nodes);
-  nodes.emplace(root_->id, root_.get());
+  nodes.emplace(root_->id, root_);
   std::vector<uint64_t> numbers;
   for (const auto& [id, node] : nodes) {
     for (const FileChange& change : node->file_changes) numbers.push_back(change.number);
@@ -363,7 +363,7 @@ std::vector<uint64_t> Disk::Unsynced() const {
 }
 
 uint64_t Disk::UsedBytes() const {
-  std::map<uint64_t, const Node*> nodes;
+  std::map<uint64_t, NodeRef> nodes;
   ForEachNode(*root_, &nodes);
   uint64_t used_bytes = 0;
   for (const auto& [id, node] : nodes) used_bytes += node->bytes->size();

@@ -240,6 +240,29 @@ class Pass {
 
 Result<ArchiveReport> VerifyArchive(const VerifyOptions& options) { return Pass(options).Run(); }
 
+Status CheckNoSegmentsAreLost(const VerifyOptions& options, const Catalogue& catalogue,
+                              uint64_t since_ms) {
+  const std::vector<IndexRange> ranges = catalogue.CoveredRanges();
+  for (size_t i = 1; i < ranges.size(); ++i) {
+    const Index end = ranges[i - 1].last;
+    if (catalogue.HasGapNote(end)) continue;
+    SegmentObject next = catalogue.ChainBehind(ranges[i].first.Prev()).front();
+    if (next.stamp.written_ms < since_ms) continue;
+    // A deposed leader may write into a gap, whose rest then has no note. A new chain follows that
+    // rest. It also follows segments that were lost right before a gap, but then the note shows how
+    // far they reached.
+    const bool reached_farther = std::ranges::any_of(catalogue.gaps, [&](const GapObject& gap) {
+      return end < gap.behind && gap.behind < next.first && catalogue.BaseAt(gap.behind) == nullptr;
+    });
+    SegmentQueue segments({.store = options.store, .key = options.key}, {next});
+    KEEL_ASSIGN_OR_RETURN(const Segment segment, segments.Take(&next));
+    if (segment.header.begins_chain && !reached_farther) continue;
+    return DataLoss("the segments from index " + std::to_string(end.value() + 1) +
+                    " on are missing");
+  }
+  return {};
+}
+
 Result<BaseFindings> CheckBase(const VerifyOptions& options, const BaseObject& base) {
   KEEL_ASSIGN_OR_RETURN(const auto source,
                         SnapshotFileReader::Open(options.store, base.name, options.key));

@@ -25,6 +25,11 @@ struct VerifyOptions {
 // Fails only if the archive cannot be read at all.
 [[nodiscard]] Result<ArchiveReport> VerifyArchive(const VerifyOptions& options);
 
+// Fails with kDataLoss if entries are missing before a segment that was written since `since_ms`,
+// and they are not in a gap that a leader has declared. It reads at most one segment for each gap.
+[[nodiscard]] Status CheckNoSegmentsAreLost(const VerifyOptions& options,
+                                            const Catalogue& catalogue, uint64_t since_ms);
+
 // Verifies a base: its checksums, its name, and the consistency of its state.
 struct BaseFindings {
   uint64_t cluster_id = 0;

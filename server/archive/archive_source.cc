@@ -12,6 +12,7 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
   return {.leads = status.role == raft::Role::kLeader,
           .term = status.term,
           .applied = view->applied(),
+          .applied_term = view->applied_term(),
           .revision = view->revision(),
           .log_base = status.log_base,
           .marked = status.archived,

@@ -115,7 +115,9 @@ void Archiver::RunAsLeader(const ArchiveSource::SourceStatus& source_status) {
     if (!CheckStep(Resume(source_status), "resume")) return RunLater(options_.retry_ms);
   }
   if (needs_base_) {
-    if (!writing_base_ && !source_status.applied.IsNone()) BeginBase(/*begins_chain=*/true);
+    // A deposed leader may still be uploading entries of earlier terms in a chain of its own. A
+    // restore cannot follow two chains that overlap, so the new one begins in this term.
+    if (!writing_base_ && source_status.applied_term == term_) BeginBase(/*begins_chain=*/true);
     return RunLater(failing_ ? options_.retry_ms : options_.interval_ms);
   }
   // This member has not applied that entry yet.

@@ -53,6 +53,7 @@ class ArchiveSource {
     bool leads = false;
     Term term;
     Index applied;         // all entries up to here are committed
+    Term applied_term;     // the term of the entry at `applied`
     Revision revision;     // the revision of the state at `applied`
     Index log_base;        // the log contains the entries after this one
     Index marked;          // how far the archive has come, according to the log

@@ -6,6 +6,7 @@
 
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/find.h"
+#include "backup/archive/verify.h"
 #include "encryption/encrypted_files.h"
 #include "kv/read/hash_keys.h"
 #include "kv/store/store.h"
@@ -176,18 +177,13 @@ Status Rehearsal::CheckSegments() {
   const uint64_t since_ms = std::max(last.passed_ms, last.failed_ms);
   KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue,
                         backup::ListCatalogue(environment_.archive));
-  Index end;
+  KEEL_RETURN_IF_ERROR(backup::CheckNoSegmentsAreLost(
+      {.store = environment_.archive, .key = environment_.key}, catalogue, since_ms));
   for (const backup::IndexRange& range : catalogue.CoveredRanges()) {
     std::vector<backup::SegmentObject> chain = catalogue.ChainBehind(range.first.Prev());
-    const auto is_old = [since_ms](const backup::SegmentObject& segment) {
+    std::erase_if(chain, [since_ms](const backup::SegmentObject& segment) {
       return segment.stamp.written_ms < since_ms;
-    };
-    if (!end.IsNone() && !catalogue.HasGapNote(end) && !is_old(chain.front())) {
-      return DataLoss("the segments from index " + std::to_string(end.value() + 1) +
-                      " on are missing");
-    }
-    end = range.last;
-    std::erase_if(chain, is_old);
+    });
     backup::SegmentQueue segments({.store = environment_.archive, .key = environment_.key}, chain);
     for (backup::SegmentObject object; !segments.empty();) {
       KEEL_RETURN_IF_ERROR(segments.Take(&object).status());

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "backup/archive/position_record.h"
@@ -182,6 +183,54 @@ TEST_F(ArchiverTest, ASegmentThatArrivesAfterItsGapIsIgnored) {
   Lead(0);
   PutFor(1'500);
   EXPECT_EQ(Verified().gaps.size(), 1u);
+}
+
+// The old leader's base and first segment arrive after its successor has listed the archive, and
+// the successor has not yet applied all entries of that segment.
+TEST_F(ArchiverTest, ANewChainBeginsAfterAllThatADeposedLeaderCanStillWrite) {
+  PutFor(1'000);
+  FailWrites();
+  PutFor(500);
+  log_.base = log_.last();
+  const Term old_term = log_.term;
+  const backup::BasePosition late_base = log_.position();
+  backup::BaseWriter late_writer({.store = &leader().store,
+                                  .view = log_.state().store().view(),
+                                  .place = late_base,
+                                  .cluster_id = kCluster,
+                                  .stamp = {old_term}});
+  backup::SegmentDraft late{
+      .cluster_id = kCluster,
+      .previous = backup::BeginChain(
+          kCluster, {.index = late_base.index, .term = old_term, .time_ms = late_base.time_ms}),
+      .begins_chain = true};
+  const auto apply_old_entry = [&] {
+    const Term term = std::exchange(log_.term, old_term);
+    Put();
+    log_.term = term;
+    const raft::Entry& entry = log_.At(log_.last());
+    late.entries.push_back({.kind = static_cast<uint8_t>(entry.kind),
+                            .term = old_term,
+                            .time_ms = log_.position().time_ms,
+                            .payload = std::string(entry.payload.view())});
+  };
+  apply_old_entry();
+  Lead(1);
+  ClearFaults();
+  leader().base.SetStalled(true);
+  world_.RunFor(1'000 * kMs);
+  apply_old_entry();
+  leader().base.SetStalled(false);
+  PutFor(2'000);
+
+  while (!late_writer.Step().value()) {
+  }
+  const auto sealed = backup::SealSegment(late, "");
+  const std::string name =
+      backup::SegmentName({late_base.index.Next(), sealed->last.index}, {old_term});
+  ASSERT_TRUE(leader().store.Put(name, sealed->bytes).ok());
+  EXPECT_EQ(Verified().gaps.size(), 2U);
+  EXPECT_TRUE(backup::CheckNoSegmentsAreLost({.store = &leader().store}, Listed(), 0).ok());
 }
 
 TEST_F(ArchiverTest, ALateGapNoteOfADeposedLeaderCausesANewBase) {

@@ -48,6 +48,10 @@ class Log {
   [[nodiscard]] Index last() const { return Index(entries_.size()); }
   [[nodiscard]] const raft::Entry& At(Index index) const { return entries_[index.value() - 1]; }
   [[nodiscard]] kv::StoreWorld& state() { return state_; }
+  [[nodiscard]] backup::BasePosition position() {
+    const kv::StoreState& state = state_.store().state();
+    return {state.applied, state.applied_term, state.revision, state.log_time_ms};
+  }
   [[nodiscard]] uint64_t CommittedUs(Index index) const { return committed_us_.at(index); }
 
   Term term{1};
@@ -72,7 +76,8 @@ class LogSource final : public ArchiveSource {
     return {.leads = log_->leader == self_,
             .term = log_->term,
             .applied = log_->last(),
-            .revision = log_->state().store().state().revision,
+            .applied_term = log_->position().term,
+            .revision = log_->position().revision,
             .log_base = log_->base,
             .marked = log_->marked,
             .owner = log_->state().store().state().archive_owner,
@@ -90,12 +95,7 @@ class LogSource final : public ArchiveSource {
     std::move(done)(std::move(entries));
   }
   void ReadState(OnceCallback<State> done) override {
-    const kv::StoreState& state = log_->state().store().state();
-    std::move(done)({.view = log_->state().store().view(),
-                     .place = {.index = state.applied,
-                               .term = state.applied_term,
-                               .revision = state.revision,
-                               .time_ms = state.log_time_ms}});
+    std::move(done)({.view = log_->state().store().view(), .place = log_->position()});
   }
   void Mark(const kv::ArchiveMarkOp& mark) override {
     if (log_->leader != self_) return;

@@ -207,6 +207,34 @@ TEST_F(ArchiveTest, ReportsARecordedGapAtOnceAndIgnoresLateSegmentsInIt) {
   EXPECT_EQ(archive.Listed().objects, 3u) << "only the start, the base and its segment remain";
 }
 
+TEST_F(ArchiveTest, TellsLostSegmentsFromTheRestOfAGapThatADeposedLeaderWroteInto) {
+  ArchiveWorld archive(&files_, "/archive");
+  const auto check = [&archive](uint64_t since_ms) {
+    return CheckNoSegmentsAreLost({.store = &archive.store()}, archive.Listed(), since_ms);
+  };
+  const auto write_segment = [&archive](uint64_t now_ms) {
+    archive.Put("k", "v", now_ms);
+    return archive.Seal();
+  };
+  Fill(&archive);
+  archive.NoteGap();
+  for (int leader = 0; leader < 2; ++leader) {
+    archive.Put("never", "archived", 6'000);
+    archive.WriteBase(/*begins_chain=*/true);
+    write_segment(6'000);
+  }
+  const std::string before_daily_base = write_segment(7'000);
+  archive.WriteBase(/*begins_chain=*/false);
+  write_segment(7'000);
+  EXPECT_TRUE(check(0).ok()) << check(0);
+
+  archive.Remove(before_daily_base);
+  EXPECT_THAT(check(0).ToString(), HasSubstr("from index 15 on are missing"));
+  archive.Remove(archive.Listed().segments[2].name);  // the last one before the note
+  EXPECT_THAT(check(0).ToString(), HasSubstr("from index 8 on are missing"));
+  EXPECT_TRUE(check(7'001).ok()) << "a loss is reported only once";
+}
+
 TEST_F(ArchiveTest, AcceptsOverlappingSegmentsOfTwoLeaders) {
   ArchiveWorld archive(&files_, "/archive");
   Fill(&archive);

@@ -109,11 +109,14 @@ std::string ArchiveJudge::Survey(CrashedArchive* crashed_archive) {
   if (!objects.ok()) return objects.status().ToString();
   crashed_archive->catalogue = backup::Catalogue::Of(*objects);
   if (objects->empty()) return "";
-  const auto report = backup::VerifyArchive(
-      {.store = &crashed_archive->store, .key = options_.shared_archive->profile().key});
+  const backup::VerifyOptions options{.store = &crashed_archive->store,
+                                      .key = options_.shared_archive->profile().key};
+  const auto report = backup::VerifyArchive(options);
   if (!report.ok()) return report.status().ToString();
   if (!report->problems.empty()) return report->problems.front();
   crashed_archive->report = *report;
+  const Status rehearsed = backup::CheckNoSegmentsAreLost(options, crashed_archive->catalogue, 0);
+  if (!rehearsed.ok()) return "a rehearsal would fail: " + rehearsed.ToString();
   for (const backup::BaseObject& base : crashed_archive->catalogue.old_bases) {
     if (!MatchesLog(base)) return base.name + " does not match the committed log";
   }
@@ -176,13 +179,14 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
     if (crashed_archive->catalogue.BaseAt(base) != nullptr || (base < first && may_prune)) continue;
     return "the base at " + Name(base) + " was completed, but is missing";
   }
-  const std::set<Index> idle = IdleBases(*crashed_archive);
+  const std::set<Index> dead_ends = DeadEnds(*crashed_archive);
   for (const backup::ArchiveGap& gap : crashed_archive->report.gaps) {
     const Index behind = gap.missing.first.Prev();
     // The entries that lead to the newest base may not be written yet.
     const bool is_new = gap.missing.last == bases.back().index &&
                         crashed_archive->reach.at(bases.back().index) == bases.back().index;
-    if (is_new || idle.contains(behind) || crashed_archive->catalogue.HasGapNote(behind)) continue;
+    if (is_new || dead_ends.contains(behind) || crashed_archive->catalogue.HasGapNote(behind))
+      continue;
     return "the gap from " + Name(gap.missing.first) + " on is not recorded in the archive";
   }
   const Index marked = options_.shared_archive->marked();
@@ -193,7 +197,7 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
   for (auto base = bases.begin(); base != bases.end();) {
     const Index end = crashed_archive->reach.at(base->index);
     if (end >= marked || base->index >= marked) break;
-    if (!idle.contains(end) && !crashed_archive->catalogue.HasGapNote(end)) {
+    if (!dead_ends.contains(end) && !crashed_archive->catalogue.HasGapNote(end)) {
       return "members were allowed to delete log entries up to " + Name(marked) +
              ", but the archive ends at " + Name(end);
     }
@@ -202,23 +206,25 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
   return "";
 }
 
-// Returns the bases after which no entries are archived, at the archive's beginning or inside a
-// recorded gap. When a leader is deposed, both leaders may each make a base, and entries follow
-// only one of them.
-std::set<Index> ArchiveJudge::IdleBases(const CrashedArchive& crashed_archive) {
-  std::set<Index> idle;
+// Returns the ends of the chains that nobody continues, at the archive's beginning or inside a
+// recorded gap. When a leader is deposed, both leaders may each make a base. The abandoned base may
+// have entries only if it came too late for the successor to see it.
+std::set<Index> ArchiveJudge::DeadEnds(const CrashedArchive& crashed_archive) const {
+  std::set<Index> dead_ends;
   bool is_reported = true;
   Index end;
   for (const backup::BaseObject& base : crashed_archive.catalogue.bases) {
     if (base.index <= end) continue;
     end = crashed_archive.reach.at(base.index);
-    if (end == base.index && is_reported) {
-      idle.insert(base.index);
+    const bool is_late = options_.shared_archive->late_bases().contains(base.index) &&
+                         log_.Entry(end).term <= base.stamp.term;
+    if (is_reported && (end == base.index || is_late)) {
+      dead_ends.insert(end);
     } else {
       is_reported = crashed_archive.catalogue.HasGapNote(end);
     }
   }
-  return idle;
+  return dead_ends;
 }
 
 Target ArchiveJudge::PickTarget(const backup::Catalogue& catalogue) {

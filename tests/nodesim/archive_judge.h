@@ -98,7 +98,7 @@ class ArchiveJudge {
   [[nodiscard]] std::string CheckEntries(CrashedArchive* crashed_archive,
                                          const backup::BaseObject& base);
   [[nodiscard]] std::string CheckPromises(CrashedArchive* crashed_archive);
-  [[nodiscard]] static std::set<Index> IdleBases(const CrashedArchive& crashed_archive);
+  [[nodiscard]] std::set<Index> DeadEnds(const CrashedArchive& crashed_archive) const;
   [[nodiscard]] std::string HoldRestore(CrashedArchive* crashed_archive);
   [[nodiscard]] restore::Target PickTarget(const backup::Catalogue& catalogue);
   // Returns the newest base that is not later than the target. A base before the start of the

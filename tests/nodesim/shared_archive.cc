@@ -112,6 +112,7 @@ simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
   };
   Process* const process = Current();
   if (process == nullptr) return {};
+  newest_term_ = std::max(newest_term_, process->member->node().status().term);
   if (!process->is_dead && process->operations_left > 0 && --process->operations_left == 0) {
     process->is_dead = true;
     options_.timeline->After(0, std::move(process->dies));
@@ -189,7 +190,9 @@ void SharedArchive::OnLine(const std::string& line) {
     options_.phases->Begin(sim::Phase::kGap, kGapKey);
   } else if (line.starts_with("event=archive_base ")) {
     options_.phases->End(sim::Phase::kGap, kGapKey);
-    bases_.insert(Index(NumberBehind(line, " index=").value_or(0)));
+    const Index base(NumberBehind(line, " index=").value_or(0));
+    bases_.insert(base);
+    if (Current()->member->node().status().term < newest_term_) late_bases_.insert(base);
   }
 }
 

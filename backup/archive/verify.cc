@@ -137,7 +137,7 @@ class Pass {
     // A deposed leader noted a gap while its successor continued. The next base ends that gap.
     const auto base = std::ranges::lower_bound(catalogue_.bases, at.index, {}, &BaseObject::index);
     const bool is_noted = std::ranges::any_of(catalogue_.late, [&](const SegmentObject& late) {
-      return late.first == gap->missing.first && late.last == at.index;
+      return late.first <= gap->missing.first && late.last == at.index;
     });
     if (is_noted && base != catalogue_.bases.end()) {
       report_.gaps.push_back(*report_.GapBefore({.index = base->index, .time_ms = base->time_ms}));
@@ -236,6 +236,19 @@ class Pass {
   std::map<Index, ArchivePosition> passed_;
 };
 
+// A deposed leader may write into a gap, whose rest then has no note. Returns whether the range can
+// be its work: one leader wrote it, a newer one wrote `next`, and no note shows that it was longer.
+bool MayBeDeadEnd(const Catalogue& catalogue, const IndexRange& range, const SegmentObject& next) {
+  const std::vector<SegmentObject> chain = catalogue.ChainBehind(range.first.Prev());
+  const Term term = chain.front().stamp.term;
+  if (chain.back().stamp.term != term || next.stamp.term <= term) return false;
+  return std::ranges::none_of(catalogue.gaps, [&](const GapObject& gap) {
+    const BaseObject* const base = catalogue.BaseAt(gap.behind);
+    const bool follows_newer_base = base != nullptr && base->stamp.term > term;
+    return range.last < gap.behind && gap.behind < next.first && !follows_newer_base;
+  });
+}
+
 }  // namespace
 
 Result<ArchiveReport> VerifyArchive(const VerifyOptions& options) { return Pass(options).Run(); }
@@ -248,15 +261,9 @@ Status CheckNoSegmentsAreLost(const VerifyOptions& options, const Catalogue& cat
     if (catalogue.HasGapNote(end)) continue;
     SegmentObject next = catalogue.ChainBehind(ranges[i].first.Prev()).front();
     if (next.stamp.written_ms < since_ms) continue;
-    // A deposed leader may write into a gap, whose rest then has no note. A new chain follows that
-    // rest. It also follows segments that were lost right before a gap, but then the note shows how
-    // far they reached.
-    const bool reached_farther = std::ranges::any_of(catalogue.gaps, [&](const GapObject& gap) {
-      return end < gap.behind && gap.behind < next.first && catalogue.BaseAt(gap.behind) == nullptr;
-    });
     SegmentQueue segments({.store = options.store, .key = options.key}, {next});
     KEEL_ASSIGN_OR_RETURN(const Segment segment, segments.Take(&next));
-    if (segment.header.begins_chain && !reached_farther) continue;
+    if (segment.header.begins_chain && MayBeDeadEnd(catalogue, ranges[i - 1], next)) continue;
     return DataLoss("the segments from index " + std::to_string(end.value() + 1) +
                     " on are missing");
   }

@@ -26,7 +26,8 @@ struct VerifyOptions {
 [[nodiscard]] Result<ArchiveReport> VerifyArchive(const VerifyOptions& options);
 
 // Fails with kDataLoss if entries are missing before a segment that was written since `since_ms`,
-// and they are not in a gap that a leader has declared. It reads at most one segment for each gap.
+// unless a gap note or a late upload of a deposed leader can explain it. It reads at most one
+// segment for each gap.
 [[nodiscard]] Status CheckNoSegmentsAreLost(const VerifyOptions& options,
                                             const Catalogue& catalogue, uint64_t since_ms);
 

@@ -276,7 +276,7 @@ void Archiver::OnBase(const backup::BasePosition& place, const std::string& name
   newest_base_ = place.index;
   base_due_ms_ = base_began_ms_ + options_.base_interval_ms;
   is_base_requested_ = false;
-  if (begins_chain && needs_base_) {
+  if (begins_chain && needs_base_ && place.term == term_) {
     at_ = backup::BeginChain(options_.cluster_id,
                              {.index = place.index, .term = place.term, .time_ms = place.time_ms});
     begins_chain_ = true;

@@ -233,6 +233,18 @@ TEST_F(ArchiverTest, ANewChainBeginsAfterAllThatADeposedLeaderCanStillWrite) {
   EXPECT_TRUE(backup::CheckNoSegmentsAreLost({.store = &leader().store}, Listed(), 0).ok());
 }
 
+TEST_F(ArchiverTest, ALeaderThatIsElectedAgainBeginsNoChainAtTheBaseOfItsOldTerm) {
+  leader().base.SetStalled(true);
+  PutFor(1'000);
+  Lead(0);
+  PutFor(1'000);
+  leader().base.SetStalled(false);
+  PutFor(2'000);
+  const backup::Catalogue catalogue = Listed();
+  EXPECT_EQ(catalogue.Newest()->term, log_.term);
+  EXPECT_EQ(catalogue.segments.at(0).first, catalogue.Newest()->index.Next());
+}
+
 TEST_F(ArchiverTest, ALateGapNoteOfADeposedLeaderCausesANewBase) {
   PutFor(1'000);
   const auto last = Listed().segments.back();

@@ -219,6 +219,7 @@ TEST_F(ArchiveTest, TellsLostSegmentsFromTheRestOfAGapThatADeposedLeaderWroteInt
   Fill(&archive);
   archive.NoteGap();
   for (int leader = 0; leader < 2; ++leader) {
+    archive.world().term = archive.world().term.Next();
     archive.Put("never", "archived", 6'000);
     archive.WriteBase(/*begins_chain=*/true);
     write_segment(6'000);
@@ -233,6 +234,50 @@ TEST_F(ArchiveTest, TellsLostSegmentsFromTheRestOfAGapThatADeposedLeaderWroteInt
   archive.Remove(archive.Listed().segments[2].name);  // the last one before the note
   EXPECT_THAT(check(0).ToString(), HasSubstr("from index 8 on are missing"));
   EXPECT_TRUE(check(7'001).ok()) << "a loss is reported only once";
+}
+
+TEST_F(ArchiveTest, ANewChainHidesNoLostSegments) {
+  for (const bool is_noted : {false, true}) {
+    ArchiveWorld archive(&files_, is_noted ? "/noted" : "/unnoted");
+    Fill(&archive);
+    archive.Remove(archive.Listed().segments.back().name);
+    if (is_noted) {
+      archive.WriteBase(/*begins_chain=*/false);
+      archive.NoteGap();
+      archive.world().term = archive.world().term.Next();
+    }
+    archive.Put("never", "archived", 6'000);
+    archive.WriteBase(/*begins_chain=*/true);
+    archive.Put("k", "v", 7'000);
+    archive.Seal();
+    EXPECT_THAT(CheckNoSegmentsAreLost({.store = &archive.store()}, archive.Listed(), 0).ToString(),
+                HasSubstr("from index 8 on are missing"));
+  }
+}
+
+// The successor has continued the archive, so the late note hides its first segment.
+TEST_F(ArchiveTest, ALateGapNoteWithALateBaseIsNoDamageOnceANewBaseFollows) {
+  ArchiveWorld archive(&files_, "/archive");
+  Fill(&archive);
+  ArchiveWorld deposed(&files_, "/deposed");
+  Fill(&deposed);
+  deposed.NoteGap();
+  deposed.Put("k", "v", 6'000);
+  deposed.WriteBase(/*begins_chain=*/true);
+  deposed.Put("k", "v", 6'000);
+  deposed.Seal();
+  const Catalogue late = deposed.Listed();
+  for (const std::string& name :
+       {late.gaps.back().name, late.bases.back().name, late.segments.back().name}) {
+    ASSERT_TRUE(archive.store().Put(name, deposed.store().Get(name).value()).ok());
+  }
+  for (int segment = 0; segment < 2; ++segment) {
+    for (int i = 0; i < 3; ++i) archive.Put("k", "v", 6'000);
+    archive.Seal();
+  }
+  EXPECT_THAT(archive.Verify()->problems, ElementsAre(HasSubstr("are missing")));
+  archive.WriteBase(/*begins_chain=*/false);
+  EXPECT_THAT(archive.Verify()->problems, IsEmpty());
 }
 
 TEST_F(ArchiveTest, AcceptsOverlappingSegmentsOfTwoLeaders) {

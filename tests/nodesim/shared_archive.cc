@@ -112,7 +112,9 @@ simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
   };
   Process* const process = Current();
   if (process == nullptr) return {};
-  newest_term_ = std::max(newest_term_, process->member->node().status().term);
+  if (const auto status = process->member->node().status(); status.role == raft::Role::kLeader) {
+    newest_term_ = std::max(newest_term_, status.term);
+  }
   if (!process->is_dead && process->operations_left > 0 && --process->operations_left == 0) {
     process->is_dead = true;
     options_.timeline->After(0, std::move(process->dies));

@@ -74,7 +74,7 @@ class SharedArchive {
   // The bases that leaders have completed, and the latest wall time of any leader.
   [[nodiscard]] const std::set<Index>& bases() const { return bases_; }
   [[nodiscard]] uint64_t wall_ms_max() const { return wall_ms_max_; }
-  // The bases that a leader completed when a member with a newer term had already used the archive.
+  // The bases that a leader completed when a newer leader had already used the archive.
   [[nodiscard]] const std::set<Index>& late_bases() const { return late_bases_; }
   // Returns a name that was given to two objects, or an empty text.
   [[nodiscard]] const std::string& repeated_name() const { return repeated_name_; }
@@ -101,7 +101,7 @@ class SharedArchive {
   Index marked_;
   std::set<Index> bases_;
   std::set<Index> late_bases_;
-  Term newest_term_;  // of all members that have used the archive
+  Term newest_term_;  // of all leaders that have used the archive
   uint64_t wall_ms_max_ = 0;
 };
 

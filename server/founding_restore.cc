@@ -191,7 +191,7 @@ Result<std::string> FoundingRestore::BuildFromArchive(restore::RestoreOptions me
   KEEL_LOG(kInfo, "restored")
       .Text("from", (*archive)->address())
       .Number("revision", point.old_revision)
-      .Word("time", FormatTimestamp(point.time_ms));
+      .Word("as_of", FormatTimestamp(point.time_ms));
   parent_.cluster_id = point.old_cluster_id;
   parent_.revision = point.old_revision;
   return DescribeState(point.old_cluster_id, point.old_revision, point.sum);
@@ -208,7 +208,7 @@ Result<std::string> FoundingRestore::BuildFromSnapshot(const restore::RestoreOpt
   KEEL_LOG(kInfo, "restored")
       .Text("from", config_.restore_from)
       .Number("revision", revision)
-      .Word("time", FormatTimestamp(file->summary().saved_ms));
+      .Word("as_of", FormatTimestamp(file->summary().saved_ms));
   parent_.cluster_id = file->summary().cluster_id;
   parent_.revision = revision;
   return DescribeState(parent_.cluster_id, revision, file->summary().sum);

@@ -6,6 +6,13 @@
 
 namespace keel::server {
 
+bool NeedsNewBase(const backup::Catalogue& catalogue, Index shipped) {
+  const Index base = catalogue.bases.empty() ? Index() : catalogue.Newest()->index;
+  if (shipped <= base) return false;
+  const auto chain = catalogue.ChainBehind(base);
+  return base.IsNone() || chain.empty() || chain.back().last < shipped;
+}
+
 Status ArchiveCleaner::StoreMerged(backup::SegmentDraft draft, Term term) const {
   draft.written_ms = options_.clock->WallMs();
   KEEL_ASSIGN_OR_RETURN(const backup::SealedSegment sealed,
@@ -18,12 +25,8 @@ Status ArchiveCleaner::StoreMerged(backup::SegmentDraft draft, Term term) const 
 ArchiveCleaner::Findings ArchiveCleaner::Clean(const Pass& pass) const {
   Result<backup::Catalogue> catalogue = backup::ListCatalogue(options_.store);
   if (!catalogue.ok()) return {.status = catalogue.status()};
-  Findings findings{.objects = catalogue->objects};
-  const Index base = catalogue->bases.empty() ? Index() : catalogue->Newest()->index;
-  if (pass.shipped > base) {
-    const auto chain = catalogue->ChainBehind(base);
-    findings.needs_base = base.IsNone() || chain.empty() || chain.back().last < pass.shipped;
-  }
+  Findings findings{.objects = catalogue->objects,
+                    .needs_base = NeedsNewBase(*catalogue, pass.shipped)};
   findings.status = Prune(*std::move(catalogue), pass.term);
   if (!pass.removes_unfinished) return findings;
   const Status removed =

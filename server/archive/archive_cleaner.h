@@ -15,6 +15,10 @@
 
 namespace keel::server {
 
+// Returns true if the segments do not lead from the newest base to the entry `shipped`. A lost
+// segment, a mount that was missing, or the gap note of a deposed leader can cause that.
+[[nodiscard]] bool NeedsNewBase(const backup::Catalogue& catalogue, Index shipped);
+
 class ArchiveCleaner {
  public:
   struct Options {
@@ -40,9 +44,7 @@ class ArchiveCleaner {
   struct Findings {
     Status status;
     size_t objects = 0;
-    // The segments do not lead from the newest base to the shipped entry. A lost segment or the gap
-    // note of a deposed leader can cause that.
-    bool needs_base = false;
+    bool needs_base = false;  // see NeedsNewBase()
   };
   [[nodiscard]] Findings Clean(const Pass& pass) const;
 

@@ -176,6 +176,7 @@ class Archiver {
   Status ResumeAt(const ArchiveSource::SourceStatus& source_status,
                   const backup::Catalogue& catalogue, const backup::ArchivePosition& end);
   void ReportGap(Index behind, std::string_view reason);
+  void OnMissingSegments();
   Status NoteGap(const backup::Catalogue& catalogue, const backup::ArchivePosition& behind);
   void BeginBase(bool begins_chain);
   void ReleaseWaitingBase();

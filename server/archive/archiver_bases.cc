@@ -162,6 +162,7 @@ Status Archiver::ResumeAt(const ArchiveSource::SourceStatus& source_status,
     needs_base_ = true;
     return {};
   }
+  if (NeedsNewBase(catalogue, end.index)) OnMissingSegments();
   at_ = end;
   covered_ = end.index;
   const MutexLock lock(&counts_mutex_);
@@ -184,6 +185,11 @@ void Archiver::ReportGap(Index behind, std::string_view reason) {
   const MutexLock lock(&counts_mutex_);
   ++counts_.gaps;
   counts_.has_alarm = true;
+}
+
+void Archiver::OnMissingSegments() {
+  ReportGap(newest_base_, "segments after the newest base are missing: a new base is written");
+  base_due_ms_ = 0;
 }
 
 Status Archiver::NoteGap(const Catalogue& catalogue, const ArchivePosition& behind) {
@@ -324,11 +330,7 @@ void Archiver::Clean() {
     environment_.executor->Post([this, base = pass.shipped, findings = cleaner_.Clean(pass)] {
       cleaning_.is_running = false;
       cleaning_.listed_objects = findings.objects;
-      if (findings.needs_base && !writing_base_ && newest_base_ < base) {
-        ReportGap(newest_base_,
-                  "segments after the newest base are missing: a new base is written");
-        base_due_ms_ = 0;
-      }
+      if (findings.needs_base && !writing_base_ && newest_base_ < base) OnMissingSegments();
       OnCleaned(findings.status);
     });
   });

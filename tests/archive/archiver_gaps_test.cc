@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -273,6 +275,36 @@ TEST_F(ArchiverTest, AnEmptiedArchiveStartsWithANewBase) {
   EXPECT_GT(report.entries, 50u);
   EXPECT_EQ(leader().archiver.counts().gaps, 1u)
       << "an empty archive looks like one that is not mounted";
+}
+
+// The leader has begun an archive in the empty mount point. Its next segments then go to the real
+// archive, which lacks their base.
+TEST_F(ArchiverTest, AMountThatReturnsGetsANewBase) {
+  Archiver::Options options = Member::UsualOptions(2);
+  options.base_interval_ms = 3'600'000;
+  options.maintenance_every_segments = 1'000;
+  members_.push_back(std::make_unique<Member>(&world_, &log_, &files_, 2, options));
+  Lead(2);
+  std::map<std::string, std::string> hidden;
+  const auto switch_mount = [&] {
+    const auto shown = std::exchange(hidden, {});
+    const std::vector<backup::ObjectInfo> objects = leader().store.List().value();
+    for (const backup::ObjectInfo& object : objects) {
+      hidden[object.name] = leader().store.Get(object.name).value();
+      ASSERT_TRUE(leader().store.Remove({&object.name, 1}).ok());
+    }
+    for (const auto& [name, bytes] : shown) ASSERT_TRUE(leader().store.Put(name, bytes).ok());
+  };
+  PutFor(1'000);
+  for (int turn = 0; turn < 2; ++turn) {
+    switch_mount();
+    PutFor(options.owner_check_ms + 2'000);
+  }
+  const backup::Catalogue catalogue = Listed();
+  const auto chain = catalogue.ChainBehind(catalogue.Newest()->index);
+  ASSERT_FALSE(chain.empty());
+  EXPECT_EQ(chain.back().last, leader().archiver.counts().shipped);
+  EXPECT_EQ(leader().archiver.counts().gaps, 2U);
 }
 
 TEST_F(ArchiverTest, SegmentsThatCannotBeMergedAreKept) {

@@ -308,6 +308,27 @@ def without_an_archive_writes_continue_until_there_is_a_gap(cluster):
 
 
 @SUITE.case(starts=False)
+def a_gap_from_a_lost_segment_ends_at_the_next_base(cluster):
+    """The segments after the lost one are useless, so `archive status` must not count them."""
+    start(cluster, "--archive-rehearsal-interval=0")
+    for number in range(3):
+        wait_for("a put", lambda n=number: cluster.leader().put("key", str(n)))
+        wait_until_archived(cluster)
+    kill_all(cluster)
+    archive = pathlib.Path(cluster.archive)
+    sorted(archive.glob("*/segment-*.kseg"))[-2].unlink()
+    text = succeeds("archive", "status", cluster.archive)
+    check("there is no base after it yet" in text, text)
+    cluster.start()
+    wait_for("there is a new base", lambda: cluster.leader().metric("keel_archive_bases_total"))
+    base_index = int(max(archive.glob("*/base-*.keel")).name.split("-")[1], 16)
+    text = succeeds("archive", "status", cluster.archive)
+    check(f"to {base_index} are missing" in text, text)
+    succeeds("restore", "--latest", f"--archive={archive}", f"--data-dir={cluster.directory}/made", "--name=n1",
+             f"--initial-cluster={cluster.initial}")
+
+
+@SUITE.case(starts=False)
 def a_lost_cluster_loses_only_the_last_moments(cluster):
     """Kills all members during writes. The archive may lack only the writes of the last moments."""
     start(cluster)

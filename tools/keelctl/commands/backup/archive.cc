@@ -69,8 +69,7 @@ Result<backup::Segment> Open(OpenArchive* named, const backup::SegmentObject& ob
   return backup::ReadSegment({.store = named->store.get(), .key = named->key}, object);
 }
 
-// Reads only the first and last objects of each continuous part of the archive, not the objects in
-// between.
+// Reads only the last segment of each continuous part of the archive.
 Result<ArchiveReport> SurveyArchives(OpenArchive* named) {
   ArchiveReport report;
   const Catalogue& catalogue = named->catalogue;
@@ -79,19 +78,26 @@ Result<ArchiveReport> SurveyArchives(OpenArchive* named) {
   report.size_bytes = catalogue.size_bytes;
   if (catalogue.bases.empty()) return NotFound(named->directory + " contains no base");
   report.BeginWith(catalogue.bases.front());
+  bool is_gap_open = false;
   for (const backup::IndexRange& covered_range : catalogue.CoveredRanges()) {
-    const auto chain = catalogue.ChainBehind(covered_range.first.Prev());
-    KEEL_ASSIGN_OR_RETURN(backup::Segment segment, Open(named, chain.front()));
-    if (const auto gap = report.GapBefore(segment.header.previous); gap.has_value()) {
-      report.gaps.push_back(*gap);
+    const Index before = covered_range.first.Prev();
+    if (before > report.end.index) {
+      // A gap ends at the next base, because no restore can use the segments before that.
+      const auto base =
+          std::ranges::lower_bound(catalogue.bases, before, {}, &backup::BaseObject::index);
+      if (base == catalogue.bases.end()) {
+        is_gap_open = true;
+        break;
+      }
+      if (base->index > covered_range.last) continue;
+      report.EndWith(*base);
     }
-    if (chain.size() > 1) {
-      KEEL_ASSIGN_OR_RETURN(segment, Open(named, chain.back()));
-    }
+    KEEL_ASSIGN_OR_RETURN(const backup::Segment segment,
+                          Open(named, catalogue.ChainBehind(before).back()));
     report.end = segment.trailer.last;
   }
   report.EndWith(catalogue.bases.back());
-  if (catalogue.HasGapNote(report.end.index)) report.EndOpen();
+  if (is_gap_open || catalogue.HasGapNote(report.end.index)) report.EndOpen();
   report.whole_until_ms = report.end.time_ms;
   KEEL_ASSIGN_OR_RETURN(const auto tip, backup::ReadTip(named->store.get(), catalogue));
   const auto header = backup::ReadFileHeader(named->store.get(), catalogue.Newest()->name);

@@ -296,7 +296,7 @@ void Archiver::OnBase(const backup::BasePosition& place, const std::string& name
     counts_.base_time_ms = place.time_ms;
     counts_.covered = std::max(counts_.covered, place.index);
     counts_.restorable_ms = std::max(counts_.restorable_ms, place.time_ms);
-    counts_.has_alarm = failing_;
+    counts_.has_alarm = failing_ || needs_base_;
   }
   Clean();
 }

@@ -55,8 +55,8 @@ std::string At(Index index, uint64_t time_ms) {
 
 std::string GapText(const backup::ArchiveGap& gap) {
   if (gap.IsOpen()) {
-    return "gap: nothing from index " + std::to_string(gap.missing.first.value()) +
-           " on is archived, and there is no base after it yet; no moment after " +
+    return "gap: it begins at index " + std::to_string(gap.missing.first.value()) +
+           ", and there is no base after it yet; no moment after " +
            FormatTimestamp(gap.begins_ms) + " can be restored";
   }
   return "gap: indexes " + std::to_string(gap.missing.first.value()) + " to " +
@@ -181,7 +181,8 @@ ExitCode RunArchiveStatus(Context& context) {
   const auto report = SurveyArchives(named->get());
   if (!report.ok()) return FailForArchive(context, report.status());
   const std::string lost = backup::DescribeLostEnd((*named)->catalogue, report->end);
-  if (!lost.empty()) context.terminal().Note("warning: " + lost);
+  const bool ends_with_gap = !report->gaps.empty() && report->gaps.back().IsOpen();
+  if (!lost.empty() && !ends_with_gap) context.terminal().Note("warning: " + lost);
   return context.Print(
       Show(context.style(), {.simple =
                                  [&] {

@@ -414,9 +414,9 @@ TEST_F(Live, CoroutinesCanRunOnTheirOwnContextOrTheClients) {
   EXPECT_EQ(done, 40);
 }
 
-boost::asio::awaitable<Status> WatchOrTimeOut(Watcher* watcher) {
+boost::asio::awaitable<Status> WatchOrTimeOut(Watcher* watcher, boost::asio::io_context* context) {
   using boost::asio::experimental::awaitable_operators::operator||;
-  boost::asio::steady_timer timer(co_await boost::asio::this_coro::executor);
+  boost::asio::steady_timer timer(*context);
   timer.expires_after(std::chrono::milliseconds(50));
   auto first = co_await (watcher->Next(use_awaitable) || timer.async_wait(use_awaitable));
   if (first.index() == 1) co_return DeadlineExceeded("no event arrived");
@@ -426,7 +426,7 @@ boost::asio::awaitable<Status> WatchOrTimeOut(Watcher* watcher) {
 TEST_F(Live, AWaitForEventsCanBeCancelled) {
   Watcher watcher(&client_, {.range = KeyRange::All()}, {.prefix = prefix_});
   boost::asio::io_context context;
-  auto ended = co_spawn(context, WatchOrTimeOut(&watcher), boost::asio::use_future);
+  auto ended = co_spawn(context, WatchOrTimeOut(&watcher, &context), boost::asio::use_future);
   context.run();
   EXPECT_EQ(ended.get().code(), Code::kDeadlineExceeded);
   EXPECT_TRUE(watcher.status().ok());

@@ -331,7 +331,8 @@ def start_with_priorities(cluster, *priorities):
 
 
 def await_leader(member):
-    wait_for(f"{member.name} leads", member.leads, 60)
+    """Keeps writing, because only further writes show that a disk has recovered from a slow one."""
+    wait_for(f"{member.name} leads", lambda: writes(member, key="waiting") and member.leads(), 60)
 
 
 def move_leader(leader, target):

@@ -147,6 +147,11 @@ void Raft::OnMessage(const Message& message) {
     void operator()(const ReadIndexReply& m) { raft.OnReadIndexReply(message, m); }
   };
   std::visit(Visitor{*this, message}, message.body);
+  // A pre-candidate still listens to a leader that gets no replies. So it may just have learnt that
+  // it has lost entries, or that it is no longer a voter.
+  if (role_ == Role::kPreCandidate && !MayCampaign()) {
+    BecomeFollower(term(), NodeId(), "it may no longer campaign");
+  }
 }
 
 // Handles the message's term (Raft §5.1). Returns false if the message has an older term, after

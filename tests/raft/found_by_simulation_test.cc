@@ -210,5 +210,36 @@ TEST(FoundBySimulation, SnapshotReplacesEntriesDeliveredInTheSameStep) {
   EXPECT_TRUE(out.committed.empty());
 }
 
+// A leader that gets no replies does not end a pre-vote, so a pre-candidate can learn from it that
+// it has lost entries, or that it is no longer a voter.
+TEST(FoundBySimulation, APreCandidateGivesUpWhenItMayNoLongerCampaign) {
+  const Options options = BenchOptions(1_node);
+  const auto role_after = [&options](const Message& news) {
+    const auto core = MakeCore(options, kThreeVoters);
+    Output out;
+    Instant now(1);
+    const auto step = [&](Event event) { core->Step(std::vector<Input>{{now, event}}, out); };
+    step(Message{2_node, 1_node, 1_term, HeartbeatRequest{.round = 1, .is_unanswered = true}});
+    step(PersistDone{out.persist.id});
+    while (core->role() != Role::kPreCandidate && now < Instant(10'000)) {
+      now = now + 1;
+      step(Tick{});
+    }
+    step(news);
+    for (const NodeId voter : {2_node, 3_node}) {
+      step(Message{voter, 1_node, 1_term,
+                   VoteReply{.pre = true, .granted = true, .for_term = 2_term, .round = 1}});
+    }
+    return core->role();
+  };
+  EXPECT_EQ(role_after(AppendOf(2_node, 1_term, {MakeEntry(1, 1)})), Role::kCandidate);
+  EXPECT_EQ(role_after({2_node, 1_node, 1_term,
+                        HeartbeatRequest{
+                            .round = 2, .damaged_boot = options.boot, .is_unanswered = true}}),
+            Role::kFollower);
+  EXPECT_EQ(role_after(AppendOf(2_node, 1_term, {MakeConfigEntry(1, 1, Voters({2, 3}))}, 1_index)),
+            Role::kFollower);
+}
+
 }  // namespace
 }  // namespace keel::raft

@@ -68,8 +68,9 @@ bool ClusterChecker::HasWon(const Node& node, const Config& config, bool counts_
 void ClusterChecker::CheckBecameCandidate(const Node& node, const Raft& core) {
   if (node.got_timeout_now) return;
   const bool requested = node.campaign.pre && node.campaign.for_term == core.term();
+  // A pre-candidate accepts entries, so its config may have changed earlier in this step.
+  const Config& config = core.config();
   // A lone voter needs no pre-votes of others.
-  const Config& config = node.configs.current();
   const bool is_alone = config.IsVoter(node.id) && config.VoterCount() == 1;
   if (!is_alone && (!requested || !HasWon(node, config, /*counts_self=*/true))) {
     Report("pre-vote-majority", node.id,

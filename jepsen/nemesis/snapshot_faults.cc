@@ -18,6 +18,8 @@ namespace keel::jepsen {
 namespace {
 
 constexpr uint64_t kSnapshotRequestTimeoutUs = 1'000'000;
+// Reading all keys takes seconds on a busy machine, and each new attempt starts from the beginning.
+constexpr uint64_t kRestoredReadTimeoutUs = 20'000'000;
 constexpr auto kServeTimeout = std::chrono::milliseconds(30'000);
 constexpr const char* kToken = "--initial-cluster-token=restored";
 
@@ -93,23 +95,23 @@ class Restored {
   // reply, and an error if the keys differ.
   Result<bool> Compare() {
     if (!process_->IsRunning()) return Internal("the restored server exited unexpectedly");
-    if (timeout_.IsOver()) {
-      return DeadlineExceeded("the restored server did not reply in time");
-    }
     auto promise = std::make_shared<std::promise<Result<etcdserverpb::RangeResponse>>>();
     network_->Run([&] {
       (void)client_->Connected(0);
       client_->SendRequest<etcdserverpb::RangeResponse>(
           {.node = 0,
            .path = "/etcdserverpb.KV/Range",
-           .timeout_us = kSnapshotRequestTimeoutUs,
+           .timeout_us = kRestoredReadTimeoutUs,
            .metadata = {}},
           RangeOfPrefix("/"), [promise](Result<etcdserverpb::RangeResponse> answer) {
             promise->set_value(std::move(answer));
           });
     });
     const auto answer = promise->get_future().get();
-    if (!answer.ok()) return false;
+    if (!answer.ok()) {
+      if (!timeout_.IsOver()) return false;
+      return answer.status().WithContext("the restored server did not reply in time");
+    }
     const Versions found = VersionsIn(*answer);
     for (const auto& [key, version] : expected_) {
       const auto at = found.find(key);

@@ -15,9 +15,12 @@ constexpr auto kByIndex = [](Index index, const auto& element) { return index < 
 
 }  // namespace
 
-SparseIndex::SparseIndex(const Start& start) : base_(start.base), last_(start.last) {
+SparseIndex::SparseIndex(const Start& start) : base_(start.base), last_(start.base) {
   runs_.push_back(base_);
-  if (last_.index > base_.index) runs_.push_back(last_);
+  // An empty log ends with the term of its base, whatever term `start.last` has.
+  if (start.last.index <= base_.index) return;
+  last_ = start.last;
+  runs_.push_back(last_);
 }
 
 void SparseIndex::CutFrom(Index index) {

@@ -138,7 +138,7 @@ void Run(std::string_view input) {
     KEEL_CHECK(recovered->map.TermAt(next) == entry.term);
     next = next.Next();
   }
-  if (next.value() > UINT64_MAX - 2) return;  // the index has no successor
+  if (contents.Last().index.value() > UINT64_MAX - 3) return;  // the index has no successor
 
   const auto log = Log::Begin(&files, kOptions, {std::move(recovered).value(), 99});
   KEEL_CHECK(log.ok()) << log.status();

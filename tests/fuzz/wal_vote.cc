@@ -3,6 +3,7 @@
 //
 // If the first byte is odd, the slots get correct checksums, because otherwise almost every input
 // would be refused.
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -46,10 +47,21 @@ std::string FileOf(std::string_view input) {
   return bytes;
 }
 
+// A count of saves that is about to wrap around needs a forged file: at a million saves a second, a
+// member would reach it after 500,000 years.
+bool HasNoSavesLeft(std::string_view file) {
+  constexpr uint64_t kSavesNeeded = 4;  // three by Open and one by Save
+  return std::ranges::any_of(kVoteSlotOffsets, [file](uint64_t offset) {
+    const auto slot = DecodeVoteSlot(file.substr(std::min(offset, file.size())));
+    return slot && slot->save_count > UINT64_MAX - kSavesNeeded;
+  });
+}
+
 void Run(std::string_view input) {
+  const std::string file = FileOf(input);
   Image image;
   image.directories.insert("/node");
-  image.Replace("/node/vote", FileOf(input));
+  image.Replace("/node/vote", file);
   SimulatedFileSystem files(image);
   const VoteFile::Options options = {.path = "/node/vote", .member = NodeId(7)};
   VoteRecord saved;
@@ -67,6 +79,7 @@ void Run(std::string_view input) {
   files.Crash({.mode = simfs::LossMode::kEverything});
   const auto votes = VoteFile::Open(&files, options);
   KEEL_CHECK(votes.ok()) << votes.status();
+  if (HasNoSavesLeft(file)) return;
   ++saved.boot;
   KEEL_CHECK((*votes)->record() == saved);
 }

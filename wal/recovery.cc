@@ -50,7 +50,10 @@ class Recovery {
   [[nodiscard]] std::string PathOfMissingSegment() const;
   void NoteDamage(Damage damage, const TailScan& tail_scan);
   void AddTailScan(const TailScan& tail_scan);
+  [[nodiscard]] bool IsContradictedBy(const Position& base) const;
   void RaiseBase(const Position& base);
+  // Makes the log an empty one that follows `base`.
+  void Clear(Position base);
   void Finish();
   [[nodiscard]] Link NextLink(size_t at) const;
 
@@ -114,6 +117,8 @@ Result<Recovery::Outcome> Recovery::ReadSegment(size_t at) {
   if (segment.header_damaged) ++recovered_.report.headers_damaged;
   // The record of this base may have come after an offset where an earlier start cut the log.
   RaiseBase(segment.header->base);
+  // That start may also have dropped all entries, for a contradiction that new damage now hides.
+  if (segment.header->last == recovered_.map.base()) Clear(recovered_.map.base());
   newest_mark_.reset();
   recovered_.segments.push_back(
       {.header = *segment.header, .path = segment.path, .size_bytes = segment.size_bytes});
@@ -347,7 +352,7 @@ std::string Recovery::PathOfMissingSegment() const {
 
 // Checks that the missing front of the log was compacted or applied. If not, its entries are lost.
 void Recovery::CheckHole() {
-  SparseIndex& map = recovered_.map;
+  const SparseIndex& map = recovered_.map;
   if (hole_.index <= map.base().index) return;
   if (IsCovered(hole_)) return CloseHole();
   for (size_t i = 0; i < skipped_holes_.size(); ++i) {
@@ -364,10 +369,9 @@ void Recovery::CheckHole() {
       {});
   recovered_.report.damage->first = map.base().index.Next();
   recovered_.report.damage->last = last;
-  map = SparseIndex({.base = map.base(), .last = map.base()});
   // Entries after a gap cannot be used.
   recovered_.segments.clear();
-  visitor_->OnCleared(map.base());
+  Clear(map.base());
 }
 
 // Reports the first damage; the scans of all damaged places determine how many entries are lost.
@@ -376,10 +380,25 @@ void Recovery::NoteDamage(Damage damage, const TailScan& tail_scan) {
   AddTailScan(tail_scan);
 }
 
+// Returns whether the entries that were read cannot follow `base`. They were then replaced by
+// records that are lost. Terms inside the hole are unknown, and CheckHole deals with a base there.
+bool Recovery::IsContradictedBy(const Position& base) const {
+  const auto term_at = [&](Index at) { return recovered_.map.TermAt(at).value_or(base.term); };
+  if (base.index > hole_.index) return term_at(base.index) != base.term;
+  return base.index == hole_.index && term_at(base.index.Next()) < base.term;
+}
+
 void Recovery::RaiseBase(const Position& base) {
   if (base.index <= recovered_.map.base().index) return;
+  if (IsContradictedBy(base)) return Clear(base);
   recovered_.map.SetBase(base);
   visitor_->OnBase(base);
+}
+
+void Recovery::Clear(Position base) {
+  recovered_.map = SparseIndex({.base = base, .last = base});
+  hole_ = {};
+  visitor_->OnCleared(base);
 }
 
 void Recovery::AddTailScan(const TailScan& tail_scan) {

@@ -93,6 +93,9 @@ class FaultContext {
   void AddDeferredTask(DeferredTask deferred_task) {
     deferred_tasks_.push_back(std::move(deferred_task));
   }
+  // A long task calls this when it has come closer to its end, which restarts its time limit.
+  void NoteProgress() { has_progressed_ = true; }
+  [[nodiscard]] bool TakeProgress() { return std::exchange(has_progressed_, false); }
   // Calls each deferred task once and removes those that are done.
   Status RunDeferredTasks();
   [[nodiscard]] const std::vector<DeferredTask>& deferred_tasks() const { return deferred_tasks_; }
@@ -141,6 +144,7 @@ class FaultContext {
   Shims* const shims_;
   const SleepFunction sleep_;
   std::vector<DeferredTask> deferred_tasks_;
+  bool has_progressed_ = false;
   std::vector<std::string> notes_;
   std::map<std::string, Change> changes_;
   Links links_;  // the links with all active changes

@@ -52,6 +52,7 @@ class Replacement {
       if (MemberAt(*members, i) != members->end()) nodes.push_back(i);
     }
     KEEL_RETURN_IF_ERROR(arena_->cluster()->Join(node_, nodes));
+    WatchCatchingUp();
     if (at->name().empty() || !IsPromoted()) return false;
     arena_->cluster()->Readmit(node_);
     return true;
@@ -70,15 +71,32 @@ class Replacement {
     });
   }
 
-  // The member list shows a voter from the start. But until the promotion is committed, a majority
-  // needs the old members, and none of them may lose data.
-  bool IsPromoted() {
-    const auto status = arena_->SendRequest<etcdserverpb::StatusResponse>(
-        {.node = node_,
+  Result<etcdserverpb::StatusResponse> StatusOf(size_t node) {
+    return arena_->SendRequest<etcdserverpb::StatusResponse>(
+        {.node = node,
          .path = "/etcdserverpb.Maintenance/Status",
          .timeout_us = kListTimeoutUs,
          .metadata = {}},
         etcdserverpb::StatusRequest());
+  }
+
+  // The new member may apply the log of the whole run, which takes minutes on a busy machine. Later
+  // entries count as no progress, or a member that is never promoted would be awaited forever.
+  void WatchCatchingUp() {
+    if (backlog_end_ == 0) {
+      if (const auto other = StatusOf(contacted_); other.ok()) backlog_end_ = other->raftindex();
+    }
+    if (applied_ >= backlog_end_) return;
+    const auto status = StatusOf(node_);
+    if (!status.ok() || status->raftappliedindex() <= applied_) return;
+    applied_ = status->raftappliedindex();
+    arena_->NoteProgress();
+  }
+
+  // The member list shows a voter from the start. But until the promotion is committed, a majority
+  // needs the old members, and none of them may lose data.
+  bool IsPromoted() {
+    const auto status = StatusOf(node_);
     if (!status.ok() || status->islearner()) return false;
     // The first write commits the promotion, and the second the end of a joint config.
     const etcdserverpb::PutRequest put = PutOf("/chaos/probe", "");
@@ -137,7 +155,9 @@ class Replacement {
   FaultContext* const arena_;
   const size_t node_;
   const uint64_t old_id_;
-  size_t contacted_ = 0;  // the node that returned the last member list
+  size_t contacted_ = 0;      // the node that returned the last member list
+  uint64_t backlog_end_ = 0;  // the cluster's index when the new member started
+  uint64_t applied_ = 0;      // by the new member
   bool may_return_ = false;
   bool is_removed_ = false;
   bool was_called_ = false;

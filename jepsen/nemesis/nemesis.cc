@@ -15,7 +15,6 @@ constexpr double kNsPerSecond = 1e9;
 // this is skipped.
 constexpr auto kBetweenTries = milliseconds(400);
 constexpr auto kDeferredTaskInterval = milliseconds(300);
-constexpr auto kDeferredTaskTimeout = milliseconds(60'000);
 constexpr auto kWorthwhile = milliseconds(1'000);
 
 }  // namespace
@@ -67,16 +66,17 @@ Status Nemesis::WaitUntil(steady_clock::time_point due) {
   }
 }
 
-Status Nemesis::FinishDeferredTasks() {
-  AdaptiveTimeout timeout = arena_->cluster()->For(kDeferredTaskTimeout);
+Status Nemesis::FinishDeferredTasks(milliseconds patience) {
+  AdaptiveTimeout timeout = arena_->cluster()->For(patience);
   size_t left = arena_->deferred_tasks().size();
   while (true) {
     KEEL_RETURN_IF_ERROR(arena_->cluster()->CheckAlive());
     KEEL_RETURN_IF_ERROR(arena_->RunDeferredTasks());
     LogNotes();
     if (arena_->deferred_tasks().empty()) return {};
-    if (arena_->deferred_tasks().size() < left)
-      timeout = arena_->cluster()->For(kDeferredTaskTimeout);
+    if (arena_->TakeProgress() || arena_->deferred_tasks().size() < left) {
+      timeout = arena_->cluster()->For(patience);
+    }
     left = arena_->deferred_tasks().size();
     if (timeout.IsOver()) {
       return DeadlineExceeded("a deferred task did not finish in time: " +
@@ -160,14 +160,14 @@ Status Nemesis::End(Active* active) {
   return confirmed.ok() ? stopped : confirmed;
 }
 
-Status Nemesis::Heal() {
+Status Nemesis::Heal(milliseconds patience) {
   Status first;
   while (!active_.empty()) {
     const Status ended = End(&active_.back());
     if (first.ok() && !ended.ok()) first = ended.WithContext(active_.back().plan.kind);
     active_.pop_back();
   }
-  return first.ok() ? FinishDeferredTasks() : first;
+  return first.ok() ? FinishDeferredTasks(patience) : first;
 }
 
 }  // namespace keel::jepsen

@@ -23,7 +23,8 @@ class Nemesis {
   // Runs the schedule. Returns Cancelled if the run must stop. Run and Heal also run the
   // deferred tasks of the faults.
   Status Run(std::vector<PlannedFault> schedule);
-  Status Heal();
+  // Ends all faults. Fails if the deferred tasks make no progress for `patience`.
+  Status Heal(std::chrono::milliseconds patience = std::chrono::minutes(1));
 
   // Returns the events of the process :nemesis: start-KIND, stop-KIND and note.
   [[nodiscard]] const std::vector<Event>& events() const { return events_; }
@@ -51,7 +52,7 @@ class Nemesis {
   void Postpone(PlannedFault plan, size_t next, uint64_t now_ms);
   [[nodiscard]] std::vector<Active>::iterator FirstToEnd();
   Status WaitUntil(std::chrono::steady_clock::time_point due);
-  Status FinishDeferredTasks();
+  Status FinishDeferredTasks(std::chrono::milliseconds patience);
   Status End(Active* active);
   // Adds an event to the history and prints it.
   void Note(const std::string& f, const std::string& what, int64_t time_ns);

@@ -47,6 +47,25 @@ TEST_F(NemesisTest, RecordsTheStartOfAFaultAndItsNotes) {
   }));
 }
 
+TEST_F(NemesisTest, WaitsForADeferredTaskOnlyWhileItMakesProgress) {
+  Start(Target::kEtcd, "stubborn");
+  Client client(cluster_->network(), cluster_->size(), 1);
+  FaultContext arena(cluster_.get(), &client, nullptr,
+                     [](milliseconds) { return Sleep(milliseconds(1)); });
+  int steps_left = 200;
+  const auto work = [&]() -> Result<bool> {
+    if (steps_left == 0) return false;
+    --steps_left;
+    arena.NoteProgress();
+    return false;
+  };
+  arena.AddDeferredTask({.what = "getting stuck", .work = work});
+  EXPECT_EQ(Nemesis(&arena).Heal(milliseconds(10)).code(), Code::kDeadlineExceeded);
+  EXPECT_EQ(steps_left, 0);
+  cluster_->network()->Stop();
+  client.Close();
+}
+
 // A node that is paused or gets no CPU time may exit only after the disk fault has ended.
 TEST_F(NemesisTest, RestartsANodeThatExitsAfterItsDiskFaultEnded) {
   MakeDirectory();

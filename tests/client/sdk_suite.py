@@ -20,7 +20,7 @@ import time
 
 sys.path.append(sys.path[0] + "/../support")
 
-from adaptive_timeout import wait_for_end
+from adaptive_timeout import wait_for, wait_for_end
 from cluster import Cluster
 from suite import Suite, option
 from tls_cluster import TlsCluster
@@ -122,6 +122,15 @@ def load(cluster, mode, *arguments):
     return Program("client_load", f"--mode={mode}", f"--endpoints={endpoints(cluster)}", *arguments)
 
 
+def load_through_one_endpoint(cluster, *arguments):
+    """Returns once the load writes, because a new client gives up soon if its only endpoint is down."""
+    first = cluster.members[0]
+    idle = cluster.leader().last_index()
+    program = load(cluster, "coroutines", *arguments)
+    wait_for("the load writes", lambda: first.last_index() > idle + 10 or not program.runs(), TIMEOUT_S)
+    return program
+
+
 # Some checks ask who leads, so a busy machine must not cause an election.
 @SUITE.case(extra=["--election-timeout=5000"])
 def the_whole_api_works_with_healthy_members(cluster):
@@ -171,7 +180,7 @@ def keys_move_between_clusters_while_members_are_killed(cluster):
 
 @SUITE.case
 def clients_see_no_error_while_members_are_killed(cluster):
-    program = load(cluster, "coroutines", "--seconds=3")
+    program = load_through_one_endpoint(cluster, "--seconds=3")
     kill_in_turn(cluster, program, 0.6)
     program.expect_success()
 
@@ -199,7 +208,7 @@ def a_watch_receives_each_event_once(cluster):
 
 @SUITE.case(slow=True)
 def clients_see_no_error_in_a_million_operations(cluster):
-    program = load(cluster, "coroutines", "--seconds=0", "--count=1000000", "--in_flight=64")
+    program = load_through_one_endpoint(cluster, "--seconds=0", "--count=1000000", "--in_flight=64")
     kill_in_turn(cluster, program, 5.0)
     program.expect_success()
 

@@ -10,14 +10,15 @@
 //
 // A new leader gives every lease its full time to live again. So if the replies contain their
 // :term, the checker reports a late lease only if it can prove the delay:
-//   - A term has only one leader. It leads at the latest when it replies to a grant that was called
-//     after the first reply of the term. The time to live starts at that moment or at the last
-//     renewal, whichever is later.
+//   - A term has only one leader, and a grant has a :term only if that leader has replied to it.
+//     It leads at the latest when it replies to a grant that was called after the first reply of
+//     the term. It knows a lease that a follower has granted when it replies to a later grant.
+//     The time to live starts at these moments or at the last renewal, whichever is latest.
 //   - When that time is over, the leader proposes the end of the lease at its next tick. A grant
 //     that the same leader receives later follows in the log. So once such a grant has succeeded,
 //     the lease must be gone.
 //   - The tick comes within the limit. The longest period in which the leader sent no replies does
-//     not count, because the leader may not have been running.
+//     not count, because the leader may have been stopped, or busy applying an earlier entry.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -45,8 +46,7 @@ bool IsAlive(const Operation& check) {
 
 // Facts about the leader of one term that successful grants prove.
 struct Led {
-  int64_t seen_ns = 0;   // time of the first reply in the term
-  int64_t since_ns = 0;  // time at which the leader has certainly taken over
+  int64_t seen_ns = 0;  // time of the first reply in the term
   // grants that were called after the first reply of the term, in order of their replies
   std::vector<const Operation*> grants;
 };
@@ -68,10 +68,18 @@ Terms TermsOf(std::span<const Operation> operations) {
   for (const Operation* operation : answered) {
     Led& led = terms[*operation->revisions.term];
     if (operation->f != "grant" || *operation->call_time_ns <= led.seen_ns) continue;
-    if (led.grants.empty()) led.since_ns = *operation->answer_time_ns;
     led.grants.push_back(operation);
   }
   return terms;
+}
+
+// Finds the first grant at whose reply the leader has taken over, and has applied the lease unless
+// the renewal itself proves that.
+const Operation* FindFirstKnowing(const Led& led, const Operation& renewal) {
+  const auto found = std::ranges::find_if(led.grants, [&](const Operation* grant) {
+    return renewal.revisions.term.has_value() || grant->called > renewal.answered;
+  });
+  return found == led.grants.end() ? nullptr : *found;
 }
 
 // Finds a grant that proves that the lease must be gone. The leader received the grant after it
@@ -154,8 +162,9 @@ class LeaseJudge {
     const bool is_late = last != nullptr && *check.call_time_ns > end_ns + bound_ns_;
     if (!is_late || terms_.empty()) return is_late ? last : nullptr;
     for (const auto& [term, led] : terms_) {
-      if (led.grants.empty()) continue;
-      const int64_t anew_ns = std::max(end_ns, led.since_ns + TtlNs(*last));
+      const Operation* known = FindFirstKnowing(led, *last);
+      if (known == nullptr) continue;
+      const int64_t anew_ns = std::max(end_ns, *known->answer_time_ns + TtlNs(*last));
       if (FindWitness(led, check, anew_ns, bound_ns_) != nullptr) return last;
     }
     return nullptr;

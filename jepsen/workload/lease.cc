@@ -2,6 +2,7 @@
 // lease, attaches a key to it, renews the lease for a while and then waits until the key is
 // deleted. The client reads the key to find out whether the lease is still alive.
 #include "api/etcdserverpb/lease.pb.h"
+#include "api/etcdserverpb/maintenance.pb.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {
@@ -53,6 +54,27 @@ class LeaseWorkload final : public Workload {
   }
   static std::string NameOf(int64_t lease) { return "/lease/" + std::to_string(lease); }
 
+  // The checker takes a grant with a term as proof that the leader has applied it. A follower can
+  // be far ahead of its leader, so its reply proves nothing.
+  Revisions TermIfLeader(const etcdserverpb::ResponseHeader& header) const {
+    const bool is_leader = header.raft_term() == term_ && header.member_id() == leader_;
+    return is_leader ? TermOf(header) : Revisions();
+  }
+
+  void FindLeader() {
+    if (std::exchange(is_finding_leader_, true)) return;
+    client_->SendRequest<etcdserverpb::StatusResponse>(
+        {.node = client_->Responsive(prng_.Below(client_->nodes())),
+         .path = "/etcdserverpb.Maintenance/Status",
+         .timeout_us = context_.timeout_us},
+        etcdserverpb::StatusRequest(), [this](const Result<etcdserverpb::StatusResponse>& status) {
+          is_finding_leader_ = false;
+          if (!status.ok() || status->leader() == 0) return;
+          term_ = status->raftterm();
+          leader_ = status->leader();
+        });
+  }
+
   void Grant(Slot* slot, Done done) {
     const int64_t id = ++last_id_;
     Call call{.f = "grant",
@@ -76,7 +98,7 @@ class LeaseWorkload final : public Workload {
                                 .id = id,
                                 .ttl_ms = ttl_ms,
                                 .renewals_left = prng_.Below(kRenewalsMax + 1)};
-          recorder_.Ok(*slot, granted, TermOf(answer->header()));
+          recorder_.Ok(*slot, granted, TermIfLeader(answer->header()));
           done();
         });
   }
@@ -133,6 +155,7 @@ class LeaseWorkload final : public Workload {
             const bool is_there = answer->kvs_size() > 0;
             seen.value.items[1] = Value::Bool(is_there);
             recorder_.Ok(*slot, seen, TermOf(answer->header()));
+            if (answer->header().raft_term() > term_) FindLeader();
             if (!is_there) held_[slot->place] = {};
             done();
           });
@@ -140,6 +163,9 @@ class LeaseWorkload final : public Workload {
 
   int64_t last_id_ = 0;
   std::vector<Held> held_;
+  uint64_t term_ = 0;
+  uint64_t leader_ = 0;  // in `term_`
+  bool is_finding_leader_ = false;
 };
 
 }  // namespace

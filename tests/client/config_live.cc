@@ -2,6 +2,8 @@
 // and objects that are destroyed by their own callback. tests/clients has the other scenarios.
 #include <gtest/gtest.h>
 
+#include <chrono>
+#include <ctime>
 #include <future>
 #include <memory>
 #include <optional>
@@ -80,6 +82,30 @@ TEST(Resolver, ACallbackMayDestroyItsResolver) {
                              {.on_change = std::move(callback), .start_timeout = Seconds(600)})
         .value();
   });
+}
+
+std::chrono::nanoseconds CpuTimeOfThread() {
+  timespec time{};
+  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return Seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
+// All calls of a client wait while its I/O thread is busy, also those that renew or revoke leases.
+TEST(Resolver, ParsesOnItsOwnThread) {
+  std::promise<std::chrono::nanoseconds> resolver_cpu;
+  std::promise<std::chrono::nanoseconds> io_cpu;
+  const Client client(LiveOptions());
+  const Client writer(LiveOptions());
+  const auto on_change = [&](const auto& /*list*/) { resolver_cpu.set_value(CpuTimeOfThread()); };
+  const Resolver resolver =
+      Resolver::Resolve(&client, "costly", {.on_change = on_change, .start_timeout = Seconds(600)})
+          .value();
+  ASSERT_TRUE(Kv(&writer).Put("services/costly/garbage", std::string(1'000'000, '[')).ok());
+  ASSERT_TRUE(Kv(&writer).Put("services/costly/a:1", R"({"Addr": "a:1"})").ok());
+  const std::chrono::nanoseconds parsing = resolver_cpu.get_future().get();
+  (void)Kv(&client).StartGet({.range = KeyRange::One("a")},
+                             [&](const auto& /*reply*/) { io_cpu.set_value(CpuTimeOfThread()); });
+  EXPECT_LT(io_cpu.get_future().get().count(), parsing.count());
 }
 
 }  // namespace

@@ -148,11 +148,8 @@ class Resolver::State {
     const uint64_t earlier_id = std::exchange(cluster_id_, snapshot.cluster_id());
     if (watcher_ && earlier_id != cluster_id_) keep_until_ = Clock::now() + kRemovalDelay;
     watcher_.reset();
-    InstanceMap listed = ParseInstances(values);
-    {
-      const MutexLock lock(&mutex_);
-      registered_.swap(listed);
-    }
+    TakeChanges();  // the list is newer
+    registered_ = ParseInstances(values);
     watcher_.emplace(client_,
                      WatchRequest{.range = KeyRange::Prefix(prefix_), .start = revision_.Next()},
                      ViewOptions(), [this](const Result<WatchBatch>& batch) { OnBatch(batch); });
@@ -161,19 +158,20 @@ class Resolver::State {
 
   [[nodiscard]] bool HasLostWatch() const { return !watcher_ || !watcher_->status().ok(); }
 
-  // Runs on the I/O thread.
+  // Runs on the I/O thread, where parsing a large value would delay all calls of the client.
   void OnBatch(const Result<WatchBatch>& batch) {
     if (batch.ok()) {
       const MutexLock lock(&mutex_);
       for (const Event& event : batch->events) {
-        const std::string name = event.kv.key.substr(prefix_.size());
-        registered_.erase(name);
-        if (event.kind != Event::Kind::kPut) continue;
-        if (auto instance = ServiceInstance::Parse(event.kv.value))
-          registered_[name] = *std::move(instance);
+        changes_[event.kv.key.substr(prefix_.size())] = event.kv.value;
       }
     }
     worker_.waiter().Wake();
+  }
+
+  std::map<std::string, std::string> TakeChanges() {
+    const MutexLock lock(&mutex_);
+    return std::exchange(changes_, {});
   }
 
   void Confirm() {
@@ -194,12 +192,11 @@ class Resolver::State {
   // Makes the list follow the keys. Returns whether it has changed.
   bool Publish() {
     const std::vector<ServiceInstance> before = instances();
+    const auto changes = TakeChanges();
+    for (const auto& [name, value] : changes) registered_.erase(name);
+    registered_.merge(ParseInstances(changes));
     InstanceMap by_address;
-    {
-      const MutexLock lock(&mutex_);
-      for (const auto& [name, instance] : registered_)
-        by_address.emplace(instance.address, instance);
-    }
+    for (const auto& [name, instance] : registered_) by_address.emplace(instance.address, instance);
     if (is_stale() || Clock::now() < keep_until_) {
       for (const ServiceInstance& instance : before) by_address.emplace(instance.address, instance);
     }
@@ -223,14 +220,16 @@ class Resolver::State {
   const ResolveOptions options_;
 
   mutable Mutex mutex_;
-  // The instances that the cluster has, by the end of their key.
-  InstanceMap registered_ KEEL_GUARDED_BY(mutex_);
+  // The values that `registered_` does not reflect yet. That of a deleted key is empty.
+  std::map<std::string, std::string> changes_ KEEL_GUARDED_BY(mutex_);
   Picker picker_ KEEL_GUARDED_BY(mutex_);
   Clock::time_point fresh_until_ KEEL_GUARDED_BY(mutex_);
 
   // ---- the worker's thread ----
   Worker worker_;
   CacheFile cache_;
+  // The instances that the cluster has, by the end of their key.
+  InstanceMap registered_;
   std::optional<Watcher> watcher_;
   Revision revision_;        // of the last read
   uint64_t cluster_id_ = 0;  // of the last list

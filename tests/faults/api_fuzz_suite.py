@@ -243,6 +243,12 @@ def fuzz(cluster, rounds):
                 wait_for("the others have trimmed their logs", lambda: all(one.has_trimmed(end) for one in cluster.running()), TIMEOUT_S)
             late.start()
             cluster.wait_healthy(timeout_s=TIMEOUT_S)
+        # Most states refuse writes, and most random writes are invalid, so a short run may have had no luck yet.
+        for path in ("/etcdserverpb.KV/Put", "/etcdserverpb.KV/Txn", "/etcdserverpb.KV/DeleteRange", KEEL_TXN):
+            for _ in range(50):
+                if not fuzzer.successes[path]:
+                    fuzzer.call_randomly([path], 1)
+            check(fuzzer.successes[path] > 0, f"a random {path} has succeeded")
         for member in cluster.members:
             member.kill()
         cluster.start()
@@ -250,9 +256,6 @@ def fuzz(cluster, rounds):
         hashes = {fuzzer.call("/etcdserverpb.Maintenance/HashKV", at, revision=fuzzer.revision).hash
                   for at in range(3) if fuzzer.call("/etcdserverpb.KV/Range", at, key=b"a")}
         equal(len(hashes), 1, "the number of different hashes")
-        for name in ("KV/Put", "KV/Txn", "KV/DeleteRange"):
-            check(fuzzer.successes["/etcdserverpb." + name] > 0, f"a random {name} has succeeded")
-        check(fuzzer.successes[KEEL_TXN] > 0, "a random transaction of Keel has succeeded")
 
 
 @SUITE.case

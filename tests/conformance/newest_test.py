@@ -38,6 +38,11 @@ class UpstreamVerdicts(unittest.TestCase):
     def test_a_listed_test_must_not_pass(self):
         self.assertEqual(self.verdict("PASS: TestA", "PASS: TestA/known_1"), "failed")
 
+    def test_a_subtest_that_is_left_out_excuses_no_other(self):
+        exceptions = upstream_suite.parse_exceptions("crashes: why\n    TestA/panic\n")
+        for word, verdict in (("PASS", "differs"), ("FAIL", "failed")):
+            self.assertEqual(upstream_suite.judge("TestA", f"--- {word}: TestA\n--- {word}: TestA/other\n", exceptions)[0], verdict)
+
     def test_a_test_that_varies_never_counts_as_passed(self):
         for result in ("PASS", "FAIL"):
             self.assertEqual(self.verdict(f"{result}: TestA", f"{result}: TestA/race"), "differs")

@@ -13,7 +13,9 @@ subtests, in which * stands for any text. KIND is one of:
                 test runs and its other subtests must pass.
     differs     Keel behaves differently from etcd. The test runs and must fail.
     varies      Like differs, but timing decides whether the test notices. It may pass, and always
-                counts as differs."""
+                counts as differs.
+    crashes     Like varies, but the failure of this subtest can crash the program. It does not run,
+                so that the other subtests do. They must pass. The name must not contain *."""
 
 import argparse
 import collections
@@ -41,7 +43,7 @@ def parse_exceptions(text):
             continue
         if not line.startswith(" "):
             kind, _, reason = line.partition(": ")
-        if kind not in ("internals", "differs", "varies") or not reason:
+        if kind not in ("internals", "differs", "varies", "crashes") or not reason:
             raise ValueError(f"want `KIND: REASON` with a known kind at: {line}")
         if line.startswith(" "):
             exceptions.append(Listed(line.strip(), kind, reason))
@@ -54,6 +56,10 @@ def find_exception(exceptions, name):
         if fnmatch.fnmatchcase(name, listed.pattern) or fnmatch.fnmatchcase(name, listed.pattern + "/*"):
             return listed
     return None
+
+
+def find_crashing_subtests(exceptions, test):
+    return [listed for listed in exceptions if listed.kind == "crashes" and listed.pattern.startswith(test + "/")]
 
 
 def judge(test, output, exceptions):
@@ -72,7 +78,7 @@ def judge(test, output, exceptions):
     listed_passes = [listed for listed in passes if listed]
     if stale := [listed.pattern for listed in listed_passes if listed.kind != "varies"]:
         return "failed", f"{stale[0]} passes: remove it from the list of exceptions"
-    if found := [find_exception(exceptions, name) for name in failures] + listed_passes:
+    if found := [find_exception(exceptions, name) for name in failures] + listed_passes + find_crashing_subtests(exceptions, test):
         listed = min(found, key=lambda each: each.kind == "internals")
         return "internals" if listed.kind == "internals" else "differs", listed.reason
     if not any(word == "PASS" and (name != test or len(results) == 1) for name, word in results.items()):
@@ -85,13 +91,14 @@ def run_test(options, test, exceptions):
     if listed and listed.kind == "internals":
         return listed.kind, listed.reason
     as_root = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
+    left_out = "|".join(f"^{each.pattern}$" for each in find_crashing_subtests(exceptions, test))
     log = options.logs / f"{test}.log"
     # Some tests put Unix sockets into the temporary directory, so its path must be short.
     with tempfile.TemporaryDirectory(prefix="keel-") as scratch, log.open("w") as output:
         subprocess.run(
             ["unshare", *as_root, "--net", "--pid", "--kill-child", "--mount-proc",
              "sh", "-c", 'ip link set lo up && "$@"', "sh",
-             options.program, "-test.v", f"-test.run=^{test}$", f"-test.timeout={options.seconds}s"],
+             options.program, "-test.v", f"-test.run=^{test}$", f"-test.skip={left_out}", f"-test.timeout={options.seconds}s"],
             cwd=options.program.parent, env=dict(os.environ, TMPDIR=scratch, UPSTREAM_SERVER=str(options.server)),
             stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, check=False,
         )

@@ -13,14 +13,12 @@ import socket
 import struct
 import subprocess
 import sys
-import time
 
 sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for, wait_for_end
 from cluster import ENVIRONMENT, end_client, field
 from keelctl_calls import CODES, ETCDCTL, KEELCTL, identity_of, join_as_printed, keelctl, lines, poll, run
-from proxy import Proxy
 from steady_cluster import SHORT_TTL_S, SteadyCluster
 from suite import Suite, contains, equal
 from terminal import Terminal, on_a_terminal
@@ -353,20 +351,6 @@ def a_forecast_from_key_counts_is_within_20_percent(cluster):
         status = json.loads(run(fresh, "endpoint", "status", "-w", "json"))[0]["Status"]
     print(f"  forecast {expected}, measured {status['dbSize']}")
     equal(abs(expected / status["dbSize"] - 1) < 0.2, True, f"forecast {expected}, measured {status['dbSize']}")
-
-
-@SUITE.case
-def the_dial_timeout_covers_a_slow_first_reply(cluster):
-    slow = [Proxy(cluster, before_replying=lambda _: time.sleep(1.2)) for _ in range(2)]
-    try:
-        result = keelctl(cluster, "--dial-timeout=10m", "--command-timeout=10m", "get", "a", endpoints=slow)
-        equal(result.returncode, 0, result.stderr)
-        for proxy in slow:
-            proxy.before_replying = lambda _: time.sleep(600)
-        contains(keelctl(cluster, "--dial-timeout=2s", "--command-timeout=10m", "get", "a", endpoints=slow).stderr, "no endpoint answers")
-    finally:
-        for proxy in slow:
-            proxy.shut(proxy.listener, *proxy.sockets)
 
 
 @SUITE.case

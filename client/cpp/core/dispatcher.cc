@@ -41,7 +41,6 @@ Dispatcher::Dispatcher(Options options)
                          .refresh_us = ToUs(options_.refresh_interval),
                          .discover = options_.discover,
                          .picks_first = options_.balance == Balance::kPickFirst,
-                         .connect_timeout_us = ToUs(options_.connect_timeout),
                          .credentials = [this] { return Credentials(); },
                          .on_picked = [this](const Status& status) { OnMemberPicked(status); }}),
       silence_detector_({.pool = &pool_,

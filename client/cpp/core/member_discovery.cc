@@ -13,6 +13,7 @@ namespace keel::client {
 namespace {
 
 constexpr uint64_t kRoundGapUs = 50'000;
+constexpr uint64_t kAnswerTimeoutUs = 1'000'000;
 
 }  // namespace
 
@@ -44,11 +45,8 @@ void MemberDiscovery::PickFirst() {
   if (running_ == 0) RefreshSoon();
 }
 
-void MemberDiscovery::Round(uint64_t timeout_us) {
-  const uint64_t now_us = environment_.clock->MonotonicUs();
-  connect_deadline_us_ = last_round_us_ == 0 ? now_us + environment_.connect_timeout_us : 0;
-  last_round_us_ = now_us;
-  timeout_us_ = timeout_us;
+void MemberDiscovery::Round() {
+  last_round_us_ = environment_.clock->MonotonicUs();
   again_ = false;
   listed_ = false;
   has_voter_ = false;
@@ -70,7 +68,7 @@ void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Maintenance/Status",
                   .metadata = environment_.credentials(),
-                  .timeout_us = timeout_us_},
+                  .timeout_us = kAnswerTimeoutUs},
                  Payload(), alive_.Guard([this, endpoint, now_us](const net::UnaryResult& result) {
                    OnStatus(endpoint, now_us, result);
                    OnAnswer();
@@ -87,7 +85,6 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   endpoint->refuses_tls = IsTlsRefusal(result.status);
   if (IsReplyOfMember(result.status)) pool->OnContact();
   if (!has_status) {
-    if (result.status.code() == Code::kDeadlineExceeded) has_timed_out_ = true;
     failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
                  std::string(result.status.message());
     if (result.status.code() == Code::kUnavailable ||
@@ -135,7 +132,7 @@ void MemberDiscovery::RequestMemberList(EndpointPool::Endpoint* endpoint) {
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Cluster/MemberList",
                   .metadata = environment_.credentials(),
-                  .timeout_us = timeout_us_},
+                  .timeout_us = kAnswerTimeoutUs},
                  Payload(), alive_.Guard([this](const net::UnaryResult& result) {
                    etcdserverpb::MemberListResponse list;
                    if (result.status.ok() && list.ParseFromString(result.response)) {
@@ -163,14 +160,7 @@ void MemberDiscovery::OnAnswer() {
   // The waiting calls have no timers, and a watch asks for further rounds throughout an outage. So
   // the calls wait for the next round only if this one has found a suitable member.
   if (again_ && has_voter_) return RefreshSoon();
-  if (environment_.picks_first && environment_.pool->first() == nullptr) {
-    // A round is short, so that one hung member delays nobody. But all members may be slow.
-    const uint64_t now_us = environment_.clock->MonotonicUs();
-    if (has_timed_out_ && !has_voter_ && second_best_ == nullptr && now_us < connect_deadline_us_) {
-      return Round(connect_deadline_us_ - now_us);
-    }
-    PickSecondBest();
-  }
+  if (environment_.picks_first && environment_.pool->first() == nullptr) PickSecondBest();
   if (again_) RefreshSoon();
 }
 

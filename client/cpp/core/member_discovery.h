@@ -28,8 +28,6 @@ class MemberDiscovery {
     uint64_t refresh_us = 10'000'000;
     bool discover = true;
     bool picks_first = false;  // Balance::kPickFirst
-    // With `picks_first`, a new client waits this long for a reply before its calls fail.
-    uint64_t connect_timeout_us = 0;
     std::function<net::Metadata()> credentials;
     // Called when the pool has a first member, or with an error if no member replies.
     std::function<void(const Status&)> on_picked;
@@ -47,9 +45,7 @@ class MemberDiscovery {
   void PickFirst();
 
  private:
-  static constexpr uint64_t kAnswerTimeoutUs = 1'000'000;
-
-  void Round(uint64_t timeout_us = kAnswerTimeoutUs);
+  void Round();
   void RequestStatus(EndpointPool::Endpoint* endpoint);
   void OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_us,
                 const net::UnaryResult& result);
@@ -60,9 +56,6 @@ class MemberDiscovery {
   const Environment environment_;
   uint64_t running_ = 0;  // running calls of this round
   uint64_t last_round_us_ = 0;
-  uint64_t connect_deadline_us_ = 0;  // 0 after the first round
-  uint64_t timeout_us_ = 0;           // of each call in this round
-  bool has_timed_out_ = false;
   bool again_ = false;
   bool listed_ = false;      // this round has requested the member list
   bool has_voter_ = false;   // a voter that knows a leader has replied in this round

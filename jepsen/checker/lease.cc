@@ -17,8 +17,10 @@
 //   - When that time is over, the leader proposes the end of the lease at its next tick. A grant
 //     that the same leader receives later follows in the log. So once such a grant has succeeded,
 //     the lease must be gone.
-//   - The tick comes within the limit. The longest period in which the leader sent no replies does
-//     not count, because the leader may have been stopped, or busy applying an earlier entry.
+//   - That tick comes before the leader has been running for the limit. Each grant proves only a
+//     short time of running, because a slow leader needs several round trips to end a lease.
+//   - After a long pause, the leader gives the holders as long again to renew their leases.
+//   - Clients and followers repeat renewals, so a copy may arrive just before the lease ends.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -30,6 +32,10 @@ namespace keel::jepsen {
 namespace {
 
 constexpr int64_t kNsPerMs = 1'000'000;
+constexpr int64_t kProvenNsMax = 350 * kNsPerMs;  // the running time that one grant proves
+// These two are the server's (docs/design/failover.md).
+constexpr int64_t kLongPauseNs = 2'000 * kNsPerMs;
+constexpr int64_t kGraceNsMax = 10'000 * kNsPerMs;
 
 struct Lease {
   std::vector<const Operation*> renewals;
@@ -87,14 +93,21 @@ const Operation* FindFirstKnowing(const Led& led, const Operation& renewal) {
 // when the time to live was over.
 const Operation* FindWitness(const Led& led, const Operation& check, int64_t end_ns,
                              int64_t bound_ns) {
-  int64_t last_ns = end_ns;
-  int64_t silence_ns = 0;
+  int64_t called_ns = led.seen_ns;  // of the previous grant
+  int64_t answered_ns = led.seen_ns;
+  int64_t running_ns = 0;
   for (const Operation* grant : led.grants) {
-    if (*grant->answer_time_ns <= end_ns) continue;
     if (grant->answered >= check.called) return nullptr;
-    silence_ns = std::max(silence_ns, *grant->answer_time_ns - last_ns);
-    last_ns = *grant->answer_time_ns;
-    if (*grant->call_time_ns > end_ns + bound_ns + silence_ns) return grant;
+    if (*grant->call_time_ns < answered_ns) continue;  // it shares the previous round trip
+    if (running_ns > bound_ns) return grant;
+    const int64_t now_ns = *grant->answer_time_ns;
+    if (const int64_t pause_ns = now_ns - called_ns; pause_ns >= kLongPauseNs) {
+      end_ns = std::max(end_ns, now_ns + std::min(pause_ns, kGraceNsMax));
+      running_ns = 0;
+    }
+    running_ns += std::clamp<int64_t>(now_ns - std::max(end_ns, answered_ns), 0, kProvenNsMax);
+    called_ns = *grant->call_time_ns;
+    answered_ns = now_ns;
   }
   return nullptr;
 }
@@ -161,11 +174,13 @@ class LeaseJudge {
     }
     const bool is_late = last != nullptr && *check.call_time_ns > end_ns + bound_ns_;
     if (!is_late || terms_.empty()) return is_late ? last : nullptr;
+    const int64_t repeated_ns = lease_.renewals.size() > 1 ? TtlNs(*last) : 0;
     for (const auto& [term, led] : terms_) {
+      if (led.grants.empty() || *led.grants.back()->answer_time_ns < end_ns) continue;
       const Operation* known = FindFirstKnowing(led, *last);
       if (known == nullptr) continue;
       const int64_t anew_ns = std::max(end_ns, *known->answer_time_ns + TtlNs(*last));
-      if (FindWitness(led, check, anew_ns, bound_ns_) != nullptr) return last;
+      if (FindWitness(led, check, anew_ns + repeated_ns, bound_ns_) != nullptr) return last;
     }
     return nullptr;
   }

@@ -1,6 +1,7 @@
 // A workload that checks that leases expire neither too early nor too late. A client grants a
 // lease, attaches a key to it, renews the lease for a while and then waits until the key is
-// deleted. The client reads the key to find out whether the lease is still alive.
+// deleted. The client reads the key to find out whether the lease is still alive. One more client
+// only grants leases at the leader, which shows the checker when the leader was running.
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "jepsen/workload/workload.h"
@@ -9,6 +10,8 @@ namespace keel::jepsen {
 namespace {
 
 constexpr size_t kLeaseClients = 8;
+constexpr size_t kProbe = kLeaseClients;
+static_assert(kProbe % 2 == 0, "clients at odd places use libkeel, and cannot choose their node");
 constexpr int64_t kLeaseTtlSeconds = 2;
 constexpr int64_t kMsPerSecond = 1'000;
 constexpr uint64_t kRenewalsMax = 5;
@@ -25,9 +28,10 @@ struct Held {
 class LeaseWorkload final : public Workload {
  public:
   explicit LeaseWorkload(const Context& context)
-      : Workload(context, kLeaseClients), held_(slots().size()) {}
+      : Workload(context, kLeaseClients + 1), held_(slots().size()) {}
 
   void Step(Slot* slot, Done done) override {
+    if (slot->place == kProbe) return Grant(slot, std::move(done));
     Held& held = held_[slot->place];
     switch (held.stage) {
       case Stage::kNone:
@@ -56,7 +60,7 @@ class LeaseWorkload final : public Workload {
 
   // The checker takes a grant with a term as proof that the leader has applied it. A follower can
   // be far ahead of its leader, so its reply proves nothing.
-  Revisions TermIfLeader(const etcdserverpb::ResponseHeader& header) const {
+  [[nodiscard]] Revisions TermIfLeader(const etcdserverpb::ResponseHeader& header) const {
     const bool is_leader = header.raft_term() == term_ && header.member_id() == leader_;
     return is_leader ? TermOf(header) : Revisions();
   }
@@ -98,7 +102,9 @@ class LeaseWorkload final : public Workload {
                                 .id = id,
                                 .ttl_ms = ttl_ms,
                                 .renewals_left = prng_.Below(kRenewalsMax + 1)};
-          recorder_.Ok(*slot, granted, TermIfLeader(answer->header()));
+          const Revisions proof = TermIfLeader(answer->header());
+          recorder_.Ok(*slot, granted, proof);
+          if (slot->place == kProbe && !proof.term) slot->node++;
           done();
         });
   }

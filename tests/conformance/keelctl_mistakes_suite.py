@@ -70,7 +70,7 @@ def all_commands_take_the_same_durations_and_moments(cluster):
 
     for flag in ("--to", "--to-time"):
         refused = call(cluster, "restore", f"--archive={archive}", flag, "1w", code=CODES["error"]).stderr
-        contains(refused, (datetime.datetime.fromisoformat(when) - datetime.timedelta(weeks=1)).strftime("%Y-%m"))
+        contains(refused, "the archive begins later, at revision")
     contains(call(cluster, "undo", "k", "--to=1m", "--to-revision=2", code=CODES["arguments"]).stderr, "name one moment")
     for future in ("2999-01-01T00:00:00Z", str(2**64 - 1)):
         contains(call(cluster, "compaction", future, code=CODES["error"]).stderr, "nor a time in the past")

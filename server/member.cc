@@ -255,7 +255,7 @@ void Member::StartTasks() {
                            .node = node_.get(),
                            .wal_syncs = &directory_.wal_syncs(),
                            .disk_directories = directory_.DiskDirectories()});
-  space_->Start();
+  space_->Start(clients_->ports().front().services->write_allowance());
   if (!config_.batch_scheduling) return;
   // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
   scheduling_ =

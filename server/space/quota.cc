@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/clock.h"
 #include "server/observe/log.h"
 
 namespace keel::server {
@@ -19,6 +20,11 @@ constexpr uint64_t kFirstRetryPolls = 32;
 
 constexpr uint64_t kCheckOthersEveryUs = 1'000'000;
 constexpr uint64_t kFreeOwnSpacePauseUs = 10'000'000;
+
+constexpr int64_t kTrickleBytesPerSMin = int64_t{16} << 10;
+constexpr int64_t kBurstBytes = int64_t{256} << 10;
+// Some network file systems report more space than a signed number can hold.
+constexpr uint64_t kAvailableBytesMax = uint64_t{1} << 60;
 
 }  // namespace
 
@@ -35,6 +41,25 @@ SizeLimits SizeLimits::OfDisk(const DiskRoom& disk, uint64_t size_bytes) {
 SizeLimits Lower(const SizeLimits& a, const SizeLimits& b) {
   return {.quota_bytes = std::min(a.quota_bytes, b.quota_bytes),
           .stop_bytes = std::min(a.stop_bytes, b.stop_bytes)};
+}
+
+// Writes may use the disk down to half of the space that should stay free. A member gets only a
+// small part of that room at a time, because the other members write to this log too, members may
+// share a disk, and the store writes data again after the log. Without room, a trickle remains: a
+// client with a session can learn only through the log what became of its write.
+server_api::WriteAllowance::Renewal AllowanceAfter(const DiskPoll& poll) {
+  const auto available_bytes =
+      static_cast<int64_t>(std::min(poll.disk.available_bytes, kAvailableBytesMax));
+  const auto free_bytes_min = static_cast<int64_t>(poll.disk.free_bytes_min);
+  int64_t share_bytes = (available_bytes - free_bytes_min / 2) / 32;
+  if (poll.others_suffice) share_bytes = free_bytes_min / 128;
+  if (poll.is_full) share_bytes = 0;
+  const int64_t trickle_bytes_per_s = std::max(
+      (std::min(available_bytes, free_bytes_min) - free_bytes_min / 2) / 128, kTrickleBytesPerSMin);
+  const auto trickle_bytes = static_cast<int64_t>(static_cast<uint64_t>(trickle_bytes_per_s) *
+                                                  poll.next_in_us / kUsPerSecond);
+  return {.added_bytes = std::max(share_bytes, trickle_bytes),
+          .saved_bytes_max = std::max({share_bytes, trickle_bytes_per_s, kBurstBytes})};
 }
 
 // Below nine tenths of the quota the plan starts over. So at least a tenth of the quota is written
@@ -78,7 +103,10 @@ QuotaPlan::Step QuotaPlan::NextUnderAlarm(Revision target, const Now& now) {
     under_alarm_.reset();
     return CompactHistory(target, now);
   }
-  if (now.live_bytes >= quota_bytes) return {};
+  // If members share a disk, the garbage of the others can make any live data seem too large.
+  const bool is_mostly_history =
+      now.revision > now.compacted && now.live_bytes < now.size_bytes / 2;
+  if (now.live_bytes >= quota_bytes && !is_mostly_history) return {};
   const uint64_t polls = ++under_alarm_->idle_polls;
   const bool is_due = polls >= kFirstRetryPolls && std::has_single_bit(polls);
   return is_due ? CompactHistory(now.revision, now) : Step();
@@ -107,10 +135,18 @@ void Quota::PollDisk() {
       has_seen_low_disk_ |= was_low;
       // Fast writers could fill the rest of a small disk between two ordinary polls.
       const bool is_near = disk.ok() && disk->available_bytes < 2 * disk->free_bytes_min;
-      options_.executor->PostAfter(options_.poll_every_us / (is_near ? 10 : 1),
-                                   [this] { PollDisk(); });
-      if (disk.ok()) return WatchDisk(*disk);
-      is_needed_ = false;
+      const uint64_t next_in_us = options_.poll_every_us / (is_near ? 10 : 1);
+      options_.executor->PostAfter(next_in_us, [this] { PollDisk(); });
+      if (!disk.ok()) {
+        is_needed_ = false;
+        return options_.allowance->Renew({});
+      }
+      WatchDisk(*disk);
+      options_.allowance->Renew(
+          AllowanceAfter({.disk = *disk,
+                          .next_in_us = next_in_us,
+                          .is_full = is_full_ || is_setting_alarm_,
+                          .others_suffice = is_disk_low_ && !is_needed_.value_or(true)}));
     });
   });
 }
@@ -127,7 +163,8 @@ void Quota::Poll() {
         .compacted = store.state().compacted,
         .is_raised = store.alarms().raised().contains({kv::AlarmKind::kNoSpace, self})};
     const bool is_corrupt = store.alarms().IsRaised(kv::AlarmKind::kCorrupt);
-    options_.executor->Post([this, measured, is_corrupt] {
+    options_.executor->Post([this, measured, is_corrupt, is_full = store.IsFull()] {
+      is_full_ = is_full;
       is_raised_ = measured.is_raised;
       if (!is_needed_.has_value()) return;
       if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
@@ -162,6 +199,8 @@ void Quota::WatchDisk(const DiskRoom& disk) {
     }
     options_.on_disk_low(is_low);
     is_needed_.reset();
+    ++disk_changes_;
+    is_checking_others_ = false;
   }
   if (!is_low) {
     is_needed_ = false;
@@ -178,10 +217,13 @@ void Quota::WatchDisk(const DiskRoom& disk) {
 
 void Quota::CheckOthers() {
   is_checking_others_ = true;
-  options_.check_others([this](bool suffice) {
-    options_.executor->Post([this, suffice] {
-      if (is_disk_low_) is_needed_ = !suffice;
-      options_.executor->PostAfter(kCheckOthersEveryUs, [this] { is_checking_others_ = false; });
+  options_.check_others([this, changes = disk_changes_](bool suffice) {
+    options_.executor->Post([this, changes, suffice] {
+      if (changes != disk_changes_) return;
+      is_needed_ = !suffice;
+      options_.executor->PostAfter(kCheckOthersEveryUs, [this, changes] {
+        if (changes == disk_changes_) is_checking_others_ = false;
+      });
     });
   });
 }

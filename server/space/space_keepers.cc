@@ -2,6 +2,7 @@
 
 #include <limits>
 #include <set>
+#include <utility>
 
 #include "raft/quorum.h"
 #include "server/space/disk_space.h"
@@ -14,14 +15,17 @@ void CheckOtherDisks(const node::NodeStatus& status, node::MemberProber* prober,
     std::shared_ptr<const raft::Config> config;
     std::function<void(bool)> done;
     std::set<NodeId> with_room;
-    size_t awaited = 1;  // starts at 1 so that the round stays open until all probes are sent
+    std::set<NodeId> awaited;
+    bool are_all_sent = false;
 
     void OnReply() {
-      if (--awaited > 0) return;
+      if (!are_all_sent || !done) return;
       const auto votes = raft::CountVotes(*config, [this](NodeId voter) {
+        if (awaited.contains(voter)) return raft::Ballot::kMissing;
         return with_room.contains(voter) ? raft::Ballot::kYes : raft::Ballot::kNo;
       });
-      done(votes == raft::VoteResult::kWon);
+      if (votes == raft::VoteResult::kPending) return;
+      std::exchange(done, nullptr)(votes == raft::VoteResult::kWon);
     }
   };
   if (status.config == nullptr || status.membership == nullptr) return done(false);
@@ -31,17 +35,19 @@ void CheckOtherDisks(const node::NodeStatus& status, node::MemberProber* prober,
   for (const raft::Member& voter : status.config->members()) {
     const node::MemberInfo* info = status.membership->Find(voter.id);
     if (!voter.IsVoter() || voter.id == status.id || info == nullptr) continue;
-    ++round->awaited;
+    round->awaited.insert(voter.id);
     prober->Probe(*info, [round, id = voter.id](Result<node::MemberDescription> reply) {
       const bool has_room = reply.ok() && reply->member == id && !reply->is_disk_low;
       if (has_room) round->with_room.insert(id);
+      round->awaited.erase(id);
       round->OnReply();
     });
   }
+  round->are_all_sent = true;
   round->OnReply();
 }
 
-void SpaceKeepers::Start() {
+void SpaceKeepers::Start(server_api::WriteAllowance* allowance) {
   auto_compaction_ = std::make_unique<AutoCompaction>(
       CompactionPlan::Options{.mode = config_.compaction_mode,
                               .retention_ms = config_.compaction_retention_ms,
@@ -49,7 +55,7 @@ void SpaceKeepers::Start() {
       AutoCompaction::Environment{
           .node = environment_.node, .clock = environment_.clock, .executor = environment_.client});
   auto_compaction_->Start();
-  quota_ = std::make_unique<Quota>(QuotaOptions());
+  quota_ = std::make_unique<Quota>(QuotaOptions(allowance));
   quota_->Start();
   scrub_loop_ = std::make_unique<ScrubLoop>(
       ScrubLoop::Options{.executor = environment_.bulk,
@@ -59,7 +65,7 @@ void SpaceKeepers::Start() {
   scrub_loop_->Start();
 }
 
-Quota::Options SpaceKeepers::QuotaOptions() const {
+Quota::Options SpaceKeepers::QuotaOptions(server_api::WriteAllowance* allowance) const {
   const auto check_others = [this](std::function<void(bool)> done) {
     environment_.core->Post([this, done = std::move(done)]() mutable {
       CheckOtherDisks(environment_.node->status(), environment_.prober, std::move(done));
@@ -73,7 +79,8 @@ Quota::Options SpaceKeepers::QuotaOptions() const {
           .files = environment_.disk,
           .directories = environment_.disk_directories,
           .on_disk_low = environment_.on_disk_low,
-          .check_others = check_others};
+          .check_others = check_others,
+          .allowance = allowance};
 }
 
 void SpaceKeepers::AddTo(admin::Page* page) const {

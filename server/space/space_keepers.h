@@ -26,7 +26,8 @@
 namespace keel::server {
 
 // Probes the other voters, and calls `done` with whether those whose disks have room form a quorum.
-// Call it on the node role; `done` runs there too.
+// It waits only for the replies that can change the result. Call it on the node role; `done` runs
+// there too.
 void CheckOtherDisks(const node::NodeStatus& status, node::MemberProber* prober,
                      std::function<void(bool)> done);
 
@@ -50,14 +51,14 @@ class SpaceKeepers {
   SpaceKeepers(const SpaceKeepers&) = delete;
   SpaceKeepers& operator=(const SpaceKeepers&) = delete;
 
-  void Start();
+  void Start(server_api::WriteAllowance* allowance);
 
   // These two require Start().
   void AddTo(admin::Page* page) const;
   [[nodiscard]] uint64_t forced_compactions() const { return quota_->compactions(); }
 
  private:
-  [[nodiscard]] Quota::Options QuotaOptions() const;
+  [[nodiscard]] Quota::Options QuotaOptions(server_api::WriteAllowance* allowance) const;
 
   const Config& config_;
   const Environment environment_;

@@ -6,8 +6,10 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "api/keel/session.pb.h"
 #include "backup/etcd/bolt_reader.h"
 #include "kv/snapshot/snapshot_format.h"
+#include "server/api/call/write_allowance.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -73,6 +75,56 @@ TEST(Maintenance, TheNospaceAlarmRefusesOnlyRequestsThatAddData) {
   EXPECT_EQ(Alarm(&cluster, pb::AlarmRequest::DEACTIVATE, pb::NOSPACE).response.alarms_size(), 1);
   EXPECT_EQ(Alarm(&cluster, pb::AlarmRequest::DEACTIVATE, pb::NOSPACE).response.alarms_size(), 0);
   EXPECT_TRUE(PutValue(&cluster, "k", "w").ok());
+}
+
+TEST(Maintenance, APutWaitsForItsAllowanceAndADeleteDoesNot) {
+  ApiCluster cluster;
+  server_api::WriteAllowance* const allowance = cluster.server(0).services().write_allowance();
+  allowance->Renew({.added_bytes = 0});
+  pb::PutRequest put;
+  put.set_key("k");
+  Stream leaving(&cluster, "/etcdserverpb.KV/Put", 0, {});
+  Stream waiting(&cluster, "/etcdserverpb.KV/Put", 0, {});
+  for (Stream* call : {&leaving, &waiting}) {
+    call->Send(put);
+    call->CloseWrites();
+  }
+  cluster.RunFor(100'000);
+  leaving.Cancel();
+  pb::DeleteRangeRequest remove;
+  remove.set_key("k");
+  const auto removed =
+      cluster.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", remove);
+  ASSERT_EQ(removed.status, Status());
+  EXPECT_FALSE(waiting.log().done);
+  allowance->Renew({.added_bytes = 1});
+  pb::PutResponse response;
+  ASSERT_TRUE(waiting.Next(&response));
+  EXPECT_EQ(response.header().revision(), removed.response.header().revision() + 1);
+}
+
+TEST(Maintenance, UnderTheAlarmPutsBeyondTheAllowanceStayOutOfTheLog) {
+  ApiCluster cluster;
+  const auto open = cluster.Call<api::OpenResponse>("/keel.api.Session/Open", api::OpenRequest());
+  ApiCluster::PutOptions repeated;
+  repeated.metadata.Add({"keel-session", std::to_string(open.response.session())});
+  repeated.metadata.Add({"keel-sequence", "1"});
+  ASSERT_EQ(cluster.Put("k", "v", repeated).status, Status());
+  ASSERT_EQ(Alarm(&cluster, pb::AlarmRequest::ACTIVATE, pb::NOSPACE).status, Status());
+  const auto last_index = [&] {
+    return cluster.Call<pb::StatusResponse>(kMaintenanceService + "Status", pb::StatusRequest())
+        .response.raftindex();
+  };
+  const uint64_t before = last_index();
+  server_api::WriteAllowance* const allowance = cluster.server(0).services().write_allowance();
+  allowance->Renew({.added_bytes = 0});
+  EXPECT_EQ(cluster.Put("k").status.message(), "etcdserver: mvcc: database space exceeded");
+  EXPECT_TRUE(cluster.Put("k", "v", repeated)
+                  .status.message()
+                  .starts_with("etcdserver: too many requests"));
+  EXPECT_EQ(last_index(), before);
+  allowance->Renew({.added_bytes = 1});
+  EXPECT_EQ(cluster.Put("k", "v", repeated).status, Status()) << "it took effect before the alarm";
 }
 
 // Returns the ids of the members that have an alarm.

@@ -8,6 +8,7 @@ import random
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 
@@ -262,6 +263,36 @@ def old_revisions_make_room_for_new_ones(cluster):
             wait_for("a write is accepted", lambda k=key, v=value: client.tries(k, v, 30), PATIENCE_S)
         if len(client.keys("disk/")) != 20:
             raise AssertionError("keys are missing")
+
+
+def flood(cluster):
+    """Sends twice as many bytes as the disk holds, as fast as possible and whatever the replies are.
+    Afterwards, a delete must make the cluster writable again."""
+    members, writers, value = cluster.members, 12, CHOOSE.randbytes(1 << 20)
+
+    def write(writer):
+        with Client([members[writer % len(members)]]) as client:
+            for number in range(2 * cluster.disk_bytes // len(value) // writers):
+                try:
+                    client.kv.Put(rpc.PutRequest(key=f"disk/{writer}/{number}".encode(), value=value), timeout=PATIENCE_S)
+                except grpc.RpcError as error:
+                    if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED:
+                        raise AssertionError(f"a put was neither accepted nor refused: {describe(error)}") from error
+    with ThreadPoolExecutor(writers) as pool:
+        list(pool.map(write, range(writers)))
+    with Client(members) as client:
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
+
+
+@SUITE.case(make=SmallDiskCluster, nodes=1)
+def a_flood_of_puts_does_not_fill_the_disk(cluster):
+    flood(cluster)
+
+
+@SUITE.case(make=SharedDiskCluster)
+def a_flood_through_all_members_does_not_fill_the_disk(cluster):
+    flood(cluster)
 
 
 if __name__ == "__main__":

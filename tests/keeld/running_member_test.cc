@@ -3,6 +3,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 
 #include "api/keel/console.pb.h"
 #include "base/numbers.h"
@@ -15,6 +16,7 @@
 #include "server/telemetry/readiness.h"
 #include "tests/keeld/logged_events.h"
 #include "tests/node/support/sim_cluster.h"
+#include "tests/simfs/simulated_file_system.h"
 
 namespace keel::server {
 namespace {
@@ -25,6 +27,7 @@ class RunningMemberTest : public testing::Test, public node::MemberProber {
   void SetUp() override { ASSERT_TRUE(cluster_.RunUntilSettled() && cluster_.RunUntilEqual()); }
   void Probe(const node::MemberInfo& peer,
              OnceCallback<Result<node::MemberDescription>> done) override {
+    if (silent_.contains(peer.id)) return;
     if (!answers_.contains(peer.id)) return std::move(done)(Unavailable("no answer"));
     std::move(done)(answers_.at(peer.id));
   }
@@ -33,6 +36,7 @@ class RunningMemberTest : public testing::Test, public node::MemberProber {
   Config config_;
   node_test::SimCluster cluster_{node_test::SimCluster::Options()};
   std::map<NodeId, node::MemberDescription> answers_;
+  std::set<NodeId> silent_;
 };
 using SpaceKeepersTest = RunningMemberTest;
 using ConsoleReportsTest = RunningMemberTest;
@@ -54,6 +58,42 @@ TEST_F(SpaceKeepersTest, OnlyOtherVotersWithRoomCountForTheQuorum) {
   EXPECT_EQ(have_quorum(), false);
   answers_[id(2)] = {.member = id(2)};
   EXPECT_EQ(have_quorum(), true);
+  silent_ = {id(1)};
+  EXPECT_EQ(have_quorum(), std::nullopt);
+  answers_[id(2)].is_disk_low = true;
+  EXPECT_EQ(have_quorum(), false) << "the missing reply cannot change the result";
+}
+
+// A member raises no alarm until it knows whether the others suffice.
+TEST_F(SpaceKeepersTest, AsksTheOthersAtOnceEachTimeTheDiskBecomesLow) {
+  simfs::SimulatedFileSystem files;
+  ASSERT_TRUE(files.CreateDirectory("/data").ok());
+  ASSERT_TRUE(
+      (*files.OpenWritable("/data/other", OpenMode::kCreateNew))->Preallocate(800'000).ok());
+  node_test::SimExecutor thread(&cluster_.world(), {});
+  server_api::WriteAllowance allowance;
+  int lows = 0;
+  int checks = 0;
+  Quota quota({.node = &cluster_.at(0).node(),
+               .executor = &thread,
+               .bulk = &thread,
+               .pool = &thread,
+               .files = &files,
+               .directories = {"/data"},
+               .on_disk_low = [&](bool is_low) { lows += is_low ? 1 : 0; },
+               .check_others =
+                   [&](const auto& done) {
+                     ++checks;
+                     done(true);
+                   },
+               .allowance = &allowance});
+  quota.Start();
+  for (const uint64_t capacity_bytes : {1'000'000, 1'300'000, 1'000'000}) {
+    files.SetCapacity(capacity_bytes);
+    cluster_.world().RunFor(100'000);
+  }
+  EXPECT_EQ(lows, 2);
+  EXPECT_EQ(checks, 2);
 }
 
 TEST_F(ConsoleReportsTest, WritesItsOwnReportAndFetchesTheOthers) {

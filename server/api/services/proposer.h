@@ -7,6 +7,8 @@
 // write that exceeds it has had no effect. It is proposed again with a larger budget, in a turn: a
 // user has only a few of these turns, and only one for the full budget.
 //
+// Puts beyond the WriteAllowance wait in one line. Under the NOSPACE alarm they are refused here.
+//
 // Belongs to the client thread, which must be closed before the proposer is destroyed.
 #pragma once
 
@@ -16,20 +18,24 @@
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
 #include "server/api/call/serial_tasks.h"
+#include "server/api/call/write_allowance.h"
 #include "server/api/schema/schema_gate.h"
 
 namespace keel::server_api {
 
 class Proposer {
  public:
-  // All client threads share `turns`.
-  Proposer(ContextPtr context, SchemaGate* gate, SerialTasks* turns)
-      : context_(std::move(context)), gate_(gate), turns_(turns) {}
+  // All client threads share `turns` and `allowance`.
+  Proposer(ContextPtr context, SchemaGate* gate, SerialTasks* turns, WriteAllowance* allowance)
+      : context_(std::move(context)), gate_(gate), turns_(turns), allowance_(allowance) {}
 
   // Calls `done` once, on the client thread, now or later.
   void Propose(Proposal&& proposal, ProposeDone done);
 
  private:
+  void AwaitAllowance(const ProposalPtr& proposal, ProposeDone done);
+  void RefuseOrWait(const ProposalPtr& proposal, bool is_full, ProposeDone done);
+  void Send(const ProposalPtr& proposal, ProposeDone done);
   void AwaitTurn(const ProposalPtr& proposal, ProposeDone done);
   void ProposeInTurn(const ProposalPtr& proposal, const std::string& turn, ProposeDone done);
   void FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied, ProposeDone done);
@@ -37,6 +43,7 @@ class Proposer {
   const ContextPtr context_;
   SchemaGate* const gate_;
   SerialTasks* const turns_;
+  WriteAllowance* const allowance_;
 };
 
 }  // namespace keel::server_api

@@ -35,6 +35,7 @@ namespace keel::server_api {
 struct ConsoleSources;
 struct ServiceParts;
 struct SlowRequestRecord;
+class WriteAllowance;
 
 class Services {
  public:
@@ -88,6 +89,7 @@ class Services {
   [[nodiscard]] uint64_t slow_requests() const;
   [[nodiscard]] std::deque<SlowRequestRecord> recent_slow_requests() const;
   [[nodiscard]] const RateLimiter& rate_limiter() const;
+  [[nodiscard]] WriteAllowance* write_allowance() const;
 
  private:
   void ReportHealthyOnceCaughtUp();

@@ -11,6 +11,7 @@
 #include "server/api/call/rate_limits.h"
 #include "server/api/call/serial_tasks.h"
 #include "server/api/call/slow_requests.h"
+#include "server/api/call/write_allowance.h"
 #include "server/api/scan/long_scans.h"
 #include "server/api/schema/schema_gate.h"
 #include "server/api/services/services.h"
@@ -33,6 +34,7 @@ struct SharedState {
   SchemaGate::Shared schemas;
   ScanMemory scans;
   SerialTasks user_turns;  // for costly writes (proposer.h) and searches (key_search.h)
+  WriteAllowance write_allowance;
 
   auth::Tokens tokens;
   auth::PasswordHasher hasher;

@@ -22,7 +22,8 @@ constexpr uint64_t kCheckOthersEveryUs = 1'000'000;
 constexpr uint64_t kFreeOwnSpacePauseUs = 10'000'000;
 
 constexpr int64_t kTrickleBytesPerSMin = int64_t{16} << 10;
-constexpr int64_t kBurstBytes = int64_t{256} << 10;
+// The alarm may be that of a member with a far smaller disk.
+constexpr int64_t kTrickleBytesPerSMax = int64_t{256} << 10;
 // Some network file systems report more space than a signed number can hold.
 constexpr uint64_t kAvailableBytesMax = uint64_t{1} << 60;
 
@@ -54,12 +55,13 @@ server_api::WriteAllowance::Renewal AllowanceAfter(const DiskPoll& poll) {
   int64_t share_bytes = (available_bytes - free_bytes_min / 2) / 32;
   if (poll.others_suffice) share_bytes = free_bytes_min / 128;
   if (poll.is_full) share_bytes = 0;
-  const int64_t trickle_bytes_per_s = std::max(
-      (std::min(available_bytes, free_bytes_min) - free_bytes_min / 2) / 128, kTrickleBytesPerSMin);
+  const int64_t trickle_bytes_per_s =
+      std::clamp((std::min(available_bytes, free_bytes_min) - free_bytes_min / 2) / 128,
+                 kTrickleBytesPerSMin, kTrickleBytesPerSMax);
   const auto trickle_bytes = static_cast<int64_t>(static_cast<uint64_t>(trickle_bytes_per_s) *
                                                   poll.next_in_us / kUsPerSecond);
   return {.added_bytes = std::max(share_bytes, trickle_bytes),
-          .saved_bytes_max = std::max({share_bytes, trickle_bytes_per_s, kBurstBytes})};
+          .saved_bytes_max = std::max(share_bytes, kTrickleBytesPerSMax)};
 }
 
 // Below nine tenths of the quota the plan starts over. So at least a tenth of the quota is written

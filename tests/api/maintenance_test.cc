@@ -115,15 +115,14 @@ TEST(Maintenance, UnderTheAlarmPutsBeyondTheAllowanceStayOutOfTheLog) {
     return cluster.Call<pb::StatusResponse>(kMaintenanceService + "Status", pb::StatusRequest())
         .response.raftindex();
   };
+  EXPECT_FALSE(cluster.Put("k", std::string(10'000, 'v')).status.ok());  // ends the allowance
   const uint64_t before = last_index();
-  server_api::WriteAllowance* const allowance = cluster.server(0).services().write_allowance();
-  allowance->Renew({.added_bytes = 0});
   EXPECT_EQ(cluster.Put("k").status.message(), "etcdserver: mvcc: database space exceeded");
   EXPECT_TRUE(cluster.Put("k", "v", repeated)
                   .status.message()
                   .starts_with("etcdserver: too many requests"));
   EXPECT_EQ(last_index(), before);
-  allowance->Renew({.added_bytes = 1});
+  cluster.server(0).services().write_allowance()->Renew({.added_bytes = 1});
   EXPECT_EQ(cluster.Put("k", "v", repeated).status, Status()) << "it took effect before the alarm";
 }
 

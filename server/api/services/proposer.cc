@@ -25,6 +25,7 @@ constexpr const char* kAllowanceTurn = "allowance";
 constexpr uint64_t kAllowancePollUs = 5'000;
 // About what the log adds to a command.
 constexpr uint64_t kEntryOverheadBytes = 64;
+constexpr uint64_t kLargeWriteBytes = uint64_t{4} << 10;
 
 uint64_t LogBytes(const Proposal& proposal) {
   return proposal.encoded.size() + kEntryOverheadBytes;
@@ -94,6 +95,16 @@ ProposeDone RefuseOtherAnswers(const kv::Operation& operation, ProposeDone done)
   };
 }
 
+// The Quota notices the alarm of another member only at its next poll. By then, large writes could
+// have filled that member's disk.
+ProposeDone EndAllowanceIfFull(WriteAllowance* allowance, ProposeDone done) {
+  return [allowance, done = std::move(done)](Result<node::Applied> applied) mutable {
+    if (!applied.ok() && applied.status() == StatusOf(kv::KvError::kNoSpace))
+      allowance->Renew({.added_bytes = 0});
+    std::move(done)(std::move(applied));
+  };
+}
+
 }  // namespace
 
 void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
@@ -153,6 +164,8 @@ void Proposer::RefuseOrWait(const ProposalPtr& proposal, bool is_full, ProposeDo
 }
 
 void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {
+  if (proposal->encoded.size() >= kLargeWriteBytes)
+    done = EndAllowanceIfFull(allowance_, std::move(done));
   if (!proposal->command.is_trial) return gate_->Add(proposal, std::move(done));
   if (NeedsTurn(proposal->command)) return AwaitTurn(proposal, std::move(done));
   gate_->Add(proposal,

@@ -175,6 +175,7 @@ TEST(Diagnosis, ReportsAMemberThatIsFarBehindOrStuck) {
   survey.members[1].status.set_raftappliedindex(9'990);
   EXPECT_THAT(NamesOf(before, survey), ElementsAre("member-lags"));
   survey.members[1].status.set_raftappliedindex(9'995);
+  EXPECT_THAT(NamesOf(survey, survey), IsEmpty()) << "a single survey cannot show progress";
   EXPECT_THAT(NamesOf(before, survey), IsEmpty());
 }
 

@@ -181,8 +181,9 @@ void CheckLag(const Case& c) {
     const SurveyedMember* earlier = c.Earlier(each);
     // A member that makes no progress while the leader does is worse than one that is far behind.
     const SurveyedMember* leader_earlier = c.Earlier(*leader);
-    const bool stuck = earlier != nullptr && leader_earlier != nullptr && earlier->answers &&
-                       behind > 0 &&
+    const bool has_two_surveys = &c.before != &c.after;
+    const bool stuck = has_two_surveys && earlier != nullptr && leader_earlier != nullptr &&
+                       earlier->answers && behind > 0 &&
                        each.status.raftappliedindex() == earlier->status.raftappliedindex() &&
                        static_cast<double>(leader_earlier->status.raftappliedindex()) >
                            static_cast<double>(earlier->status.raftappliedindex());

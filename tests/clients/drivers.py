@@ -143,7 +143,7 @@ class Driver:
         future = concurrent.futures.Future()
         with self._lock:
             if self._waiting is None:
-                raise EOFError(f"the driver {self.name} has ended")
+                raise EOFError(f"the driver {self.name} has ended with the exit code {self.process.poll()}")
             self._waiting[request["id"]] = request, future
             print(json.dumps(request), file=self.process.stdin, flush=True)
         return future

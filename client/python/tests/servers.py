@@ -15,8 +15,9 @@ sys.path.append(str(ROOT / "tests/support"))
 
 from adaptive_timeout import wait_for  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from tls_cluster import Authority  # noqa: E402
 
-__all__ = ["KEELD", "LIBRARY", "Cluster", "ServerTest", "wait_for"]
+__all__ = ["KEELD", "LIBRARY", "Authority", "Cluster", "ServerTest", "wait_for"]
 
 
 class ServerTest(unittest.TestCase):

@@ -22,7 +22,7 @@ case $task in
     PYTHONPATH=$library "$python" -c 'import keel'
     ;;
   driver)
-    PYTHONPATH=$library exec "$python" "$here/driver.py" "$@"
+    PYTHONPATH=$library exec "$python" -X faulthandler "$here/driver.py" "$@"
     ;;
   build-examples) ;;
   example)

@@ -57,7 +57,7 @@ class TlsFiles:
         if tls is not None:
             self._load()
 
-    def _load(self) -> None:
+    def _read_unchecked(self) -> Pems:
         # Without a CA file of the system, gRPC uses the public CAs that it brings along.
         ca = self._tls.ca or ssl.get_default_verify_paths().cafile
         paths = ca, self._tls.key, self._tls.cert
@@ -67,9 +67,20 @@ class TlsFiles:
             raise TlsError(
                 f"cannot read the certificate or key {error.filename}: {error.strerror}"
             ) from None
-        if pems != self._pems:
+        # A file that is being overwritten is empty at first, and gRPC would abort the process.
+        for path, contents in (self._tls.key, pems.key), (self._tls.cert, pems.cert):
+            if contents == b"":
+                raise TlsError(f"the certificate or key {path} is empty: want a file in PEM format")
+        return pems
+
+    def _load(self) -> None:
+        # Python can check only files, and gRPC takes only bytes. So the bytes count as checked
+        # if the files had them both before and after the check.
+        checked = self._pems
+        while (pems := self._read_unchecked()) != checked:
             _make_context(self._tls)
-            self._pems = pems
+            checked = pems
+        self._pems = checked
 
     def read(self) -> Pems:
         try:

@@ -4,12 +4,11 @@
 #include <openssl/pem.h>
 
 #include <algorithm>
-#include <fstream>
-#include <iterator>
 #include <utility>
 #include <vector>
 
 #include "base/check.h"
+#include "base/read_file.h"
 #include "net/tls/errors.h"
 #include "net/tls/openssl_ptr.h"
 #include "net/tls/peer_certificate.h"
@@ -30,11 +29,9 @@ constexpr char kCipherSuitesOfTls13[] =
 constexpr char kGroups[] = "X25519:P-256:P-384:P-521";
 constexpr unsigned char kSessionContext[] = "keel";
 
-Result<std::string> ReadFile(const std::string& path) {
+Result<std::string> ReadIfNamed(const std::string& path) {
   if (path.empty()) return std::string();
-  std::ifstream file(path, std::ios::binary);
-  std::string contents{std::istreambuf_iterator<char>(file), {}};
-  if (!file.is_open() || file.bad()) return ErrnoStatus(errno, "cannot read " + path);
+  KEEL_ASSIGN_OR_RETURN(std::string contents, ReadFile(path));
   if (contents.empty()) return InvalidArgument(path + " is empty");
   return contents;
 }
@@ -90,10 +87,10 @@ int ToOpenSsl(Version version) {
 
 Result<Files> ReadFiles(const Options& options) {
   Files files;
-  KEEL_ASSIGN_OR_RETURN(files.certificate, ReadFile(options.certificate_file));
-  KEEL_ASSIGN_OR_RETURN(files.key, ReadFile(options.key_file));
-  KEEL_ASSIGN_OR_RETURN(files.trusted_ca, ReadFile(options.trusted_ca_file));
-  KEEL_ASSIGN_OR_RETURN(files.crl, ReadFile(options.crl_file));
+  KEEL_ASSIGN_OR_RETURN(files.certificate, ReadIfNamed(options.certificate_file));
+  KEEL_ASSIGN_OR_RETURN(files.key, ReadIfNamed(options.key_file));
+  KEEL_ASSIGN_OR_RETURN(files.trusted_ca, ReadIfNamed(options.trusted_ca_file));
+  KEEL_ASSIGN_OR_RETURN(files.crl, ReadIfNamed(options.crl_file));
   return files;
 }
 

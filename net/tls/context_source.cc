@@ -54,7 +54,10 @@ std::shared_ptr<const Context> ContextSource::Current() {
   const std::shared_ptr<const Context> before = context;
   Result<Files> files = ReadFiles(options_);
   Status failure = files.status();
-  if (files.ok()) {
+  if (!files.ok()) {
+    // The next read may succeed without a change of the files, once file descriptors are free.
+    states.clear();
+  } else {
     if (*files == context->files()) {
       Use(std::move(states), context);
       return context;

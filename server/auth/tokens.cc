@@ -1,11 +1,10 @@
 #include "server/auth/tokens.h"
 
 #include <array>
-#include <fstream>
-#include <iterator>
 #include <utility>
 
 #include "base/numbers.h"
+#include "base/read_file.h"
 #include "base/text.h"
 #include "server/auth/secrets.h"
 
@@ -36,13 +35,6 @@ std::optional<std::array<std::string_view, kParts>> SplitToken(std::string_view 
 
 std::string Signature(const std::string& key, std::string_view text) {
   return EncodeBase64(Mac({.key = key, .bytes = text}).substr(0, kMacBytes));
-}
-
-Result<std::string> ReadFile(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  std::string content((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  if (!file.good() && !file.eof()) return NotFound("cannot read " + path);
-  return content;
 }
 
 }  // namespace

@@ -90,7 +90,7 @@ TEST_F(TokensTest, ReadsEtcdsFlag) {
   EXPECT_EQ(options.jwt, nullptr);
   for (const char* wrong :
        {"simpel", "jwt", "jwt,sign-method=RS256", "jwt,sign-method=HS256,priv-key=/no/file",
-        "jwt,sign-method=HS256,ttl=1ms", "jwt,color=red"}) {
+        "jwt,sign-method=HS256,ttl=1ms", "jwt,color=red", "jwt,sign-method=HS256,priv-key=/"}) {
     EXPECT_FALSE(Tokens::ReadFlag(wrong, &options).ok()) << wrong;
   }
 }

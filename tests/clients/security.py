@@ -1,6 +1,7 @@
 """Scenarios with wrong settings, settings from the environment, logins that expire, and certificates that are replaced."""
 
 import contextlib
+import os
 import socket
 import time
 
@@ -51,6 +52,8 @@ def a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drivers):
         "no certificate": (endpoint, {"ca": right["ca"]}, ["tls"], "certificate"),
         "no TLS": (endpoint, {}, ["tls", "unavailable"], "TLS"),
         "a missing file": (endpoint, {**right, "ca": stranger.path("missing.pem")}, ["tls", "invalid_argument"], "missing.pem"),
+        "a directory": (endpoint, {**right, "ca": str(stranger.directory)}, ["tls", "invalid_argument"], "stranger"),
+        "an empty key": (endpoint, {**right, "key": os.devnull}, ["tls", "invalid_argument"], os.devnull),
         "a wrong password": (endpoint, {**right, "password": "wrong"}, ["denied"], "password")})
 
     def overstep(driver):

@@ -7,10 +7,12 @@ Usage: rotation_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 import concurrent.futures
 import itertools
 import pathlib
+import resource
 import socket
 import ssl
 import sys
 import threading
+import time
 
 import grpc
 
@@ -193,6 +195,18 @@ def no_request_fails_during_three_rotations(cluster):
 @SUITE.case(slow=True)
 def no_request_fails_during_a_thousand_rotations(cluster):
     rotate(cluster, 1000)
+
+
+@SUITE.case(nodes=1, beside=True)
+def a_certificate_that_could_not_be_read_is_read_later(cluster):
+    (member,) = cluster.members
+    limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+    cluster.authority.issue("server")
+    wait_for("the read fails", lambda: "Too many open files" in member.log())
+    time.sleep(4)  # A member reads files that have changed within three seconds again in any case.
+    resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
+    wait_for("the member uses the new certificate", lambda: "event=tls_files_reloaded" in member.log())
 
 
 if __name__ == "__main__":

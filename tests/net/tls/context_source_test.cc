@@ -64,5 +64,14 @@ TEST_F(ContextSourceTest, KeepsTheOldFilesWhereTheyAreRemoved) {
   EXPECT_EQ(changes_.size(), 1u);
 }
 
+TEST_F(ContextSourceTest, KeepsTheOldFilesWhenAReadFails) {
+  const auto before = source_->Current();
+  std::filesystem::remove(trust_.Path("ca.pem"));
+  std::filesystem::create_directory(trust_.Path("ca.pem"));
+  EXPECT_EQ(source_->Current(), before);
+  ASSERT_EQ(changes_.size(), 1u);
+  EXPECT_THAT(changes_[0].message(), HasSubstr("ca.pem: Is a directory"));
+}
+
 }  // namespace
 }  // namespace keel::net::tls

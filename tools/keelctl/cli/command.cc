@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
+#include "base/read_file.h"
 #include "base/text.h"
 #include "net/tls/issue.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/find.h"
 #include "tools/keelctl/cli/help.h"
-#include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "base/read_file.h"
 #include "base/text.h"
 #include "schema/yaml.h"
 #include "tools/keelctl/config/formats.h"
-#include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {

@@ -8,13 +8,13 @@
 #include <utility>
 #include <vector>
 
+#include "base/read_file.h"
 #include "base/text.h"
 #include "keel/archive.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/demo/demo_cluster.h"
-#include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {

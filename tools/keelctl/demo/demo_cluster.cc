@@ -7,11 +7,11 @@
 #include <system_error>
 #include <utility>
 
+#include "base/read_file.h"
 #include "base/text.h"
 #include "keel/kv.h"
 #include "keel/maintenance.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/text/file.h"
 
 namespace keel::ctl {
 namespace {

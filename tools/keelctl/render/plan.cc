@@ -5,10 +5,10 @@
 #include <map>
 #include <utility>
 
+#include "base/read_file.h"
 #include "client/cpp/live/release_client.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/render/supervisor.h"
-#include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 

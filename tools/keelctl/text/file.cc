@@ -4,11 +4,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+
+#include "base/read_file.h"
 
 namespace keel::ctl {
 namespace {
@@ -24,24 +25,6 @@ Status WriteAll(int file, const std::string& text, const std::string& path) {
 }
 
 }  // namespace
-
-Result<std::string> ReadFile(const std::string& path) {
-  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0) return ErrnoStatus(errno, path);
-  std::string text;
-  std::array<char, 65536> buffer{};
-  while (true) {
-    const ssize_t got = read(file, buffer.data(), buffer.size());
-    if (got < 0 && errno == EINTR) continue;
-    if (got <= 0) {
-      const Status status = got < 0 ? ErrnoStatus(errno, path) : Status();
-      close(file);
-      if (!status.ok()) return status;
-      return text;
-    }
-    text.append(buffer.data(), static_cast<size_t>(got));
-  }
-}
 
 Status WriteFile(const std::string& path, const std::string& text) {
   const std::string part = path + ".part";

@@ -1,5 +1,4 @@
-// Reads and writes whole files with the operating system's calls. Any thread may call these
-// functions.
+// Writes whole files with the operating system's calls. Any thread may call these functions.
 #pragma once
 
 #include <cstdint>
@@ -10,9 +9,6 @@
 #include "base/result.h"
 
 namespace keel::ctl {
-
-// Returns NOT_FOUND if the file does not exist.
-[[nodiscard]] Result<std::string> ReadFile(const std::string& path);
 
 // Replaces the file atomically. Only the user may read it.
 Status WriteFile(const std::string& path, const std::string& text);

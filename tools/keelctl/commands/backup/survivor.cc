@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 
+#include "base/read_file.h"
 #include "base/text.h"
 #include "net/io/system_clock.h"
 #include "tools/keelctl/calls/http.h"
@@ -16,7 +17,6 @@
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
-#include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 

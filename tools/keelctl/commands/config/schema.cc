@@ -2,6 +2,7 @@
 // commands need no calls of their own.
 #include <utility>
 
+#include "base/read_file.h"
 #include "base/schema_prefix.h"
 #include "schema/prefix_schema.h"
 #include "tools/keelctl/calls/methods.h"
@@ -13,7 +14,6 @@
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/output/table.h"
-#include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/spelling.h"
 #include "tools/keelctl/text/units.h"

@@ -55,6 +55,14 @@ class RotationTest(unittest.TestCase):
                 emptied = self.new._replace(**{name: b""})
                 self.assertEqual(self.read_during_rotation(emptied, emptied), self.old)
 
+    def test_a_problem_is_logged_once_each_time_it_appears(self):
+        files, broken = tls.TlsFiles(self.settings), self.new._replace(key=b"")
+        with self.assertLogs("keel") as logs:
+            for contents in broken, broken, self.new, broken, broken:
+                self.write(contents)
+                self.assertEqual(files.read(), self.new)
+        self.assertEqual(len(logs.records), 2)
+
     def test_a_new_client_names_the_file_that_is_empty(self):
         self.write(self.new._replace(key=b""))
         with self.assertRaisesRegex(keel.TlsError, "client.key is empty"):

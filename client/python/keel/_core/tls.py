@@ -54,6 +54,7 @@ class TlsFiles:
     def __init__(self, tls: Tls | None) -> None:
         self._tls = tls or Tls()
         self._pems = Pems()
+        self._logged_problem = ""
         if tls is not None:
             self._load()
 
@@ -85,9 +86,12 @@ class TlsFiles:
     def read(self) -> Pems:
         try:
             self._load()
+            self._logged_problem = ""
         except TlsError as error:
             # During a rotation, a file may be missing or may not yet match the other.
-            _log.warning("keeping the previous certificates: %s", error)
+            if self._logged_problem != str(error):
+                self._logged_problem = str(error)
+                _log.warning("keeping the previous certificates: %s", error)
         return self._pems
 
 

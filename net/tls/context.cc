@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "net/tls/errors.h"
 #include "net/tls/openssl_ptr.h"
 #include "net/tls/peer_certificate.h"
@@ -221,20 +221,22 @@ Status Context::SetTrusted() {
 Status Context::SetRevoked() {
   if (options_.crl_file.empty()) return {};
   ERR_clear_error();
-  const BioPtr pem = ReadFrom(files_.crl);
-  while (X509_CRL* const next = PEM_read_bio_X509_CRL(pem.get(), nullptr, nullptr, nullptr)) {
+  // OpenSSL skips everything between PEM blocks. So a file with binary parts must be DER
+  // throughout, or some of its revocations would be ignored.
+  const bool is_der = std::ranges::any_of(files_.crl, [](unsigned char c) { return c < '\t'; });
+  const BioPtr input = ReadFrom(files_.crl);
+  while (X509_CRL* const next =
+             is_der ? d2i_X509_CRL_bio(input.get(), nullptr)
+                    : PEM_read_bio_X509_CRL(input.get(), nullptr, nullptr, nullptr)) {
     revoked_->lists.emplace_back(next);
+    if (BIO_ctrl_pending(input.get()) == 0) return {};
   }
-  const bool at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
-  if (revoked_->lists.empty()) {
-    const BioPtr der = ReadFrom(files_.crl);
-    if (X509_CRL* const only = d2i_X509_CRL_bio(der.get(), nullptr)) {
-      revoked_->lists.emplace_back(only);
-    }
-  }
+  const bool at_end = !is_der && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
   const std::string error = TakeError("unknown format");
   if (!revoked_->lists.empty() && at_end) return {};
-  return InvalidArgument(options_.crl_file + " has no list of revoked certificates: " + error);
+  return InvalidArgument(options_.crl_file +
+                         " has no list of revoked certificates, or a damaged one (" + error +
+                         "): want lists that are all PEM or all DER");
 }
 
 // ---- the other side's certificate ----

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <array>
 #include <ctime>
 #include <utility>
 
@@ -14,11 +15,27 @@ constexpr int64_t kNsPerSecond = 1'000'000'000;
 
 int64_t Nanoseconds(const timespec& time) { return time.tv_sec * kNsPerSecond + time.tv_nsec; }
 
+std::array<const std::string*, 4> PathsOf(const Options& options) {
+  return {&options.certificate_file, &options.key_file, &options.trusted_ca_file,
+          &options.crl_file};
+}
+
+// Opening a pipe again would block the thread of a connection until somebody writes to it.
+Result<Files> ReadFilesAgain(const Options& options) {
+  for (const std::string* path : PathsOf(options)) {
+    struct stat found {};
+    if (::stat(path->c_str(), &found) == 0 && S_ISFIFO(found.st_mode)) {
+      return InvalidArgument(*path + " is a pipe, which is read only at the start");
+    }
+  }
+  return ReadFiles(options);
+}
+
 // Returns `context` with the current revocation list, so that a revocation takes effect even while
 // the other files are invalid.
 std::shared_ptr<const Context> WithNewestCrl(const Options& options,
                                              std::shared_ptr<const Context> context) {
-  const Result<Files> newest = ReadFiles({.crl_file = options.crl_file});
+  const Result<Files> newest = ReadFilesAgain({.crl_file = options.crl_file});
   if (!newest.ok() || newest->crl == context->files().crl) return context;
   Files files = context->files();
   files.crl = newest->crl;
@@ -52,7 +69,7 @@ std::shared_ptr<const Context> ContextSource::Current() {
     context = context_;
   }
   const std::shared_ptr<const Context> before = context;
-  Result<Files> files = ReadFiles(options_);
+  Result<Files> files = ReadFilesAgain(options_);
   Status failure = files.status();
   if (!files.ok()) {
     // The next read may succeed without a change of the files, once file descriptors are free.
@@ -89,8 +106,7 @@ void ContextSource::Use(FileStates states, std::shared_ptr<const Context> contex
 
 ContextSource::FileStates ContextSource::Look() const {
   FileStates states;
-  for (const std::string* path : {&options_.certificate_file, &options_.key_file,
-                                  &options_.trusted_ca_file, &options_.crl_file}) {
+  for (const std::string* path : PathsOf(options_)) {
     FileState& state = states.emplace_back();
     struct stat found {};
     if (path->empty() || ::stat(path->c_str(), &found) != 0) continue;

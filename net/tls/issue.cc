@@ -33,6 +33,20 @@ KeyPtr ParseKey(const std::string& pem) {
   return KeyPtr(PEM_read_bio_PrivateKey(input.get(), nullptr, nullptr, nullptr));
 }
 
+// While a CA is being replaced, its file has both the old and the new certificate.
+Result<CertificatePtr> FindCaOf(const KeyPtr& key, const std::string& pem) {
+  if (key == nullptr) return Failed("reading the CA's key");
+  const BioPtr input = ReadFrom(pem);
+  while (CertificatePtr next{PEM_read_bio_X509(input.get(), nullptr, nullptr, nullptr)}) {
+    const bool matches = X509_check_private_key(next.get(), key.get()) == 1;
+    ERR_clear_error();
+    if (matches) return next;
+  }
+  ERR_clear_error();
+  return InvalidArgument(
+      "the CA's key does not belong to its certificate: take both files from the same CA");
+}
+
 std::string Contents(const BioPtr& bio) {
   char* bytes = nullptr;
   const long size = BIO_get_mem_data(bio.get(), &bytes);
@@ -118,9 +132,8 @@ Result<KeyPair> IssueCertificate(const IssueOptions& options, const KeyPair* ca)
   CertificatePtr ca_certificate;
   KeyPtr ca_key;
   if (ca != nullptr) {
-    ca_certificate = ParseCertificate(ca->certificate);
     ca_key = ParseKey(ca->key);
-    if (ca_certificate == nullptr || ca_key == nullptr) return Failed("reading the CA");
+    KEEL_ASSIGN_OR_RETURN(ca_certificate, FindCaOf(ca_key, ca->certificate));
   }
   X509* const issuer = ca == nullptr ? certificate.get() : ca_certificate.get();
   X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer));
@@ -138,9 +151,8 @@ Result<KeyPair> IssueCertificate(const IssueOptions& options, const KeyPair* ca)
 Result<std::string> RevokeCertificates(const KeyPair& ca,
                                        const std::vector<std::string>& certificates) {
   ERR_clear_error();
-  const CertificatePtr ca_certificate = ParseCertificate(ca.certificate);
   const KeyPtr ca_key = ParseKey(ca.key);
-  if (ca_certificate == nullptr || ca_key == nullptr) return Failed("reading the CA");
+  KEEL_ASSIGN_OR_RETURN(const CertificatePtr ca_certificate, FindCaOf(ca_key, ca.certificate));
   const std::unique_ptr<ASN1_TIME, OpenSslFree<ASN1_TIME_free>> now(
       ASN1_TIME_set(nullptr, std::time(nullptr)));
   const CrlPtr list(X509_CRL_new());

@@ -176,10 +176,11 @@ Result<std::unique_ptr<Jwt>> Jwt::Make(const Options& options) {
                            "\": choose RS256, PS256, ES256, HS256 or EdDSA");
   }
   if (method->kind == Method::kHmac) {
-    if (options.private_key.empty()) {
+    // A script that echoes an unset variable writes a blank file, and anybody could sign with that.
+    if (Trim(options.private_key).find_first_not_of('\0') == std::string_view::npos) {
       return InvalidArgument("sign-method " + options.method +
-                             " needs priv-key, a file with the "
-                             "secret");
+                             " needs priv-key, a file with a secret that is not blank (create one "
+                             "with: openssl rand -hex 32)");
     }
     return std::unique_ptr<Jwt>(new Jwt(method, options.private_key, nullptr, nullptr));
   }

@@ -3,8 +3,8 @@
 #include <array>
 #include <utility>
 
+#include "base/fs/read_file.h"
 #include "base/numbers.h"
-#include "base/read_file.h"
 #include "base/text.h"
 #include "server/auth/secrets.h"
 

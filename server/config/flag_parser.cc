@@ -182,11 +182,12 @@ Status SetFlag(const std::string& name, std::string value, const std::string& or
                          WithoutSubject(flag->description));
 }
 
-Result<std::string> ReadFile(const std::string& path) {
+Result<std::string> ReadTextFile(const std::string& path) {
   std::ifstream file(path);
   std::string text;
   std::getline(file, text, '\0');
   if (!file.is_open() || file.bad()) return InvalidArgument("cannot read " + path);
+  if (!file.eof()) return InvalidArgument(path + " contains a NUL byte: want a text file in UTF-8");
   return text;
 }
 
@@ -267,7 +268,7 @@ Status ReadArguments(std::vector<std::string> arguments, std::string* text_to_pr
     }
     if (--flag_files_left == 0)
       return InvalidArgument(value + " includes itself").WithContext(origin);
-    const Result<std::string> text = ReadFile(value);
+    const Result<std::string> text = ReadTextFile(value);
     if (!text.ok()) return text.status().WithContext(origin);
     const std::vector<std::string> inserted = ArgumentsInFlagFile(*text);
     arguments.insert(arguments.begin() + static_cast<ptrdiff_t>(i) + 1, inserted.begin(),
@@ -345,7 +346,7 @@ Status ReadConfigFile(const std::string& path, const Environment& environment, N
   if (!ignored.empty()) {
     notes->push_back("--config-file " + path + " replaces all other flags; ignored:" + ignored);
   }
-  const Result<std::string> text = ReadFile(path);
+  const Result<std::string> text = ReadTextFile(path);
   if (!text.ok()) return text.status().WithContext("--config-file");
   try {
     const YAML::Node root = YAML::Load(*text);

@@ -113,6 +113,8 @@ TEST(Jwt, RefusesKeysThatDoNotFit) {
       {.method = "none"},
       {.method = "RS256"},
       {.method = "HS256"},
+      {.method = "HS256", .private_key = "\n"},
+      {.method = "HS256", .private_key = std::string(32, '\0')},
       {.method = "RS256", .private_key = "no key"},
       {.method = "RS256", .private_key = curve.private_key},
       {.method = "ES384", .private_key = curve.private_key},

@@ -182,5 +182,27 @@ def a_certificate_without_a_user_is_named_before_and_after_the_lockout(cluster):
     equal(call(cluster, "auth", "enable", stdin="").stderr, "")
 
 
+@SUITE.case(nodes=1, make=TlsCluster)
+def a_wrong_file_is_not_taken_for_a_lost_cluster(cluster):
+    for command in "doctor", "status", "survivor":
+        for path in cluster.directory, cluster.directory / "missing.pem":
+            result = call(cluster, command, f"--cacert={path}", code=CODES["error"])
+            equal(result.stdout, "")
+            contains(result.stderr, f"cannot read {path}")
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_certificate_is_signed_by_the_ca_that_belongs_to_the_key(cluster):
+    old, new = cluster.directory / "old", cluster.directory / "new"
+    for directory in old, new:
+        call(cluster, "cert", f"--dir={directory}")
+    old_ca, new_ca = ((directory / "ca.pem").read_text() for directory in (old, new))
+    (new / "ca.pem").write_text(old_ca + new_ca)
+    call(cluster, "cert", f"--dir={new}")
+    subprocess.run(["openssl", "verify", "-CAfile", new / "ca.pem", new / "client.pem"], check=True)
+    (new / "ca.pem").write_text(old_ca)
+    contains(call(cluster, "cert", f"--dir={new}", code=CODES["error"]).stderr, "does not belong")
+
+
 if __name__ == "__main__":
     SUITE.main()

@@ -4,6 +4,7 @@ request may fail. Each rotation follows the steps of docs/reference/security.md.
 
 Usage: rotation_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 
+import base64
 import concurrent.futures
 import itertools
 import pathlib
@@ -22,7 +23,7 @@ from adaptive_timeout import wait_for
 from calls import rpc
 from cluster import STEADY_LEADER
 from suite import Suite, contains, equal
-from tls_cluster import PASSWORD, USER, AuthCluster, Authority
+from tls_cluster import PASSWORD, USER, AuthCluster, Authority, TlsCluster
 
 SUITE = Suite("rotation", make=AuthCluster, extra=[STEADY_LEADER])
 TIMEOUT_S = 60
@@ -207,6 +208,25 @@ def a_certificate_that_could_not_be_read_is_read_later(cluster):
     time.sleep(4)  # A member reads files that have changed within three seconds again in any case.
     resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
     wait_for("the member uses the new certificate", lambda: "event=tls_files_reloaded" in member.log())
+
+
+@SUITE.case(nodes=1, make=TlsCluster, starts=False)
+def no_part_of_a_revocation_file_is_ignored(cluster):
+    def is_admitted(contents):
+        path.write_bytes(contents)
+        return None in try_handshakes(cluster, make_context(authority, authority))
+
+    authority, path = cluster.authority, cluster.directory / "crl"
+    authority.issue("other")
+    authority.issue("root")
+    other, own = authority.revoke("other"), authority.revoke("root")
+    other_der, own_der = (base64.b64decode(pem.split(b"-----")[2]) for pem in (other, own))
+    path.write_bytes(other)
+    cluster.start(f"--client-crl-file={path}", f"--peer-crl-file={path}")
+    for both in other + own, other_der + own_der:
+        equal([is_admitted(other_der), is_admitted(both)], [True, False], "before and after the revocation")
+    for damaged in other + own_der, own_der + b"\n" + other, other + bytes(len(own)), other_der + own_der[:-1]:
+        equal(is_admitted(damaged), False, "after the file was damaged")
 
 
 if __name__ == "__main__":

@@ -73,6 +73,9 @@ TEST(Flags, FlagFileIsReadWhereItIsNamed) {
   EXPECT_NE(ErrorOf({"--flagfile", path}).find("--key-file"), std::string::npos);
   std::ofstream(path) << "--flagfile=" << path << '\n';
   EXPECT_NE(ErrorOf({"--flagfile", path}).find("includes itself"), std::string::npos);
+  std::ofstream(path) << "--name=a\n" << '\0' << "--client-cert-auth\n";
+  EXPECT_NE(ErrorOf({"--flagfile", path}).find("NUL byte"), std::string::npos);
+  EXPECT_NE(ErrorOf({"--config-file", path}).find("NUL byte"), std::string::npos);
   std::remove(path.c_str());
   EXPECT_NE(ErrorOf({"--flagfile", path}).find("cannot read"), std::string::npos);
 }

@@ -43,6 +43,16 @@ class Authority:
             *(("-addext", f"subjectAltName={hosts}") if hosts else ()), name=name)
         return self.path(f"{name}.pem"), self.path(f"{name}.key")
 
+    def revoke(self, name):
+        """Returns a revocation list in PEM format with only this certificate."""
+        (self.directory / "revoked").write_text("")
+        (self.directory / "ca.cnf").write_text("[own]\ndatabase = revoked\n")
+        command = ["openssl", "ca", "-config", "ca.cnf", "-name", "own", "-md", "sha256",
+                   "-cert", f"{self.name}.pem", "-keyfile", f"{self.name}.key"]
+        for step in ["-revoke", f"{name}.pem"], ["-gencrl", "-crldays", str(DAY)]:
+            done = subprocess.run(command + step, cwd=self.directory, check=True, capture_output=True)
+        return done.stdout
+
 
 class TlsCluster(Cluster):
     """Three members with certificates, which ask their clients for certificates as well."""

@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include "tests/net/tls/trust.h"
 
@@ -71,6 +72,15 @@ TEST_F(ContextSourceTest, KeepsTheOldFilesWhenAReadFails) {
   EXPECT_EQ(source_->Current(), before);
   ASSERT_EQ(changes_.size(), 1u);
   EXPECT_THAT(changes_[0].message(), HasSubstr("ca.pem: Is a directory"));
+}
+
+TEST_F(ContextSourceTest, DoesNotWaitForAPipe) {
+  const auto before = source_->Current();
+  std::filesystem::remove(trust_.Path("server.key"));
+  ASSERT_EQ(mkfifo(trust_.Path("server.key").c_str(), 0600), 0);
+  EXPECT_EQ(source_->Current(), before);
+  ASSERT_EQ(changes_.size(), 1u);
+  EXPECT_THAT(changes_[0].message(), HasSubstr("server.key is a pipe"));
 }
 
 }  // namespace

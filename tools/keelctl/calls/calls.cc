@@ -67,12 +67,12 @@ Calls::Calls(CallsOptions options)
       }()) {}
 Calls::~Calls() = default;
 
-Status Calls::CheckEndpoints() const {
+Status Calls::CheckSettings() const {
   if (options_.endpoints.empty()) return InvalidArgument("no endpoint is given");
   for (const std::string& endpoint : options_.endpoints) {
     KEEL_RETURN_IF_ERROR(ParseEndpoint(endpoint).status());
   }
-  return {};
+  return client_->status();
 }
 
 void Calls::Start(const std::string& endpoint, std::string_view method, std::string request,
@@ -117,7 +117,7 @@ Result<std::string> Calls::Await(const std::string& endpoint, std::string_view m
 
 Status Calls::Call(const std::string& endpoint, std::string_view method, const Message& request,
                    Message* answer, const Limits& limits) {
-  KEEL_RETURN_IF_ERROR(CheckEndpoints());
+  KEEL_RETURN_IF_ERROR(CheckSettings());
   const auto bytes = Await(endpoint, method, request, limits);
   if (!bytes.ok()) return bytes.status();
   return answer->ParseFromString(*bytes) ? Status() : Internal("the answer cannot be read");
@@ -125,7 +125,7 @@ Status Calls::Call(const std::string& endpoint, std::string_view method, const M
 
 Result<std::unique_ptr<client::RawStream>> Calls::Open(std::string_view method,
                                                        const Metadata& metadata) {
-  KEEL_RETURN_IF_ERROR(CheckEndpoints());
+  KEEL_RETURN_IF_ERROR(CheckSettings());
   return std::make_unique<client::RawStream>(
       *client_, std::string(method),
       client::RawOptions{.timeout = client::Milliseconds(0), .metadata = metadata});

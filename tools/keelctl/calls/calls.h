@@ -93,6 +93,9 @@ class Calls {
   [[nodiscard]] Result<std::unique_ptr<client::RawStream>> Open(std::string_view method,
                                                                 const Metadata& metadata = {});
 
+  // Fails if an endpoint or a TLS file is invalid. Commands that ask all members call it first, so
+  // that such a mistake does not look like an outage.
+  [[nodiscard]] Status CheckSettings() const;
   // Waits until a member knows a leader. Commands that run without a timeout call it first, so that
   // they fail if the cluster is down.
   [[nodiscard]] Status AwaitLeader();
@@ -101,7 +104,6 @@ class Calls {
   [[nodiscard]] const CallsOptions& options() const { return options_; }
 
  private:
-  [[nodiscard]] Status CheckEndpoints() const;
   Status Call(const std::string& endpoint, std::string_view method, const Message& request,
               Message* answer, const Limits& limits);
   [[nodiscard]] Result<std::string> Await(const std::string& endpoint, std::string_view method,

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "net/tls/issue.h"
 #include "tools/keelctl/calls/calls.h"
@@ -117,8 +117,7 @@ Status Complete(const Environment& environment, FlagValues* values) {
   if (!text.ok()) {
     const bool absent = text.status().code() == Code::kNotFound;
     if (absent && values->Text("profile").empty()) return {};
-    return InvalidArgument("the configuration file " + path + ": " +
-                           std::string(text.status().message()));
+    return InvalidArgument("the configuration file: " + std::string(text.status().message()));
   }
   const auto profiles = ParseProfiles(*text);
   if (!profiles.ok())

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "schema/yaml.h"
 #include "tools/keelctl/config/formats.h"

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "keel/archive.h"
 #include "keel/kv.h"

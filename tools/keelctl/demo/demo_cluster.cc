@@ -7,7 +7,7 @@
 #include <system_error>
 #include <utility>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "keel/kv.h"
 #include "keel/maintenance.h"

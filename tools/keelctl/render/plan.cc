@@ -5,7 +5,7 @@
 #include <map>
 #include <utility>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "client/cpp/live/release_client.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/render/supervisor.h"

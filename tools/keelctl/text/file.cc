@@ -9,7 +9,7 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 
 namespace keel::ctl {
 namespace {

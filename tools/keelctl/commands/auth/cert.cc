@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "net/tls/issue.h"
 #include "tools/keelctl/commands/all.h"

@@ -6,7 +6,7 @@
 #include <optional>
 #include <set>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/text.h"
 #include "net/io/system_clock.h"
 #include "tools/keelctl/calls/http.h"
@@ -59,6 +59,7 @@ RunningMember AskRunningMember(Calls& calls, const std::string& endpoint) {
 }
 
 Result<std::vector<Survivor>> AskRunningMembers(Calls& calls) {
+  KEEL_RETURN_IF_ERROR(calls.CheckSettings());
   std::vector<std::string> endpoints = calls.options().endpoints;
   const auto listed = MembersOf(calls);
   const etcdserverpb::MemberListResponse list =

@@ -107,6 +107,7 @@ void CheckQuorum(const Case& c) {
                  Number(static_cast<double>(c.after.voters())) + " voters answer",
          .meaning = "nothing can be written, and reads that must be current fail",
          .advice =
+             "if no member answers, first check your own endpoints, certificates and network. Then "
              "start the lost members again with their data directories, and remove none: no data "
              "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
              "restart with --force-new-cluster, and writes that only lost members had are gone. "

@@ -262,6 +262,7 @@ static Result<Survey> AskMembers(Calls& calls) {
 }
 
 Result<Survey> CollectSurvey(Calls& calls) {
+  KEEL_RETURN_IF_ERROR(calls.CheckSettings());
   Result<Survey> survey = AskMembers(calls);
   // Calls that a signal has ended must not look like members that are down.
   if (interrupt::StopRequested()) return Cancelled("interrupted");

@@ -2,7 +2,7 @@
 // commands need no calls of their own.
 #include <utility>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/schema_prefix.h"
 #include "schema/prefix_schema.h"
 #include "tools/keelctl/calls/methods.h"

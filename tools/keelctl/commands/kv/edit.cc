@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/commands/all.h"

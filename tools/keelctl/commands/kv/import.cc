@@ -22,7 +22,7 @@
 
 #include "api/keel/kv.pb.h"
 #include "base/checksum.h"
-#include "base/read_file.h"
+#include "base/fs/read_file.h"
 #include "base/schema_prefix.h"
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"

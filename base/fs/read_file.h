@@ -1,14 +1,22 @@
-#include "base/read_file.h"
+// Reads a file that the user has named, such as a certificate. A member's own data goes through
+// FileSystem instead, so that tests can simulate faults. Any thread.
+// The function is inline, because libkeel does not link the rest of this folder.
+#pragma once
 
 #include <fcntl.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
+#include <string>
+
+#include "base/result.h"
 
 namespace keel {
 
-Result<std::string> ReadFile(const std::string& path) {
+// Returns NOT_FOUND if the file does not exist. Use this instead of an iterator over a stream,
+// which throws when a read fails.
+[[nodiscard]] inline Result<std::string> ReadFile(const std::string& path) {
   const std::string context = "cannot read " + path;
   const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0) return ErrnoStatus(errno, context);

@@ -14,6 +14,7 @@ import os
 import pathlib
 import re
 import shutil
+import subprocess
 import sys
 
 sys.path.append(sys.path[0] + "/../support")
@@ -177,6 +178,7 @@ add_case(lost_replies.a_timeout_says_whether_something_may_be_written, LossyClus
 add_case(lost_replies.a_lease_that_cannot_be_renewed_counts_as_lost, LossyCluster, beside=True)
 add_case(security.a_wrong_endpoint_fails_early_and_is_named, contextlib.nullcontext)
 add_case(security.a_wrong_certificate_or_password_fails_early_and_is_named, AuthCluster, nodes=1)
+add_case(security.the_certificate_must_name_the_host, TlsCluster, nodes=1)
 add_case(security.without_endpoints_the_variables_of_keelctl_apply, AuthCluster, nodes=1)
 add_case(security.a_login_renews_itself, AuthCluster, nodes=1, extra=[f"--auth-token-ttl={security.TOKEN_TTL_S}"], beside=True)
 add_case(security.new_certificates_need_no_restart, TlsCluster, nodes=1)
@@ -202,6 +204,19 @@ def three_applications_serve_through_an_outage(cluster):
 
 if set(applications.SERVICES) <= set(NAMES):
     SUITE.case(three_applications_serve_through_an_outage, extra=[STEADY_LEADER], slow=True, beside=True)
+
+
+def java_does_the_tls_handshake_on_the_thread_that_times_it(cluster):
+    """On a thread of gRPC, the slow first handshake of a busy JVM would look like a silent member."""
+    with Language("java", PROGRAMS).start() as driver:
+        driver.connect(cluster.members[0].endpoint, **security.tls_files(cluster.authority))
+        threads = subprocess.check_output(["jcmd", str(driver.process.pid), "Thread.print"], text=True)
+    contains(threads, "keel-io")
+    check("grpc-default-executor" not in threads, "gRPC has needed no thread of its own")
+
+
+if "java" in NAMES:
+    SUITE.case(java_does_the_tls_handshake_on_the_thread_that_times_it, make=TlsCluster, nodes=1)
 
 
 def check_leaks(cluster, count):

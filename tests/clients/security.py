@@ -66,6 +66,15 @@ def a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drivers):
     for_each(drivers, overstep)
 
 
+def the_certificate_must_name_the_host(cluster, drivers):
+    endpoint, files = cluster.members[0].endpoint, tls_files(cluster.authority)
+    cluster.authority.issue("server", hosts="DNS:localhost")
+    check_failures(drivers, {"the address": (endpoint, files, ["tls"], "certificate")})
+    for driver in drivers:
+        with driver.open(endpoint.replace("127.0.0.1", "localhost"), **files) as client:
+            client.put(key="k", value="v")
+
+
 def without_endpoints_the_variables_of_keelctl_apply(cluster, drivers):
     files = tls_files(cluster.authority)
     variables = {"KEELCTL_ENDPOINTS": f"127.0.0.1:{free_ports(1)[0]},{cluster.members[0].endpoint}", "ETCDCTL_ENDPOINTS": "wrong:1",

@@ -1,10 +1,13 @@
 package keel.client.internal;
 
 import io.grpc.CallOptions;
+import io.grpc.ChannelCredentials;
 import io.grpc.ClientCall;
 import io.grpc.ConnectivityState;
+import io.grpc.InsecureChannelCredentials;
 import io.grpc.ManagedChannel;
 import io.grpc.netty.shaded.io.grpc.netty.NettyChannelBuilder;
+import io.grpc.netty.shaded.io.grpc.netty.NettySslContextChannelCredentials;
 import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
 import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
 import io.grpc.netty.shaded.io.netty.util.NetUtil;
@@ -69,9 +72,16 @@ final class Connection {
    * Names the resolver, because other libraries may change the default. An IP address needs none.
    */
   private NettyChannelBuilder newBuilder() {
-    return NetUtil.createByteArrayFromIpAddressString(endpoint.host()) == null
-        ? NettyChannelBuilder.forTarget("dns:///" + endpoint.host() + ":" + endpoint.port())
-        : NettyChannelBuilder.forAddress(new InetSocketAddress(endpoint.host(), endpoint.port()));
+    // Unlike sslContext(), credentials keep the handshake on the loop. So the seconds that a young
+    // JVM may need for it are no ticks, and do not count against the member.
+    ChannelCredentials credentials =
+        endpoint.usesTls()
+            ? NettySslContextChannelCredentials.create(tls.current())
+            : InsecureChannelCredentials.create();
+    String host = endpoint.host();
+    return NetUtil.createByteArrayFromIpAddressString(host) == null
+        ? NettyChannelBuilder.forTarget("dns:///" + host + ":" + endpoint.port(), credentials)
+        : NettyChannelBuilder.forAddress(new InetSocketAddress(host, endpoint.port()), credentials);
   }
 
   private void replaceChannel() {
@@ -80,7 +90,7 @@ final class Connection {
       boolean hangs = channel.getState(false) == ConnectivityState.CONNECTING;
       replaced.add(hangs ? channel.shutdownNow() : channel.shutdown());
     }
-    NettyChannelBuilder builder =
+    channel =
         newBuilder()
             .eventLoopGroup(loop.group)
             .channelType(NioSocketChannel.class)
@@ -93,13 +103,8 @@ final class Connection {
             .maxInboundMessageSize(Integer.MAX_VALUE)
             .disableRetry()
             .disableServiceConfigLookUp()
-            .userAgent("keel-java");
-    if (endpoint.usesTls()) {
-      builder.sslContext(tls.current());
-    } else {
-      builder.usePlaintext();
-    }
-    channel = builder.build();
+            .userAgent("keel-java")
+            .build();
     channel.getState(true);
     openedUs = Time.nowUs();
   }

@@ -4,11 +4,13 @@
 #include <openssl/pem.h>
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "base/check.h"
 #include "base/fs/read_file.h"
+#include "base/text.h"
 #include "net/tls/errors.h"
 #include "net/tls/openssl_ptr.h"
 #include "net/tls/peer_certificate.h"
@@ -81,6 +83,16 @@ int SelectProtocol(SSL*, const unsigned char** chosen, unsigned char* chosen_byt
 
 int ToOpenSsl(Version version) {
   return version == Version::kTls12 ? TLS1_2_VERSION : TLS1_3_VERSION;
+}
+
+// Counts the BEGIN and END lines of revocation lists, wherever they are.
+size_t CountCrlMarkers(std::string_view pem) {
+  constexpr std::string_view kMarker = "X509 CRL-----";
+  size_t count = 0;
+  for (size_t at = pem.find(kMarker); at != std::string::npos; at = pem.find(kMarker, at + 1)) {
+    ++count;
+  }
+  return count;
 }
 
 }  // namespace
@@ -225,15 +237,19 @@ Status Context::SetRevoked() {
   // throughout, or some of its revocations would be ignored.
   const bool is_der = std::ranges::any_of(files_.crl, [](unsigned char c) { return c < '\t'; });
   const BioPtr input = ReadFrom(files_.crl);
+  std::string_view rest = files_.crl;
   while (X509_CRL* const next =
              is_der ? d2i_X509_CRL_bio(input.get(), nullptr)
                     : PEM_read_bio_X509_CRL(input.get(), nullptr, nullptr, nullptr)) {
     revoked_->lists.emplace_back(next);
-    if (BIO_ctrl_pending(input.get()) == 0) return {};
+    rest.remove_prefix(rest.size() - BIO_ctrl_pending(input.get()));
   }
-  const bool at_end = !is_der && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+  // OpenSSL also skips a list whose BEGIN line is damaged, or which follows a missing END line.
+  const bool is_all_read = is_der ? Trim(rest).empty()
+                                  : ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE &&
+                                        CountCrlMarkers(files_.crl) == 2 * revoked_->lists.size();
   const std::string error = TakeError("unknown format");
-  if (!revoked_->lists.empty() && at_end) return {};
+  if (!revoked_->lists.empty() && is_all_read) return {};
   return InvalidArgument(options_.crl_file +
                          " has no list of revoked certificates, or a damaged one (" + error +
                          "): want lists that are all PEM or all DER");

@@ -223,9 +223,11 @@ def no_part_of_a_revocation_file_is_ignored(cluster):
     other_der, own_der = (base64.b64decode(pem.split(b"-----")[2]) for pem in (other, own))
     path.write_bytes(other)
     cluster.start(f"--client-crl-file={path}", f"--peer-crl-file={path}")
-    for both in other + own, other_der + own_der:
+    for both in other + own, b"Two lists:\n" + other + own + b"End\n", other_der + own_der, other_der + own_der + b"\r\n":
         equal([is_admitted(other_der), is_admitted(both)], [True, False], "before and after the revocation")
-    for damaged in other + own_der, own_der + b"\n" + other, other + bytes(len(own)), other_der + own_der[:-1]:
+    without_begin, without_end = own.partition(b"\n")[2], other.rpartition(b"-----END")[0]
+    for damaged in (other + own_der, own_der + b"\n" + other, other + bytes(len(own)), other_der + own_der[:-1],
+                    without_begin + other, without_end + own, other + b" " + own):
         equal(is_admitted(damaged), False, "after the file was damaged")
 
 

@@ -191,6 +191,24 @@ def a_wrong_file_is_not_taken_for_a_lost_cluster(cluster):
             contains(result.stderr, f"cannot read {path}")
 
 
+@SUITE.case(nodes=1, make=TlsCluster)
+def a_key_from_a_pipe_is_not_taken_for_a_lost_cluster(cluster):
+    pipe = cluster.directory / "pipe"
+    os.mkfifo(pipe)
+    with subprocess.Popen(["timeout", "60", "cp", cluster.authority.path("client.key"), pipe]):
+        contains(call(cluster, "survivor", f"--key={pipe}", code=CODES["error"]).stderr, "has a majority")
+
+
+@SUITE.case(nodes=2, starts=False, extra=["--listen-client-http-urls=http://127.0.0.1:0"])
+def a_port_without_http_is_not_taken_for_a_lost_cluster(cluster):
+    for member in cluster.members:
+        member.start()
+    wait_for("a successful put", lambda: cluster.run_client(KEELCTL, "put", "a", "b").returncode == 0)
+    contains(call(cluster, "survivor", code=CODES["error"]).stderr, "has a majority")
+    cluster.members[1].kill()
+    wait_for("the advice to recover", lambda: "Recover from" in cluster.run_client(KEELCTL, "survivor").stdout)
+
+
 @SUITE.case(nodes=1, starts=False)
 def a_certificate_is_signed_by_the_ca_that_belongs_to_the_key(cluster):
     old, new = cluster.directory / "old", cluster.directory / "new"
@@ -202,6 +220,9 @@ def a_certificate_is_signed_by_the_ca_that_belongs_to_the_key(cluster):
     subprocess.run(["openssl", "verify", "-CAfile", new / "ca.pem", new / "client.pem"], check=True)
     (new / "ca.pem").write_text(old_ca)
     contains(call(cluster, "cert", f"--dir={new}", code=CODES["error"]).stderr, "does not belong")
+    before = {path: path.read_bytes() for path in new.iterdir()}
+    contains(call(cluster, "cert", f"--dir={new}", "--hosts=localhost", code=CODES["error"]).stderr, f"{new}/ca.key")
+    equal({path: path.read_bytes() for path in new.iterdir()}, before)
 
 
 if __name__ == "__main__":

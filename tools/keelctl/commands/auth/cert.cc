@@ -32,10 +32,15 @@ Status Save(const std::string& path, const KeyPair& pair) {
 Result<KeyPair> ReadCa(const std::string& path) {
   const Result<std::string> certificate = ReadFile(path + ".pem");
   const Result<std::string> key = ReadFile(path + ".key");
-  if (certificate.ok() && key.ok()) return KeyPair{.certificate = *certificate, .key = *key};
-  const Status why = certificate.ok() ? key.status() : certificate.status();
-  return FailedPrecondition(std::string(why.message()) +
-                            ": put this file of the CA back, or make new CAs in another --dir");
+  if (const Status why = certificate.ok() ? key.status() : certificate.status(); !why.ok()) {
+    return FailedPrecondition(std::string(why.message()) +
+                              ": put this file of the CA back, or make new CAs in another --dir");
+  }
+  KeyPair ca{.certificate = *certificate, .key = *key};
+  // A CA that cannot sign must be found before any certificate is replaced.
+  const auto trial = net::tls::IssueCertificate({.common_name = "trial"}, &ca);
+  if (!trial.ok()) return trial.status().WithContext(path + ".pem and " + path + ".key");
+  return ca;
 }
 
 bool IsMissing(const std::string& path) {

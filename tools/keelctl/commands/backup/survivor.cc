@@ -54,8 +54,12 @@ RunningMember AskRunningMember(Calls& calls, const std::string& endpoint) {
   // This comes first, because a leader that has just lost its majority may still append entries.
   const auto read = HttpGet(calls.options(), endpoint, "/readyz/linearizable_read", timeout_us);
   const auto page = FetchMetrics(calls, endpoint, timeout_us);
-  return {.survivor = page.ok() ? SurvivorInMetrics(page->metrics) : std::nullopt,
-          .has_quorum = read.ok() && read->code == 200};
+  if (!page.ok()) return {};
+  // A failed request does not show that the majority is lost: the port may serve only gRPC.
+  const bool has_answered = read.ok() && (read->code == 200 || read->code == 503);
+  return {.survivor = SurvivorInMetrics(page->metrics),
+          .has_quorum = has_answered ? read->code == 200
+                                     : page->metrics.ValueOr("etcd_server_has_leader", 0) != 0};
 }
 
 Result<std::vector<Survivor>> AskRunningMembers(Calls& calls) {

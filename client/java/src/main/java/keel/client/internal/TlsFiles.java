@@ -27,6 +27,7 @@ public final class TlsFiles {
   private final boolean verifiesServer;
   private List<String> contents;
   private SslContext context;
+  private String loggedProblem;
 
   /** Reads the files, of which any may be null. Without a CA, the JVM's trust store applies. */
   public TlsFiles(Path ca, Path certificate, Path key, boolean verifiesServer) {
@@ -45,9 +46,13 @@ public final class TlsFiles {
   SslContext current() {
     try {
       load();
+      loggedProblem = null;
     } catch (KeelException e) {
       // During a rotation the certificate may be new while its key is still the old one.
-      LOG.warn("The TLS files cannot be used, so the old ones stay in use: {}", e.getMessage());
+      if (!e.getMessage().equals(loggedProblem)) {
+        loggedProblem = e.getMessage();
+        LOG.warn("The TLS files cannot be used, so the old ones stay in use: {}", loggedProblem);
+      }
     }
     return context;
   }

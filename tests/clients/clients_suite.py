@@ -187,6 +187,7 @@ add_case(caches.an_instance_needs_only_the_permission_for_its_prefix, Cluster, n
 add_case(caches.a_refused_certificate_does_not_lead_to_the_cache, TlsCluster, nodes=1)
 add_case(outages.a_config_that_changes_between_pages_comes_from_one_revision, LossyCluster)
 add_case(outages.versions_stay_whole_and_in_order_during_releases_and_a_failover, Cluster, extra=[STEADY_LEADER])
+add_case(outages.a_start_without_a_cache_outlasts_a_stall, LossyCluster)
 add_case(outages.changes_that_were_compacted_meanwhile_arrive, LossyCluster, beside=True)
 add_case(outages.a_resolver_notices_another_cluster_with_a_higher_revision, LossyCluster, beside=True)
 add_case(outages.programs_outlast_killed_members, Cluster, extra=[STEADY_LEADER], beside=True)

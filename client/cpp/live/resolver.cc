@@ -90,18 +90,22 @@ class Resolver::State {
   using Clock = Waiter::Clock;
 
   Status Load() {
-    Status status =
-        IsOutageKnown(*client_) && cache_.Read().has_value()
-            ? KnownOutageError()
-            : RetryFor(*client_, ClampDuration(options_.start_timeout), &worker_.waiter(),
-                       [this](Milliseconds left) { return List(left); });
+    const std::optional<CacheFile::Entries> entries = cache_.Read();
+    const Milliseconds timeout = ClampDuration(options_.start_timeout.value_or(kStartTimeout));
+    Status status = IsOutageKnown(*client_) && entries.has_value()
+                        ? KnownOutageError()
+                        : RetryFor(*client_, timeout, &worker_.waiter(),
+                                   [this](Milliseconds left) { return List(left); });
+    // The cluster may only be slow, and without a cache there is nothing to gain from giving up.
+    if (!entries && !options_.start_timeout && status.code() == Code::kDeadlineExceeded) {
+      status = List(std::nullopt);
+    }
     if (status.ok()) {
       Confirm();
       Publish();
       return {};
     }
     if (IsLastingFailure(status)) return status;
-    const std::optional<CacheFile::Entries> entries = cache_.Read();
     if (!entries.has_value()) return status.WithContext("cannot list " + prefix_);
     PrintWarning("the list of " + prefix_ +
                  " comes from the cache: " + std::string(status.message()));

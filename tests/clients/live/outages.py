@@ -10,7 +10,7 @@ from cluster import Cluster
 from direct import Gateway
 from drivers import for_each
 from live.configs import ONE, THREE, TWO, await_report, with_config
-from live.handles import LiveConfig, Resolver, addresses_of, await_equal, raw_of
+from live.handles import BAD_LIMIT, LiveConfig, Resolver, addresses_of, await_equal, raw_of
 from live.layout import HOLD_S, LEASE_TTL_S, version_of
 from live.releases import EVERYONE
 from live.services import A, B, C, D, announce
@@ -18,6 +18,8 @@ from suite import check, equal
 
 # The first and the last key of a config are further apart than any library's page is long.
 FILLER = {f"filler/{number:04}": "" for number in range(1100)}
+# This is longer than a program with a cache would wait.
+STALL_S = 4
 
 
 def numbered(number):
@@ -109,6 +111,22 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
         for live, resolver in followers.values():
             live.await_callbacks(TWO, THREE)
             resolver.await_addresses(B, C)
+
+
+def a_start_without_a_cache_outlasts_a_stall(cluster, drivers):
+    keys = with_config(cluster.gateway, "stall/")
+    announce(cluster.gateway, "stall", A)
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(driver.connect(cluster.endpoint)) for driver in drivers]
+        cluster.members[0].freeze()
+        starts = [(client.begin("resolve", service="stall"), client.begin("load_config", prefix=keys.prefix, reject=BAD_LIMIT))
+                  for client in clients]
+        time.sleep(STALL_S)
+        cluster.members[0].wake()
+        for resolver, config in starts:
+            with resolver, config:
+                equal(addresses_of(resolver.await_reply()["instances"]), [A])
+                equal(config.await_reply()["config"]["version"], version_of(ONE))
 
 
 def a_resolver_notices_another_cluster_with_a_higher_revision(cluster, drivers):

@@ -101,9 +101,11 @@ def a_registration_comes_back(client, prefix, gateway):
 
 def a_successor_keeps_the_address(client, prefix, gateway):
     service = service_of(prefix)
+    key = f"services/{service}/{A}"
     with client.create("register", service=service, address=A) as old:
+        # If the cluster is slow, a registration returns before it has written its key.
+        wait_for("the first one has the key", lambda: gateway.find(key))
         with client.create("register", service=service, address=A, weight=2):
-            key = f"services/{service}/{A}"
             wait_for("the successor has the key", lambda: json.loads(gateway.read(key) or "{}").get("Weight") == 2)
             before = gateway.find(key)
             old.close()

@@ -80,8 +80,9 @@ struct ResolveOptions {
   // Called with each later list, perhaps before Resolve has returned. It runs on a thread of the
   // resolver, and may close or destroy it.
   std::function<void(const std::vector<ServiceInstance>&)> on_change;
-  // How long Resolve waits for the cluster before it takes the cache.
-  Milliseconds start_timeout{3'000};
+  // How long Resolve waits for the cluster before it takes the cache or fails. The default is three
+  // seconds; without a cached list, a slow cluster then gets the client's timeout as well.
+  std::optional<Milliseconds> start_timeout;
 };
 
 // Keeps the list of a service current. Its methods never ask the cluster.

@@ -155,7 +155,8 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
   }
   if (!choice.missing.empty()) {
     warnings += "Not compared: " + Join(choice.missing, ", ") +
-                ". If one still has its disk, start it, or compare its data directory too.\n";
+                ". If one still has its disk, start it, or stop all members and compare all their "
+                "data directories.\n";
   }
   std::set<NodeId> undamaged;
   for (const Survivor& each : choice.ranked) {
@@ -168,7 +169,8 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
                             std::to_string(chosen.member.names.size()) + " members";
   if (2 * undamaged.size() > chosen.member.names.size()) {
     warnings += share +
-                " are undamaged. Try to start them together first: if they include a majority of "
+                " are undamaged. Try to start them together first, and check the network between "
+                "them: if they include a majority of "
                 "the voters, the cluster recovers by itself and loses nothing. Learners do not "
                 "count, and without that majority acknowledged writes may be missing.\n";
   } else {

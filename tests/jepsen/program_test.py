@@ -25,7 +25,7 @@ EXIT_CODES = {"linearizable": 0, "not-linearizable": 1, "unknown": 2}
 
 def check(*arguments, text=None):
     return subprocess.run([KEEL_CHECK, *map(str, arguments)], input=text, capture_output=True,
-                          text=True, timeout=100, check=False)
+                          text=True, timeout=10 * SECONDS_MAX, check=False)
 
 
 def event(process, kind, function, value, extra=""):

@@ -157,7 +157,7 @@ function(keel_check name)
     set(arg_TIMEOUT 900)
   endif()
   if(KEEL_SANITIZE)
-    math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 2")
+    math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 4")
   endif()
   set(environment
     ASAN_OPTIONS=detect_stack_use_after_return=1

@@ -2,6 +2,7 @@
 // and objects that are destroyed by their own callback. tests/clients has the other scenarios.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <chrono>
 #include <ctime>
 #include <future>
@@ -12,6 +13,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/cpp/live/snapshot.h"
 #include "keel/keel.h"
 #include "keel/live_config.h"
 #include "tests/client/live_options.h"
@@ -106,6 +108,25 @@ TEST(Resolver, ParsesOnItsOwnThread) {
   (void)Kv(&client).StartGet({.range = KeyRange::One("a")},
                              [&](const auto& /*reply*/) { io_cpu.set_value(CpuTimeOfThread()); });
   EXPECT_LT(io_cpu.get_future().get().count(), parsing.count());
+}
+
+// A config's filter parses the release, so it must stay off the I/O thread too.
+TEST(LiveConfig, FiltersChangesOnTheThreadThatWaits) {
+  const Client client(LiveOptions());
+  Waiter waiter;
+  Snapshot snapshot(&client, &waiter, {});
+  ASSERT_TRUE(snapshot.Get("filtered").ok());
+  std::atomic<int> calls = 0;
+  snapshot.FilterChanges("filtered", [&, id = std::this_thread::get_id()](const std::string& text) {
+    EXPECT_EQ(std::this_thread::get_id(), id);
+    ++calls;
+    return text == "matters";
+  });
+  ASSERT_TRUE(Kv(&client).Put("filtered", "other").ok());
+  while (calls == 0) ASSERT_FALSE(snapshot.WaitForChange(Waiter::Clock::now() + Milliseconds(5)));
+  ASSERT_TRUE(Kv(&client).Put("filtered", "matters").ok());
+  EXPECT_TRUE(snapshot.WaitForChange(Waiter::Clock::now() + Seconds(600)));
+  EXPECT_TRUE(snapshot.WaitForChange(Waiter::Clock::now())) << "the change is remembered";
 }
 
 }  // namespace

@@ -59,20 +59,43 @@ Result<std::map<std::string, std::string>> Snapshot::List(const std::string& pre
   return EntriesUnder(values_, prefix);
 }
 
+void Snapshot::OnBatch(const Result<WatchBatch>& batch, bool is_filtered) {
+  if (batch.ok() && batch->events.empty()) return;
+  if (batch.ok() && is_filtered) {
+    const KeyValue& newest = batch->events.back().kv;
+    const MutexLock lock(&mutex_);
+    unfiltered_[newest.key] = newest.value;
+  } else {
+    if (!batch.ok()) has_lost_watch_ = true;
+    has_changed_ = true;
+  }
+  waiter_->Wake();
+}
+
+bool Snapshot::HasChanged() {
+  std::map<std::string, std::string> values;
+  {
+    const MutexLock lock(&mutex_);
+    values.swap(unfiltered_);
+  }
+  for (const auto& [key, value] : values) {
+    const auto filter = filters_.find(key);
+    if (filter == filters_.end() || filter->second(value)) has_changed_ = true;
+  }
+  return has_changed_;
+}
+
 bool Snapshot::WaitForChange(Waiter::Clock::time_point deadline) {
   for (const KeyRange& range : std::exchange(unwatched_, {})) {
-    const Filter matters = range.IsOne() ? filters_[range.begin] : nullptr;
-    const auto on_batch = [this, matters](const Result<WatchBatch>& batch) {
-      const auto counts = [&](const Event& event) { return !matters || matters(event.kv.value); };
-      if (batch.ok() && std::ranges::none_of(batch->events, counts)) return;
-      if (!batch.ok()) has_lost_watch_ = true;
-      has_changed_ = true;
-      waiter_->Wake();
-    };
-    watchers_.emplace_back(client_, WatchRequest{.range = range, .start = revision_.Next()},
-                           ViewOptions(), on_batch);
+    const bool is_filtered = range.IsOne() && filters_.contains(range.begin);
+    watchers_.emplace_back(
+        client_, WatchRequest{.range = range, .start = revision_.Next()}, ViewOptions(),
+        [this, is_filtered](const Result<WatchBatch>& batch) { OnBatch(batch, is_filtered); });
   }
-  while (!has_changed_ && waiter_->WaitUntil(deadline)) continue;
+  // A stream of changes that do not matter must not keep the caller past the deadline or a stop.
+  while (!HasChanged() && Waiter::Clock::now() < deadline && !waiter_->is_stopped()) {
+    waiter_->WaitUntil(deadline);
+  }
   return has_changed_;
 }
 

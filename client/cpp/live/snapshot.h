@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "client/cpp/live/waiter.h"
 #include "keel/watch.h"
 
@@ -34,8 +35,9 @@ class Snapshot {
   [[nodiscard]] Revision revision() const { return revision_; }
   [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
 
-  // WaitForChange then skips the changes of a key from Get whose new value does not matter. A
-  // deleted key has an empty value. `matters` runs on the I/O thread. A later Get undoes this.
+  // WaitForChange then skips the changes of a key from Get whose newest value does not matter. A
+  // deleted key has an empty value. A later Get undoes this. `matters` runs in WaitForChange,
+  // because on the I/O thread it would delay all calls of the client.
   using Filter = std::function<bool(const std::string& value)>;
   void FilterChanges(const std::string& key, Filter matters) { filters_[key] = std::move(matters); }
 
@@ -47,6 +49,8 @@ class Snapshot {
  private:
   [[nodiscard]] bool IsListed(const std::string& key) const;
   [[nodiscard]] Status Read(const KeyRange& range);
+  void OnBatch(const Result<WatchBatch>& batch, bool is_filtered);
+  [[nodiscard]] bool HasChanged();
 
   const Client* const client_;
   const Kv kv_;
@@ -63,6 +67,9 @@ class Snapshot {
   // The I/O thread sets these.
   std::atomic<bool> has_changed_ = false;
   std::atomic<bool> has_lost_watch_ = false;
+  Mutex mutex_;
+  // The newest values that the filters have not seen yet.
+  std::map<std::string, std::string> unfiltered_ KEEL_GUARDED_BY(mutex_);
   // The watchers are destroyed first, because their callbacks use the members above.
   std::deque<Watcher> watchers_;
 };

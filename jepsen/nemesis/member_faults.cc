@@ -5,6 +5,7 @@
 // are healthy. So the fault does not follow a fixed plan. It repeatedly reads the member list with
 // a linearizable read and derives the next step from it, until the new member votes.
 #include <algorithm>
+#include <future>
 #include <thread>
 
 #include "api/etcdserverpb/cluster.pb.h"
@@ -18,6 +19,7 @@ namespace {
 
 constexpr uint64_t kMemberRequestTimeoutUs = 1'000'000;
 constexpr uint64_t kListTimeoutUs = 500'000;
+constexpr uint64_t kProgressTimeoutUs = 30'000'000;
 constexpr auto kBetweenMemberTries = std::chrono::milliseconds(50);
 constexpr auto kRemovalTimeout = std::chrono::milliseconds(3'000);
 
@@ -71,23 +73,26 @@ class Replacement {
     });
   }
 
-  Result<etcdserverpb::StatusResponse> StatusOf(size_t node) {
-    return arena_->SendRequest<etcdserverpb::StatusResponse>(
-        {.node = node,
-         .path = "/etcdserverpb.Maintenance/Status",
-         .timeout_us = kListTimeoutUs,
-         .metadata = {}},
-        etcdserverpb::StatusRequest());
+  std::future<Result<etcdserverpb::StatusResponse>> AskStatus(size_t node, uint64_t timeout_us) {
+    return arena_->Call<etcdserverpb::StatusResponse>({.node = node,
+                                                       .path = "/etcdserverpb.Maintenance/Status",
+                                                       .timeout_us = timeout_us,
+                                                       .metadata = {}},
+                                                      etcdserverpb::StatusRequest());
   }
 
   // The new member may apply the log of the whole run, which takes minutes on a busy machine. Later
   // entries count as no progress, or a member that is never promoted would be awaited forever.
   void WatchCatchingUp() {
     if (backlog_end_ == 0) {
-      if (const auto other = StatusOf(contacted_); other.ok()) backlog_end_ = other->raftindex();
+      const auto other = AskStatus(contacted_, kListTimeoutUs).get();
+      if (other.ok()) backlog_end_ = other->raftindex();
     }
     if (applied_ >= backlog_end_) return;
-    const auto status = StatusOf(node_);
+    // The reply waits for the entries that the member is applying, so a later step collects it.
+    if (!progress_.valid()) progress_ = AskStatus(node_, kProgressTimeoutUs);
+    if (progress_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return;
+    const auto status = progress_.get();
     if (!status.ok() || status->raftappliedindex() <= applied_) return;
     applied_ = status->raftappliedindex();
     arena_->NoteProgress();
@@ -96,7 +101,7 @@ class Replacement {
   // The member list shows a voter from the start. But until the promotion is committed, a majority
   // needs the old members, and none of them may lose data.
   bool IsPromoted() {
-    const auto status = StatusOf(node_);
+    const auto status = AskStatus(node_, kListTimeoutUs).get();
     if (!status.ok() || status->islearner()) return false;
     // The first write commits the promotion, and the second the end of a joint config.
     const etcdserverpb::PutRequest put = PutOf("/chaos/probe", "");
@@ -158,6 +163,7 @@ class Replacement {
   size_t contacted_ = 0;      // the node that returned the last member list
   uint64_t backlog_end_ = 0;  // the cluster's index when the new member started
   uint64_t applied_ = 0;      // by the new member
+  std::future<Result<etcdserverpb::StatusResponse>> progress_;
   bool may_return_ = false;
   bool is_removed_ = false;
   bool was_called_ = false;

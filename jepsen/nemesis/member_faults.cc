@@ -5,12 +5,12 @@
 // are healthy. So the fault does not follow a fixed plan. It repeatedly reads the member list with
 // a linearizable read and derives the next step from it, until the new member votes.
 #include <algorithm>
-#include <future>
 #include <thread>
 
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "jepsen/cluster/pages.h"
 #include "jepsen/nemesis/fault.h"
 #include "jepsen/workload/workload.h"
 
@@ -19,7 +19,7 @@ namespace {
 
 constexpr uint64_t kMemberRequestTimeoutUs = 1'000'000;
 constexpr uint64_t kListTimeoutUs = 500'000;
-constexpr uint64_t kProgressTimeoutUs = 30'000'000;
+constexpr uint64_t kMetricsTimeoutUs = 10'000'000;
 constexpr auto kBetweenMemberTries = std::chrono::milliseconds(50);
 constexpr auto kRemovalTimeout = std::chrono::milliseconds(3'000);
 
@@ -73,35 +73,45 @@ class Replacement {
     });
   }
 
-  std::future<Result<etcdserverpb::StatusResponse>> AskStatus(size_t node, uint64_t timeout_us) {
-    return arena_->Call<etcdserverpb::StatusResponse>({.node = node,
-                                                       .path = "/etcdserverpb.Maintenance/Status",
-                                                       .timeout_us = timeout_us,
-                                                       .metadata = {}},
-                                                      etcdserverpb::StatusRequest());
+  Result<etcdserverpb::StatusResponse> StatusOf(size_t node) {
+    return arena_->SendRequest<etcdserverpb::StatusResponse>(
+        {.node = node,
+         .path = "/etcdserverpb.Maintenance/Status",
+         .timeout_us = kListTimeoutUs,
+         .metadata = {}},
+        etcdserverpb::StatusRequest());
   }
 
   // The new member may apply the log of the whole run, which takes minutes on a busy machine. Later
-  // entries count as no progress, or a member that is never promoted would be awaited forever.
+  // entries count only if its lag shrinks, or one that is never promoted would be awaited forever.
   void WatchCatchingUp() {
     if (backlog_end_ == 0) {
-      const auto other = AskStatus(contacted_, kListTimeoutUs).get();
-      if (other.ok()) backlog_end_ = other->raftindex();
+      if (const auto other = StatusOf(contacted_); other.ok()) backlog_end_ = other->raftindex();
     }
-    if (applied_ >= backlog_end_) return;
-    // The reply waits for the entries that the member is applying, so a later step collects it.
-    if (!progress_.valid()) progress_ = AskStatus(node_, kProgressTimeoutUs);
-    if (progress_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return;
-    const auto status = progress_.get();
-    if (!status.ok() || status->raftappliedindex() <= applied_) return;
-    applied_ = status->raftappliedindex();
+    // A new member refuses to tell its status until it has caught up, but it has metrics. They can
+    // take seconds, so a later step collects them.
+    if (!metrics_.valid()) {
+      metrics_ =
+          FetchPage(arena_->cluster()->DirectAddressOf(node_), "/metrics", kMetricsTimeoutUs);
+    }
+    if (metrics_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return;
+    const std::string page = metrics_.get().value_or("");
+    const uint64_t applied = ReadMetric(page, "etcd_server_proposals_applied_total");
+    if (applied <= applied_) return;
+    applied_ = applied;
+    if (applied > backlog_end_) {
+      const uint64_t committed = ReadMetric(page, "etcd_server_proposals_committed_total");
+      const uint64_t lag = std::max(committed, applied) - applied;
+      if (lag >= smallest_lag_) return;
+      smallest_lag_ = lag;
+    }
     arena_->NoteProgress();
   }
 
   // The member list shows a voter from the start. But until the promotion is committed, a majority
   // needs the old members, and none of them may lose data.
   bool IsPromoted() {
-    const auto status = AskStatus(node_, kListTimeoutUs).get();
+    const auto status = StatusOf(node_);
     if (!status.ok() || status->islearner()) return false;
     // The first write commits the promotion, and the second the end of a joint config.
     const etcdserverpb::PutRequest put = PutOf("/chaos/probe", "");
@@ -163,7 +173,8 @@ class Replacement {
   size_t contacted_ = 0;      // the node that returned the last member list
   uint64_t backlog_end_ = 0;  // the cluster's index when the new member started
   uint64_t applied_ = 0;      // by the new member
-  std::future<Result<etcdserverpb::StatusResponse>> progress_;
+  uint64_t smallest_lag_ = UINT64_MAX;
+  PendingPage metrics_;
   bool may_return_ = false;
   bool is_removed_ = false;
   bool was_called_ = false;

@@ -1,15 +1,13 @@
 #include "jepsen/sandbox/survey.h"
 
 #include <algorithm>
-#include <future>
 #include <iomanip>
 #include <sstream>
 #include <string_view>
 
-#include "base/numbers.h"
 #include "base/text.h"
+#include "jepsen/cluster/pages.h"
 #include "jepsen/sandbox/control.h"
-#include "net/transport/http_client.h"
 
 namespace keel::jepsen {
 namespace {
@@ -20,27 +18,15 @@ constexpr uint64_t kSurveyTimeoutUs = 2'000'000;
 // with 200 in time.
 std::vector<std::optional<std::string>> FetchPages(const Cluster& cluster,
                                                    const std::vector<bool>& is_chosen,
-                                                   std::string_view path) {
-  std::vector<std::optional<std::string>> pages(cluster.size());
-  std::vector<std::future<void>> fetches;
+                                                   const std::string& path) {
+  std::vector<PendingPage> fetches(cluster.size());
   for (size_t node = 0; node < cluster.size(); node++) {
     if (!is_chosen[node]) continue;
-    fetches.push_back(std::async(std::launch::async, [&, node] {
-      const auto client = net::HttpClient::Open(cluster.DirectAddressOf(node), {});
-      if (!client.ok()) return;
-      const auto reply = (*client)->Send({.path = path, .timeout_us = kSurveyTimeoutUs});
-      if (reply.ok() && reply->code == 200) pages[node] = reply->body;
-    }));
+    fetches[node] = FetchPage(cluster.DirectAddressOf(node), path, kSurveyTimeoutUs);
   }
-  for (const auto& fetch : fetches) fetch.wait();
+  std::vector<std::optional<std::string>> pages;
+  for (PendingPage& fetch : fetches) pages.push_back(fetch.valid() ? fetch.get() : std::nullopt);
   return pages;
-}
-
-uint64_t ReadMetric(const std::string& page, const std::string& name) {
-  const size_t line = page.find("\n" + name + " ");
-  if (line == std::string::npos) return 0;
-  const size_t begin = line + name.size() + 2;
-  return ParseNumber<uint64_t>(page.substr(begin, page.find('\n', begin) - begin)).value_or(0);
 }
 
 std::string EndpointOf(Cluster* cluster, size_t node) {

@@ -188,6 +188,16 @@ TEST(Diagnosis, ReportsASlowDisk) {
   EXPECT_THAT(NamesOf(survey), ElementsAre("slow-disk"));
 }
 
+TEST(Diagnosis, DoesNotJudgeADiskByItsFirstSyncs) {
+  Survey survey = Healthy();
+  survey.members[0] = Member(1,
+                             "etcd_disk_wal_fsync_duration_seconds_count 2\n"
+                             "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.004\"} 1\n"
+                             "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"} 2\n"
+                             "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"+Inf\"} 2\n");
+  EXPECT_THAT(NamesOf(survey, survey), IsEmpty());
+}
+
 TEST(Diagnosis, ReportsMembersThatCannotReachEachOther) {
   Survey survey = Healthy();
   survey.members[0] = Member(1, "etcd_network_active_peers{Remote=\"2\"} 0\n");

@@ -199,13 +199,16 @@ void CheckLag(const Case& c) {
 
 void CheckDisk(const Case& c) {
   constexpr std::string_view kSync = "etcd_disk_wal_fsync_duration_seconds";
+  constexpr double kEnoughSyncs = 10;  // with fewer, a single slow sync is the 90th percentile
   for (const SurveyedMember& each : c.after.members) {
     const SurveyedMember* earlier = c.Earlier(each);
     if (!each.answers || earlier == nullptr || earlier->metrics.empty()) continue;
     const std::string count = std::string(kSync) + "_count";
-    const double syncs = each.metrics.ValueOr(count, 0) - earlier->metrics.ValueOr(count, 0);
+    const double syncs = each.metrics.ValueOr(count, 0);
+    if (syncs < kEnoughSyncs) continue;
     // If there were too few syncs between the surveys, use all syncs since the start of the member.
-    const auto slow = each.metrics.Quantile(kSync, 0.9, syncs >= 10 ? &earlier->metrics : nullptr);
+    const bool is_busy = syncs - earlier->metrics.ValueOr(count, 0) >= kEnoughSyncs;
+    const auto slow = each.metrics.Quantile(kSync, 0.9, is_busy ? &earlier->metrics : nullptr);
     if (!slow || *slow <= c.thresholds.slow_sync_seconds) continue;
     c.Find({.severity = Severity::kWarning,
             .name = "slow-disk",

@@ -19,12 +19,13 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tests" / "support"))
 
 from pages import shell_blocks
+from verdicts import HEALTHY
 
 PAGE = "docs/tutorial/quick_start.md"
 PATIENCE_S = 280
 # Regular expressions that the output of each block must match.
 SHOWN = [
-    (r"cluster [0-9a-f]+  healthy",),
+    (HEALTHY,),
     (r"shop/stock/coffee\n7\n", r'"mod_revision"'),
     (r"^12$",),
     (r"^SUCCESS$",),

@@ -23,6 +23,7 @@ from pages import shell_blocks
 from release import CHART, SERVICE, WAIT_S, new_release
 from s3_servers import BUCKET, REGION, USER, Moto
 from suite import Suite, check, contains, equal
+from verdicts import check_healthy
 
 SUITE = Suite("kubernetes-chart", make=new_release)
 AFFINITY = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0]"
@@ -80,7 +81,7 @@ def the_api_server_accepts_every_manifest(release):
 @SUITE.case
 def helm_scales_the_cluster_under_writes(release):
     release.install("replicas=3")
-    contains(release.container("keel-0").execute("keelctl", "status"), "healthy")
+    check_healthy(release.container("keel-0").execute("keelctl", "status"))
     first = release.members()
     workers = [release.kubelet.worker(name) for name in pods(3)]
     with release.under_load("3 to 5", pods(5)):
@@ -258,7 +259,7 @@ def the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
 @SUITE.case
 def the_commands_of_the_documentation_work(release):
     install, scale, _, _, back_up, restore = shell_blocks("docs/guides/kubernetes.md", __file__)
-    contains(release.run_block(install, IMAGE="keel"), "healthy")
+    check_healthy(release.run_block(install, IMAGE="keel"))
     release.run_block(scale)
     release.wait_ready()
     equal(sorted(release.members()), pods(5))

@@ -23,6 +23,7 @@ from containers import VERSION, Container, Network, make_image
 from network import enter_own_network
 from pages import shell_blocks
 from suite import Suite, check, contains, equal
+from verdicts import check_healthy
 
 DEPLOY = programs.ROOT / "deploy" / "kubernetes" / "kubeadm"
 WAIT_S = 240
@@ -192,7 +193,7 @@ def kubeadm_grows_and_shrinks_a_control_plane(nodes):
     equal(voters(first), ["cp1", "cp2", "cp3"])
     [block] = shell_blocks("docs/guides/kubernetes.md", __file__)
     [command] = block.commands
-    contains(first.containers["etcd"].execute(*command.partition(" -- ")[2].split()), "healthy")
+    check_healthy(first.containers["etcd"].execute(*command.partition(" -- ")[2].split()))
     first.kubectl("create", "configmap", "with-three-members")
 
     first.kubeadm("certs", "renew", "all", "--config=/kubeadm.yaml")

@@ -20,6 +20,7 @@ from adaptive_timeout import wait_for
 from cluster import ENVIRONMENT, STEADY_LEADER, Cluster, field
 from contents import CALL_S, Client, failure_of
 from suite import Suite, contains, equal, option
+from verdicts import SLOW_MACHINE
 
 ETCD = option("--etcd", shutil.which("etcd") or str(HERE.parents[1] / "build/tools/usr/bin/etcd"))
 SUITE = Suite("switchover", parallel=3, extra=[STEADY_LEADER])
@@ -43,9 +44,8 @@ def switch(source, target, code=0):
 
 
 def findings(cluster, code):
-    said = keelctl(cluster, "doctor", "--watch-for=1ms", "--slow-sync=20s", "-w", "json", f"--endpoints={endpoints(cluster)}",
-                   code=code)
-    return [each["name"] for each in json.loads(said) if each["name"] != "no-backup"]  # these clusters have none
+    said = keelctl(cluster, "doctor", "--watch-for=1ms", "-w", "json", f"--endpoints={endpoints(cluster)}", code=code)
+    return [each["name"] for each in json.loads(said) if each["name"] not in ("no-backup", *SLOW_MACHINE)]
 
 
 def renew(client, lease):

@@ -250,6 +250,7 @@ def the_archive_has_what_the_cluster_has_compacted(cluster):
     key.write_text("5a" * 32)
     key.chmod(0o600)
     cluster.start(f"--archive={archive}", f"--archive-key-file={key}", "--archive-interval=20ms", "--archive-base-interval=200ms")
+    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
     revisions = []
     for number in range(4):
         revisions.append(put(cluster, "app/k", str(number) * 2000))
@@ -303,6 +304,7 @@ def a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
     archive, snapshot = cluster.directory / "archive", cluster.directory / "saved.keel"
     archive.mkdir()
     cluster.start(f"--archive={archive}", "--archive-interval=20ms")
+    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
     member = cluster.members[0]
     root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
     put(cluster, "app/gone", "x", *user)

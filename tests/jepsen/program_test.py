@@ -194,8 +194,8 @@ class Page(unittest.TestCase):
             self.assertIn(words, text)
 
     def test_page_of_a_history_without_times_or_events(self):
-        self.assertIn("linearizable", self.page_of([event(0, "invoke", "write", '"<&>"')]))
-        self.assertIn("linearizable", self.page_of(["[]"]))
+        for line in event(0, "invoke", "write", '"<&>"'), "[]":
+            self.assertRegex(self.page_of([line]), "(?<!not-)linearizable")
 
     def test_page_that_cannot_be_written_is_an_error(self):
         done = check("--html", "/nowhere/page.html", "-", text="[]")

@@ -44,7 +44,7 @@ def switch(source, target, code=0):
 
 
 def findings(cluster, code):
-    said = keelctl(cluster, "doctor", "--watch-for=1ms", "-w", "json", f"--endpoints={endpoints(cluster)}", code=code)
+    said = keelctl(cluster, "doctor", "-w", "json", f"--endpoints={endpoints(cluster)}", code=code)
     return [each["name"] for each in json.loads(said) if each["name"] not in ("no-backup", *SLOW_MACHINE)]
 
 

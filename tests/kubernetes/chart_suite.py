@@ -277,5 +277,6 @@ def the_commands_of_the_documentation_work(release):
 if __name__ == "__main__":
     with Moto():  # this fetches moto while there is still a network
         pass
+    programs.fetch_all()
     enter_own_network()
     SUITE.main("busybox", "curl", "openssl")

@@ -212,5 +212,6 @@ def kubeadm_grows_and_shrinks_a_control_plane(nodes):
 
 
 if __name__ == "__main__":
+    programs.fetch_all()
     enter_own_network()
     SUITE.main("busybox", "curl")

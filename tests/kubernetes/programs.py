@@ -12,7 +12,7 @@ PACKAGES = ("kubernetes-server=1.34", "kubernetes-client=1.34", "kubernetes-helm
 
 
 def find(name):
-    """Returns the path of kube-apiserver, kube-controller-manager, kubeadm, kubectl or helm."""
+    """Returns the path of a program in PACKAGES."""
     if path := shutil.which(name) or shutil.which(name, path=FETCHED / "bin"):
         return path
     if shutil.which("micromamba"):
@@ -20,6 +20,12 @@ def find(name):
                         *PACKAGES], stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False)
     return shutil.which(name, path=FETCHED / "bin") or sys.exit(
         f"{name} is missing: put it on the PATH, or install micromamba, which fetches {', '.join(PACKAGES)}")
+
+
+def fetch_all():
+    """A suite must call this before it enters its own network, which reaches no registry."""
+    for name in "kube-apiserver", "kube-controller-manager", "kubeadm", "kubectl", "helm":
+        find(name)
 
 
 def run(*command, stdin=None, timeout_s=300, **options):

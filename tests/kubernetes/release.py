@@ -13,6 +13,7 @@ import grpc
 import programs
 from adaptive_timeout import wait_for
 from apiserver import ApiServer
+from cluster import STEADY_LEADER
 from containers import make_image
 from kubelet import CLIENT_PORT, SERVICE_ADDRESS, Kubelet
 from load import Load
@@ -27,7 +28,7 @@ SERVICE = types.SimpleNamespace(name="the service", endpoint=f"{SERVICE_ADDRESS}
 @contextlib.contextmanager
 def new_release(keeld):
     """Starts a Kubernetes, and yields a Release that is not installed yet."""
-    with TlsCluster(keeld, nodes=1) as store, ApiServer.on(store) as server:
+    with TlsCluster(keeld, nodes=1, extra=[STEADY_LEADER]) as store, ApiServer.on(store) as server:
         image = make_image(store.directory / "image", keeld, pathlib.Path(keeld).with_name("keelctl"))
         server.call("POST", "/api/v1/nodes", {"metadata": {"name": "node"}})
         with open(store.directory / "controllers.log", "wb") as log, subprocess.Popen(

@@ -1,4 +1,4 @@
-"""What keelctl says about a cluster that has no fault.
+"""Recognises the verdict of keelctl on a cluster that has no fault.
 
 The disk and the network of a busy machine may really be slow. Tests of other things must accept these two warnings."""
 

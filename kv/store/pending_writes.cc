@@ -18,6 +18,9 @@ constexpr size_t kKeptEventsMax = 8192;
 // Longer effects are replaced by their checksum, so that a huge delete does not keep its keys
 // again.
 constexpr size_t kEffectsBytesMax = size_t{64} << 10;
+// Earlier batches reach LevelDB in the background. An iterator from before that moment must not
+// show their records, and steps over thousands of them in each search, so it is soon replaced.
+constexpr int kIteratorUsesMax = 32;
 
 void AppendEffect(std::string* out, const EventView& event) {
   char numbers[6 * kVarint64BytesMax];
@@ -36,12 +39,13 @@ void AppendEffect(std::string* out, const EventView& event) {
 
 }  // namespace
 
-// Returns an iterator that is valid until Clear. The changes of this batch are in
-// written_, not in the engine. While the cache of keys is small, searches are too rare to need the
-// engine's cache.
+// Returns an iterator for one search. The changes of this batch are in written_, not in the engine.
+// While the cache of keys is small, searches are too rare to need the engine's cache.
 EngineIterator& PendingWrites::iterator() {
-  if (iterator_ == nullptr)
+  if (iterator_ == nullptr || ++iterator_uses_ > kIteratorUsesMax) {
     iterator_ = parts_.engine->Iterate({.fill_cache = parts_.key_cache->is_enlarged()});
+    iterator_uses_ = 1;
+  }
   return *iterator_;
 }
 

@@ -159,6 +159,7 @@ class PendingWrites {
   std::vector<KeyMetadata> heads_;
   std::vector<EventView> events_;
   std::unique_ptr<EngineIterator> iterator_;
+  int iterator_uses_ = 0;
   size_t kept_bytes_ = 0;  // the keys and values in the arena
   uint32_t sub_ = 0;
   std::string effects_;

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
@@ -17,6 +18,7 @@
 #include "kv/store/compactor.h"
 #include "kv/store/store.h"
 #include "kv/watch/watch_hub.h"
+#include "tests/kv/support/failing_engine.h"
 #include "tests/simfs/simulated_file_system.h"
 
 namespace keel::kv {
@@ -323,6 +325,40 @@ TEST(LevelPurge, BeginsAfterMuchWastedWorkAndThenPauses) {
   schedule.End(200);
   EXPECT_FALSE(schedule.Begin({.comparisons = 2'000'000, .now_us = 599}));
   EXPECT_TRUE(schedule.Begin({.comparisons = 10'000, .now_us = 600}));
+}
+
+// Passes the waiting batches to LevelDB just after an iterator was made, as the thread for syncs
+// may do.
+class OvertakenEngine final : public FailingEngine {
+ public:
+  using FailingEngine::FailingEngine;
+  std::unique_ptr<EngineIterator> Iterate(const IterateOptions& options) override {
+    auto iterator = FailingEngine::Iterate(options);
+    if (std::exchange(is_armed, false)) {
+      EXPECT_TRUE(Sync().ok());
+    }
+    return iterator;
+  }
+  bool is_armed = false;
+};
+
+TEST_F(AgedStoreTest, ALargeWriteDoesNotKeepPassingTheRecordsOfABackgroundSync) {
+  constexpr int kKeys = 4'000;
+  // The restart makes a table. Without one, LevelDB passes records without comparing them.
+  Apply(PutOp{.key = "z", .value = "v"});
+  store_.reset();
+  engine_.reset();
+  engine_ = LevelEngine::Open({.files = &disk_, .directory = "/kv", .deterministic = true}).value();
+  OvertakenEngine engine(engine_.get());
+  store_ = Store::Open({.engine = &engine}).value();
+  TxnOp txn;
+  for (int i = 0; i < kKeys; ++i) txn.success.emplace_back(PutOp{.key = AgedItem(i), .value = "v"});
+  Apply(txn);
+  Apply(DeleteRangeOp{.keys = PrefixRange("queue/")});
+  engine.is_armed = true;
+  EXPECT_LT(ComparisonsOf([&] { Apply(txn); }), 400 * kKeys);
+  EXPECT_FALSE(engine.is_armed);
+  store_.reset();
 }
 
 }  // namespace

@@ -49,7 +49,11 @@ void ApplyLoop::Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::st
 void ApplyLoop::Sync() {
   options_.roles.pool->Post([this] {
     const Status status = machine_->Sync();
-    if (!status.ok()) options_.roles.apply->Post([this, status] { OnFailure(status); });
+    options_.roles.apply->Post([this, status] {
+      if (!status.ok()) return OnFailure(status);
+      // Each search in the old view would step over the records that have just reached LevelDB.
+      if (!ended_) machine_->RenewView();
+    });
   });
 }
 

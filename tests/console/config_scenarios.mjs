@@ -250,7 +250,9 @@ const config = {
     await refused(page, 'Start', 'must be at most 65535');
     await page.confirm('Cancel');
 
+    // A click is lost if the page draws an earlier draft at that moment, so wait until it shows each one.
     await putDraft('web/eu/', { port: '81' });
+    await page.see('81', page.locator('.draft ins'));
     await page.click('Start the release');
     await page.dialog.waitFor();
     for (const prefix of ['web/', 'web/eu/west/']) {
@@ -261,6 +263,7 @@ const config = {
     await other.put('__keel/drafts/web/eu/port', '666');
     await refused(page, 'Start', 'Somebody has changed these keys meanwhile.');
     await page.confirm('Cancel');
+    await page.see('The keys of the draft were changed by hand.');
     await putDraft('web/eu/', { port: '81' });
     await page.click('Start the release');
     await page.confirm('Start');

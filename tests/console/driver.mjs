@@ -89,7 +89,8 @@ export async function open(route = '', options = {}) {
   page.confirm = async (name) => {
     const dialog = await page.dialog.elementHandle();
     await page.click(name, page.dialog);
-    await dialog.waitForElementState('hidden');
+    // The button that opened the dialog ignores clicks until the dialog is removed, which is later than it is hidden.
+    await page.waitForFunction((element) => !element.isConnected, dialog);
   };
   page.logIn = async (name, password) => {
     await page.locator('[name=name]').fill(name);

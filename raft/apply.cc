@@ -37,12 +37,14 @@ void Raft::Deliver() {
     return DeliverCommitted(std::move(entries), bytes);
   }
   if (apply_.fetching || now_ < apply_.fetch_not_before) return;
+  if (!IsApplying()) apply_.progress_at = now_;
   apply_.fetching = true;
   out_->entries_wanted.push_back({NodeId(), first, options_.committed_batch_bytes_max});
 }
 
 void Raft::DeliverCommitted(std::vector<Entry> entries, size_t bytes) {
   if (apply_.unapplied.empty()) apply_.progress_at = now_;
+  apply_.fetch_not_before = Instant();
   delivered_ = entries.back().index;
   apply_.unapplied.push_back({delivered_, bytes});
   apply_.unapplied_bytes += bytes;
@@ -91,11 +93,12 @@ void Raft::OnEntriesFetched(const EntriesFetched& fetched) {
   }
   if (is_to_apply) {
     apply_.fetching = false;
+    if (fetched.first != delivered_.Next()) return;
+    if (!entries.empty()) return DeliverCommitted(std::move(entries), bytes);
     // The driver could not read any entry. The core waits before it asks again, to avoid a busy
     // loop.
-    if (entries.empty()) apply_.fetch_not_before = now_ + options_.heartbeat_ms;
-    if (entries.empty() || fetched.first != delivered_.Next()) return;
-    return DeliverCommitted(std::move(entries), bytes);
+    apply_.fetch_not_before = now_ + options_.heartbeat_ms;
+    return;
   }
   Progress* peer = Peer(fetched.peer);
   if (role_ != Role::kLeader || peer == nullptr || !peer->fetching) return;

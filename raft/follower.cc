@@ -223,6 +223,7 @@ void Raft::ReplaceState(NodeId leader, const SnapshotMeta& meta, bool keeps_log)
   apply_.unapplied_bytes = 0;
   out_->committed.clear();  // the snapshot replaces entries delivered in this step
   apply_.fetching = false;
+  apply_.fetch_not_before = Instant();
   verified_ = keeps_log ? std::max(verified_, meta.last.index) : meta.last.index;
   state_lost_ = false;
   if (configs_.current_index() <= commit_) OnConfigCommitted();

@@ -379,10 +379,14 @@ DurationMs Raft::DiskMs() const {
   return std::min(durability_.slowest_ms(), 3 * options_.election_timeout_ms);
 }
 
+// Returns whether the driver has committed entries to apply, or to read from disk for that.
+bool Raft::IsApplying() const {
+  return applied_ < delivered_ || apply_.fetching || !apply_.fetch_not_before.IsNone();
+}
+
 bool Raft::IsApplyStalled() const {
   constexpr DurationMs kTimeouts = 10;
-  return applied_ < delivered_ &&
-         now_ >= apply_.progress_at + kTimeouts * options_.election_timeout_ms;
+  return IsApplying() && now_ >= apply_.progress_at + kTimeouts * options_.election_timeout_ms;
 }
 
 Instant Raft::NextWake() const {

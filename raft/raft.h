@@ -103,6 +103,7 @@ class Raft {
   void SendAfterPersist(NodeId to, Body body);
   [[nodiscard]] bool IsDiskStalled() const;
   [[nodiscard]] DurationMs DiskMs() const;
+  [[nodiscard]] bool IsApplying() const;
   [[nodiscard]] bool IsApplyStalled() const;
   [[nodiscard]] Instant NextWake() const;
 
@@ -268,8 +269,8 @@ class Raft {
     std::deque<Delivered> unapplied;
     size_t unapplied_bytes = 0;
     bool fetching = false;
-    Instant fetch_not_before;  // set after a fetch that returned no entries
-    Instant progress_at;       // when the driver last applied a batch, or got one while idle
+    Instant fetch_not_before;  // set from a fetch without entries until the next delivery
+    Instant progress_at;       // when the driver last applied a batch, or got work while idle
   };
   Apply apply_;
   bool state_lost_ = false;

@@ -66,11 +66,12 @@ void Node::LeaseRemaining(kv::LeaseId id, LeaseQueryDone done) {
 
 void Node::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done) {
   Post([this, piece, done = std::move(done)]() mutable {
-    writer_.Read({.first = piece.first, .size_bytes_max = piece.size_bytes_max},
-                 [this, done = std::move(done)](std::vector<raft::Entry> entries) mutable {
-                   ReplaceVoided(voided_.list(), entries);
-                   std::move(done)(std::move(entries));
-                 });
+    writer_.Read(
+        {.first = piece.first, .size_bytes_max = piece.size_bytes_max, .is_required = true},
+        [this, done = std::move(done)](std::vector<raft::Entry> entries) mutable {
+          ReplaceVoided(voided_.list(), entries);
+          std::move(done)(std::move(entries));
+        });
   });
 }
 
@@ -283,7 +284,11 @@ void Node::RetryReads() {
 
 void Node::StartFetches() {
   for (const raft::EntriesWanted& wanted : out_.entries_wanted) {
-    writer_.Read({.first = wanted.first, .size_bytes_max = wanted.size_bytes_max},
+    // A peer can get a snapshot instead, but only of committed entries.
+    const bool is_required = wanted.peer.IsNone() || wanted.first > core_.commit();
+    writer_.Read({.first = wanted.first,
+                  .size_bytes_max = wanted.size_bytes_max,
+                  .is_required = is_required},
                  [this, wanted](std::vector<raft::Entry> entries) {
                    steps_.Add(raft::EntriesFetched{
                        .peer = wanted.peer, .first = wanted.first, .entries = std::move(entries)});

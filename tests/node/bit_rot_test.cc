@@ -78,7 +78,63 @@ class RottingCluster {
     return "rebuilt";
   }
 
+  // Damages the entry with this number after a start has checked the log. The member has applied
+  // the first half of the entries, and must read the others again.
+  static constexpr int kMarkedEntries = 8;
+  void FlipEntryAfterStart(int number) {
+    const auto mark = [](int of) { return "marked entry " + std::to_string(of); };
+    member().KillProcess();  // another member leads from now on
+    ASSERT_TRUE(cluster_.RunUntilSettled());
+    ASSERT_TRUE(member().Start().ok());
+    for (int i = 0; i < kMarkedEntries; ++i) {
+      member().SetApplyStalled(i >= kMarkedEntries / 2);
+      Apply(kv::PutOp{.key = "marked", .value = mark(i)});
+      cluster_.world().RunFor(200'000);
+    }
+    expected_ = kv::HashKeys(*cluster_.Leader()->node().view(), {}).value();
+    member().KillProcess();
+    ASSERT_TRUE(member().Start().ok());
+    FlipEntry(mark(number));
+    if (!CanRead()) RestartAsAdvised();
+    ASSERT_TRUE(cluster_.RunUntilEqual());
+    ExpectAllData();
+  }
+
+  // Damages an entry that the member has applied, and reads it as the archiver does.
+  void FlipEntryForArchive() {
+    Apply(kv::PutOp{.key = "marked", .value = "marked entry"});
+    cluster_.world().RunFor(400'000);
+    const Index index = member().node().view()->applied();
+    const auto read = [&] {
+      member().node().ReadLog({.first = index, .size_bytes_max = 1},
+                              [](const auto& /*entries*/) {});
+      cluster_.world().RunFor(400'000);
+    };
+    FlipEntry("marked entry");
+    read();
+    RestartAsAdvised();
+    read();
+    EXPECT_EQ(member().failure(), Status());
+    EXPECT_TRUE(CanRead());
+  }
+
  private:
+  void FlipEntry(const std::string& value) {
+    int flipped = 0;
+    for (const auto& [path, bytes] : member().files().ImageNow().files) {
+      const size_t offset = bytes->find(value);
+      if (!path.ends_with(".wal") || offset == std::string::npos) continue;
+      ASSERT_TRUE(member().files().FlipBit(path, 8 * offset).ok());
+      ++flipped;
+    }
+    EXPECT_EQ(flipped, 1);
+  }
+  void RestartAsAdvised() {
+    const Status failure = member().failure();
+    EXPECT_NE(failure.message().find("Restart this member"), std::string::npos) << failure;
+    member().KillProcess();
+    EXPECT_TRUE(member().Start().ok());
+  }
   void Apply(kv::Operation operation) {
     ASSERT_TRUE(cluster_.RunUntilSettled());
     std::optional<node::ProposalOutcome> outcome;
@@ -159,6 +215,17 @@ TEST(BitRot, AMemberOfThreeIsRepairedOrSaysWhatIsDamaged) {
   auto ends = FlipBitsOfEveryFile(3);
   EXPECT_GT(ends["whole"], 10);
   EXPECT_GT(ends["rebuilt"], 5);
+}
+
+TEST(BitRot, AMemberThatCannotReadACommittedEntryStopsAndARestartRepairsIt) {
+  for (int number = 0; number < RottingCluster::kMarkedEntries; ++number) {
+    SCOPED_TRACE(number);
+    RottingCluster(3).FlipEntryAfterStart(number);
+  }
+}
+
+TEST(BitRot, AMemberThatCannotReadAnEntryForTheArchiveStopsOnlyOnce) {
+  for (const size_t members : {1U, 3U}) RottingCluster(members).FlipEntryForArchive();
 }
 
 TEST(BitRot, ASingleMemberIsHealthyOnlyWithAllItsData) {

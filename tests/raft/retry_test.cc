@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "tests/raft/invariants_bench.h"
 #include "tests/support/builders.h"
 #include "tests/support/cluster.h"
 
@@ -112,6 +113,37 @@ TEST(Leadership, EndsWhenTheLeaderCannotApplyEntries) {
   cluster->Advance(15'000);
   EXPECT_NE(cluster->leader(), 1_node);
   EXPECT_FALSE(cluster->leader().IsNone());
+}
+
+TEST(Leadership, EndsWhenTheLeaderCannotReadCommittedEntries) {
+  for (const bool do_reads_hang : {true, false}) {
+    Options options = BenchOptions(1_node);
+    options.cache_bytes_max = 0;
+    BenchMember one(options, kThreeVoters);
+    one.Take(Message{2_node, 1_node, 1_term, AppendRequest{.entries = {MakeEntry(1, 1)}}});
+    one.Persisted();
+    one.BecomeLeaderWith(2_node);
+    one.Persisted();
+    ASSERT_FALSE(one.Secretly(one.Reply(2_node, 2_index)).entries_wanted.empty());
+    const auto lead_for = [&](DurationMs timeouts) {
+      for (const Instant end = one.now() + timeouts * options.election_timeout_ms;
+           one.now() < end;) {
+        if (!do_reads_hang) one.Secretly(EntriesFetched{.first = 1_index});
+        one.Pass(options.heartbeat_ms);
+        HeartbeatReply reply;
+        for (const Message& message : one.Secretly(Tick{}).send_now) {
+          if (const auto* sent = std::get_if<HeartbeatRequest>(&message.body))
+            reply.round = sent->round;
+        }
+        reply.boot = BootId(1);
+        reply.commit = reply.received = reply.applied = 2_index;
+        one.Secretly(Message{2_node, 1_node, one.core().term(), reply});
+      }
+      return one.core().role() == Role::kLeader;
+    };
+    EXPECT_TRUE(lead_for(8)) << do_reads_hang;
+    EXPECT_FALSE(lead_for(5)) << do_reads_hang;
+  }
 }
 
 TEST(LostEntries, AreDetectedAndRepairedAfterARestart) {

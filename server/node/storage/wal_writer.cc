@@ -220,14 +220,17 @@ void WalWriter::Plan(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> 
   if (!holds) return answer(std::move(done), {});
   const Index last = std::min(log_->last().index, fetch.first + (kReadEntriesMax - 1));
   Result<wal::ReadPlan> plan = log_->PlanRead(fetch.first, last);
-  if (!plan.ok()) return answer(std::move(done), {});
+  if (!plan.ok()) {
+    OnReadFailed(fetch, plan.status());
+    return answer(std::move(done), {});
+  }
   options_.roles.pool->Post(
-      [fetch, answer, plan = std::move(*plan), done = std::move(done)]() mutable {
+      [this, fetch, answer, plan = std::move(*plan), done = std::move(done)]() mutable {
         std::vector<raft::Entry> entries;
         size_t size_bytes = 0;
         // The visitor returns an error to stop at the size limit. If the disk fails, the result is
         // shorter, and the core requests the missing entries again.
-        (void)plan.Run([&](const wal::EntryView& view) -> Status {
+        const Status status = plan.Run([&](const wal::EntryView& view) -> Status {
           raft::Entry entry{.term = view.term,
                             .index = view.index,
                             .kind = static_cast<raft::EntryKind>(view.kind),
@@ -238,8 +241,20 @@ void WalWriter::Plan(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> 
           entries.push_back(std::move(entry));
           return {};
         });
+        if (entries.empty()) {
+          options_.roles.wal->Post([this, fetch, status] { OnReadFailed(fetch, status); });
+        }
         answer(std::move(done), std::move(entries));
       });
+}
+
+// Only a start cuts a damaged log, which the leader then repairs. A lack of memory or of file
+// descriptors may pass, and the core asks again.
+void WalWriter::OnReadFailed(const Fetch& fetch, const Status& status) {
+  // A snapshot may have replaced the entry meanwhile.
+  if (!fetch.is_required || closed_ || fetch.first <= log_->base().index || !IsFinal(status))
+    return;
+  OnFailure(status.WithContext("reading the log entry " + std::to_string(fetch.first.value())));
 }
 
 }  // namespace keel::node

@@ -56,9 +56,11 @@ class WalWriter {
   struct Fetch {
     Index first;
     size_t size_bytes_max = 0;
+    // The member cannot go on without the first entry, so damage to it is a final error.
+    bool is_required = false;
   };
   // Reads entries from `first` on: at least one, and more up to the size limit. The result is empty
-  // if the log no longer has them.
+  // if the log no longer has them, or if they cannot be read.
   void Read(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> done);
 
   // Runs `save` on the WAL role before all later writes. If it fails, none of them is made.
@@ -91,6 +93,7 @@ class WalWriter {
   void MirrorVoteLater();
   void PrepareLater();
   void Plan(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> done);
+  void OnReadFailed(const Fetch& fetch, const Status& status);
 
   const Options options_;
   const std::unique_ptr<wal::Log> log_;

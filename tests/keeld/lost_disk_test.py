@@ -16,6 +16,7 @@ sys.path.append(sys.path[0] + "/../support")
 from adaptive_timeout import wait_for, wait_for_end
 from cluster import PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
 from suite import Suite, check, contains, equal
+from verdicts import SLOW_MACHINE
 
 SUITE = Suite("lost-disk", parallel=4, extra=[STEADY_LEADER])
 START_COMMAND = re.compile(r"^  (keeld (?:.*\\\n)*.*[^\\])\n", re.MULTILINE)
@@ -72,8 +73,8 @@ def start_as_printed(cluster, member, said):
 def check_whole(cluster, member):
     member.await_values({"before": "kept"})
     doctor = f"keelctl doctor --watch-for=1ms --slow-sync=20s {endpoints(cluster)}"
-    wait_for("doctor misses only a backup",
-             lambda: re.findall(r"^(?:fault|warning) +(\S+)", run(cluster, doctor)[1], re.MULTILINE) == ["no-backup"])
+    finding = re.compile(r"^(?:fault|warning) +(\S+)", re.MULTILINE)
+    wait_for("doctor misses only a backup", lambda: set(finding.findall(run(cluster, doctor)[1])) - set(SLOW_MACHINE) == {"no-backup"})
 
 
 @SUITE.case

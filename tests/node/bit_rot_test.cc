@@ -118,6 +118,31 @@ class RottingCluster {
     EXPECT_TRUE(CanRead());
   }
 
+  // Damages an entry that only this member has, so that no snapshot can bring it to a peer.
+  void FlipUncommittedEntry() {
+    while (cluster_.Leader() != &member()) {
+      SimMember& leader = *cluster_.Leader();
+      leader.KillProcess();
+      ASSERT_TRUE(cluster_.RunUntilSettled());
+      ASSERT_TRUE(leader.Start().ok());
+      ASSERT_TRUE(cluster_.RunUntilEqual());
+    }
+    for (const size_t peer : {1U, 2U}) cluster_.at(peer).KillProcess();
+    const kv::PutOp put{.key = "marked", .value = "marked entry"};
+    member().node().Propose({.command = Payload::Of(kv::EncodeCommand({.operation = put})),
+                             .done = [](const node::ProposalOutcome& /*outcome*/) {}});
+    cluster_.world().RunFor(400'000);
+    member().KillProcess();
+    ASSERT_TRUE(member().Start().ok());
+    FlipEntry("marked entry");
+    ASSERT_TRUE(cluster_.at(1).Start().ok());
+    ASSERT_TRUE(cluster_.world().RunUntil([&] { return !member().failure().ok(); }, kPatienceUs));
+    RestartAsAdvised();
+    ASSERT_TRUE(cluster_.at(2).Start().ok());
+    ASSERT_TRUE(cluster_.RunUntilEqual());
+    ExpectAllData();
+  }
+
  private:
   void FlipEntry(const std::string& value) {
     int flipped = 0;
@@ -226,6 +251,10 @@ TEST(BitRot, AMemberThatCannotReadACommittedEntryStopsAndARestartRepairsIt) {
 
 TEST(BitRot, AMemberThatCannotReadAnEntryForTheArchiveStopsOnlyOnce) {
   for (const size_t members : {1U, 3U}) RottingCluster(members).FlipEntryForArchive();
+}
+
+TEST(BitRot, ALeaderThatCannotReadAnUncommittedEntryForAPeerStops) {
+  RottingCluster(3).FlipUncommittedEntry();
 }
 
 TEST(BitRot, ASingleMemberIsHealthyOnlyWithAllItsData) {

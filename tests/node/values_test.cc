@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/engine/level_purge.h"
 #include "kv/read/hash_keys.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "tests/node/support/sim_cluster.h"
@@ -63,6 +64,33 @@ class NodeValuesTest : public testing::Test {
 
   SimCluster cluster_;
 };
+
+TEST_F(NodeValuesTest, AReadOfAnIdleMemberDoesNotPassTheRecordsOfItsLastSync) {
+  constexpr int kKeys = 60;  // a larger write would sync the store at once
+  // The restart makes a table. Without one, LevelDB passes records without comparing them.
+  SimMember& member = Follower();
+  ASSERT_TRUE(Apply(kv::PutOp{.key = "z", .value = "v"}));
+  ASSERT_TRUE(cluster_.RunUntilEqual());
+  ASSERT_TRUE(member.StopCleanly().ok());
+  ASSERT_TRUE(member.Start().ok());
+  ASSERT_TRUE(cluster_.RunUntilEqual());
+  cluster_.world().RunFor(400'000);  // the first idle moment renews the view in any case
+  kv::TxnOp txn;
+  for (int i = 0; i < kKeys; ++i) {
+    txn.success.emplace_back(kv::PutOp{.key = "k" + std::to_string(i), .value = "v"});
+  }
+  ASSERT_TRUE(Apply(txn));
+  cluster_.world().RunFor(400'000);
+  const auto cost_of_read = [&] {
+    const uint64_t before = kv::CountingComparator::count();
+    EXPECT_EQ(member.node().view()->Range({.keys = kv::PrefixRange("k0")}).value().count, 1);
+    return kv::CountingComparator::count() - before;
+  };
+  const uint64_t while_idle = cost_of_read();
+  ASSERT_TRUE(Apply(kv::PutOp{.key = "z", .value = "v"}));  // each write makes a new view
+  ASSERT_TRUE(cluster_.RunUntilEqual());
+  EXPECT_LT(while_idle, cost_of_read() + kKeys / 2);
+}
 
 TEST_F(NodeValuesTest, ValuesOutliveTheLogAndAreWrittenOnce) {
   SimMember& member = Follower();

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <leveldb/comparator.h>
+#include <leveldb/slice.h>
 
 #include <algorithm>
 #include <cstdint>

@@ -102,6 +102,7 @@
   X(kSkipsNewerEntries87, "a member goes on after an entry of a version that it does not support") \
   X(kNewCommandTooEarly88, "the leader appends a command of a later cluster version")              \
   X(kServesOldState89, "after a crash, a member serves the state that its disk happens to have")   \
+  X(kOwnClockAfterPause, "a leader that has not heard the other clocks lately uses its own")       \
   X(kLeaderClockAlone, "the leader stamps entries with its own wall clock alone")                  \
   X(kRecyclesValues, "a segment is recycled while values live in it")                              \
   X(kOutcomeLost, "the outcome of a refused forwarded proposal is lost")                           \

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "backup/sealed_bytes.h"
 #include "base/coding.h"
@@ -17,6 +18,7 @@ struct PositionRecord {
   uint64_t cluster_id = 0;
   ArchivePosition at;
   uint64_t time_ms = 0;
+  std::string_view rest = {};
 };
 
 std::string EncodePositionRecord(std::string_view begin, const PositionRecord& record) {
@@ -26,6 +28,7 @@ std::string EncodePositionRecord(std::string_view begin, const PositionRecord& r
                                 record.at.time_ms, record.time_ms}) {
     AppendFixed64(&bytes, number);
   }
+  bytes.append(record.rest);
   AppendChecksum(&bytes);
   return bytes;
 }
@@ -38,28 +41,43 @@ std::optional<PositionRecord> DecodePositionRecord(std::string_view begin, std::
   ByteReader reader(body.substr(std::min(body.size(), begin.size())));
   reader.ReadFixed32(&format);
   for (uint64_t& number : numbers) reader.ReadFixed64(&number);
-  if (!body.starts_with(begin) || format != kPositionFormat || !reader.AtEnd()) return std::nullopt;
+  if (!body.starts_with(begin) || format != kPositionFormat || !reader.ok()) return std::nullopt;
   return PositionRecord{
       .cluster_id = numbers[0],
       .at = {.index = Index(numbers[1]), .term = Term(numbers[2]), .time_ms = numbers[3]},
-      .time_ms = numbers[4]};
+      .time_ms = numbers[4],
+      .rest = reader.rest()};
 }
 
 }  // namespace
 
 std::string EncodeTip(const Tip& tip) {
+  std::string times;
+  AppendVarint64(&times, tip.times.index.value());
+  AppendVarint64(&times, tip.times.revision.value());
+  tip.times.clock.AppendTo(&times);
+  tip.times.jumps.AppendTo(&times);
   return EncodePositionRecord(
       magic::kArchiveTip,
-      {.cluster_id = tip.cluster_id, .at = tip.at, .time_ms = tip.whole_until_ms});
+      {.cluster_id = tip.cluster_id, .at = tip.at, .time_ms = tip.whole_until_ms, .rest = times});
 }
 
 Result<Tip> DecodeTip(std::string_view bytes) {
   if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the archive");
   const auto record = DecodePositionRecord(magic::kArchiveTip, bytes);
-  if (!record) {
+  ByteReader reader(record.has_value() ? record->rest : "");
+  uint64_t numbers[2] = {};
+  for (uint64_t& number : numbers) reader.ReadVarint64(&number);
+  TimeRecord times{.index = Index(numbers[0]), .revision = Revision(numbers[1])};
+  times.clock.ReadFrom(&reader);
+  times.jumps.ReadFrom(&reader);
+  if (!record || !reader.AtEnd()) {
     return DataLoss("the tip is damaged; everything in the segments can still be restored");
   }
-  return Tip{.cluster_id = record->cluster_id, .at = record->at, .whole_until_ms = record->time_ms};
+  return Tip{.cluster_id = record->cluster_id,
+             .at = record->at,
+             .whole_until_ms = record->time_ms,
+             .times = std::move(times)};
 }
 
 Result<std::optional<Tip>> ReadTip(ObjectStore* store, const Catalogue& catalogue) {
@@ -82,7 +100,7 @@ std::string EncodeGapNote(const GapNote& note) {
 Result<GapNote> DecodeGapNote(std::string_view bytes) {
   if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the archive");
   const auto record = DecodePositionRecord(magic::kArchiveGap, bytes);
-  if (!record)
+  if (!record || !record->rest.empty())
     return DataLoss("the gap note is damaged; no restore needs it, so it can be deleted");
   return GapNote{
       .cluster_id = record->cluster_id, .behind = record->at, .noted_ms = record->time_ms};

@@ -22,15 +22,24 @@
 #include "backup/archive/catalogue.h"
 #include "backup/archive/segment_format.h"
 #include "base/result.h"
+#include "kv/index/log_time.h"
 
 namespace keel::backup {
+
+// The log's time and its jumps up to an entry. A later jump can make an earlier time ambiguous, so
+// a restore needs the newest of these.
+struct TimeRecord {
+  Index index;
+  Revision revision;
+  kv::LogClock clock;
+  kv::TimeJumps jumps;
+};
 
 struct Tip {
   uint64_t cluster_id = 0;
   ArchivePosition at;
   uint64_t whole_until_ms = 0;  // the time on the clock that stamps the log's entries
-
-  friend bool operator==(const Tip&, const Tip&) = default;
+  TimeRecord times = {};        // at `at` or later
 };
 [[nodiscard]] std::string EncodeTip(const Tip& tip);
 // Returns DATA_LOSS for bytes that EncodeTip could not have produced.

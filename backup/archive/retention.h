@@ -27,8 +27,8 @@ struct PruneOptions {
   // Segments are deleted if a merged segment from before this time contains them. Until then a
   // reader or a copying program that has listed them can still find them.
   uint64_t merged_before_ms = 0;
-  // Whether a base must also be old enough by log time, which never goes back. Log time stays ahead
-  // permanently after one write with a time that is far in the future.
+  // Whether a base must also be old enough by its log time, which a wrong clock may have put far
+  // into the future.
   bool checks_log_time = true;
   // Reads a whole base before older ones are given up for it. If empty, only its header is read.
   std::function<bool(const BaseObject&)> is_intact;

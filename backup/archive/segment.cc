@@ -46,7 +46,6 @@ Status ReadEntries(std::string_view raw, Segment* segment) {
   while (!reader.AtEnd()) {
     ArchivedEntry entry;
     if (!ReadArchivedEntry(&reader, &entry)) return DataLoss("an entry cannot be decoded");
-    if (entry.time_ms < at.time_ms) return DataLoss("its time goes back");
     Advance(entry, &at);
     segment->entries.push_back(std::move(entry));
   }

@@ -1,6 +1,5 @@
 #include "backup/archive/segment_format.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "backup/crypt.h"
@@ -45,7 +44,7 @@ ArchivePosition BeginChain(uint64_t cluster_id, const ArchivePosition& base) {
 void Advance(const ArchivedEntry& entry, ArchivePosition* at) {
   at->index = at->index.Next();
   at->term = entry.term;
-  at->time_ms = std::max(at->time_ms, entry.time_ms);
+  at->time_ms = entry.time_ms;
   std::string head(1, static_cast<char>(entry.kind));
   AppendFixed64(&head, at->index.value());
   AppendFixed64(&head, entry.term.value());

@@ -29,7 +29,7 @@ inline constexpr size_t kSegmentTrailerBytes = 136;
 struct ArchivePosition {
   Index index;           // of the last entry before the position
   Term term;             // of the same entry
-  uint64_t time_ms = 0;  // log time: the greatest timestamp up to here
+  uint64_t time_ms = 0;  // the log time (kv/index/log_time.h)
   uint64_t chain = 0;
 
   friend bool operator==(const ArchivePosition&, const ArchivePosition&) = default;
@@ -40,7 +40,7 @@ struct ArchivePosition {
 struct ArchivedEntry {
   uint8_t kind = 0;  // the kind in the log
   Term term;
-  uint64_t time_ms = 0;  // log time, which never goes back
+  uint64_t time_ms = 0;  // the log time after the entry
   std::string payload;
 
   friend bool operator==(const ArchivedEntry&, const ArchivedEntry&) = default;

@@ -282,7 +282,7 @@ Result<BaseFindings> CheckBase(const VerifyOptions& options, const BaseObject& b
   }
   const kv::StoreState& state = found->state;
   if (state.applied != base.index || state.applied_term != base.term ||
-      state.revision != base.revision || state.log_time_ms != base.time_ms) {
+      state.revision != base.revision || state.clock.time_ms != base.time_ms) {
     return DataLoss(base.name + ": it holds another state than its name says");
   }
   return BaseFindings{.cluster_id = source->summary().cluster_id, .chain_hash = state.chain_hash};

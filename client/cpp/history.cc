@@ -12,6 +12,7 @@
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/view_call.h"
 #include "keel/pages.h"
+#include "net/io/system_clock.h"
 
 namespace keel::client {
 
@@ -152,6 +153,7 @@ Operation History::StartFindRevision(FindRevisionRequest request,
                                      Done<Result<FindRevisionResult>> done) const {
   api::RevisionAtRequest message;
   message.set_time_ms(static_cast<int64_t>(std::min<uint64_t>(request.time_ms, INT64_MAX)));
+  message.set_caller_time_ms(net::SystemClock().WallMs());
   if (request.range.has_value()) {
     KeyRange range = WithPrefix(view_.prefix, *request.range);
     message.set_key(std::move(range.begin));

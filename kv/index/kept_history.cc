@@ -165,7 +165,7 @@ Result<Revision> ReadCompactorCursor(Engine* engine, const EngineSnapshot* snaps
 
 void PutKeptOrigin(KeptPlace place, const RevisionOrigin& origin, WriteBatch* batch) {
   std::string record;
-  AppendNumbers(&record, {origin.time_ms});
+  AppendNumbers(&record, {origin.time_ms, origin.elapsed_ms});
   AppendLengthPrefixed(&record, origin.user);
   AppendLengthPrefixed(&record, origin.note);
   batch->Put(KeptOriginKey(place), record);
@@ -200,9 +200,13 @@ bool KeptIterator::Decode() {
   std::string_view user;
   std::string_view note;
   const uint64_t time_ms = TakeNumber(&reader);
+  const uint64_t elapsed_ms = TakeNumber(&reader);
   reader.ReadLengthPrefixed(&user);
   reader.ReadLengthPrefixed(&note);
-  origin_ = {.time_ms = time_ms, .user = std::string(user), .note = std::string(note)};
+  origin_ = {.time_ms = time_ms,
+             .user = std::string(user),
+             .note = std::string(note),
+             .elapsed_ms = elapsed_ms};
   return reader.ok() && reader.AtEnd();
 }
 

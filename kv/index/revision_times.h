@@ -1,9 +1,9 @@
 // Records when, by whom and why each revision was made.
 //
 // One record of the engine covers all revisions of a batch. It is a list of runs: the number of
-// revisions that have the same origin, the time as a distance from that of the previous run, the
-// user and the note. An object collects the runs of the current batch and belongs to the apply
-// role.
+// revisions that have the same origin, the log time and the elapsed time as distances from those of
+// the previous run, the user and the note. An object collects the runs of the current batch and
+// belongs to the apply role.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@
 #include "kv/command/command.h"
 #include "kv/engine/engine.h"
 #include "kv/index/layout.h"
+#include "kv/index/log_time.h"
 
 namespace keel::kv {
 
@@ -22,6 +23,7 @@ struct RevisionOrigin {
   uint64_t time_ms = 0;  // the log time
   std::string user;      // empty if authentication was off, or the cluster made the change
   std::string note = {};
+  uint64_t elapsed_ms = 0;  // see LogClock
 
   friend bool operator==(const RevisionOrigin&, const RevisionOrigin&) = default;
 };
@@ -29,7 +31,7 @@ struct RevisionOrigin {
 class RevisionTimes {
  public:
   // Adds the next revision.
-  void Add(uint64_t time_ms, const Origin& sender);
+  void Add(const LogClock& clock, const Origin& sender);
   // Puts the record into the batch, if there are revisions. The last of them is `last`.
   void Flush(Revision last, WriteBatch* batch);
 
@@ -42,6 +44,7 @@ class RevisionTimes {
   std::string runs_;
   uint64_t revisions_ = 0;    // in runs_
   uint64_t previous_ms_ = 0;  // the time of the last run in runs_
+  uint64_t previous_elapsed_ms_ = 0;
   RevisionOrigin run_;
   uint64_t run_revisions_ = 0;
 };

@@ -21,11 +21,11 @@ std::string EncodeState(const StoreState& state) {
   std::string out(1, static_cast<char>(kStateFormat));
   for (const uint64_t number :
        {state.applied.value(), state.applied_term.value(), state.revision.value(),
-        state.compacted.value(), state.log_time_ms, state.live_keys, state.live_bytes,
-        state.auth_revision.value(), FlagsOf(state), state.expiring_keys, state.next_expiry_ms,
-        state.archive_owner}) {
+        state.compacted.value(), state.live_keys, state.live_bytes, state.auth_revision.value(),
+        FlagsOf(state), state.expiring_keys, state.next_expiry_ms, state.archive_owner}) {
     AppendVarint64(&out, number);
   }
+  state.clock.AppendTo(&out);
   AppendFixed64(&out, state.chain_hash);
   return out;
 }
@@ -34,23 +34,23 @@ bool DecodeState(std::string_view bytes, StoreState* state) {
   ByteReader reader(bytes);
   uint8_t format = 0;
   if (!reader.ReadByte(&format) || format != kStateFormat) return false;
-  uint64_t numbers[12] = {};
+  uint64_t numbers[11] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);
+  state->clock.ReadFrom(&reader);
   reader.ReadFixed64(&state->chain_hash);
-  const uint64_t flags = numbers[8];
+  const uint64_t flags = numbers[7];
   if (!reader.AtEnd() || flags > (kAuthEnabled | kCompactedAtZero)) return false;
   if (numbers[3] != 0 && (flags & kCompactedAtZero) != 0) return false;
   state->applied = Index(numbers[0]);
   state->applied_term = Term(numbers[1]);
   state->revision = Revision(numbers[2]);
   state->compacted = Revision(numbers[3]);
-  state->log_time_ms = numbers[4];
-  state->live_keys = numbers[5];
-  state->live_bytes = numbers[6];
-  state->auth_revision = Revision(numbers[7]);
-  state->expiring_keys = numbers[9];
-  state->next_expiry_ms = numbers[10];
-  state->archive_owner = numbers[11];
+  state->live_keys = numbers[4];
+  state->live_bytes = numbers[5];
+  state->auth_revision = Revision(numbers[6]);
+  state->expiring_keys = numbers[8];
+  state->next_expiry_ms = numbers[9];
+  state->archive_owner = numbers[10];
   state->auth_enabled = (flags & kAuthEnabled) != 0;
   state->has_compacted = !state->compacted.IsNone() || (flags & kCompactedAtZero) != 0;
   return true;

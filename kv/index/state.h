@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "base/ids.h"
+#include "kv/index/log_time.h"
 
 namespace keel::kv {
 
@@ -20,7 +21,7 @@ struct StoreState {
   // Whether a compaction took place, even one at revision 0. In etcd the compacted revision starts
   // at -1, so that the first compaction at 0 succeeds and the second one does not.
   bool has_compacted = false;
-  uint64_t log_time_ms = 0;
+  LogClock clock;
   uint64_t chain_hash = 0;
   uint64_t live_keys = 0;
   uint64_t live_bytes = 0;      // live keys and their newest values

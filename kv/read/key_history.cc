@@ -212,15 +212,16 @@ Result<size_t> ChangePageReader::LoadNextChange() {
   return read_bytes_ - read_before + 8 * kRecordWorkBytes;
 }
 
-Result<Revision> FindRevisionAt(const ReadView& view, Revision oldest, uint64_t time_ms) {
-  // Times never go back. A revision without a time counts as older than all others.
+Result<Revision> FindRevisionAt(const ReadView& view, Revision oldest, uint64_t time_ms,
+                                const TimeSpan<Revision>& span) {
+  // A revision without a time counts as older than all others.
   Revision earlier = oldest.Prev();
   Revision later = view.revision().Next();
   bool is_known = false;
   while (later - earlier > 1) {
     const Revision middle = earlier + (later - earlier) / 2;
     KEEL_ASSIGN_OR_RETURN(const std::optional<RevisionOrigin> origin, view.OriginOf(middle));
-    if (origin.has_value() && origin->time_ms > time_ms) {
+    if (origin.has_value() && !span.Includes(middle, origin->time_ms, time_ms)) {
       later = middle;
     } else {
       earlier = middle;
@@ -231,9 +232,9 @@ Result<Revision> FindRevisionAt(const ReadView& view, Revision oldest, uint64_t 
 }
 
 Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& extent,
-                                 uint64_t time_ms) {
+                                 uint64_t time_ms, const TimeSpan<Revision>& span) {
   const Revision oldest = std::max(extent.start.revision, extent.queued);
-  KEEL_ASSIGN_OR_RETURN(const Revision recent, FindRevisionAt(view, oldest, time_ms));
+  KEEL_ASSIGN_OR_RETURN(const Revision recent, FindRevisionAt(view, oldest, time_ms, span));
   if (!recent.IsNone()) return ReadStateAt(view, recent);
   if (extent.queue == 0) return HistoryStart();
   const auto iterator = view.Iterate(/*fill_cache=*/false);
@@ -241,7 +242,7 @@ Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& exte
   for (Revision later = extent.queued.Next(); later > earlier.revision.Next();) {
     const Revision middle = earlier.revision + (later - earlier.revision) / 2;
     KeptIterator records(iterator.get(), {extent.queue, middle});
-    if (records.Next() && records.origin().time_ms <= time_ms) {
+    if (records.Next() && span.Includes(records.revision(), records.origin().time_ms, time_ms)) {
       earlier = {records.revision(), records.origin().time_ms};
     } else {
       later = middle;
@@ -249,7 +250,8 @@ Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& exte
     KEEL_RETURN_IF_ERROR(records.status());
   }
   const bool is_known = earlier.time_ms != 0 || earlier.revision == Revision(1);
-  return is_known && earlier.time_ms <= time_ms ? earlier : HistoryStart();
+  return is_known && span.Includes(earlier.revision, earlier.time_ms, time_ms) ? earlier
+                                                                               : HistoryStart();
 }
 
 }  // namespace keel::kv

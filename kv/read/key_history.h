@@ -111,11 +111,12 @@ class ChangePageReader {
 
 // Returns the newest revision from `oldest` on that was made at or before the time; revision 1 for
 // a time before the first write. Returns none if the view's records of times do not tell.
+// The span comes from TimeJumps::Find.
 [[nodiscard]] Result<Revision> FindRevisionAt(const ReadView& view, Revision oldest,
-                                              uint64_t time_ms);
+                                              uint64_t time_ms, const TimeSpan<Revision>& span);
 // The same within an extent, with the revision's time. Among queued changes it finds the newest one
 // that was made by then.
 [[nodiscard]] Result<HistoryStart> FindStateAt(const ReadView& view, const HistoryExtent& extent,
-                                               uint64_t time_ms);
+                                               uint64_t time_ms, const TimeSpan<Revision>& span);
 
 }  // namespace keel::kv

@@ -17,6 +17,7 @@
 #include "kv/engine/engine.h"
 #include "kv/index/key_source.h"
 #include "kv/index/layout.h"
+#include "kv/index/log_time.h"
 #include "kv/index/revision_times.h"
 
 namespace keel::kv {
@@ -32,7 +33,8 @@ class ReadView final : public KeySource {
     EngineSnapshotPtr snapshot;
     Index applied;
     Term applied_term;
-    uint64_t log_time_ms = 0;
+    LogClock clock;
+    std::shared_ptr<const TimeJumps> time_jumps;
     Revision revision;
     Revision compacted;
     Revision schemas_changed;
@@ -50,8 +52,8 @@ class ReadView final : public KeySource {
 
   [[nodiscard]] Index applied() const { return options_.applied; }
   [[nodiscard]] Term applied_term() const { return options_.applied_term; }
-  // Returns the log time of that entry.
-  [[nodiscard]] uint64_t log_time_ms() const { return options_.log_time_ms; }
+  [[nodiscard]] const LogClock& clock() const { return options_.clock; }
+  [[nodiscard]] const TimeJumps& time_jumps() const { return *options_.time_jumps; }
   [[nodiscard]] Revision revision() const override { return options_.revision; }
   [[nodiscard]] Revision compacted() const { return options_.compacted; }
   [[nodiscard]] Fence fence() const { return options_.fence; }

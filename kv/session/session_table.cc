@@ -40,10 +40,10 @@ void SessionTable::AddAnswer(Session* session, uint64_t sequence, std::string by
 void SessionTable::Touch(SessionId id, Session* session, const Scope& scope) {
   for (ByUse* order : {&by_use_, &session->user->second.by_use}) {
     auto place = order->extract({session->used_ms, id});
-    place.value().first = scope.log_time_ms;
+    place.value().first = scope.elapsed_ms;
     order->insert(order->end(), std::move(place));
   }
-  session->used_ms = scope.log_time_ms;
+  session->used_ms = scope.elapsed_ms;
   std::string value;
   AppendVarint64(&value, session->used_ms);
   AppendVarint64(&value, session->lowest);
@@ -56,7 +56,7 @@ bool SessionTable::MakeRoomFor(const std::string& user, const Scope& scope) {
     const auto largest = std::ranges::max_element(
         users_, {}, [](const auto& entry) { return entry.second.size_bytes; });
     const auto [used_ms, id] = *largest->second.by_use.begin();
-    if (largest->first == user && used_ms + limits_.idle_min_ms >= scope.log_time_ms) return false;
+    if (largest->first == user && used_ms + limits_.idle_min_ms >= scope.elapsed_ms) return false;
     Drop(sessions_.find(id), scope);
   }
   return true;
@@ -65,7 +65,7 @@ bool SessionTable::MakeRoomFor(const std::string& user, const Scope& scope) {
 KvError SessionTable::Open(SessionId id, const std::string& user, const Scope& scope) {
   if (sessions_.contains(id)) return KvError::kSessionWrongUser;
   if (!MakeRoomFor(user, scope)) return KvError::kTooManySessions;
-  Touch(id, Add(id, user, scope.log_time_ms), scope);
+  Touch(id, Add(id, user, scope.elapsed_ms), scope);
   return KvError::kNone;
 }
 
@@ -102,7 +102,7 @@ KvError SessionTable::Close(SessionId id, const std::string& user, const Scope& 
 void SessionTable::Expire(const Scope& scope) {
   for (int i = 0; i < kExpiredPerCommandMax && !by_use_.empty(); ++i) {
     const auto [used_ms, id] = *by_use_.begin();
-    if (used_ms + limits_.idle_max_ms >= scope.log_time_ms) return;
+    if (used_ms + limits_.idle_max_ms >= scope.elapsed_ms) return;
     Drop(sessions_.find(id), scope);
   }
 }

@@ -3,7 +3,7 @@
 // A client opens a session through the log, and the session is bound to its user. Each command has
 // a sequence number and the lowest number whose outcome the client still needs; older outcomes are
 // deleted. If a command arrives again, the client gets the stored outcome. A session that was
-// unused for `idle_max_ms` of log time is deleted, and its commands are then refused and never
+// unused for `idle_max_ms` of elapsed time is deleted, and its commands are then refused and never
 // applied.
 //
 // The whole table is in memory and also in the engine, so its size is limited. When it is full, the
@@ -48,7 +48,7 @@ class SessionTable {
 
   struct Scope {
     WriteBatch* batch = nullptr;
-    uint64_t log_time_ms = 0;
+    uint64_t elapsed_ms = 0;
   };
 
   [[nodiscard]] KvError Open(SessionId id, const std::string& user, const Scope& scope);

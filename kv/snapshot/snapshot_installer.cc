@@ -129,6 +129,10 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   }
   state.applied = options.applied;
   state.applied_term = options.applied_term;
+  state.clock.term = Term();
+  KEEL_ASSIGN_OR_RETURN(TimeJumps jumps, TimeJumps::Load(engine));
+  jumps.ClearIndexes();
+  jumps.Save(&batch);
   state.chain_hash = 0;
   state.archive_owner = 0;
   if (!KEEL_MUTANT(kRestoreRevision51)) {

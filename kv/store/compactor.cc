@@ -39,11 +39,12 @@ Result<StoreState> ReadStoreState(Engine* engine) {
 
 // `oldest` is at the origin of the queue's oldest revision.
 bool IsCovered(const KeepRule& rule, const KeptQueue& queue, const KeptIterator& oldest,
-               uint64_t now_ms) {
+               uint64_t elapsed_ms) {
   if (oldest.revision() <= rule.since.revision) return false;
   // Revisions from a snapshot of etcd have no time, and count as old.
-  const uint64_t time_ms = oldest.origin().time_ms;
-  return queue.revisions <= rule.versions || now_ms - std::min(time_ms, now_ms) < rule.for_ms;
+  const RevisionOrigin& origin = oldest.origin();
+  return queue.revisions <= rule.versions ||
+         (origin.time_ms != 0 && elapsed_ms - origin.elapsed_ms < rule.for_ms);
 }
 
 }  // namespace
@@ -137,7 +138,7 @@ Status Compactor::TrimQueue(uint64_t id, const KeepRule* rule, Work* work) const
       ++work->records;
     } else if (work->records > work->records_max ||
                (rule != nullptr &&
-                (is_readable || IsCovered(*rule, queue, records, state.log_time_ms)))) {
+                (is_readable || IsCovered(*rule, queue, records, state.clock.elapsed_ms)))) {
       break;
     } else {
       queue.removed = {records.revision(), records.origin().time_ms};

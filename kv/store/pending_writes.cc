@@ -253,7 +253,7 @@ void PendingWrites::EndCommand() {
   if (!changed()) return;
   parts_.state->revision = parts_.state->revision.Next();
   static const Origin nobody;
-  times_.Add(parts_.state->log_time_ms, source_.sender != nullptr ? *source_.sender : nobody);
+  times_.Add(parts_.state->clock, source_.sender != nullptr ? *source_.sender : nobody);
   sub_ = 0;
 }
 

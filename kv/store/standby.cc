@@ -60,6 +60,14 @@ Status Standby::Load() {
   return reader.AtEnd() ? Status() : UndecodableRecord(NameKey());
 }
 
+// With two senders, an update may be older than the previous one. But a time far in the future came
+// from a wrong clock, and must not make all later updates seem old.
+bool Standby::IsOutdated(const SourceUpdate& update) const {
+  const uint64_t now_ms = std::max(parts_.store->clock.time_ms, update.complete_at_ms);
+  return state_.has_value() && update.complete_at_ms < state_->complete_at_ms &&
+         state_->complete_at_ms <= now_ms + kCallerSkewMsMax;
+}
+
 Status Standby::SaveState(const SourceUpdate& update) {
   const StandbyState old = state_.value_or(StandbyState());
   state_ = {
@@ -67,7 +75,7 @@ Status Standby::SaveState(const SourceUpdate& update) {
       .is_loading = update.is_loading,
       .compacted = std::max(old.compacted, update.compacted),
       .source_revision = std::max({old.source_revision, update.source_revision, update.through}),
-      .complete_at_ms = std::max(old.complete_at_ms, update.complete_at_ms)};
+      .complete_at_ms = IsOutdated(update) ? old.complete_at_ms : update.complete_at_ms};
   std::string record;
   for (const uint64_t number :
        {state_->source_id, uint64_t{state_->is_loading}, state_->compacted.value(),
@@ -124,9 +132,7 @@ Result<KvError> Standby::Copy(const CopyOp& op, LeaseApplier leases, bool is_ful
   if (const KvError bad = CheckPosition(*update, is_full); bad != KvError::kNone) return bad;
   KEEL_ASSIGN_OR_RETURN(const bool continues, ContinuesHistory(*update));
   if (!continues) return KvError::kUpdateDoesNotFit;
-  // With two senders, an update may be older than the previous one.
-  if (state_.has_value() && update->complete_at_ms < state_->complete_at_ms)
-    update->has_all_leases = false;
+  if (IsOutdated(*update)) update->has_all_leases = false;
   if (update->auth.revision >= (*parts_.auth)->revision()) {
     std::optional<AuthState> auth = (*parts_.auth)->MakeSuccessor(update->auth);
     if (!auth.has_value()) return KvError::kInvalidAuthManagement;

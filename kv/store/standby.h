@@ -47,6 +47,7 @@ class Standby {
   // Returns nothing in an ordinary cluster.
   [[nodiscard]] const std::optional<StandbyState>& state() const { return state_; }
   // Returns whether the store has never had keys, and has no leases or users.
+  [[nodiscard]] bool IsOutdated(const SourceUpdate& update) const;
   [[nodiscard]] bool IsStoreNew() const;
 
   // Before Copy or Promote, the caller must write the batch's earlier changes to the engine.

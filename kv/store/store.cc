@@ -113,6 +113,8 @@ Status Store::Load() {
   auto auth = std::make_shared<AuthState>();
   KEEL_RETURN_IF_ERROR(auth->Load(options_.engine, state_));
   auth_ = std::move(auth);
+  KEEL_ASSIGN_OR_RETURN(TimeJumps jumps, TimeJumps::Load(options_.engine));
+  time_jumps_ = std::make_shared<TimeJumps>(std::move(jumps));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
   KEEL_RETURN_IF_ERROR(standby_.Load());
   KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine));
@@ -136,7 +138,8 @@ ReadView Store::MakeView() const {
        .snapshot = options_.engine->Snapshot(),
        .applied = state_.applied,
        .applied_term = state_.applied_term,
-       .log_time_ms = state_.log_time_ms,
+       .clock = state_.clock,
+       .time_jumps = time_jumps_,
        .revision = state_.revision,
        .compacted = state_.compacted,
        .schemas_changed = schemas_changed_,
@@ -185,7 +188,7 @@ Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
 }
 
 SessionTable::Scope Store::SessionScope() {
-  return {.batch = &pending_.batch(), .log_time_ms = state_.log_time_ms};
+  return {.batch = &pending_.batch(), .elapsed_ms = state_.clock.elapsed_ms};
 }
 
 Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* outcomes) {
@@ -224,7 +227,7 @@ Status Store::ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes) {
   if ((needs_engine && !pending_.empty()) || pending_.is_full()) {
     KEEL_RETURN_IF_ERROR(Flush());
   }
-  state_.log_time_ms = std::max(state_.log_time_ms, entry.stamped_ms);
+  if (is_command) AdvanceClock(entry);
   pending_.effects().clear();
   Outcome outcome;
   if (is_command) {
@@ -239,6 +242,17 @@ Status Store::ApplyOne(const LogEntry& entry, std::vector<Outcome>* outcomes) {
   UpdateChainHash(entry, outcome);
   outcomes->push_back(std::move(outcome));
   return Status::Ok();
+}
+
+void Store::AdvanceClock(const LogEntry& entry) {
+  auto found = state_.clock.Advance({entry.term, entry.stamped_ms, entry.monotonic_ms});
+  if (!found.has_value()) return;
+  found->index = state_.applied;
+  found->revision = state_.revision;
+  auto changed = std::make_shared<TimeJumps>(*time_jumps_);
+  changed->Add(*found);
+  changed->Save(&pending_.batch());
+  time_jumps_ = std::move(changed);
 }
 
 Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& command) {
@@ -343,8 +357,6 @@ Result<Outcome> Store::Promote(const PromoteOp& op) {
   return Outcome();
 }
 
-// Deadlines use the entry's own time. The log time never goes back, so after a day with wrong
-// clocks no key might expire for years.
 Result<Outcome> Store::ExpireKeys(uint64_t now_ms) {
   if (KEEL_MUTANT(kKeyExpiresEarly133)) now_ms += 2'000;
   KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> due, pending_.deadlines().TakeDue(now_ms));

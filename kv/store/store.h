@@ -49,8 +49,9 @@ struct LogEntry {
   Kind kind = Kind::kCommand;
   Index index;
   Term term;
-  uint64_t stamped_ms =
-      0;  // the cluster's time, from the leader; log time is the greatest one so far
+  // The cluster's time and the leader's monotonic clock; see kv/index/log_time.h.
+  uint64_t stamped_ms = 0;
+  uint64_t monotonic_ms = 0;
   std::string_view payload;
   LogPlace place;  // of the payload; without one, large values are copied
   // If no client waits for the outcome on this member, it is complete only if a session stores it.
@@ -142,6 +143,7 @@ class Store {
   [[nodiscard]] Result<Outcome> ExpireKeys(uint64_t now_ms);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
+  void AdvanceClock(const LogEntry& entry);
   void MarkArchived(const ArchiveMarkOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
   Status Flush();
@@ -160,7 +162,8 @@ class Store {
   const std::shared_ptr<KeyBlocks> blocks_;
   LeaseTable leases_;
   SessionTable sessions_;
-  std::shared_ptr<const AuthState> auth_;  // replaced by each change; views keep theirs
+  std::shared_ptr<const AuthState> auth_;        // replaced by each change; views keep theirs
+  std::shared_ptr<const TimeJumps> time_jumps_;  // likewise
   Alarms alarms_;
   std::string membership_;
   Index archived_;

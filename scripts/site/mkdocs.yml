@@ -90,6 +90,7 @@ nav:
       - Architecture: docs/design/architecture.md
       - The Raft core: raft/README.md
       - Failover: docs/design/failover.md
+      - Time: docs/design/time.md
       - Network: docs/design/net.md
       - Releases and services: docs/design/config_and_services.md
       - Values: docs/design/values.md

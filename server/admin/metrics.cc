@@ -358,8 +358,7 @@ void Metrics::AddFromCore(Page* page) const {
 void Metrics::AddClocks(const raft::Config& config, Page* page) const {
   const uint64_t time_ms = environment_.node->TimeMs();
   for (const raft::Member& member : config.members()) {
-    std::optional<uint64_t> wall_ms =
-        environment_.node->cluster_clock().WallMsOf(member.id, environment_.clock->MonotonicMs());
+    std::optional<uint64_t> wall_ms = environment_.node->cluster_clock().WallMsOf(member.id);
     if (member.id == environment_.node->core().id()) wall_ms = environment_.clock->WallMs();
     if (!wall_ms.has_value()) continue;
     page->Add({"keel_clock_offset_seconds",
@@ -386,6 +385,14 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
             Of(state.live_bytes));
   page->Add({"etcd_debugging_mvcc_keys_total", "Number of live keys."}, Of(state.live_keys));
   page->Add({"keel_expiring_keys", "Number of live keys with a TTL."}, Of(state.expiring_keys));
+  const auto view = machine.view();
+  const kv::TimeBreak* const jump = view->time_jumps().NewestJump();
+  page->Add({"keel_cluster_time_seconds", "The time that this member would stamp on a write now."},
+            Of(environment_.node->TimeMs()) / 1'000);
+  page->Add({"keel_clock_jump_seconds", "Size of the last jump of the cluster's time; 0 if none."},
+            jump == nullptr ? 0 : static_cast<double>(jump->SizeMs()) / 1'000);
+  page->Add({"keel_clock_jump_time_seconds", "The cluster's time after its last jump; 0 if none."},
+            jump == nullptr ? 0 : Of(jump->after_ms) / 1'000);
   if (environment_.node->holds_state()) AddRevisions(state, page);
   page->Add({"etcd_debugging_lease_leases", "Number of active leases."},
             Of(machine.store().leases().leases().size()));

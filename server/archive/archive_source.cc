@@ -18,7 +18,8 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           .marked = status.archived,
           .owner = view->archive_owner(),
           .is_idle = status.last == view->applied(),
-          .time_ms = node_->TimeMs()};
+          .time_ms = node_->TimeMs(),
+          .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()}};
 }
 
 void NodeArchiveSource::Read(const Piece& piece, OnceCallback<std::vector<raft::Entry>> done) {
@@ -35,7 +36,7 @@ void NodeArchiveSource::ReadState(OnceCallback<State> done) {
         .index = KEEL_MUTANT(kArchiveBaseAhead) ? view->applied().Next() : view->applied(),
         .term = view->applied_term(),
         .revision = view->revision(),
-        .time_ms = view->log_time_ms()};
+        .time_ms = view->clock().time_ms};
     std::move(done)({.view = std::move(view), .place = place});
   });
 }

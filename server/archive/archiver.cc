@@ -208,7 +208,7 @@ std::vector<backup::ArchivedEntry> Archiver::SelectEntries(const std::vector<raf
     if (entry.kind == raft::EntryKind::kCommand) {
       envelope = node::DecodeEnvelope(entry.payload.view());
     }
-    if (envelope.has_value()) time_ms = std::max(time_ms, envelope->stamped_ms);
+    if (envelope.has_value()) time_ms = kv::NextLogTime(time_ms, envelope->stamped_ms);
     *has_content = *has_content || HasContent(entry, envelope);
     taken.push_back({.kind = static_cast<uint8_t>(entry.kind),
                      .term = entry.term,
@@ -253,7 +253,7 @@ Status Archiver::StoreSegment(const ArchiveSource::SourceStatus& source_status,
   ++counts_.segments;
   counts_.bytes += sealed.bytes.size();
   counts_.shipped = counts_.covered = at_->index;
-  counts_.restorable_ms = std::max(counts_.restorable_ms, at_->time_ms);
+  counts_.restorable_ms = kv::NextLogTime(counts_.restorable_ms, at_->time_ms);
   return {};
 }
 
@@ -280,7 +280,8 @@ void Archiver::PutTip(const ArchiveSource::SourceStatus& source_status) {
   const uint64_t time_ms = is_idle ? source_status.time_ms : 0;
   const backup::Tip tip{.cluster_id = options_.cluster_id,
                         .at = *at_,
-                        .whole_until_ms = time_ms - std::min(time_ms, options_.tip_margin_ms)};
+                        .whole_until_ms = time_ms - std::min(time_ms, options_.tip_margin_ms),
+                        .times = source_status.times};
   const std::string name = backup::TipName(at_->index, NewStamp());
   if (!CheckStep(environment_.store->Put(name, backup::EncodeTip(tip)), "tip")) return;
   CountObject();

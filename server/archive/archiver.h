@@ -27,6 +27,7 @@
 
 #include "backup/archive/base_writer.h"
 #include "backup/archive/merger.h"
+#include "backup/archive/position_record.h"
 #include "backup/archive/segment.h"
 #include "backup/store/object_store.h"
 #include "base/clock.h"
@@ -60,6 +61,7 @@ class ArchiveSource {
     uint64_t owner = 0;    // see backup/archive/ownership.h; 0: the log has none yet
     bool is_idle = false;  // no proposals are running
     uint64_t time_ms = 0;  // the timestamp that a new entry would get now
+    backup::TimeRecord times = {};
   };
   [[nodiscard]] virtual SourceStatus Poll() = 0;
   // Reads entries from `first` on: at least one, and more up to the size limit. The callback may

@@ -1,72 +1,104 @@
 #include "server/node/cluster_clock.h"
 
 #include <algorithm>
+#include <functional>
 #include <vector>
+
+#include "base/mutant.h"
 
 namespace keel::node {
 
 namespace {
 
 constexpr uint64_t kClocksCloseMs = 500;
-constexpr uint64_t kOwnClockTrustedMs = 10'000;
-// The two clocks of a member are not read at exactly the same moment.
-constexpr uint64_t kClockJumpMsMin = 100;
-
-uint64_t DistanceMs(uint64_t one_ms, uint64_t other_ms) {
-  return std::max(one_ms, other_ms) - std::min(one_ms, other_ms);
-}
 
 }  // namespace
 
-void ClusterClock::Note(NodeId peer, uint64_t wall_ms, uint64_t monotonic_ms) {
-  heard_[peer] = {.wall_ms = wall_ms, .at_ms = monotonic_ms};
+ClockReport ClusterClock::ReportFor(NodeId peer) const {
+  ClockReport report{.wall_ms = options_.clock->WallMs(),
+                     .monotonic_ms = options_.clock->MonotonicMs()};
+  if (agreed_offset_ms_.has_value()) report.agreed_ms = report.monotonic_ms + *agreed_offset_ms_;
+  if (const auto found = heard_.find(peer); found != heard_.end()) {
+    report.echo_ms = found->second.report.monotonic_ms;
+  }
+  return report;
 }
 
-std::optional<uint64_t> ClusterClock::WallMsOf(NodeId peer, uint64_t monotonic_ms) const {
+void ClusterClock::OnReport(NodeId peer, const ClockReport& report) {
+  const uint64_t now_ms = options_.clock->MonotonicMs();
+  heard_[peer] = {.report = report, .at_ms = now_ms};
+  if (!agreed_offset_ms_.has_value() && report.agreed_ms != 0) {
+    agreed_offset_ms_ = report.agreed_ms - now_ms;
+  }
+}
+
+ClusterClock::Bounds ClusterClock::Heard::BoundsOf(uint64_t sent_ms, uint64_t monotonic_ms) const {
+  // An echo from the future belongs to an earlier start of this machine.
+  const bool has_echo = report.echo_ms != 0 && report.echo_ms <= at_ms;
+  return {.earliest_ms = sent_ms + (monotonic_ms - at_ms),
+          .latest_ms = has_echo ? sent_ms + (monotonic_ms - report.echo_ms) : UINT64_MAX};
+}
+
+const ClusterClock::Heard* ClusterClock::FindRecent(NodeId peer, uint64_t monotonic_ms) const {
   const auto found = heard_.find(peer);
-  if (found == heard_.end()) return std::nullopt;
-  const uint64_t age_ms = monotonic_ms - found->second.at_ms;
-  if (age_ms > options_.silence_ms_max) return std::nullopt;
-  return found->second.wall_ms + age_ms;
+  if (found == heard_.end()) return nullptr;
+  // Without an agreed time, an old report is better than this member's clock alone.
+  const bool is_old = monotonic_ms - found->second.at_ms > options_.silence_ms_max;
+  return is_old && agreed_offset_ms_.has_value() ? nullptr : &found->second;
 }
 
-void ClusterClock::CheckOwnClock(const raft::Config& config, const Now& now) {
-  size_t voters = 1;
-  size_t agreeing = 1;
+std::optional<uint64_t> ClusterClock::WallMsOf(NodeId peer) const {
+  const uint64_t now_ms = options_.clock->MonotonicMs();
+  const Heard* const heard = FindRecent(peer, now_ms);
+  if (heard == nullptr) return std::nullopt;
+  return heard->BoundsOf(heard->report.wall_ms, now_ms).earliest_ms;
+}
+
+std::optional<ClusterClock::Bounds> ClusterClock::MajorityBounds(const raft::Config& config,
+                                                                 const ClockReport& own) const {
+  std::vector<Bounds> clocks;
+  clocks.reserve(config.members().size());
+  size_t voters = 0;
   for (const raft::Member& member : config.members()) {
-    if (member.id == options_.self || !config.IsVoter(member.id)) continue;
+    if (!config.IsVoter(member.id)) continue;
     ++voters;
-    const std::optional<uint64_t> wall_ms = WallMsOf(member.id, now.monotonic_ms);
-    if (wall_ms.has_value() && DistanceMs(*wall_ms, now.wall_ms) <= kClocksCloseMs) ++agreeing;
+    if (member.id == options_.self) {
+      clocks.push_back({own.wall_ms, own.wall_ms});
+    } else if (const Heard* const heard = FindRecent(member.id, own.monotonic_ms)) {
+      clocks.push_back(heard->BoundsOf(heard->report.wall_ms, own.monotonic_ms));
+    }
   }
-  // A clock that is alone has proved nothing to the voters that may join it.
-  if (agreeing > 1 && agreeing > voters / 2) agreed_ = now;
+  const size_t majority = voters / 2 + 1;
+  if (clocks.size() < majority) return std::nullopt;
+  // Any two majorities share a clock, so the bounds cannot cross.
+  std::ranges::sort(clocks, std::greater(), &Bounds::earliest_ms);
+  const uint64_t earliest_ms = clocks[majority - 1].earliest_ms;
+  std::ranges::sort(clocks, std::less(), &Bounds::latest_ms);
+  return Bounds{earliest_ms, clocks[majority - 1].latest_ms};
 }
 
-bool ClusterClock::IsOwnClockTrusted(const Now& now) const {
-  if (!agreed_.has_value()) return false;
-  const uint64_t age_ms = now.monotonic_ms - agreed_->monotonic_ms;
-  return age_ms <= kOwnClockTrustedMs &&
-         DistanceMs(now.wall_ms, agreed_->wall_ms + age_ms) < kClockJumpMsMin;
-}
+ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) {
+  const ClockReport own = ReportFor(options_.self);
+  const Now by_own_clock{.cluster_ms = own.wall_ms, .monotonic_ms = own.monotonic_ms};
+  const Heard* const from_leader = FindRecent(leader, own.monotonic_ms);
+  const std::optional<Bounds> bounds =
+      from_leader != nullptr && from_leader->report.agreed_ms != 0
+          ? from_leader->BoundsOf(from_leader->report.agreed_ms, own.monotonic_ms)
+          : MajorityBounds(config, own);
+  if (KEEL_MUTANT(kLeaderClockAlone)) return by_own_clock;
+  if (KEEL_MUTANT(kOwnClockAfterPause) && !bounds.has_value()) return by_own_clock;
+  // Such a member stamps no entries, because a leader has heard the voters that elected it.
+  if (!bounds.has_value() && !agreed_offset_ms_.has_value()) return by_own_clock;
 
-uint64_t ClusterClock::TimeMs(const raft::Config& config, const Now& now) const {
-  std::vector<uint64_t> walls_ms{now.wall_ms};
-  size_t voters = 1;
-  for (const raft::Member& member : config.members()) {
-    if (member.id == options_.self || !config.IsVoter(member.id)) continue;
-    ++voters;
-    const std::optional<uint64_t> wall_ms = WallMsOf(member.id, now.monotonic_ms);
-    if (wall_ms.has_value()) walls_ms.push_back(*wall_ms);
+  uint64_t agreed_ms = agreed_offset_ms_.has_value() ? own.agreed_ms : options_.log_time_ms;
+  if (bounds.has_value()) {
+    agreed_ms = std::min(std::max(agreed_ms, bounds->earliest_ms), bounds->latest_ms);
   }
-  std::sort(walls_ms.begin(), walls_ms.end());
-  const size_t silent = voters - walls_ms.size();
-  const size_t median = (voters - 1) / 2;
-  const uint64_t median_ms = walls_ms[median - std::min(median, silent)];
-  // The other clocks seem slow by the delay of their messages. With their time, a write could be
-  // stamped before it was sent. So the leader's own clock is used while it is close to them.
-  if (DistanceMs(now.wall_ms, median_ms) <= kClocksCloseMs) return now.wall_ms;
-  return IsOwnClockTrusted(now) ? std::max(now.wall_ms, median_ms) : median_ms;
+  agreed_offset_ms_ = agreed_ms - own.monotonic_ms;
+  // The agreed time may be slow by the delay of a message, so a write could be stamped before it
+  // was sent. That is why this member's own clock is used while it is close.
+  const uint64_t distance_ms = std::max(agreed_ms, own.wall_ms) - std::min(agreed_ms, own.wall_ms);
+  return distance_ms <= kClocksCloseMs ? by_own_clock : Now{agreed_ms, own.monotonic_ms};
 }
 
 }  // namespace keel::node

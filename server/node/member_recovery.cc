@@ -72,6 +72,8 @@ Status MemberRecovery::Run() {
   KEEL_RETURN_IF_ERROR(RestoreVoided());
   member_->cluster_id = files_->record().cluster_id;
   member_->log_bytes = recovered_.report.bytes;
+  member_->log_time_ms =
+      reader_->last_stamped_ms().value_or(member_->machine->view()->clock().time_ms);
   member_->configs = reader_->configs();
   // Even after a clean stop, a repair or an operator may have removed a part of the state.
   KEEL_ASSIGN_OR_RETURN(const std::optional<Index> shown, files_->TakeStopMark());

@@ -33,6 +33,7 @@ struct RecoveredMember {
   std::unique_ptr<StateMachine> machine;
   WalWriter::Files log;
   uint64_t log_bytes = 0;
+  uint64_t log_time_ms = 0;  // of the last command
   raft::InitialState core = raft::InitialState();
   std::map<Index, raft::Entry> configs;  // the config entries in the log
   VoidedEntries voided;

@@ -174,8 +174,8 @@ void Node::Dispatch(NodeId from, PeerMessage* message) {
 }
 
 void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
-  if (wrapped->wall_ms != 0) {
-    cluster_clock_.Note(from, wrapped->wall_ms, NowMs());
+  if (wrapped->clock.wall_ms != 0) {
+    cluster_clock_.OnReport(from, wrapped->clock);
     members_.SetVersionMax(from, wrapped->version_max);
   }
   raft::Message& message = wrapped->message;
@@ -362,10 +362,9 @@ void Node::PublishStatus() {
 
 // ---- time ----
 
-uint64_t Node::ClusterTimeMs() const {
-  const uint64_t wall_ms = environment_.clock->WallMs();
-  if (KEEL_MUTANT(kLeaderClockAlone)) return wall_ms;
-  return cluster_clock_.TimeMs(core_.config(), {.monotonic_ms = NowMs(), .wall_ms = wall_ms});
+kv::TimeStamp Node::MakeTimeStamp() {
+  const ClusterClock::Now now = cluster_clock_.Read(core_.config(), core_.leader());
+  return {.term = core_.term(), .time_ms = now.cluster_ms, .monotonic_ms = now.monotonic_ms};
 }
 
 void Node::SchedulePeriodicTasks() {
@@ -390,11 +389,9 @@ void Node::RunPeriodicTasks() {
   maintenance_.Advance();
   maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
-  cluster_clock_.CheckOwnClock(core_.config(),
-                               {.monotonic_ms = NowMs(), .wall_ms = environment_.clock->WallMs()});
-  const uint64_t cluster_ms = ClusterTimeMs();
-  status_.SetTimeOffset(cluster_ms - environment_.clock->MonotonicMs());
-  expiry_.RunPeriodicTasks({.monotonic_ms = now_ms, .cluster_ms = cluster_ms});
+  const kv::TimeStamp stamp = MakeTimeStamp();
+  status_.SetTimeOffset(stamp.time_ms - stamp.monotonic_ms);
+  expiry_.RunPeriodicTasks(stamp);
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
   if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
   MaybeFinishStop();

@@ -224,7 +224,7 @@ class Node final : public TransportSink {
 
   // ---- time ----
   [[nodiscard]] uint64_t NowMs() const { return steps_.NowMs(); }
-  [[nodiscard]] uint64_t ClusterTimeMs() const;
+  [[nodiscard]] kv::TimeStamp MakeTimeStamp();
   void SchedulePeriodicTasks();
   void RunPeriodicTasks();
   void RefuseWaitingRequests();

@@ -95,9 +95,10 @@ Node::Node(Environment environment, RecoveredMember member)
                      .on_damaged = environment_.on_value_damaged,
                      .on_repaired = environment_.on_value_repaired,
                      .on_failed = FailureHandler()}),
-      cluster_clock_(
-          {.self = options_.raft.id,
-           .silence_ms_max = kClockElectionTimeouts * options_.raft.election_timeout_ms}),
+      cluster_clock_({.self = options_.raft.id,
+                      .clock = environment_.clock,
+                      .silence_ms_max = kClockElectionTimeouts * options_.raft.election_timeout_ms,
+                      .log_time_ms = member.log_time_ms}),
       shutdown_({.timeout_ms = options_.stop_timeout_ms,
                  .linger_ms = kLingerHeartbeats * options_.raft.heartbeat_ms}) {}
 
@@ -126,7 +127,7 @@ ApplyLoop::Options Node::ApplyOptions() {
 
 Outbox::Options Node::OutboxOptions() {
   return {.transport = environment_.transport,
-          .clock = environment_.clock,
+          .clock = &cluster_clock_,
           .voided = &voided_,
           .version_max = options_.release.version_max,
           .on_persisted = [this](raft::PersistId id) {
@@ -160,7 +161,7 @@ ProposalRouter::Options Node::ProposalOptions() {
           .core = &core_,
           .transport = environment_.transport,
           .cluster_version = cluster_version,
-          .cluster_time_ms = [this] { return ClusterTimeMs(); }};
+          .stamp = [this] { return MakeTimeStamp(); }};
 }
 
 LeaseRouter::Options Node::LeaseOptions() {
@@ -190,8 +191,7 @@ KeyExpiry::Options Node::ExpiryOptions() {
              .leader_term = leadership_.term,
              .done = std::move(done)});
   };
-  return {.next_expiry_ms =
-              [this] { return leadership_.is_own ? view()->next_expiry_ms() : std::nullopt; },
+  return {.leader_view = [this] { return leadership_.is_own ? view() : nullptr; },
           .propose = propose};
 }
 

@@ -9,7 +9,7 @@ void Outbox::Send(raft::Message message) {
   CoreMessage core{.message = std::move(message)};
   // Other messages may wait in a queue, so their clock would be old when they arrive.
   if (raft::IsUrgent(core.message)) {
-    core.wall_ms = options_.clock->WallMs();
+    core.clock = options_.clock->ReportFor(to);
     core.version_max = options_.version_max;
   }
   if (CarriesVoided(core.message)) core.voided = options_.voided->list();

@@ -1,7 +1,7 @@
 // Sends the messages of the Raft core to the other members.
 //
 // A message that confirms durability waits here until its write is on disk. The outbox also adds
-// what the nodes tell each other along with the core's messages: the wall clock, the newest
+// what the nodes tell each other along with the core's messages: the clocks, the newest
 // supported cluster version, and the voided entries. The node owns it, and it belongs to the node
 // role.
 #pragma once
@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "base/clock.h"
 #include "raft/io.h"
 #include "server/node/apply/voided_entries.h"
+#include "server/node/cluster_clock.h"
 #include "server/node/messages/transport.h"
 
 namespace keel::node {
@@ -23,7 +23,7 @@ class Outbox {
  public:
   struct Options {
     Transport* transport = nullptr;
-    const Clock* clock = nullptr;
+    const ClusterClock* clock = nullptr;
     const VoidedEntries* voided = nullptr;
     uint32_t version_max = 0;
     // For observers: called with each durable write before the messages that waited for it are

@@ -125,7 +125,7 @@ Result<bool> ArchiveFollower::Advance(Revision needed) {
   KEEL_RETURN_IF_ERROR(segment.status());
   KEEL_ASSIGN_OR_RETURN(const auto entries, backup::Follow(*std::move(segment), &position_));
   KEEL_RETURN_IF_ERROR(ApplyArchived(entries, machine_.get()));
-  complete_at_ms_ = std::max(complete_at_ms_, position_.at.time_ms);
+  complete_at_ms_ = kv::NextLogTime(complete_at_ms_, position_.at.time_ms);
   return true;
 }
 

@@ -31,6 +31,7 @@ class ArchiveFollower {
   // Returns OUT_OF_RANGE if the archive has lost those changes.
   [[nodiscard]] Result<bool> Advance(Revision needed);
 
+  [[nodiscard]] backup::ObjectStore* archive() const { return archive_.get(); }
   [[nodiscard]] bool is_open() const { return machine_ != nullptr; }
   // These require an Advance that has succeeded.
   [[nodiscard]] const kv::Store& store() const;

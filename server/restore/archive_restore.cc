@@ -41,6 +41,15 @@ class Restoration {
 
   Result<RestoredPoint> Run() {
     KEEL_ASSIGN_OR_RETURN(catalogue_, backup::ListCatalogue(store_));
+    if (target_.kind == Target::Kind::kTime) {
+      const TimeSearch search{.source = {.store = store_, .key = member_.key},
+                              .catalogue = &catalogue_,
+                              .clock = member_.clock,
+                              .on_progress = [this] {
+                                return member_.on_progress ? member_.on_progress({}) : Status();
+                              }};
+      KEEL_ASSIGN_OR_RETURN(target_, FindTimeTarget(target_.time_ms, search));
+    }
     KEEL_ASSIGN_OR_RETURN(const auto bases, BasesBefore(target_, catalogue_));
     // No entries follow an old base, so it is the target.
     if (catalogue_.BaseAt(bases.front().index) == nullptr) {
@@ -115,7 +124,8 @@ class Restoration {
     if (target.kind == Target::Kind::kRevision) return {};
     backup::ArchiveReader reader = Reader();
     uint64_t first_write_ms = base_->time_ms;
-    while (target.kind == Target::Kind::kLatest || reader.at().time_ms <= target.time_ms) {
+    while (target.kind == Target::Kind::kLatest ||
+           target.IncludesByTime(reader.at().index, reader.at().time_ms)) {
       KEEL_ASSIGN_OR_RETURN(const auto entries, reader.Next());
       if (entries.empty()) break;
       if (member_.on_progress) KEEL_RETURN_IF_ERROR(member_.on_progress({}));
@@ -124,7 +134,8 @@ class Restoration {
         first_write_ms = entries[i].time_ms;
       }
     }
-    if (target.kind == Target::Kind::kTime && first_write_ms > target.time_ms) {
+    if (target.kind == Target::Kind::kTime && target.span.after.IsNone() &&
+        first_write_ms > target.time_ms) {
       return OutOfRange("nothing had been written at " + FormatTimestamp(target.time_ms) +
                         ": the archive begins at " + FormatTimestamp(first_write_ms) +
                         "; choose a later moment");
@@ -137,7 +148,7 @@ class Restoration {
     KEEL_ASSIGN_OR_RETURN(BuiltState built, BuildState(member_, source, root));
     const kv::StoreState& state = built.findings.state;
     if (state.applied != base_->index || state.applied_term != base_->term ||
-        state.revision != base_->revision || state.log_time_ms != base_->time_ms) {
+        state.revision != base_->revision || state.clock.time_ms != base_->time_ms) {
       return DataLoss(base_->name + ": its data does not match its name");
     }
     return std::move(built.engine);
@@ -179,7 +190,9 @@ class Restoration {
                      : lost;
       return {};
     }
-    if (target.kind == Target::Kind::kTime) {
+    // The tip may know of a jump whose entries are not archived yet.
+    const bool is_in_span = target.kind == Target::Kind::kTime && end.index > target.span.after;
+    if (is_in_span) {
       KEEL_ASSIGN_OR_RETURN(const uint64_t whole_until_ms, WholeUntil(end));
       if (target.time_ms <= whole_until_ms) return {};
     }
@@ -192,7 +205,7 @@ class Restoration {
                         ", and there is no base after it yet; choose a moment before it, or " +
                         use_latest);
     }
-    if (target.kind == Target::Kind::kTime && target.time_ms <= replayed.time_ms) return {};
+    if (is_in_span && target.time_ms <= replayed.time_ms) return {};
     return OutOfRange("the archive ends before the target, at " + at +
                       (lost.empty() ? "" : " (" + lost + ")") + ": " + use_latest);
   }

@@ -54,7 +54,7 @@ class Replayer {
   Result<Replayed> Run() {
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({.version_max = options_.version_max},
                                                              std::move(options_.engine)));
-    replayed_.time_ms = machine_->store().state().log_time_ms;
+    replayed_.time_ms = machine_->store().state().clock.time_ms;
     while (!replayed_.met_target) {
       if (ReachedRevision()) {
         replayed_.met_target = true;
@@ -86,7 +86,7 @@ class Replayer {
     while (!entries.empty()) {
       if (ReachedRevision()) break;
       const auto next = entries.first(std::min(entries.size(), kEntriesAtOnce));
-      size_t count = CountWithin(next, options_.target, machine_->store().state().revision);
+      size_t count = CountWithin(next, options_.target, machine_->store().state());
       if (count == 0 && options_.target.kind == Target::Kind::kRevision) {
         // A revocation may create more revisions than allowed by the target. This depends on the
         // state.
@@ -128,7 +128,7 @@ Status ApplyArchived(std::span<const backup::ArchivedEntry> entries, node::State
   }
   KEEL_RETURN_IF_ERROR(machine->Apply(batch).status());
   // The time that the leader has archived must equal the time that applying the entry gives.
-  if (machine->store().state().log_time_ms == entries.back().time_ms) return {};
+  if (machine->store().state().clock.time_ms == entries.back().time_ms) return {};
   return DataLoss("entry " + std::to_string(index.value()) +
                   " has another time in the archive than in its log entry");
 }

@@ -41,6 +41,7 @@ class Log {
                         .payload = node::EncodeEnvelopes(
                                        std::vector<node::Envelope>{{.id = {.proposer = NodeId(1)},
                                                                     .stamped_ms = stamped_ms,
+                                                                    .monotonic_ms = stamped_ms,
                                                                     .command = command}})
                                        .front()});
     committed_us_[entries_.back().index] = world_->now_us();
@@ -50,7 +51,7 @@ class Log {
   [[nodiscard]] kv::StoreWorld& state() { return state_; }
   [[nodiscard]] backup::BasePosition position() {
     const kv::StoreState& state = state_.store().state();
-    return {state.applied, state.applied_term, state.revision, state.log_time_ms};
+    return {state.applied, state.applied_term, state.revision, state.clock.time_ms};
   }
   [[nodiscard]] uint64_t CommittedUs(Index index) const { return committed_us_.at(index); }
 

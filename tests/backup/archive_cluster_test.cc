@@ -146,7 +146,7 @@ class ArchiveClusterTest : public testing::Test {
       store.now_ms = envelope->stamped_ms;
       store.ApplyBytes(std::string(envelope->command));
       const kv::StoreState& state = store.store().state();
-      Moment moment{.time_ms = state.log_time_ms, .revision = state.revision};
+      Moment moment{.time_ms = state.clock.time_ms, .revision = state.revision};
       const auto all = store.store().view()->Range({.keys = kv::PrefixRange("")});
       for (const kv::KeyValue& one : all->kvs) moment.keys[one.key] = one.value;
       moments.push_back(std::move(moment));

@@ -100,6 +100,30 @@ class ArchiveRestoreTest : public testing::Test {
 };
 
 // The leader changes often, and the leaders' clocks differ by five seconds.
+TEST_F(ArchiveRestoreTest, RefusesOnlyTheTimesThatAJumpHasMadeAmbiguous) {
+  uint64_t true_ms = 0;
+  for (const int64_t ahead_ms : {0, 100'000, 0}) {
+    archive_->world().ahead_ms = ahead_ms;
+    for (int i = 0; i < 4; ++i) {
+      true_ms += 1'000;
+      archive_->Put(std::to_string(true_ms), "order", true_ms);
+      if (true_ms > 1'000) archive_->Seal();
+      if (i == 0) archive_->WriteBase(/*begins_chain=*/true_ms == 1'000);
+    }
+  }
+  archive_->Put("late", "order", 200'000);
+  archive_->Seal();
+  for (const bool has_tip : {false, true}) {
+    if (has_tip) archive_->PutTip(200'000);
+    ExpectRestores(Time(2'500), archive_->moments()[1]);
+    ExpectRefused(Time(6'500), Code::kFailedPrecondition, "is ambiguous");
+    ExpectRestores(Time(8'500), archive_->moments()[7]);
+    ExpectRestores(Time(10'500), archive_->moments()[9]);
+    ExpectRefused(Time(106'500), Code::kFailedPrecondition, "is ambiguous");
+    ExpectRestores(At(archive_->moments()[5].revision), archive_->moments()[5]);
+  }
+}
+
 TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   Prng prng(20'261'121);
   uint64_t clock_ms = 100'000;

@@ -45,11 +45,12 @@ class ArchiveWorld {
     world_.now_ms = stamped_ms;
     world_.ApplyBytes(command);
     const node::Envelope envelope{.id = {.proposer = NodeId(3), .boot = raft::BootId(1)},
-                                  .stamped_ms = stamped_ms,
+                                  .stamped_ms = stamped_ms + world_.ahead_ms,
+                                  .monotonic_ms = stamped_ms,
                                   .command = command};
     const std::string payload(node::EncodeEnvelopes({&envelope, 1}).front().view());
     const kv::StoreState& state = world_.store().state();
-    pending_.push_back({.term = world_.term, .time_ms = state.log_time_ms, .payload = payload});
+    pending_.push_back({.term = world_.term, .time_ms = state.clock.time_ms, .payload = payload});
     Note();
   }
   void Put(const std::string& key, const std::string& value, uint64_t stamped_ms) {
@@ -60,7 +61,8 @@ class ArchiveWorld {
   // chain there, and earlier entries that are not sealed form a gap.
   BasePosition WriteBase(bool begins_chain) {
     const kv::StoreState& state = world_.store().state();
-    const BasePosition place{state.applied, state.applied_term, state.revision, state.log_time_ms};
+    const BasePosition place{state.applied, state.applied_term, state.revision,
+                             state.clock.time_ms};
     BaseWriter writer({.store = &store_,
                        .view = world_.store().view(),
                        .place = place,
@@ -101,7 +103,11 @@ class ArchiveWorld {
     return name;
   }
   void PutTip(uint64_t whole_until_ms) {
-    const Tip tip{.cluster_id = kCluster, .at = at_, .whole_until_ms = whole_until_ms};
+    const auto view = world_.store().view();
+    const Tip tip{.cluster_id = kCluster,
+                  .at = at_,
+                  .whole_until_ms = whole_until_ms,
+                  .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()}};
     KEEL_CHECK(store_.Put(TipName(at_.index, {world_.term, whole_until_ms}), EncodeTip(tip)).ok());
   }
   void NoteGap() {
@@ -119,7 +125,7 @@ class ArchiveWorld {
     return PlanPrune(options, Listed()).value();
   }
   // The writer's clock shows the time of the log.
-  [[nodiscard]] Stamp stamp() { return {world_.term, world_.store().state().log_time_ms}; }
+  [[nodiscard]] Stamp stamp() { return {world_.term, world_.store().state().clock.time_ms}; }
   [[nodiscard]] DirectoryStore& store() { return store_; }
   [[nodiscard]] const ArchivePosition& at() const { return at_; }
   [[nodiscard]] kv::StoreWorld& world() { return world_; }
@@ -146,7 +152,8 @@ class ArchiveWorld {
  private:
   void Note() {
     const kv::StoreState& state = world_.store().state();
-    Moment moment{.index = state.applied, .time_ms = state.log_time_ms, .revision = state.revision};
+    Moment moment{
+        .index = state.applied, .time_ms = state.clock.time_ms, .revision = state.revision};
     const auto all = world_.store().view()->Range({.keys = kv::PrefixRange("")});
     KEEL_CHECK(all.ok()) << all.status();
     for (const kv::KeyValue& one : all->kvs) moment.keys[one.key] = one.value;

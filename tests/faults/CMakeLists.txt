@@ -33,5 +33,7 @@ if(TARGET keeld)
                      --server $<TARGET_FILE:keeld>)
   if(KEEL_SANITIZE)
     keel_faults(races)
+  else()
+    keel_faults(clocks)  # its library for wrong clocks does not work with sanitizers
   endif()
 endif()

@@ -118,6 +118,7 @@ void PrintOtherCommands() {
   const node::Envelope envelope{
       .id = {.proposer = NodeId(2), .boot = raft::BootId(3), .sequence = 4},
       .stamped_ms = 5,
+      .monotonic_ms = 6,
       .command = "c"};
   Print("envelope", node::EncodeEnvelopes({&envelope, 1}).front().view());
 }

@@ -21,6 +21,7 @@ Status ApplyOne(Store* store, const std::string& payload, std::vector<Outcome>* 
   const LogEntry entry{.index = store->state().applied.Next(),
                        .term = Term(1),
                        .stamped_ms = now_ms,
+                       .monotonic_ms = now_ms,
                        .payload = payload};
   return store->Apply(std::span(&entry, 1), outcomes);
 }

@@ -97,6 +97,7 @@ class FailingEngineTest : public testing::TestWithParam<EngineFault::Kind> {
     const LogEntry entry{.index = world_.store().state().applied.Next(),
                          .term = world_.term,
                          .stamped_ms = ++world_.now_ms,
+                         .monotonic_ms = world_.now_ms,
                          .payload = payload};
     Sweep("entry " + std::to_string(entry.index.value()), [&](Store* store) -> Result<std::string> {
       std::vector<Outcome> outcomes;
@@ -319,7 +320,7 @@ TEST_P(FailingEngineTest, AHistoryFailsOrIsComplete) {
   }
   Sweep("time", [&](Store* store) -> Result<std::string> {
     KEEL_ASSIGN_OR_RETURN(const Revision at,
-                          FindRevisionAt(*store->view(), Revision(12), world_.now_ms - 3));
+                          FindRevisionAt(*store->view(), Revision(12), world_.now_ms - 3, {}));
     return std::to_string(at.value());
   });
   Sweep("copy", [](Store* store) -> Result<std::string> {

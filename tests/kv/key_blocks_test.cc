@@ -116,7 +116,7 @@ TEST(RevisionTimes, EachRevisionKnowsItsTimeAndUserUntilItIsCompacted) {
   ASSERT_TRUE(Compactor(&world.engine()).Step(Revision(6), 100).value());
   world.Restart();
   EXPECT_EQ(origin_of(5), std::nullopt);
-  EXPECT_EQ(origin_of(6), (RevisionOrigin{world.now_ms, ""}));
+  EXPECT_EQ(origin_of(6), (RevisionOrigin{.time_ms = world.now_ms, .elapsed_ms = world.now_ms}));
 }
 
 }  // namespace

@@ -186,7 +186,7 @@ TEST_F(KeyHistory, AChangeIsKeptWhileEitherLimitCoversIt) {
   const HistoryExtent extent = HistoryExtent::Of(*view, PrefixRange("k/")).value();
   for (uint64_t time_ms = 400; time_ms < 1'100; ++time_ms) {
     const uint64_t wanted = time_ms < 500 ? 0 : time_ms < 1'010 ? time_ms / 20 * 2 : 101;
-    ASSERT_EQ(FindStateAt(*view, extent, time_ms).value().revision.value(), wanted) << time_ms;
+    ASSERT_EQ(FindStateAt(*view, extent, time_ms, {}).value().revision.value(), wanted) << time_ms;
   }
   for (const KeyRange& wider : {PrefixRange("k"), KeyRange{"k/", "l"}, KeyRange{"k/", {"\0", 1}}}) {
     EXPECT_EQ(HistoryExtent::Of(*view, wider).value().start.revision, Revision(101));
@@ -252,7 +252,7 @@ TEST_F(KeyHistory, CutsValuesAndEndsAPageOfLargeOnes) {
 
 TEST_F(KeyHistory, FindsTheRevisionAtATime) {
   const auto find = [&](uint64_t oldest, uint64_t time_ms) {
-    return FindRevisionAt(*world_.store().view(), Revision(oldest), time_ms).value().value();
+    return FindRevisionAt(*world_.store().view(), Revision(oldest), time_ms, {}).value().value();
   };
   EXPECT_EQ(find(1, 500), 1U);
   for (int i = 2; i <= 40; ++i) Apply(PutOp{.key = "k"});

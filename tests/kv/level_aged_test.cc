@@ -73,6 +73,7 @@ class AgedStoreTest : public testing::Test, public WatchListener {
     const LogEntry entry{.index = store_->state().applied.Next(),
                          .term = Term(1),
                          .stamped_ms = now_ms_,
+                         .monotonic_ms = now_ms_,
                          .payload = payload};
     std::vector<Outcome> outcomes;
     EXPECT_TRUE(store_->Apply({&entry, 1}, &outcomes).ok());

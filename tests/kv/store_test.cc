@@ -75,13 +75,13 @@ TEST(Store, EveryStoreHasAFenceKeyBeforeItsRevisions) {
   EXPECT_EQ(next(), fence);
 }
 
-TEST(Store, LogTimeNeverGoesBack) {
+TEST(Store, LogTimeStandsStillInsteadOfGoingBackALittle) {
   StoreWorld world;
   world.now_ms = 5'000;
   world.Put("a", "1");
   world.now_ms = 3'000;
   world.Put("a", "2");
-  EXPECT_EQ(world.store().state().log_time_ms, 5'000u);
+  EXPECT_EQ(world.store().state().clock.time_ms, 5'000u);
 }
 
 TEST(Store, RestartKeepsTheWholeState) {

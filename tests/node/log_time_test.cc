@@ -38,7 +38,7 @@ class LogTime : public testing::Test {
   // Writes once, and returns by how many seconds the log's time is ahead of the real time.
   double LogAhead() {
     EXPECT_EQ(Write(kv::PutOp{.key = "k", .value = "v"}), kv::KvError::kNone);
-    const uint64_t log_ms = cluster_.Leader()->node().view()->log_time_ms();
+    const uint64_t log_ms = cluster_.Leader()->node().view()->clock().time_ms;
     const uint64_t true_ms = SimClock(&cluster_.world(), 0).WallMs();
     return (static_cast<double>(log_ms) - static_cast<double>(true_ms)) / 1'000;
   }
@@ -105,6 +105,34 @@ TEST_F(LogTime, AKeyExpiresOnTimeIfAnyOneClockIsWrongBeforeOrAfterItsPut) {
         clock.SetWallAheadUs(0);
       }
     }
+  }
+}
+
+TEST_F(LogTime, APauseOfAllMembersDoesNotLetTheWrongClockOfTheLeaderCount) {
+  ASSERT_EQ(Write(kv::PutOp{.key = "login", .ttl_ms = 3'600'000}), kv::KvError::kNone);
+  for (const uint64_t ahead_us : {kYearUs, 0 - kYearUs}) {
+    SimClock& clock = cluster_.Leader()->clock();
+    clock.SetWallAheadUs(ahead_us);
+    for (const bool is_paused : {true, false}) {
+      for (size_t i = 0; i < cluster_.size(); ++i) cluster_.at(i).SetPaused(is_paused);
+      cluster_.world().RunFor(8'000'000);
+    }
+    EXPECT_NEAR(LogAhead(), 0, 0.1);
+    const auto view = cluster_.Leader()->node().view();
+    EXPECT_EQ(view->Range({.keys = {.begin = "login"}})->count, 1u);
+    EXPECT_EQ(view->time_jumps().NewestJump(), nullptr);
+    clock.SetWallAheadUs(0);
+  }
+}
+
+TEST_F(LogTime, AnIdleClusterRecordsEachJumpOfAllClocksWithOneEntry) {
+  EXPECT_NEAR(LogAhead(), 0, 0.1);
+  for (const uint64_t ahead_us : {kYearUs, uint64_t{0}}) {
+    const Index before = cluster_.Leader()->node().core().commit();
+    for (size_t i = 0; i < cluster_.size(); ++i) cluster_.at(i).clock().SetWallAheadUs(ahead_us);
+    cluster_.world().RunFor(5'000'000);
+    EXPECT_EQ(cluster_.Leader()->node().core().commit(), before.Next());
+    EXPECT_NEAR(LogAhead(), static_cast<double>(ahead_us) / 1e6, 0.1);
   }
 }
 

@@ -21,10 +21,11 @@ class OutboxTest : public testing::Test {
 
   World world_{1};
   SimClock clock_{&world_, 0};
+  node::ClusterClock cluster_clock_{{.clock = &clock_}};
   RecordingTransport transport_;
   node::VoidedEntries voided_{{raft::Position{Index(5), Term(1)}}, {}};
   node::Outbox outbox_{
-      {.transport = &transport_, .clock = &clock_, .voided = &voided_, .version_max = 3}};
+      {.transport = &transport_, .clock = &cluster_clock_, .voided = &voided_, .version_max = 3}};
 };
 
 TEST_F(OutboxTest, AMessageThatConfirmsDurabilityWaitsForItsWrite) {
@@ -46,10 +47,10 @@ TEST_F(OutboxTest, UrgentMessagesCarryTheClockAndThoseOfALeaderTheVoidedEntries)
   outbox_.Send(ToPeer(raft::AppendRequest{}));
   const auto sent = Sent();
   ASSERT_EQ(sent.size(), 2u);
-  EXPECT_EQ(sent[0].wall_ms, clock_.WallMs());
+  EXPECT_EQ(sent[0].clock.wall_ms, clock_.WallMs());
   EXPECT_EQ(sent[0].version_max, 3u);
   EXPECT_TRUE(sent[0].voided.empty());
-  EXPECT_EQ(sent[1].wall_ms, 0u);
+  EXPECT_EQ(sent[1].clock.wall_ms, 0u);
   EXPECT_EQ(sent[1].voided, voided_.list());
 }
 

@@ -33,7 +33,7 @@ class ProposalRouterTest : public testing::Test {
                                  .core = &cluster_->core(id),
                                  .transport = &transport_,
                                  .cluster_version = [] { return node::kClusterVersionMax; },
-                                 .cluster_time_ms = [] { return uint64_t{77}; }});
+                                 .stamp = [] { return kv::TimeStamp{.time_ms = 77}; }});
   }
   void Add(node::ProposalRouter* router,
            std::string command = kv::EncodeClusterCommand(kv::PutOp{.key = "k"})) {

@@ -24,7 +24,7 @@ TEST(Wire, DecodesEveryKindOfMessage) {
     if (const auto* core = std::get_if<CoreMessage>(&message)) {
       const auto& same = std::get<CoreMessage>(*back);
       EXPECT_EQ(raft::ToString(same.message), raft::ToString(core->message));
-      EXPECT_EQ(same.wall_ms, core->wall_ms);
+      EXPECT_EQ(same.clock, core->clock);
       EXPECT_EQ(same.version_max, core->version_max);
       EXPECT_EQ(same.voided, core->voided);
     }
@@ -55,7 +55,6 @@ CoreMessage AnyAppend(Prng& prng) {
                       .to = NodeId(AnyNumber(prng)),
                       .term = Term(AnyNumber(prng)),
                       .body = std::move(append)},
-          .wall_ms = AnyNumber(prng),
           .voided = std::vector(prng.Below(3), raft::Position{Index(AnyNumber(prng)), Term(7)})};
 }
 
@@ -68,7 +67,6 @@ TEST(Wire, EncodesAndDecodesEntriesAsProtobufDoes) {
     ASSERT_TRUE(parsed.has_value());
     const auto& same = std::get<CoreMessage>(*parsed);
     EXPECT_EQ(raft::ToString(same.message), raft::ToString(sent.message));
-    EXPECT_EQ(same.wall_ms, sent.wall_ms);
     EXPECT_EQ(std::get<raft::AppendRequest>(same.message.body).entries,
               std::get<raft::AppendRequest>(sent.message.body).entries);
 

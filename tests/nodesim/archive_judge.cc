@@ -228,16 +228,18 @@ std::set<Index> ArchiveJudge::DeadEnds(const CrashedArchive& crashed_archive) co
 }
 
 Target ArchiveJudge::PickTarget(const backup::Catalogue& catalogue) {
+  // tests/kv/log_time_test.cc checks which times a jump leaves usable.
+  const bool is_by_time = prng_.OneIn(2) && !log_.HasTimeJumped();
   if (!catalogue.old_bases.empty() && prng_.OneIn(3)) {
     const backup::BaseObject& base = catalogue.old_bases[prng_.Below(catalogue.old_bases.size())];
-    return {.kind = prng_.OneIn(2) ? Target::Kind::kTime : Target::Kind::kRevision,
+    return {.kind = is_by_time ? Target::Kind::kTime : Target::Kind::kRevision,
             .time_ms = base.time_ms,
             .revision = base.revision};
   }
   if (prng_.OneIn(6)) return {};
   const Index at(prng_.Between(1, log_.last().value()));
   const CommittedLog::LogPoint& point = log_.At(at);
-  if (prng_.OneIn(2)) return {.kind = Target::Kind::kRevision, .revision = point.revision};
+  if (!is_by_time) return {.kind = Target::Kind::kRevision, .revision = point.revision};
   // Pick the millisecond before a commit, the one of the commit, or the one after it.
   const uint64_t time_ms = point.time_ms + prng_.Below(3);
   return {.kind = Target::Kind::kTime, .time_ms = time_ms - std::min<uint64_t>(time_ms, 1)};

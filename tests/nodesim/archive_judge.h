@@ -49,6 +49,9 @@ class CommittedLog {
     const auto first = std::ranges::find_if(points_, &LogPoint::time_ms);
     return first != points_.end() && first->time_ms <= time_ms;
   }
+  [[nodiscard]] bool HasTimeJumped() {
+    return world_.store().view()->time_jumps().NewestJump() != nullptr;
+  }
   // All revisions, computed from the log alone.
   [[nodiscard]] const RevisionHistory& revision_history() const { return revision_history_; }
 

@@ -29,9 +29,10 @@ Index CommittedLog::Advance() {
       point.has_content =
           !command.has_value() || !std::holds_alternative<kv::ArchiveMarkOp>(command->operation);
       world_.term = entry.term;
-      world_.now_ms = envelope->stamped_ms;
+      world_.now_ms = envelope->monotonic_ms;
+      world_.ahead_ms = static_cast<int64_t>(envelope->stamped_ms - envelope->monotonic_ms);
       (void)world_.ApplyBytes(std::string(envelope->command));
-      point.time_ms = std::max(point.time_ms, envelope->stamped_ms);
+      point.time_ms = kv::NextLogTime(point.time_ms, envelope->stamped_ms);
       point.revision = world_.store().state().revision;
     }
     points_.push_back(point);

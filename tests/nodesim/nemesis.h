@@ -98,6 +98,8 @@ class Nemesis final : public SimulationListener {
   bool StartSkew();
   void StartWrongClock();
   bool StartPause();
+  // Returns the function that ends the pause.
+  [[nodiscard]] std::function<void()> Pause(MemberSlot* slot);
   void FlipBits(MemberSlot& slot);
   [[nodiscard]] bool MayLoseDisk(const MemberSlot& slot);
   [[nodiscard]] bool AllVotersHoldAllOf(NodeId id);

@@ -294,10 +294,19 @@ void Nemesis::StartWrongClock() {
   simulation_->Log("the wall clock of member " + std::to_string(slot->member->id().value()) +
                    " is " + std::to_string(days) + " days " + (is_ahead ? "ahead" : "behind"));
   clocks_right_from_us_ = UINT64_MAX;
-  Begin(FaultKind::kSkew, [this, &clock] {
+  const bool pauses_all = slot == leader && prng_.OneIn(2);
+  const uint64_t pause_us = pauses_all ? 4 * simulation_->profile().election_timeout() : 0;
+  Count(FaultKind::kSkew);
+  Continue(FaultKind::kSkew, pause_us + Duration(), [this, &clock] {
     clock.SetWallAheadUs(0);
     clocks_right_from_us_ = simulation_->now_us() + kClockReadingAgeMaxUs;
   });
+  if (!pauses_all) return;
+  // After this pause, the leader has no recent reading of the other clocks.
+  for (MemberSlot& each : simulation_->slots()) {
+    if (!each.member->IsUp() || each.is_stopping || each.member->is_paused()) continue;
+    Continue(FaultKind::kPause, pause_us, Pause(&each));
+  }
 }
 
 bool Nemesis::StartSkew() {
@@ -318,15 +327,19 @@ bool Nemesis::StartSkew() {
 bool Nemesis::StartPause() {
   MemberSlot* slot = PickUp();
   if (slot == nullptr || slot->member->is_paused()) return false;
+  Begin(FaultKind::kPause, Pause(slot));
+  return true;
+}
+
+std::function<void()> Nemesis::Pause(MemberSlot* slot) {
   slot->member->SetPaused(true);
   simulation_->shared_archive().SetPaused(slot->member->id(), true);
-  Begin(FaultKind::kPause, [this, slot, starts = slot->member->starts()] {
+  return [this, slot, starts = slot->member->starts()] {
     if (slot->member->IsUp() && slot->member->starts() == starts) {
       slot->member->SetPaused(false);
       simulation_->shared_archive().SetPaused(slot->member->id(), false);
     }
-  });
-  return true;
+  };
 }
 
 }  // namespace keel::nodesim

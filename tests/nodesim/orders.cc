@@ -14,8 +14,6 @@ constexpr int64_t kFirstStock[] = {20, 1'000'000};
 constexpr char kOrderNumber[] = "######";
 constexpr uint64_t kLogins = 13;
 constexpr int64_t kDeadlineErrorMsMax = 1'000;
-// A wrong clock is off by days. While another voter is silent, it may make a deadline that early.
-constexpr int64_t kWrongClockMsMin = 80'000'000;
 
 std::string StockKey(size_t product) { return "shop/stock/" + std::to_string(product); }
 std::string OrdersOfProduct(size_t product) { return "shop/sold/" + std::to_string(product) + "/"; }
@@ -123,7 +121,7 @@ std::string Orders::CheckDeadline(const kv::Event& event, const Keys& before) co
   const auto begins_ms = static_cast<int64_t>(event.kv.expires_at_ms - LoginTtlMs(op));
   const int64_t early_ms = wall_ms(options_.tracker->history().At(op).invoked_us) - begins_ms;
   if (early_ms <= 0) return describe("has a deadline that is late", begins_ms - seen_ms);
-  return early_ms >= kWrongClockMsMin ? "" : describe("has a deadline that is early", early_ms);
+  return describe("has a deadline that is early", early_ms);
 }
 
 void Orders::Check() const {

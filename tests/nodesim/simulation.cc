@@ -251,7 +251,7 @@ void Simulation::JudgeLogTime(std::span<const raft::Entry> committed) {
     if (entry.index <= timed_ || entry.kind != raft::EntryKind::kCommand) continue;
     timed_ = entry.index;
     const auto envelope = node::DecodeEnvelope(entry.payload.view());
-    if (envelope.has_value()) log_time_ms_ = std::max(log_time_ms_, envelope->stamped_ms);
+    if (envelope.has_value()) log_time_ms_ = kv::NextLogTime(log_time_ms_, envelope->stamped_ms);
     const double true_ms =
         static_cast<double>(node_test::SimClock(&cluster_.world(), /*wall_ahead_us=*/0).WallMs());
     const double ahead_ms = static_cast<double>(log_time_ms_) - true_ms;

@@ -19,6 +19,7 @@
 #include "kv/read/version_iterator.h"
 #include "net/io/system_clock.h"
 #include "server/restore/archive_follower.h"
+#include "server/restore/target.h"
 
 namespace keel::client {
 namespace {
@@ -131,13 +132,24 @@ Status ArchiveHistory::ReplayTo(Revision oldest, Revision newest) {
 
 Result<Revision> ArchiveHistory::FindRevision(uint64_t time_ms) {
   KEEL_RETURN_IF_ERROR(Open());
+  const restore::TimeSearch search{.source = {.store = follower_->archive(), .key = key_},
+                                   .catalogue = &catalogue_,
+                                   .clock = &clock_,
+                                   .on_progress = [this] { return ReportProgress(); }};
+  KEEL_ASSIGN_OR_RETURN(const restore::Target target, restore::FindTimeTarget(time_ms, search));
   Revision oldest(1);
   for (const backup::BaseObject& base : catalogue_.bases) {
-    if (base.time_ms <= time_ms || &base == &catalogue_.bases.front()) oldest = base.revision;
+    if (target.IncludesByTime(base.index, base.time_ms) || &base == &catalogue_.bases.front()) {
+      oldest = base.revision;
+    }
   }
-  KEEL_RETURN_IF_ERROR(Replay(oldest, [&] { return follower_->complete_at_ms() > time_ms; }));
+  KEEL_RETURN_IF_ERROR(Replay(oldest, [&] {
+    return !target.IncludesByTime(follower_->view()->applied(), follower_->complete_at_ms());
+  }));
+  const auto view = follower_->view();
+  const auto span = view->time_jumps().SpanOf(std::min(target.span.through, view->applied()));
   KEEL_ASSIGN_OR_RETURN(const Revision found,
-                        kv::FindRevisionAt(*follower_->view(), follower_->oldest(), time_ms));
+                        kv::FindRevisionAt(*view, follower_->oldest(), time_ms, span.revisions));
   if (!found.IsNone()) return found;
   return OutOfRange("the archive does not reach back to " + FormatTimestamp(time_ms));
 }

@@ -7,6 +7,7 @@
 
 #include "api/keel/history.pb.h"
 #include "base/coding.h"
+#include "base/timestamp.h"
 #include "kv/read/key_history.h"
 #include "server/api/scan/scan_queue.h"
 #include "server/api/services/add_services.h"
@@ -168,15 +169,35 @@ void ListChanges(const PartsPtr& parts, const api::ChangesRequest& message, cons
                                         parts->context.get(), std::move(*options), caller.origin));
 }
 
+Result<kv::TimeJumps::Span> FindTimeSpan(const kv::ReadView& view,
+                                         const kv::TimeJumps::Search& search) {
+  // For the caller the time is past, but the cluster's clock has not reached it.
+  if (search.end_ms + kv::kCallerSkewMsMax < search.caller_ms && search.end_ms < search.time_ms &&
+      search.time_ms <= search.caller_ms) {
+    return FailedPrecondition("the time " + FormatTimestamp(search.time_ms) +
+                              " is ambiguous, because the cluster's clock shows " +
+                              FormatTimestamp(search.end_ms) + " and yours " +
+                              FormatTimestamp(search.caller_ms) +
+                              ": correct the wrong clock, or give a revision instead of a time");
+  }
+  return view.time_jumps().Find(search);
+}
+
 void FindRevision(const PartsPtr& parts, const api::RevisionAtRequest& message,
                   const Caller& caller, const Reply& reply) {
   if (message.time_ms() < 0) return reply.Fail(InvalidArgument("time_ms must not be negative"));
-  auto answer = [message, origin = caller.origin](const kv::ReadView& view,
-                                                  api::RevisionAtResponse* response) -> Status {
+  auto answer = [message, origin = caller.origin, now_ms = parts->context->node().TimeMs()](
+                    const kv::ReadView& view, api::RevisionAtResponse* response) -> Status {
     const kv::KeyRange keys{message.key(), message.range_end()};
     if (!keys.begin.empty()) KEEL_RETURN_IF_ERROR(CheckMayRead(view, origin, keys));
     KEEL_ASSIGN_OR_RETURN(const kv::HistoryExtent extent, ReadExtent(view, keys));
-    const auto found = kv::FindStateAt(view, extent, static_cast<uint64_t>(message.time_ms()));
+    const kv::TimeJumps::Search search{.time_ms = static_cast<uint64_t>(message.time_ms()),
+                                       .end_ms = std::max(now_ms, view.clock().time_ms),
+                                       .caller_ms = message.caller_time_ms()};
+    // With the time 0, callers ask only where the history begins.
+    KEEL_ASSIGN_OR_RETURN(const auto span,
+                          search.time_ms == 0 ? kv::TimeJumps::Span() : FindTimeSpan(view, search));
+    const auto found = kv::FindStateAt(view, extent, search.time_ms, span.revisions);
     if (!found.ok()) return ReadFailure(found.status());
     response->set_revision(ToNumber(found->revision));
     response->set_time_ms(static_cast<int64_t>(found->time_ms));

@@ -119,6 +119,7 @@ kv::LogEntry StateMachine::Decode(const raft::Entry& entry, ProposalId* id) {
     if (const auto envelope = DecodeEnvelope(entry.payload.view()); envelope.has_value()) {
       *id = envelope->id;
       decoded.stamped_ms = envelope->stamped_ms;
+      decoded.monotonic_ms = envelope->monotonic_ms;
       decoded.payload = envelope->command;
     }
   }

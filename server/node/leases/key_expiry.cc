@@ -11,23 +11,32 @@ constexpr uint64_t kExpiryCheckEveryMs = 200;
 
 }  // namespace
 
-void KeyExpiry::RunPeriodicTasks(const Now& now) {
+void KeyExpiry::RunPeriodicTasks(const kv::TimeStamp& now) {
   if (is_proposing_ || now.monotonic_ms < next_check_ms_) return;
   next_check_ms_ = now.monotonic_ms + kExpiryCheckEveryMs;
-  ProposeIfDue(now.cluster_ms);
+  if (IsKeyDue(now.time_ms) || HasTimeJumped(now)) Propose(now.time_ms);
 }
 
-void KeyExpiry::ProposeIfDue(uint64_t cluster_ms) {
-  const std::optional<uint64_t> due_ms = options_.next_expiry_ms();
-  is_proposing_ = due_ms.has_value() && *due_ms <= cluster_ms;
-  if (!is_proposing_) return;
+bool KeyExpiry::IsKeyDue(uint64_t cluster_ms) const {
+  const auto view = options_.leader_view();
+  return view != nullptr && view->next_expiry_ms().value_or(UINT64_MAX) <= cluster_ms;
+}
+
+bool KeyExpiry::HasTimeJumped(const kv::TimeStamp& now) const {
+  const auto view = options_.leader_view();
+  return view != nullptr &&
+         kv::LogClock(view->clock()).Advance(now).value_or(kv::TimeBreak()).is_jump;
+}
+
+void KeyExpiry::Propose(uint64_t cluster_ms) {
+  is_proposing_ = true;
   options_.propose([this, cluster_ms](const ProposalOutcome& outcome) {
     is_proposing_ = false;
     // One entry deletes a limited number of keys, so the next one follows at once.
     const auto* applied = std::get_if<Applied>(&outcome);
     const auto* result =
         applied == nullptr ? nullptr : std::get_if<kv::DeleteRangeResult>(&applied->outcome.answer);
-    if (result != nullptr && result->deleted > 0) ProposeIfDue(cluster_ms);
+    if (result != nullptr && result->deleted > 0 && IsKeyDue(cluster_ms)) Propose(cluster_ms);
   });
 }
 

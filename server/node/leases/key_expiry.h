@@ -2,14 +2,16 @@
 //
 // The command names no keys: each member deletes those that are due at the time in the entry
 // (kv/store/deadlines.h). So a proposal that comes late, twice or from a deposed leader does no
-// harm. One proposal is under way at a time. The class belongs to the node role.
+// harm. It is also proposed when the cluster's time has jumped, so that the log of an idle cluster
+// records that. One proposal is under way at a time. The class belongs to the node role.
 #pragma once
 
 #include <cstdint>
 #include <functional>
-#include <optional>
+#include <memory>
 #include <utility>
 
+#include "kv/read/read_view.h"
 #include "server/node/messages/outcome.h"
 
 namespace keel::node {
@@ -17,22 +19,19 @@ namespace keel::node {
 class KeyExpiry {
  public:
   struct Options {
-    // Returns the cluster's time at which a key may expire next, or nothing if none does or if this
-    // member does not lead.
-    std::function<std::optional<uint64_t>()> next_expiry_ms;
+    // Returns the newest state, or null if this member does not lead.
+    std::function<std::shared_ptr<const kv::ReadView>()> leader_view;
     // Proposes an ExpireKeysOp, and calls back later.
     std::function<void(ProposalDone)> propose;
   };
   explicit KeyExpiry(Options options) : options_(std::move(options)) {}
 
-  struct Now {
-    uint64_t monotonic_ms = 0;
-    uint64_t cluster_ms = 0;
-  };
-  void RunPeriodicTasks(const Now& now);
+  void RunPeriodicTasks(const kv::TimeStamp& now);
 
  private:
-  void ProposeIfDue(uint64_t cluster_ms);
+  [[nodiscard]] bool IsKeyDue(uint64_t cluster_ms) const;
+  [[nodiscard]] bool HasTimeJumped(const kv::TimeStamp& now) const;
+  void Propose(uint64_t cluster_ms);
 
   const Options options_;
   bool is_proposing_ = false;

@@ -9,7 +9,7 @@ namespace keel::node {
 
 namespace {
 
-constexpr size_t kEnvelopeHeaderBytesMax = 1 + 3 * kVarint64BytesMax + 8;
+constexpr size_t kEnvelopeHeaderBytesMax = 1 + 4 * kVarint64BytesMax + 8;
 // One payload keeps its whole buffer alive, and no limit counts the rest, so buffers are small.
 constexpr size_t kSharedEnvelopeBytesMax = size_t{12} << 10;
 
@@ -20,7 +20,8 @@ char* WriteEnvelope(char* at, const Envelope& envelope) {
   at = EncodeVarint64(at, envelope.id.boot.value());
   at = EncodeVarint64(at, envelope.id.sequence);
   EncodeFixed64(at, envelope.stamped_ms);
-  return std::copy(envelope.command.begin(), envelope.command.end(), at + 8);
+  at = EncodeVarint64(at + 8, envelope.monotonic_ms);
+  return std::copy(envelope.command.begin(), envelope.command.end(), at);
 }
 
 }  // namespace
@@ -59,6 +60,7 @@ std::optional<Envelope> DecodeEnvelope(std::string_view bytes) {
   reader.ReadVarint64(&boot);
   reader.ReadVarint64(&envelope.id.sequence);
   reader.ReadFixed64(&envelope.stamped_ms);
+  reader.ReadVarint64(&envelope.monotonic_ms);
   if (!reader.ok() || format != kEnvelopeFormat) return std::nullopt;
   envelope.id.proposer = NodeId(proposer);
   envelope.id.boot = raft::BootId(boot);

@@ -2,13 +2,13 @@
 // which the leader accepted it.
 //
 //   format version (1 byte, now 1) · proposer · boot · sequence (varints) ·
-//   time in milliseconds since 1970 (8 bytes, little-endian) · command
+//   time in milliseconds since 1970 (8 bytes, little-endian) ·
+//   the leader's monotonic clock in milliseconds (varint) · command
 //
 // Proposer, boot and sequence identify a proposal for ever, so the member that applies the entry
 // knows whether it proposed the command itself. The leader stamps the cluster's time
-// (server/node/cluster_clock.h) on its own proposals and on forwarded ones. The state machine uses
-// max(previous, stamped), so the log's time never goes back. Pure functions; any thread may call
-// them.
+// (server/node/cluster_clock.h) on its own proposals and on forwarded ones. kv/index/log_time.h
+// says how the store uses both times. Pure functions; any thread may call them.
 #pragma once
 
 #include <cstdint>
@@ -34,6 +34,7 @@ struct ProposalId {
 struct Envelope {
   ProposalId id;
   uint64_t stamped_ms = 0;
+  uint64_t monotonic_ms = 0;
   std::string_view command;  // points into the buffer of the caller
 };
 

@@ -19,11 +19,21 @@
 
 namespace keel::node {
 
-// A message of the core, with the wall clock of its sender (server/node/cluster_clock.h).
+// The clocks of a message's sender (server/node/cluster_clock.h). 0 means unknown.
+struct ClockReport {
+  uint64_t wall_ms = 0;
+  uint64_t monotonic_ms = 0;
+  uint64_t agreed_ms = 0;
+  uint64_t echo_ms = 0;  // monotonic_ms of the last report that the sender has from the receiver
+
+  friend bool operator==(const ClockReport&, const ClockReport&) = default;
+};
+
+// A message of the core, with the clocks of its sender.
 struct CoreMessage {
   raft::Message message;
-  uint64_t wall_ms = 0;  // 0 in messages that may be delayed in a queue
-  // Only together with wall_ms: the newest cluster version that the sender supports.
+  ClockReport clock = {};  // empty in messages that may be delayed in a queue
+  // Only together with the clocks: the newest cluster version that the sender supports.
   uint32_t version_max = 0;
   // In a leader's messages: see server/node/apply/voided_entries.h.
   std::vector<raft::Position> voided = {};

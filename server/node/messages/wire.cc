@@ -104,7 +104,10 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_from(m.from.value());
   core->set_to(m.to.value());
   core->set_term(m.term.value());
-  core->set_wall_ms(from.wall_ms);
+  core->set_wall_ms(from.clock.wall_ms);
+  core->set_monotonic_ms(from.clock.monotonic_ms);
+  core->set_agreed_ms(from.clock.agreed_ms);
+  core->set_echo_ms(from.clock.echo_ms);
   core->set_version_max(from.version_max);
   for (const raft::Position& entry : from.voided) Write(entry, core->add_voided());
   std::visit([core](const auto& body) { Write(body, core); }, m.body);

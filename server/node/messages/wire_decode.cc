@@ -153,7 +153,10 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                                  .to = NodeId(core->to()),
                                  .term = Term(core->term()),
                                  .body = std::move(*body)},
-                     .wall_ms = core->wall_ms(),
+                     .clock = {.wall_ms = core->wall_ms(),
+                               .monotonic_ms = core->monotonic_ms(),
+                               .agreed_ms = core->agreed_ms(),
+                               .echo_ms = core->echo_ms()},
                      .version_max = core->version_max(),
                      .voided = std::move(voided)};
 }

@@ -231,7 +231,6 @@ std::vector<Payload> EncodeEntriesFrame(const CoreMessage& core, EncodedEntries*
     fields.Fixed64(2, core.message.to.value());
     fields.Varint(3, core.message.term.value());
     fields.Nested(6, [&](FieldWriter& body) { WriteAppendFields(append, *last, body); });
-    fields.Fixed64(14, core.wall_ms);
     for (const raft::Position& entry : core.voided) WritePosition(15, entry, fields);
   });
   out.FinishPiece();
@@ -246,7 +245,6 @@ std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame) {
   const NodeId to(fields.Fixed64(2));
   const Term term(fields.Varint(3));
   const std::optional<std::string_view> body = fields.Bytes(6);
-  const uint64_t wall_ms = fields.Fixed64(14);
   std::vector<raft::Position> voided;
   while (const std::optional<std::string_view> entry = fields.Bytes(15)) {
     if (!ReadPosition(*entry, &voided.emplace_back())) return std::nullopt;
@@ -255,7 +253,6 @@ std::optional<CoreMessage> DecodeEntriesFrame(const Payload& frame) {
   raft::AppendRequest append;
   if (!ReadAppendFields(frame, *body, &append)) return std::nullopt;
   return CoreMessage{.message = {.from = from, .to = to, .term = term, .body = std::move(append)},
-                     .wall_ms = wall_ms,
                      .voided = std::move(voided)};
 }
 

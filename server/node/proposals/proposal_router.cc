@@ -51,7 +51,7 @@ std::optional<raft::Propose> ProposalRouter::Accept(NodeId from, const Forward& 
   LastForward& last = last_forwards_[from];
   if (forward.boot < last.boot) return std::nullopt;
   if (forward.boot > last.boot) last = {.boot = forward.boot};
-  const uint64_t stamped_ms = options_.cluster_time_ms();
+  const kv::TimeStamp stamp = options_.stamp();
   Batch batch{.from = from, .boot = forward.boot};
   std::vector<Envelope> envelopes;
   batch.sequences.reserve(forward.items.size());
@@ -72,7 +72,8 @@ std::optional<raft::Propose> ProposalRouter::Accept(NodeId from, const Forward& 
     }
     batch.sequences.push_back(item.sequence);
     envelopes.push_back({.id = {from, forward.boot, item.sequence},
-                         .stamped_ms = stamped_ms,
+                         .stamped_ms = stamp.time_ms,
+                         .monotonic_ms = stamp.monotonic_ms,
                          .command = item.command.view()});
   }
   if (!rejected.items.empty()) Reply(from, std::move(rejected), now_ms);

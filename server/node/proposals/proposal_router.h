@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/index/log_time.h"
 #include "raft/raft.h"
 #include "server/node/messages/proposal.h"
 #include "server/node/messages/transport.h"
@@ -36,7 +37,7 @@ class ProposalRouter {
     Transport* transport = nullptr;
     // The newest cluster version whose commands may enter the log.
     std::function<uint32_t()> cluster_version;
-    std::function<uint64_t()> cluster_time_ms;
+    std::function<kv::TimeStamp()> stamp;
   };
   explicit ProposalRouter(Options options)
       : options_(std::move(options)), pending_(options_.pending) {}

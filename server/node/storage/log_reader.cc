@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/node/messages/envelope.h"
 
 namespace keel::node {
 
@@ -23,6 +24,8 @@ Status LogReader::OnEntry(const wal::EntryView& view) {
                                              .index = view.index,
                                              .kind = raft::EntryKind::kConfig,
                                              .payload = Payload::Of(std::string(view.payload))});
+  } else if (const auto envelope = DecodeEnvelope(view.payload); envelope.has_value()) {
+    last_stamped_ms_ = envelope->stamped_ms;
   }
   log_.AppendUncached({view.index, view.term});
   return {};
@@ -42,6 +45,7 @@ void LogReader::OnCleared(const wal::Position& base) {
   base_ = {base.index, base.term};
   log_.Reset(base_);
   configs_.clear();
+  last_stamped_ms_.reset();
 }
 
 raft::InitialState LogReader::Finish(std::shared_ptr<const raft::Config> config) const {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 
 #include "raft/initial_state.h"
 #include "raft/log.h"
@@ -21,6 +22,8 @@ class LogReader final : public wal::LogVisitor {
 
   // The config entries read so far.
   [[nodiscard]] const std::map<Index, raft::Entry>& configs() const { return configs_; }
+  // The time in the last command that was read.
+  [[nodiscard]] std::optional<uint64_t> last_stamped_ms() const { return last_stamped_ms_; }
   // `config` is the config at the base of the log, or null.
   [[nodiscard]] raft::InitialState Finish(std::shared_ptr<const raft::Config> config) const;
 
@@ -31,6 +34,7 @@ class LogReader final : public wal::LogVisitor {
   // unknown.
   raft::Log log_;
   std::map<Index, raft::Entry> configs_;
+  std::optional<uint64_t> last_stamped_ms_;
 };
 
 }  // namespace keel::node

@@ -108,7 +108,10 @@ std::string ModelWorld::ApplyBatch() {
     if (random_.prng().OneIn(100)) now_ms_ -= 500;
     const Command command = random_.Next(hints());
     Logged logged;
-    logged.entry = {.index = Index(log_.size() + 1), .term = term, .stamped_ms = now_ms_};
+    logged.entry = {.index = Index(log_.size() + 1),
+                    .term = term,
+                    .stamped_ms = now_ms_,
+                    .monotonic_ms = now_ms_};
     logged.payload = EncodeCommand(command);
     logged.outcome = model_.Apply(command, term, now_ms_);
     log_.push_back(std::move(logged));

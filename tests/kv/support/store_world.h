@@ -27,7 +27,8 @@ class StoreWorld {
   Outcome ApplyBytes(const std::string& payload) {
     const LogEntry entry{.index = store_->state().applied.Next(),
                          .term = term,
-                         .stamped_ms = now_ms,
+                         .stamped_ms = now_ms + ahead_ms,
+                         .monotonic_ms = now_ms,
                          .payload = payload,
                          .is_awaited = is_awaited};
     std::vector<Outcome> outcomes;
@@ -64,6 +65,7 @@ class StoreWorld {
   [[nodiscard]] MemoryEngine& engine() { return engine_; }
 
   Term term{1};
+  int64_t ahead_ms = 0;  // the error of the cluster's time; the monotonic clock shows now_ms
   uint64_t now_ms = 1'000;
   bool is_awaited = true;
   size_t user_leases_max = StoreOptions().user_leases_max;  // takes effect at the next Restart

@@ -42,6 +42,7 @@ class ValuesTest : public testing::Test {
     LogEntry entry{.index = store_->state().applied.Next(),
                    .term = Term(1),
                    .stamped_ms = memory_.now_ms,
+                   .monotonic_ms = memory_.now_ms,
                    .payload = payload};
     log_.Append({&entry, 1});
     std::vector<Outcome> outcomes;

@@ -22,7 +22,7 @@ inline CoreMessage Core(raft::Body body) {
                       .to = NodeId(2),
                       .term = Term(9),
                       .body = std::move(body)},
-          .wall_ms = 1'700'000'000'123,
+          .clock = is_heartbeat_reply ? ClockReport{1'700'000'000'123, 4, 5, 6} : ClockReport(),
           .version_max = is_heartbeat_reply ? 7U : 0U,
           .voided = {{Index(5), Term(2)}, {Index(UINT64_MAX), Term(9)}}};
 }

@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/commands/cluster/backups.h"
+#include "tools/keelctl/commands/cluster/clocks.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -249,30 +250,7 @@ void CheckNetwork(const Case& c) {
   }
 }
 
-// Compares each clock with the median, which the leader uses for the timestamps of writes.
-void CheckClocks(const Case& c) {
-  std::vector<const SurveyedMember*> with_clock;
-  for (const SurveyedMember& each : c.after.members) {
-    if (each.clock_ahead_seconds) with_clock.push_back(&each);
-  }
-  if (with_clock.size() < 2) return;
-  std::ranges::sort(with_clock, {},
-                    [](const SurveyedMember* member) { return *member->clock_ahead_seconds; });
-  const SurveyedMember& median = *with_clock[(with_clock.size() - 1) / 2];
-  for (const SurveyedMember* each : with_clock) {
-    const double ahead = *each->clock_ahead_seconds - *median.clock_ahead_seconds;
-    const double apart = std::abs(ahead) - each->clock_error_seconds - median.clock_error_seconds;
-    if (each == &median || apart < c.thresholds.clock_apart_seconds) continue;
-    c.Find({.severity = Severity::kWarning,
-            .name = "clocks-apart",
-            .what = "the clock of member " + each->name() + " is at least " + Fixed(apart, 1) +
-                    " s " + (ahead > 0 ? "ahead of " : "behind ") +
-                    (with_clock.size() > 2 ? "most members' clocks" : "that of " + median.name()),
-            .meaning = "certificates and tokens depend on it, and if half of the clocks are wrong, "
-                       "the timestamps of writes do too; leases do not",
-            .advice = "run a time service such as chrony or systemd-timesyncd on every member"});
-  }
-}
+void CheckClocks(const Case& c) { DiagnoseClocks(c.after, c.thresholds, c.findings); }
 
 void CheckElections(const Case& c) {
   constexpr std::string_view kChanges = "etcd_server_leader_changes_seen_total";

@@ -43,6 +43,7 @@ Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
   uint64_t numbers[6] = {};
   FileHeader header;
   reader.ReadFixed32(&format);
+  if (format < kFileFormat) return magic::RefusePrerelease("it");
   if (format != kFileFormat) {
     return FailedPrecondition("it has format " + std::to_string(format) +
                               ", but this keelctl supports format " + std::to_string(kFileFormat) +

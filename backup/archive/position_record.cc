@@ -65,6 +65,7 @@ std::string EncodeTip(const Tip& tip) {
 Result<Tip> DecodeTip(std::string_view bytes) {
   if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("the archive");
   const auto record = DecodePositionRecord(magic::kArchiveTip, bytes);
+  if (record.has_value() && record->rest.empty()) return magic::RefusePrerelease("the archive");
   ByteReader reader(record.has_value() ? record->rest : "");
   uint64_t numbers[2] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);

@@ -103,6 +103,7 @@ Result<SegmentHeader> DecodeSegmentHeader(std::string_view bytes) {
   SegmentHeader header;
   reader.ReadFixed32(&format);
   for (uint8_t& bit : bits) reader.ReadByte(&bit);
+  if (format < kSegmentFormat) return magic::RefusePrerelease("the archive");
   if (format != kSegmentFormat || bits[3] > kArchiveLevel) {
     return FailedPrecondition(
         "it has format " + std::to_string(format) + ", level " + std::to_string(bits[3]) +

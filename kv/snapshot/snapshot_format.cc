@@ -13,6 +13,7 @@ constexpr size_t kChunkSumOffset = 4;
 // Development builds began a snapshot with the kind of the chunk and a version, without a magic
 // number.
 constexpr std::string_view kPrereleaseHeader = "\x01\x01";
+constexpr std::string_view kFormatOneHeader = "\1keel.chk\1";
 
 bool DecodeBody(std::string_view bytes, ChunkBody* body) {
   ByteReader reader(bytes);
@@ -87,7 +88,9 @@ Status OpenChunk(std::string_view chunk, uint64_t* chain, ChunkBody* body) {
   if (DecodeFixed64(chunk.data() + kChunkSumOffset) != checksum) {
     return DataLoss("a snapshot chunk is damaged, missing or out of order");
   }
-  if (bytes.starts_with(kPrereleaseHeader)) return magic::RefusePrerelease("the snapshot");
+  if (bytes.starts_with(kPrereleaseHeader) || bytes.starts_with(kFormatOneHeader)) {
+    return magic::RefusePrerelease("the snapshot");
+  }
   if (!DecodeBody(bytes, body)) return DataLoss("a snapshot chunk cannot be decoded");
   *chain = checksum;
   return Status::Ok();

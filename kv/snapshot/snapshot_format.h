@@ -19,7 +19,7 @@
 
 namespace keel::kv {
 
-inline constexpr uint8_t kSnapshotFormat = 1;
+inline constexpr uint8_t kSnapshotFormat = 2;
 // A receiver refuses larger chunks.
 inline constexpr size_t kChunkBytesMax = size_t{64} << 20;
 inline constexpr size_t kChunkHeaderBytes = 12;

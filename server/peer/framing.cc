@@ -22,7 +22,7 @@ bool FillTo(size_t size_bytes, std::string_view* from, std::string* to) {
   return to->size() == size_bytes;
 }
 
-// Development builds seeded the checksum with this number alone.
+// Development builds seeded the checksum with this number alone, or with another magic number.
 uint64_t LengthAndKind(FrameKind kind, size_t body_bytes) {
   return (uint64_t{body_bytes} << 8) | static_cast<uint64_t>(kind);
 }
@@ -98,7 +98,9 @@ Status FrameReader::ReadBody(std::string_view* bytes) {
   const auto kind = static_cast<FrameKind>(header_[4]);
   if (const uint32_t stored = DecodeFixed32(header_.data() + 5);
       stored != ChecksumOf(kind, body_)) {
-    if (stored == Checksum32(body_, LengthAndKind(kind, body_.size()))) {
+    const uint64_t seed = LengthAndKind(kind, body_.size());
+    if (stored == Checksum32(body_, seed) ||
+        stored == Checksum32(body_, seed ^ DecodeFixed64(magic::kPrereleasePeerFrames.data()))) {
       return FailedPrecondition(
           "the peer runs a build from before Keel's first release, with another protocol: install "
           "the same release on all members");

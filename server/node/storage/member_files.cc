@@ -16,7 +16,7 @@ namespace {
 
 constexpr uint8_t kRecordFormat = 1;
 constexpr uint64_t kRecordBytesMax = uint64_t{16} << 20;
-constexpr uint64_t kDirectoryFormat = 1;
+constexpr uint64_t kDirectoryFormat = 2;
 constexpr std::string_view kPrereleaseVersionPrefix = "keel ";
 
 // The files that an interrupted first start may leave behind, and the first bytes of each.
@@ -53,7 +53,8 @@ Status CheckDirectoryFormat(std::string_view version, const std::string& directo
     return DataLoss(directory +
                     "/VERSION is damaged: replace this member (keelctl member replace)");
   }
-  if (*format <= kDirectoryFormat) return {};
+  if (*format < kDirectoryFormat) return magic::RefusePrerelease(directory);
+  if (*format == kDirectoryFormat) return {};
   return FailedPrecondition(directory + " has format " + std::to_string(*format) +
                             ", but this version of Keel reads only up to " +
                             std::to_string(kDirectoryFormat) +

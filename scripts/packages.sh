@@ -1,8 +1,10 @@
 # Lists the Debian packages that each kind of work needs, and installs them. docs/reference/dependencies.md
 # has the reason for each package. Sourced by ./run.
+#
+# A|B names a package that differs between releases of Debian: the first one that apt offers is installed.
 
 readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
-  libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev libboost1.81-dev zlib1g-dev libzstd-dev
+  libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev libboost1.83-dev|libboost1.81-dev zlib1g-dev libzstd-dev
   libjemalloc-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev prometheus-cpp-dev libyaml-cpp-dev
   libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev nlohmann-json3-dev
   libcurl4-openssl-dev libpugixml-dev libre2-dev libyaml-dev libtomlplusplus-dev json-schema-test-suite python3-yaml libjs-d3
@@ -85,7 +87,19 @@ packages_of() {
 }
 
 is_installed() {
-  [[ "$(dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null)" == installed ]]
+  # shellcheck disable=SC2086
+  grep -qx installed <<<"$(dpkg-query --show --showformat='${db:Status-Status}\n' ${1//|/ } 2>/dev/null)"
+}
+
+# choose_packages PACKAGE...: prints one name for each. If apt offers none of A|B, this is B.
+choose_packages() {
+  local package name
+  for package in "$@"; do
+    for name in ${package//|/ }; do
+      if [[ "${name}" == "${package}" || -n "$(apt-cache madison "${name}" 2>/dev/null)" ]]; then break; fi
+    done
+    say "${name}"
+  done
 }
 
 # ensure_packages SET...: installs the missing packages of the sets, or prints how to install them.
@@ -144,7 +158,8 @@ unpack() {
 unpack_arm64_libraries() {
   local package
   local -a libraries=(libstdc++6)
-  for package in ${PACKAGES_BUILD}; do
+  # shellcheck disable=SC2086
+  for package in $(choose_packages ${PACKAGES_BUILD}); do
     if [[ "${package}" == lib* || "${package}" == *-dev ]]; then libraries+=("${package}"); fi
   done
   python3 -B scripts/packaging/sysroot.py build/arm64-sysroot "${libraries[@]}" >&2
@@ -155,17 +170,21 @@ install_packages() {
   ((EUID == 0)) || as_root=(sudo)
   local -a update=("${as_root[@]}" apt-get update)
   local -a install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive
-    apt-get install --yes --no-install-recommends "$@")
+    apt-get install --yes --no-install-recommends)
+  local names
+  names="$(choose_packages "$@" | xargs)"
   if ((!MAY_INSTALL)); then
-    say "run: missing packages: $*" >&2
-    say "run: install them with: ${as_root[*]:+sudo }apt-get install --no-install-recommends $*" >&2
+    say "run: missing packages: ${names}" >&2
+    say "run: install them with: ${as_root[*]:+sudo }apt-get install --no-install-recommends ${names}" >&2
     exit 1
   fi
   if ((EUID != 0)) && ! command -v sudo >/dev/null; then
-    die "packages are missing and sudo is not installed: run as root: apt-get install $*"
+    die "packages are missing and sudo is not installed: run as root: apt-get install ${names}"
   fi
   say "+ ${update[*]}" >&2
   "${update[@]}" </dev/null >&2
+  # A fresh machine knows only now what apt offers.
+  mapfile -t -O "${#install[@]}" install < <(choose_packages "$@")
   say "+ ${install[*]}" >&2
   "${install[@]}" </dev/null >&2
 }

@@ -12,3 +12,5 @@ keel_check(version_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/version_test.py)
 keel_check(run_help_test LABELS lint
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/run_help_test.py)
+keel_check(run_packages_test LABELS lint
+           COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/run_packages_test.py)

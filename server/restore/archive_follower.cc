@@ -27,6 +27,7 @@ ArchiveFollower::ArchiveFollower(RestoreOptions scratch,
 ArchiveFollower::~ArchiveFollower() { Close(); }
 
 void ArchiveFollower::Close() {
+  reclaimer_.reset();
   machine_.reset();
   segments_.reset();
   std::error_code ignored;  // the next open reports files that remain
@@ -35,6 +36,11 @@ void ArchiveFollower::Close() {
 
 const kv::Store& ArchiveFollower::store() const { return machine_->store(); }
 std::shared_ptr<const kv::ReadView> ArchiveFollower::view() const { return machine_->view(); }
+
+Status ArchiveFollower::Reclaim(Revision oldest_needed) {
+  oldest_ = std::max(oldest_, std::min(oldest_needed, store().state().compacted));
+  return reclaimer_.has_value() ? reclaimer_->Reclaim(oldest_) : Status();
+}
 
 Result<uint64_t> ArchiveFollower::ReadClusterId() {
   if (cluster_id_ != 0) return cluster_id_;
@@ -55,6 +61,9 @@ Result<bool> ArchiveFollower::OpenStore(Revision needed) {
     Close();
     KEEL_ASSIGN_OR_RETURN(BuiltState built, BuildState(scratch_, file.get(), scratch_.data_dir));
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({}, std::move(built.engine)));
+    reclaimer_.emplace(machine_.get(), [this] {
+      return scratch_.on_progress ? scratch_.on_progress({}) : Status();
+    });
     base_ = base->index;
     oldest_ = std::max(file->summary().compacted, Revision(1));
     position_ = {.at = {.index = base->index, .term = base->term, .time_ms = base->time_ms}};

@@ -1,7 +1,7 @@
 // Keeps a local store at the end of an archive that another cluster is still writing.
 //
-// The store begins at a base and is never compacted, so it has every change since then. Opening it
-// again at a newer base frees the space. The calls block; one thread at a time may make them.
+// The store begins at a base, and has every change since then until Reclaim is called. The calls
+// block; one thread at a time may make them.
 #pragma once
 
 #include <memory>
@@ -11,6 +11,7 @@
 #include "backup/archive/archive_reader.h"
 #include "kv/store/store.h"
 #include "server/restore/restore.h"
+#include "server/restore/space_reclaimer.h"
 
 namespace keel::node {
 class StateMachine;
@@ -40,6 +41,8 @@ class ArchiveFollower {
   [[nodiscard]] Revision oldest() const { return oldest_; }
   // Returns the time before which all writes of the cluster are in the store.
   [[nodiscard]] uint64_t complete_at_ms() const { return complete_at_ms_; }
+  // Frees the versions before that revision which the cluster has compacted too.
+  Status Reclaim(Revision oldest_needed);
   // Closes the store, so that the next Advance opens it again.
   void Close();
 
@@ -59,6 +62,7 @@ class ArchiveFollower {
   std::string read_tip_;  // its name
   uint64_t cluster_id_ = 0;
   std::unique_ptr<node::StateMachine> machine_;
+  std::optional<SpaceReclaimer> reclaimer_;
   Index base_;
   Revision oldest_;
   backup::JoinPosition position_;

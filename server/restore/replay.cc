@@ -1,6 +1,7 @@
 #include "server/restore/replay.h"
 
 #include <algorithm>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "kv/lease/lease_table.h"
 #include "server/node/apply/state_machine.h"
 #include "server/node/messages/envelope.h"
+#include "server/restore/space_reclaimer.h"
 
 namespace keel::restore {
 
@@ -55,6 +57,7 @@ class Replayer {
     KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({.version_max = options_.version_max},
                                                              std::move(options_.engine)));
     replayed_.time_ms = machine_->store().state().clock.time_ms;
+    reclaimer_.emplace(machine_.get(), options_.on_progress);
     while (!replayed_.met_target) {
       if (ReachedRevision()) {
         replayed_.met_target = true;
@@ -97,6 +100,7 @@ class Replayer {
       }
       if (count == 0) break;
       KEEL_RETURN_IF_ERROR(Apply(next.first(count)));
+      KEEL_RETURN_IF_ERROR(reclaimer_->Reclaim(machine_->store().state().compacted));
       entries = entries.subspan(count);
     }
     replayed_.met_target = !entries.empty();
@@ -112,6 +116,7 @@ class Replayer {
 
   ReplayOptions options_;
   std::unique_ptr<node::StateMachine> machine_;
+  std::optional<SpaceReclaimer> reclaimer_;
   Replayed replayed_;
   Revision before_;  // the revision before the last entries
 };

@@ -39,9 +39,15 @@ class ArchiveSource final : public Source {
 
   // Leases and users are read from the store, so it must be at the end of the archive.
   Result<Head> ReadHead(Revision next) override {
+    if (follower_.is_open() && next < follower_.oldest()) follower_.Close();
     for (bool has_more = true; has_more;) {
       if (interrupt::StopRequested()) return Cancelled("interrupted");
       KEEL_ASSIGN_OR_RETURN(has_more, follower_.Advance(next));
+      KEEL_RETURN_IF_ERROR(follower_.Reclaim(next.Prev()));
+      // The store must not pile up changes that the cluster has freed.
+      const kv::StoreState& state = follower_.store().state();
+      if (has_more && state.compacted > next)
+        return Head{.revision = state.revision, .is_partial = true};
     }
     return Head{.revision = follower_.store().state().revision,
                 .time_ms = follower_.complete_at_ms()};

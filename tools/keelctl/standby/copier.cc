@@ -182,7 +182,12 @@ Status Copier::Load(const api::StandbyResponse& standby) {
 }
 
 Status Copier::TryRound(Round round) {
-  KEEL_ASSIGN_OR_RETURN(const Source::Head head, BlameSource(source_.ReadHead(revision_.Next())));
+  KEEL_ASSIGN_OR_RETURN(Source::Head head, BlameSource(source_.ReadHead(revision_.Next())));
+  while (head.is_partial) {
+    while (revision_ < head.revision) KEEL_RETURN_IF_ERROR(CopyChanges(head));
+    ForgetLeases();
+    KEEL_ASSIGN_OR_RETURN(head, BlameSource(source_.ReadHead(revision_.Next())));
+  }
   if (head.revision < revision_) {
     return FailedPrecondition("the source is at revision " + std::to_string(head.revision.value()) +
                               ", before the standby's " + std::to_string(revision_.value()) +

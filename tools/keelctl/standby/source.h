@@ -44,6 +44,7 @@ class Source {
   struct Head {
     Revision revision;
     uint64_t time_ms = 0;
+    bool is_partial = false;  // the source goes further once these changes have been read
   };
   // In these two, `next` is the first revision that the standby lacks.
   [[nodiscard]] virtual Result<Head> ReadHead(Revision next) = 0;

@@ -15,8 +15,6 @@ namespace {
 std::string UserName(const std::string& user) { return "u" + user; }
 std::string RoleName(const std::string& role) { return "r" + role; }
 
-constexpr std::string_view kTokenKeyName = "k";
-
 std::string EncodeUser(const AuthUser& user) {
   std::string out;
   AppendVarint64(&out, user.credentials_since.value());
@@ -63,6 +61,17 @@ bool DecodeRole(std::string_view bytes, AuthRole* role) {
   return true;
 }
 
+bool DecodeTokenKeys(std::string_view bytes, TokenKeys* token_keys) {
+  ByteReader reader(bytes);
+  if (!reader.ReadVarint64(&token_keys->revocations)) return false;
+  while (!reader.AtEnd()) {
+    std::string_view key;
+    if (!reader.ReadLengthPrefixed(&key)) return false;
+    token_keys->keys.emplace_back(key);
+  }
+  return true;
+}
+
 bool Allows(PermissionKind kind, AuthState::Access access) {
   if (kind == PermissionKind::kReadWrite) return true;
   return (kind == PermissionKind::kRead) == (access == AuthState::Access::kRead);
@@ -89,16 +98,25 @@ KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch)
   const KvError refused = Change(op, state);
   enabled_ = state->auth_enabled;
   revision_ = state->auth_revision;
+  if (op.action == AuthAction::kRevokeTokens) RevokeTokenKeys(batch);
   if (refused == KvError::kNone) Save(op, batch);
   return refused;
+}
+
+void AuthState::RevokeTokenKeys(WriteBatch* batch) {
+  token_keys_.keys.clear();
+  ++token_keys_.revocations;
+  SaveTokenKeys(batch);
 }
 
 // As in etcd, enabling auth does not change the revision.
 KvError AuthState::Change(const AuthOp& op, StoreState* state) {
   revision_ = state->auth_revision.Next();
-  if (op.action == AuthAction::kEnable) return Enable(op, state);
-  if (op.action == AuthAction::kSetTokenKey) {
-    if (token_key_.empty()) token_key_ = op.secret;
+  if (op.action == AuthAction::kEnable) return Enable(state);
+  if (op.action == AuthAction::kAddTokenKey) {
+    std::vector<std::string>& keys = token_keys_.keys;
+    keys.insert(keys.begin(), op.secret);
+    if (keys.size() > TokenKeys::kKeysMax) keys.pop_back();
     return KvError::kNone;
   }
   if (op.action == AuthAction::kDisable && !state->auth_enabled) return KvError::kNone;
@@ -107,23 +125,27 @@ KvError AuthState::Change(const AuthOp& op, StoreState* state) {
   return refused;
 }
 
-KvError AuthState::Enable(const AuthOp& op, StoreState* state) {
+KvError AuthState::Enable(StoreState* state) const {
   if (state->auth_enabled) return KvError::kNone;
   const auto root = users_.find(kRoot);
   if (root == users_.end()) return KvError::kRootUserNotExist;
   if (!root->second.roles.contains(kRoot)) return KvError::kRootRoleNotExist;
   state->auth_enabled = true;
-  token_key_ = op.secret;
   return KvError::kNone;
 }
 
 KvError AuthState::ChangeRecords(const AuthOp& op, StoreState* state) {
   switch (op.action) {
     case AuthAction::kEnable:
-    case AuthAction::kSetTokenKey:
+    case AuthAction::kAddTokenKey:
       break;
     case AuthAction::kDisable:
       state->auth_enabled = false;
+      token_keys_.keys.clear();
+      return KvError::kNone;
+    case AuthAction::kRevokeTokens:
+      // This also stops the requests that a lagging member has let in.
+      for (auto& [name, user] : users_) user.credentials_since = revision_;
       return KvError::kNone;
     case AuthAction::kUserDelete:
       // Only root may add users, so while auth is on, nobody could restore a deleted root.
@@ -229,9 +251,20 @@ void AuthState::SaveUser(const std::string& name, WriteBatch* batch) const {
   }
 }
 
+void AuthState::SaveTokenKeys(WriteBatch* batch) const {
+  std::string record;
+  AppendVarint64(&record, token_keys_.revocations);
+  for (const std::string& key : token_keys_.keys) AppendLengthPrefixed(&record, key);
+  batch->Put(layout::NameKey(Family::kAuth, TokenKeys::kRecordName), record);
+}
+
 void AuthState::Save(const AuthOp& op, WriteBatch* batch) const {
-  if (op.action == AuthAction::kEnable || op.action == AuthAction::kSetTokenKey) {
-    return batch->Put(layout::NameKey(Family::kAuth, std::string(kTokenKeyName)), token_key_);
+  if (op.action == AuthAction::kDisable || op.action == AuthAction::kAddTokenKey) {
+    return SaveTokenKeys(batch);
+  }
+  if (op.action == AuthAction::kRevokeTokens) {
+    for (const auto& [name, user] : users_) SaveUser(name, batch);
+    return;
   }
   const bool of_role = op.action >= AuthAction::kRoleAdd;
   if (!of_role && op.action >= AuthAction::kUserAdd) SaveUser(op.user, batch);
@@ -254,7 +287,7 @@ std::optional<AuthState> AuthState::MakeSuccessor(const CopiedAuth& copy) const 
   }
   next->enabled_ = numbers.auth_enabled;
   next->revision_ = copy.revision;
-  next->token_key_ = token_key_;
+  next->token_keys_ = token_keys_;
   for (auto& [name, user] : next->users_) {
     const auto old = users_.find(name);
     const bool is_same = old != users_.end() && old->second.password_hash == user.password_hash;
@@ -386,9 +419,8 @@ Status AuthState::Load(Engine* engine, const StoreState& state) {
     } else if (name.starts_with("r") && DecodeRole(iterator->value(), &role)) {
       UpdateKeySets(&role);
       roles_.emplace(name.substr(1), std::move(role));
-    } else if (name == kTokenKeyName) {
-      token_key_ = iterator->value();
-    } else {
+    } else if (name != TokenKeys::kRecordName ||
+               !DecodeTokenKeys(iterator->value(), &token_keys_)) {
       return UndecodableRecord(iterator->key());
     }
   }

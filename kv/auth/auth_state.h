@@ -29,7 +29,7 @@ namespace keel::kv {
 struct AuthUser {
   std::string password_hash;  // empty: the user has no password and needs a certificate
   std::set<std::string> roles;
-  // The auth revision at which the user was added or its password last changed.
+  // The auth revision at which the user was added, got its password, or had its tokens revoked.
   Revision credentials_since;
   friend bool operator==(const AuthUser&, const AuthUser&) = default;
 };
@@ -41,6 +41,16 @@ struct AuthRole {
   friend bool operator==(const AuthRole&, const AuthRole&) = default;
 };
 
+// The public keys with which members check tokens. The store does not look into them.
+struct TokenKeys {
+  static constexpr std::string_view kRecordName = "k";  // in the auth family
+  // At the limit the oldest key is dropped, and the holders of its tokens log in again.
+  static constexpr size_t kKeysMax = 256;
+
+  std::vector<std::string> keys;  // newest first
+  uint64_t revocations = 0;       // how often an operator has ended all tokens
+};
+
 class AuthState {
  public:
   inline static const std::string kRoot = "root";
@@ -48,13 +58,14 @@ class AuthState {
   [[nodiscard]] bool enabled() const { return enabled_; }
   // Grows with each change of users, roles and permissions.
   [[nodiscard]] Revision revision() const { return revision_; }
-  // The key with which members sign tokens; a new one is made each time that auth is enabled.
-  [[nodiscard]] const std::string& token_key() const { return token_key_; }
+  [[nodiscard]] const TokenKeys& token_keys() const { return token_keys_; }
   [[nodiscard]] const std::map<std::string, AuthUser, std::less<>>& users() const { return users_; }
   [[nodiscard]] const std::map<std::string, AuthRole, std::less<>>& roles() const { return roles_; }
 
   // Applies a change and adds the changed records to the batch. A refused change has no effect.
   [[nodiscard]] KvError Apply(const AuthOp& op, StoreState* state, WriteBatch* batch);
+  // Does the part of kRevokeTokens that changes neither the users nor the revision.
+  void RevokeTokenKeys(WriteBatch* batch);
 
   // Returns the users and roles of another cluster as the state that follows this one, or nothing
   // if they are invalid. Tokens stay valid for users whose password is the same.
@@ -84,17 +95,18 @@ class AuthState {
 
  private:
   [[nodiscard]] KvError Change(const AuthOp& op, StoreState* state);
-  [[nodiscard]] KvError Enable(const AuthOp& op, StoreState* state);
+  [[nodiscard]] KvError Enable(StoreState* state) const;
   [[nodiscard]] KvError ChangeRecords(const AuthOp& op, StoreState* state);
   [[nodiscard]] KvError ChangeUser(const AuthOp& op);
   [[nodiscard]] KvError ChangeRole(const AuthOp& op);
   [[nodiscard]] KvError ChangePermission(const AuthOp& op, AuthRole* role);
   void Save(const AuthOp& op, WriteBatch* batch) const;
+  void SaveTokenKeys(WriteBatch* batch) const;
   void SaveUser(const std::string& name, WriteBatch* batch) const;
 
   bool enabled_ = false;
   Revision revision_{1};
-  std::string token_key_;
+  TokenKeys token_keys_;
   std::map<std::string, AuthUser, std::less<>> users_;
   std::map<std::string, AuthRole, std::less<>> roles_;
 };

@@ -168,7 +168,7 @@ void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
 
 template <class Codec>
 void Visit(Codec& a, Is<AuthOp> auto& v) {
-  a.Limited(v.action, AuthAction::kSetTokenKey);
+  a.Limited(v.action, AuthAction::kRevokeTokens);
   a(v.user);
   a(v.role);
   a(v.secret);

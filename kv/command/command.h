@@ -202,18 +202,21 @@ enum class AuthAction : uint8_t {
   kRoleDelete = 8,
   kRoleGrantPermission = 9,
   kRoleRevokePermission = 10,
-  // Sets the key for tokens if there is none. Users that were copied from elsewhere come without
-  // it.
-  kSetTokenKey = 11,
+  kAddTokenKey = 11,
+  kRevokeTokens = 12,
 };
 struct AuthOp {
   AuthAction action = AuthAction::kEnable;
   std::string user;
   std::string role;
   // For a user: the hash of the password in libxcrypt's format, or empty if the user may log in
-  // only by certificate. For kEnable and kSetTokenKey: a random key with which members sign tokens.
+  // only by certificate. For kAddTokenKey: a public key. Backups contain this field.
   std::string secret;
   Permission permission;
+  // A cluster that refuses other writes takes these, because its operator must be able to log in.
+  [[nodiscard]] bool IsAboutTokens() const {
+    return action == AuthAction::kAddTokenKey || action == AuthAction::kRevokeTokens;
+  }
   friend bool operator==(const AuthOp&, const AuthOp&) = default;
 };
 

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/mutant.h"
+#include "kv/auth/auth_state.h"
 #include "kv/index/state.h"
 #include "kv/store/standby.h"
 
@@ -124,6 +125,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   batch.Delete(layout::NameKey(Family::kState, kArchivedName));
   batch.Delete(layout::NameKey(Family::kState, kFencedName));
   batch.Delete(layout::NameKey(Family::kState, kLeasesHeldName));
+  batch.Delete(layout::NameKey(Family::kAuth, TokenKeys::kRecordName));
   if (!options.membership.empty()) {
     batch.Put(layout::NameKey(Family::kState, kMembershipName), options.membership);
   }
@@ -142,8 +144,8 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
       state.has_compacted = true;
     }
   }
-  // A new password ends the tokens of lower auth revisions. That must include those that the old
-  // cluster issued after the backup.
+  // A new password ends the tokens of lower auth revisions. That must include those that an outside
+  // issuer has signed for the old cluster after the backup.
   if (state.auth_enabled) state.auth_revision = state.auth_revision + options.bump_revision;
   batch.Put(key, EncodeState(state));
   KEEL_RETURN_IF_ERROR(engine->Write(batch, options.applied));

@@ -48,6 +48,11 @@ bool IsOfLeases(const Operation& operation) {
          std::holds_alternative<LeaseCheckpointOp>(operation);
 }
 
+bool IsAllowedWhileCorrupt(const Operation& operation) {
+  if (const auto* auth = std::get_if<AuthOp>(&operation)) return auth->IsAboutTokens();
+  return std::holds_alternative<AlarmOp>(operation);
+}
+
 }  // namespace
 
 Status UnknownCommand(const LogEntry& entry) {
@@ -291,8 +296,7 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
   if (switchover_.fence() != Fence::kNone && !IsAllowedWhileFenced(command)) {
     return Outcome{.error = KvError::kFenced};
   }
-  const bool lowers_alarm = std::holds_alternative<AlarmOp>(command.operation);
-  if (alarms_.IsRaised(AlarmKind::kCorrupt) && !lowers_alarm) {
+  if (alarms_.IsRaised(AlarmKind::kCorrupt) && !IsAllowedWhileCorrupt(command.operation)) {
     return Outcome{.error = KvError::kCorrupt};
   }
   if (standby().has_value() && !IsAllowedInStandby(command)) {
@@ -453,8 +457,13 @@ void Store::MarkArchived(const ArchiveMarkOp& op) {
 
 KvError Store::ChangeAuth(const AuthOp& op) {
   auto changed = std::make_shared<AuthState>(*auth_);
-  const KvError refused = changed->Apply(op, &state_, &pending_.batch());
-  if (refused != KvError::kNone) return refused;
+  if (op.action == AuthAction::kRevokeTokens && standby().has_value()) {
+    // With an auth revision of its own, a standby would miss the next change at its source.
+    changed->RevokeTokenKeys(&pending_.batch());
+  } else {
+    const KvError refused = changed->Apply(op, &state_, &pending_.batch());
+    if (refused != KvError::kNone) return refused;
+  }
   auth_ = std::move(changed);
   if (op.action == AuthAction::kUserDelete) sessions_.DropAllOf(op.user, SessionScope());
   return KvError::kNone;

@@ -262,6 +262,7 @@ Result<std::string> Jwt::Sign(const JwtClaims& claims) const {
   (*object.mutable_fields())["revision"].set_number_value(
       static_cast<double>(claims.auth_revision));
   (*object.mutable_fields())["exp"].set_number_value(static_cast<double>(claims.expires_s));
+  (*object.mutable_fields())["keel"].set_string_value(claims.source);
   std::string json;
   if (!google::protobuf::util::MessageToJsonString(object, &json).ok()) {
     return InvalidArgument("the user's name is not valid UTF-8");
@@ -303,6 +304,8 @@ std::optional<JwtClaims> Jwt::Verify(std::string_view token) const {
       !ReadNumber(*object, "nbf", &claims.not_before_s)) {
     return std::nullopt;
   }
+  const auto source = object->fields().find("keel");
+  if (source != object->fields().end()) claims.source = source->second.string_value();
   return claims;
 }
 

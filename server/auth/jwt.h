@@ -22,6 +22,7 @@ struct JwtClaims {
   uint64_t auth_revision = 0;  // the claim "revision"
   uint64_t expires_s = 0;      // the claim "exp", in seconds since the Unix epoch
   uint64_t not_before_s = 0;   // the claim "nbf"
+  std::string source = {};     // the claim "keel", which only members set (tokens.cc)
 };
 
 class Jwt {

@@ -1,8 +1,9 @@
 #include "server/auth/tokens.h"
 
-#include <array>
+#include <algorithm>
 #include <utility>
 
+#include "base/coding.h"
 #include "base/fs/read_file.h"
 #include "base/numbers.h"
 #include "base/text.h"
@@ -12,29 +13,45 @@ namespace keel::auth {
 
 namespace {
 
+// A table of tokens is emptied at this size, which is so rare that it costs little.
 constexpr size_t kKnownMax = 100'000;
-constexpr size_t kMacBytes = 16;
+constexpr size_t kTagBytes = 9;
 constexpr uint64_t kNsPerMs = 1'000'000;
 constexpr uint64_t kTtlMsMin = 1'000;
 
-// A simple token has five parts, separated by dots: the applied index at the login, the auth
-// revision, the expiry time, the user, and the signature of all these.
-constexpr size_t kParts = 5;
+// A published key has a random id, the member's id, and the public key.
+constexpr size_t kKeyMemberOffset = 8;
+constexpr size_t kPublicKeyOffset = 16;
 
-std::optional<std::array<std::string_view, kParts>> SplitToken(std::string_view token) {
-  std::array<std::string_view, kParts> parts;
-  for (size_t i = 0; i + 1 < kParts; ++i) {
-    const size_t dot = token.find('.');
-    if (dot == std::string_view::npos) return std::nullopt;
-    parts[i] = token.substr(0, dot);
-    token.remove_prefix(dot + 1);
+const std::string* FindKey(const kv::AuthState& auth, uint64_t id) {
+  for (const std::string& key : auth.token_keys().keys) {
+    if (key.size() > kPublicKeyOffset && DecodeFixed64(key.data()) == id) return &key;
   }
-  parts.back() = token;
-  return parts;
+  return nullptr;
 }
 
-std::string Signature(const std::string& key, std::string_view text) {
-  return EncodeBase64(Mac({.key = key, .bytes = text}).substr(0, kMacBytes));
+// The parts of a simple token are separated by dots: the applied index, the cluster's id, the key's
+// id, the auth revision, the time of the login, the user, the signature of these, and the tag.
+std::string_view TakePart(std::string_view* text) {
+  const std::string_view part = text->substr(0, text->find('.'));
+  text->remove_prefix(std::min(part.size() + 1, text->size()));
+  return part;
+}
+
+std::optional<uint64_t> TakeNumber(std::string_view* text) {
+  return ParseNumber<uint64_t>(TakePart(text));
+}
+
+std::string_view TakeLastPart(std::string_view* text) {
+  const std::string_view part = text->substr(text->rfind('.') + 1);
+  text->remove_suffix(std::min(part.size() + 1, text->size()));
+  return part;
+}
+
+// The tag proves nothing, and only saves time. Clients never see the published key, so only a
+// forger with a backup gets as far as the signature, whose check takes far longer.
+std::string MakeTag(const std::string& published_key, std::string_view text) {
+  return EncodeBase64(Mac({.key = published_key, .bytes = text}).substr(0, kTagBytes));
 }
 
 }  // namespace
@@ -74,108 +91,192 @@ Status Tokens::ReadFlag(const std::string& value, Options* options) {
   return {};
 }
 
-Result<std::string> Tokens::Make(const Login& login, const kv::AuthState& auth) const {
-  const uint64_t expires_ms = options_.clock->WallMs() + options_.ttl_ms;
+bool Tokens::HasKey(const kv::AuthState& auth) const {
+  const MutexLock lock(&mutex_);
+  return !key_.published.empty() && FindKey(auth, DecodeFixed64(key_.published.data())) != nullptr;
+}
+
+Tokens::KeyPair Tokens::MakeKey() const {
+  KeyPair key{.private_key = RandomSecret(),
+              .published = RandomSecret().substr(0, kKeyMemberOffset)};
+  AppendFixed64(&key.published, options_.member.value());
+  key.published += DerivePublicKey(key.private_key);
+  return key;
+}
+
+void Tokens::UseKey(KeyPair key) {
+  const MutexLock lock(&mutex_);
+  key_ = std::move(key);
+}
+
+Result<std::string> Tokens::Make(const Login& login) const {
+  MutexLock lock(&mutex_);
+  const KeyPair key = key_;
+  lock.Unlock();
+  const uint64_t now_ms = options_.clock->WallMs();
+  const std::string source = std::to_string(login.applied.value()) + "." +
+                             std::to_string(options_.cluster_id) + "." +
+                             std::to_string(DecodeFixed64(key.published.data()));
   if (options_.jwt != nullptr) {
     return options_.jwt->Sign({.user = login.user,
                                .auth_revision = login.auth_revision.value(),
-                               .expires_s = (expires_ms + 999) / 1'000});
+                               .expires_s = (now_ms + options_.ttl_ms + 999) / 1'000,
+                               .source = source});
   }
-  const std::string text = std::to_string(login.applied.value()) + "." +
-                           std::to_string(login.auth_revision.value()) + "." +
-                           std::to_string(expires_ms) + "." + EncodeBase64(login.user);
-  return text + "." + Signature(auth.token_key(), text);
+  const std::string claims = source + "." + std::to_string(login.auth_revision.value()) + "." +
+                             std::to_string(now_ms) + "." + EncodeBase64(login.user);
+  const std::string text =
+      claims + "." + EncodeBase64(SignWithPrivateKey({.key = key.private_key, .bytes = claims}));
+  return text + "." + MakeTag(key.published, text);
 }
 
-void Tokens::UseKeyOf(const kv::AuthState& auth) {
-  if (token_key_ == auth.token_key()) return;
-  known_.clear();
-  token_key_ = auth.token_key();
+bool Tokens::TakeSource(std::string_view* text, Claims* claims) {
+  claims->applied = Index(TakeNumber(text).value_or(0));
+  claims->cluster_id = TakeNumber(text).value_or(0);
+  claims->key_id = TakeNumber(text);
+  return claims->key_id.has_value();
 }
 
-std::optional<Tokens::Identity> Tokens::Check(std::string_view token, const kv::AuthState& auth) {
-  const uint64_t now_ms = options_.clock->MonotonicMs();
-  MutexLock lock(&mutex_);
-  UseKeyOf(auth);
-  auto found = known_.find(token);
-  if (found == known_.end()) {
-    lock.Unlock();
-    std::optional<Known> checked =
-        options_.jwt != nullptr ? CheckJwt(token) : CheckSimple(token, auth);
-    if (!checked.has_value()) return std::nullopt;
-    lock.Lock();
-    UseKeyOf(auth);
-    // This happens so rarely that forgetting all entries costs little.
-    if (known_.size() >= kKnownMax) known_.clear();
-    found = known_.emplace(token, std::move(*checked)).first;
-  }
-  Known& known = found->second;
-  const auto user = auth.users().find(known.identity.user);
-  if (now_ms >= known.until_ms || user == auth.users().end() ||
-      known.identity.auth_revision < user->second.credentials_since) {
-    known_.erase(found);
-    return std::nullopt;
-  }
-  if (options_.jwt == nullptr) known.until_ms = now_ms + options_.ttl_ms;
-  return known.identity;
+std::optional<Tokens::Claims> Tokens::ParseSimple(std::string_view token) const {
+  Claims claims;
+  if (!TakeSource(&token, &claims)) return std::nullopt;
+  const auto auth_revision = TakeNumber(&token);
+  const auto login_ms = TakeNumber(&token);
+  const auto user = DecodeBase64(TakePart(&token));
+  if (!auth_revision.has_value() || !login_ms.has_value() || !user.has_value()) return std::nullopt;
+  claims.identity = {.user = *user, .auth_revision = Revision(*auth_revision)};
+  claims.expires_ms = *login_ms + options_.ttl_ms;
+  return claims;
 }
 
-std::optional<Tokens::Known> Tokens::CheckSimple(std::string_view token,
-                                                 const kv::AuthState& auth) const {
-  const auto parts = SplitToken(token);
-  if (!parts.has_value() || auth.token_key().empty()) return std::nullopt;
-  const auto& [applied, revision, expires, user, signature] = *parts;
-  const std::string_view text = token.substr(0, token.size() - signature.size() - 1);
-  if (!SameSecret(signature, Signature(auth.token_key(), text))) return std::nullopt;
-  const auto auth_revision = ParseNumber<uint64_t>(revision);
-  const auto expires_ms = ParseNumber<uint64_t>(expires);
-  const auto name = DecodeBase64(user);
-  if (!auth_revision.has_value() || !expires_ms.has_value() || !name.has_value()) {
-    return std::nullopt;
-  }
-  const auto until_ms = ToMonotonic(*expires_ms);
-  if (!until_ms.has_value()) return std::nullopt;
-  return Known{.identity = {.user = *name, .auth_revision = Revision(*auth_revision)},
-               .until_ms = *until_ms};
-}
-
-std::optional<Tokens::Known> Tokens::CheckJwt(std::string_view token) const {
-  const std::optional<JwtClaims> claims = options_.jwt->Verify(token);
-  if (!claims.has_value() || claims->not_before_s * 1'000 > options_.clock->WallMs()) {
-    return std::nullopt;
-  }
-  const auto until_ms = claims->expires_s == 0 ? std::optional<uint64_t>(UINT64_MAX)
-                                               : ToMonotonic(claims->expires_s * 1'000);
-  if (!until_ms.has_value()) return std::nullopt;
-  return Known{.identity = {.user = claims->user, .auth_revision = Revision(claims->auth_revision)},
-               .until_ms = *until_ms};
-}
-
-std::optional<uint64_t> Tokens::ToMonotonic(uint64_t wall_ms) const {
-  const uint64_t now_ms = options_.clock->WallMs();
-  if (wall_ms <= now_ms) return std::nullopt;
-  return options_.clock->MonotonicMs() + (wall_ms - now_ms);
-}
-
-bool Tokens::IsOfLaterUser(std::string_view token, const kv::AuthState& auth) const {
-  if (options_.jwt == nullptr || !auth.enabled()) return false;
-  const auto is_later = [&](const Known& known) {
-    return known.identity.auth_revision > auth.revision() &&
-           !auth.users().contains(known.identity.user);
-  };
+// A token counts only once, because after a change of the key files an honest client sends its old
+// token with many requests.
+template <class Verify>
+bool Tokens::VerifyWithinLimit(const Request& request, const Verify& verify) {
+  const size_t hash = Hash()(request.token);
   {
-    // Another thread may have checked the token with a newer state.
     const MutexLock lock(&mutex_);
-    if (const auto found = known_.find(token); found != known_.end())
-      return is_later(found->second);
+    if (forged_.contains(hash)) return false;
   }
-  const std::optional<Known> known = CheckJwt(token);
-  return known.has_value() && is_later(*known);
+  const std::string address(request.address);
+  if (!forgeries_.Begin(address, options_.clock->MonotonicMs())) return false;
+  if (verify()) {
+    forgeries_.Succeed(address);
+    return true;
+  }
+  const MutexLock lock(&mutex_);
+  if (forged_.size() >= kKnownMax) forged_.clear();
+  forged_.insert(hash);
+  return false;
 }
 
-Index Tokens::AppliedAtLogin(std::string_view token) {
-  const auto index = ParseNumber<uint64_t>(token.substr(0, token.find('.')));
-  return Index(index.value_or(0));
+std::optional<Tokens::Claims> Tokens::VerifySimple(const Request& request,
+                                                   const kv::AuthState& auth) {
+  std::optional<Claims> claims = ParseSimple(request.token);
+  if (!claims.has_value() || !MayBegin(*claims)) return std::nullopt;
+  const std::string* const key = FindKey(auth, claims->key_id.value_or(0));
+  std::string_view text = request.token;
+  const std::string_view tag = TakeLastPart(&text);
+  if (key == nullptr || !SameSecret(tag, MakeTag(*key, text))) return std::nullopt;
+  const std::string signature = DecodeBase64(TakeLastPart(&text)).value_or("");
+  const auto verify = [&] {
+    return VerifyWithPublicKey({.key = key->substr(kPublicKeyOffset), .bytes = text}, signature);
+  };
+  return VerifyWithinLimit(request, verify) ? claims : std::nullopt;
+}
+
+std::optional<Tokens::Claims> Tokens::VerifyJwt(const Request& request) {
+  Claims claims{.identity = {}, .cluster_id = options_.cluster_id};
+  const auto verify = [&] {
+    const std::optional<JwtClaims> jwt = options_.jwt->Verify(request.token);
+    if (!jwt.has_value()) return false;
+    claims.identity = {.user = jwt->user, .auth_revision = Revision(jwt->auth_revision)};
+    claims.not_before_ms = jwt->not_before_s * 1'000;
+    claims.expires_ms = jwt->expires_s * 1'000;
+    std::string_view source = jwt->source;
+    return source.empty() || TakeSource(&source, &claims);
+  };
+  if (!VerifyWithinLimit(request, verify)) return std::nullopt;
+  return claims;
+}
+
+template <class Visit>
+void Tokens::VisitGenuine(const Request& request, const kv::AuthState& auth, const Visit& visit) {
+  MutexLock lock(&mutex_);
+  auto found = genuine_.find(request.token);
+  if (found == genuine_.end()) {
+    lock.Unlock();
+    std::optional<Claims> claims =
+        options_.jwt != nullptr ? VerifyJwt(request) : VerifySimple(request, auth);
+    if (!claims.has_value()) return;
+    lock.Lock();
+    if (genuine_.size() >= kKnownMax) genuine_.clear();
+    found = genuine_.emplace(request.token, std::move(*claims)).first;
+  }
+  visit(&found->second);
+}
+
+bool Tokens::MayBegin(const Claims& claims) const {
+  const uint64_t now_ms = options_.clock->WallMs();
+  return claims.cluster_id == options_.cluster_id && claims.not_before_ms <= now_ms &&
+         now_ms < claims.expires_ms &&
+         claims.expires_ms - now_ms <= options_.ttl_ms + kClockSkewMsMax;
+}
+
+bool Tokens::Use(Claims* claims, const kv::AuthState& auth) const {
+  Identity& identity = claims->identity;
+  const auto user = auth.users().find(identity.user);
+  // A token with a future revision would outlive the next changes of the password.
+  if (user == auth.users().end() || identity.auth_revision < user->second.credentials_since ||
+      identity.auth_revision > auth.revision()) {
+    return false;
+  }
+  if (claims->key_id.has_value()) {
+    const std::string* const key = FindKey(auth, *claims->key_id);
+    if (key == nullptr) return false;
+    identity.issuer = NodeId(DecodeFixed64(key->data() + kKeyMemberOffset));
+  }
+  const uint64_t now_ms = options_.clock->MonotonicMs();
+  if (claims->life_end_ms == 0) {
+    if (!MayBegin(*claims)) return false;
+    const uint64_t left_ms =
+        claims->expires_ms - std::min(claims->expires_ms, options_.clock->WallMs());
+    const uint64_t extension_ms = options_.jwt == nullptr ? (kLifeInTtls - 1) * options_.ttl_ms : 0;
+    claims->idle_end_ms = now_ms + left_ms;
+    claims->life_end_ms = claims->idle_end_ms + extension_ms;
+  }
+  if (now_ms >= claims->idle_end_ms) return false;
+  claims->idle_end_ms =
+      std::min(std::max(claims->idle_end_ms, now_ms + options_.ttl_ms), claims->life_end_ms);
+  return true;
+}
+
+std::optional<Tokens::Identity> Tokens::Check(const Request& request, const kv::AuthState& auth) {
+  std::optional<Identity> identity;
+  VisitGenuine(request, auth, [&](Claims* claims) {
+    if (Use(claims, auth)) identity = claims->identity;
+  });
+  return identity;
+}
+
+bool Tokens::IsAhead(const Request& request, const kv::AuthState& auth, Index applied) {
+  if (options_.jwt == nullptr) {
+    std::string_view text = request.token;
+    if (Index(TakeNumber(&text).value_or(0)) <= applied) return false;
+    const std::optional<Claims> claims = ParseSimple(request.token);
+    return claims.has_value() && MayBegin(*claims);
+  }
+  if (!auth.enabled()) return false;
+  bool is_ahead = false;
+  VisitGenuine(request, auth, [&](const Claims* claims) {
+    const bool is_newer = claims->identity.auth_revision > auth.revision();
+    is_ahead =
+        claims->key_id.has_value()
+            ? claims->applied > applied && (is_newer || FindKey(auth, *claims->key_id) == nullptr)
+            : is_newer;
+    is_ahead = is_ahead && MayBegin(*claims);
+  });
+  return is_ahead;
 }
 
 }  // namespace keel::auth

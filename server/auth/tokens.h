@@ -1,9 +1,14 @@
 // Tokens, with which clients prove who they are after they have logged in.
 //
-// With `--auth-token=simple` members sign tokens with a key that belongs to the replicated state,
-// so a token that one member has made is good at all of them, and nothing is stored. As in etcd, a
-// token is good for --auth-token-ttl after its last use at this member. With `--auth-token=jwt,...`
-// tokens are signed with keys from files and expire when they say so.
+// A member makes a key pair at its first login. The private key stays in the memory of the process,
+// and the public key goes through the log. A token names its key, so it is good at every member,
+// also after restarts. No copy of the cluster's data can make tokens for it, even with the same
+// ids.
+//
+// As in etcd, a simple token is good for --auth-token-ttl after its last use at this member, but
+// only for kLifeInTtls times as long in all. With `--auth-token=jwt,...` tokens are signed with
+// keys from files, which clusters may share, and use does not extend them. They name the member's
+// key too, unless an outside issuer has made them.
 //
 // Checked tokens are remembered, so that most requests cost one look-up. Any thread may use it.
 #pragma once
@@ -14,6 +19,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "base/clock.h"
 #include "base/ids.h"
@@ -21,67 +27,104 @@
 #include "base/result.h"
 #include "kv/auth/auth_state.h"
 #include "server/auth/jwt.h"
+#include "server/auth/login_limiter.h"
 
 namespace keel::auth {
 
 class Tokens {
  public:
+  static constexpr uint64_t kLifeInTtls = 12;
+  // The clock of a token's issuer may be this far ahead.
+  static constexpr uint64_t kClockSkewMsMax = 300'000;
+
   struct Options {
     const Clock* clock = nullptr;
     std::shared_ptr<const Jwt> jwt;  // null: simple tokens
     uint64_t ttl_ms = 300'000;
+    uint64_t cluster_id = 0;
+    NodeId member = {};
   };
   // Reads the value of --auth-token and the files that it names. `options->ttl_ms` is the default.
   [[nodiscard]] static Status ReadFlag(const std::string& value, Options* options);
 
   explicit Tokens(Options options) : options_(std::move(options)) {}
 
+  struct KeyPair {
+    std::string private_key;
+    std::string published;  // the part for kv::AuthAction::kAddTokenKey
+  };
+  // Returns whether `auth` has this member's key. If not, the caller makes a new pair, adds it to
+  // the log, and then calls UseKey. Adding a key again would revive its revoked tokens.
+  [[nodiscard]] bool HasKey(const kv::AuthState& auth) const;
+  [[nodiscard]] KeyPair MakeKey() const;
+  void UseKey(KeyPair key);
+
   struct Login {
     std::string user;
     Revision auth_revision;  // the auth revision when the password was checked
-    Index applied;           // the applied index at that time
+    Index applied;           // the state at this index has the user and this member's key
   };
-  // Creates a token. `auth` is the state against which the password was checked.
-  [[nodiscard]] Result<std::string> Make(const Login& login, const kv::AuthState& auth) const;
+  // Creates a token. Requires an earlier UseKey.
+  [[nodiscard]] Result<std::string> Make(const Login& login) const;
 
+  struct Request {
+    std::string_view token;
+    std::string_view address = {};  // of the client's connection
+  };
   struct Identity {
     std::string user;
     Revision auth_revision;
+    NodeId issuer = {};  // none: an outside issuer
   };
-  // Returns nothing if the token is forged, has expired, or belongs to a user who does not exist
-  // any more or has a new password.
-  [[nodiscard]] std::optional<Identity> Check(std::string_view token, const kv::AuthState& auth);
-
-  // Returns the index that a member must have applied to know the user and the key of a simple
-  // token. It is none for other tokens. The token need not be genuine.
-  [[nodiscard]] static Index AppliedAtLogin(std::string_view token);
-  // Returns whether the token is a genuine JSON Web Token of a user who was added after `auth`.
-  [[nodiscard]] bool IsOfLaterUser(std::string_view token, const kv::AuthState& auth) const;
+  // Returns nothing if the token is forged, expired, revoked or of another cluster, or belongs to a
+  // user who does not exist any more or has a new password.
+  [[nodiscard]] std::optional<Identity> Check(const Request& request, const kv::AuthState& auth);
+  // Returns whether the token may come from a later state than `auth`, which is that at `applied`.
+  [[nodiscard]] bool IsAhead(const Request& request, const kv::AuthState& auth, Index applied);
 
  private:
-  struct Known {
+  struct Claims {
     Identity identity;
-    uint64_t until_ms = 0;  // monotonic time
+    Index applied = {};
+    uint64_t cluster_id = 0;
+    std::optional<uint64_t> key_id = {};  // none: an outside issuer
+    // The first use must be between these times of the wall clock.
+    uint64_t not_before_ms = 0;
+    uint64_t expires_ms = 0;
+    // The first use sets these monotonic times.
+    uint64_t idle_end_ms = 0;
+    uint64_t life_end_ms = 0;
   };
   struct Hash {
     using is_transparent = void;
     size_t operator()(std::string_view text) const { return std::hash<std::string_view>()(text); }
   };
 
-  // Forgets the known tokens if `auth` has another key.
-  void UseKeyOf(const kv::AuthState& auth) KEEL_REQUIRES(mutex_);
-  [[nodiscard]] std::optional<Known> CheckSimple(std::string_view token,
-                                                 const kv::AuthState& auth) const;
-  [[nodiscard]] std::optional<Known> CheckJwt(std::string_view token) const;
-  // Returns the monotonic time at which the wall clock will show `wall_ms`, or nothing if that has
-  // passed.
-  [[nodiscard]] std::optional<uint64_t> ToMonotonic(uint64_t wall_ms) const;
+  // Reads the first three parts of a simple token, or the claim "keel".
+  [[nodiscard]] static bool TakeSource(std::string_view* text, Claims* claims);
+  // Does not check the signature.
+  [[nodiscard]] std::optional<Claims> ParseSimple(std::string_view token) const;
+  [[nodiscard]] std::optional<Claims> VerifySimple(const Request& request,
+                                                   const kv::AuthState& auth);
+  [[nodiscard]] std::optional<Claims> VerifyJwt(const Request& request);
+  // Calls `verify`, unless the token is known to be forged or its connection has sent many such.
+  template <class Verify>
+  [[nodiscard]] bool VerifyWithinLimit(const Request& request, const Verify& verify);
+  // Calls `visit` with the claims of a genuine token, under the lock.
+  template <class Visit>
+  void VisitGenuine(const Request& request, const kv::AuthState& auth, const Visit& visit);
+  // Returns whether the token is for this cluster, and the time allows its first use.
+  [[nodiscard]] bool MayBegin(const Claims& claims) const;
+  // Returns whether the token is valid, and notes its use.
+  [[nodiscard]] bool Use(Claims* claims, const kv::AuthState& auth) const;
 
   const Options options_;
-  mutable Mutex mutex_;  // not held while a signature is checked
-  // The key under which the simple tokens in known_ were checked.
-  std::string token_key_ KEEL_GUARDED_BY(mutex_);
-  std::unordered_map<std::string, Known, Hash, std::equal_to<>> known_ KEEL_GUARDED_BY(mutex_);
+  LoginLimiter forgeries_;  // by connection
+  mutable Mutex mutex_;     // not held while a signature is checked
+  KeyPair key_ KEEL_GUARDED_BY(mutex_);
+  // Ended tokens stay, so that sending one again costs no check of its signature.
+  std::unordered_map<std::string, Claims, Hash, std::equal_to<>> genuine_ KEEL_GUARDED_BY(mutex_);
+  std::unordered_set<size_t> forged_ KEEL_GUARDED_BY(mutex_);  // their hashes
 };
 
 }  // namespace keel::auth

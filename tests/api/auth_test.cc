@@ -182,7 +182,8 @@ class EveryMethod : public AuthTest {
   void Expect(const std::string& path, const Client& client,
               const std::function<std::string()>& call) {
     const bool may = rows_[path].who <= client.may;
-    if (may && path.ends_with("/AuthDisable")) return;  // the other rows need auth
+    if (may && path.ends_with("/AuthDisable")) return;   // the other rows need auth
+    if (may && path.ends_with("/RevokeTokens")) return;  // and their tokens
     SCOPED_TRACE(path + " with " + client.name);
     denial_.clear();
     EXPECT_EQ(RefusalIn(call()), may ? "" : client.refusal.message());

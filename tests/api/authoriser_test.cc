@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "api/keel/admin.pb.h"
 #include "server/api/translate/errors.h"
 #include "tests/api/auth_fixture.h"
 
@@ -24,7 +25,7 @@ class AuthoriserTest : public AuthTest {
   }
 
   node_test::SimClock clock_{&cluster_.world(), 0};
-  auth::Tokens tokens_{{.clock = &clock_}};
+  auth::Tokens tokens_{{.clock = &clock_, .cluster_id = node().cluster_id()}};
   const server_api::Authoriser authoriser_{&node(), &tokens_};
 };
 
@@ -51,6 +52,19 @@ TEST_F(AuthoriserTest, AViewFromBeforeTheLoginIsBehind) {
   EXPECT_TRUE(authoriser_.IsBehind(*before, caller));
   EXPECT_FALSE(authoriser_.IsBehind(*node().view(), caller));
   EXPECT_FALSE(authoriser_.IsBehind(*before, {.certificate_name = "bob"}));
+}
+
+TEST_F(AuthoriserTest, ARevocationStopsAdmittedRequestsOfTokensButNotOfCertificates) {
+  server_api::Caller by_token{.token = TokenOf("ann")};
+  server_api::Caller by_certificate{.certificate_name = "ann"};
+  for (server_api::Caller* caller : {&by_token, &by_certificate}) {
+    ASSERT_EQ(authoriser_.Authorise(*node().view(), Access::kUser, caller), Status());
+  }
+  const auto revoked = cluster_.Call<api::RevokeTokensResponse>(
+      "/keel.api.Admin/RevokeTokens", api::RevokeTokensRequest(), 0, As("root"));
+  ASSERT_EQ(revoked.status, Status());
+  EXPECT_EQ(node().view()->auth().CheckUser(by_token.origin), kv::KvError::kAuthOldRevision);
+  EXPECT_EQ(node().view()->auth().CheckUser(by_certificate.origin), kv::KvError::kNone);
 }
 
 TEST_F(AuthoriserTest, OnlyRootInOneOfItsMethodsMustBeConfirmed) {

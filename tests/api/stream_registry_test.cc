@@ -29,10 +29,11 @@ struct FakeStream final : server_api::OpenStream {
 class StreamRegistryTest : public ContextTest {
  protected:
   StreamRegistryTest() {
-    streams_.Add(&first_);
-    streams_.Add(&second_);
+    streams_.Add(&first_, &caller_);
+    streams_.Add(&second_, &caller_);
   }
 
+  const server_api::Caller caller_ = {};
   server_api::StreamRegistry streams_{context_};
   FakeStream first_;
   FakeStream second_;

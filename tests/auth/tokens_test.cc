@@ -2,10 +2,12 @@
 
 #include <gtest/gtest.h>
 
+#include <memory>
 #include <string>
 
 #include "kv/engine/write_batch.h"
 #include "server/auth/login_limiter.h"
+#include "server/auth/secrets.h"
 
 namespace keel::auth {
 namespace {
@@ -26,19 +28,31 @@ class TokensTest : public testing::Test {
     Do({.action = kv::AuthAction::kUserAdd, .user = "root"});
     Do({.action = kv::AuthAction::kUserGrantRole, .user = "root", .role = "root"});
     Do({.action = kv::AuthAction::kUserAdd, .user = "ann", .secret = "hash"});
-    Do({.action = kv::AuthAction::kEnable, .secret = "key"});
+    Do({.action = kv::AuthAction::kEnable});
   }
   void Do(const kv::AuthOp& op) {
     kv::WriteBatch batch;
     ASSERT_EQ(auth_.Apply(op, &state_, &batch), kv::KvError::kNone);
   }
   std::string Login(const std::string& user, Tokens* tokens) {
-    return tokens
-        ->Make({.user = user, .auth_revision = auth_.revision(), .applied = Index(42)}, auth_)
+    if (!tokens->HasKey(auth_)) {
+      const Tokens::KeyPair key = tokens->MakeKey();
+      Do({.action = kv::AuthAction::kAddTokenKey, .secret = key.published});
+      tokens->UseKey(key);
+    }
+    return tokens->Make({.user = user, .auth_revision = auth_.revision(), .applied = Index(42)})
         .value();
+  }
+  // Makes the best token that the replicated state allows.
+  std::string ForgeFromBackup() {
+    Tokens forger({.clock = &clock_});
+    forger.UseKey({.private_key = RandomSecret(), .published = auth_.token_keys().keys.front()});
+    return Login("root", &forger);
   }
 
   TestClock clock_;
+  const std::shared_ptr<const Jwt> jwt_ =
+      Jwt::Make({.method = "HS256", .private_key = "secret"}).value();
   kv::StoreState state_;
   kv::AuthState auth_;
   Tokens tokens_{{.clock = &clock_, .jwt = nullptr, .ttl_ms = 10'000}};
@@ -48,15 +62,16 @@ class TokensTest : public testing::Test {
 TEST_F(TokensTest, ATokenIsGoodAtEveryMember) {
   const std::string token = Login("ann", &tokens_);
   for (Tokens* member : {&tokens_, &other_member_}) {
-    const auto identity = member->Check(token, auth_);
+    const auto identity = member->Check({token}, auth_);
     ASSERT_TRUE(identity.has_value());
     EXPECT_EQ(identity->user, "ann");
   }
-  EXPECT_EQ(Tokens::AppliedAtLogin(token), Index(42));
+  EXPECT_TRUE(other_member_.IsAhead({token}, auth_, Index(41)));
+  EXPECT_FALSE(other_member_.IsAhead({token}, auth_, Index(42)));
   for (size_t at = 0; at < token.size(); ++at) {
     std::string forged = token;
     forged[at] = forged[at] == '1' ? '2' : '1';
-    EXPECT_FALSE(tokens_.Check(forged, auth_).has_value()) << at;
+    EXPECT_FALSE(tokens_.Check({forged}, auth_).has_value()) << at;
   }
 }
 
@@ -64,24 +79,105 @@ TEST_F(TokensTest, ATokenExpiresSomeTimeAfterItsLastUse) {
   const std::string used = Login("ann", &tokens_);
   const std::string unused = Login("ann", &other_member_);
   for (int i = 0; i < 5; ++i) {
-    ASSERT_TRUE(tokens_.Check(used, auth_).has_value());
+    ASSERT_TRUE(tokens_.Check({used}, auth_).has_value());
     clock_.now_us += 9'000'000;
   }
-  EXPECT_FALSE(other_member_.Check(unused, auth_).has_value());
+  EXPECT_FALSE(other_member_.Check({unused}, auth_).has_value());
   clock_.now_us += 2'000'000;
-  EXPECT_FALSE(tokens_.Check(used, auth_).has_value());
+  EXPECT_FALSE(tokens_.Check({used}, auth_).has_value());
 }
 
 TEST_F(TokensTest, ANewPasswordOrANewKeyEndsTheToken) {
   const std::string root = Login("root", &tokens_);
   const std::string ann = Login("ann", &tokens_);
-  ASSERT_TRUE(tokens_.Check(ann, auth_).has_value());
+  ASSERT_TRUE(tokens_.Check({ann}, auth_).has_value());
   Do({.action = kv::AuthAction::kUserSetPassword, .user = "ann", .secret = "other"});
-  EXPECT_FALSE(tokens_.Check(ann, auth_).has_value());
-  EXPECT_TRUE(tokens_.Check(root, auth_).has_value()) << "root has its old password";
+  EXPECT_FALSE(tokens_.Check({ann}, auth_).has_value());
+  EXPECT_TRUE(tokens_.Check({root}, auth_).has_value()) << "root has its old password";
   Do({.action = kv::AuthAction::kDisable});
-  Do({.action = kv::AuthAction::kEnable, .secret = "another key"});
-  EXPECT_FALSE(tokens_.Check(root, auth_).has_value());
+  Do({.action = kv::AuthAction::kEnable});
+  EXPECT_FALSE(tokens_.Check({root}, auth_).has_value());
+}
+
+TEST_F(TokensTest, UseDoesNotKeepATokenAliveForEver) {
+  const std::string token = Login("ann", &tokens_);
+  for (int s = 0; s < 130; ++s, clock_.now_us += 1'000'000) {
+    EXPECT_EQ(tokens_.Check({token}, auth_).has_value(), s < 120) << s;
+  }
+}
+
+TEST_F(TokensTest, TheIssuerCannotChooseALongerLife) {
+  Tokens generous({.clock = &clock_, .ttl_ms = 1'000'000'000});
+  const std::string old = Login("ann", &generous);
+  clock_.now_us += 3'600'000'000;
+  EXPECT_FALSE(tokens_.Check({old}, auth_).has_value());
+  const std::string future = Login("ann", &generous);
+  clock_.now_us -= 3'600'000'000;
+  EXPECT_FALSE(tokens_.Check({future}, auth_).has_value());
+}
+
+TEST_F(TokensTest, AnOutsideIssuerCannotChooseALongerLifeOrAFutureRevision) {
+  Tokens member({.clock = &clock_, .jwt = jwt_});
+  const auto accepts = [&](Revision revision, uint64_t expires_s) {
+    const std::string token = jwt_->Sign({"ann", revision.value(), expires_s}).value();
+    return member.Check({token}, auth_).has_value();
+  };
+  const Revision now = auth_.revision();
+  const uint64_t soon_s = clock_.WallMs() / 1'000 + 60;
+  EXPECT_TRUE(accepts(now, soon_s));
+  EXPECT_FALSE(accepts(now, 0));
+  EXPECT_FALSE(accepts(now, soon_s + 3'600));
+  EXPECT_FALSE(accepts(now + 100, soon_s));
+  Do({.action = kv::AuthAction::kRevokeTokens});
+  EXPECT_FALSE(accepts(now, soon_s));
+}
+
+TEST_F(TokensTest, AMemberWaitsForAKeyOnlyIfItIsOfItsCluster) {
+  for (const auto& jwt : {jwt_, std::shared_ptr<const Jwt>()}) {
+    Tokens member({.clock = &clock_, .jwt = jwt, .cluster_id = 1});
+    Tokens stranger({.clock = &clock_, .jwt = jwt, .cluster_id = 2});
+    const kv::AuthState before = auth_;
+    const std::string token = Login("ann", &member);
+    EXPECT_TRUE(member.IsAhead({token}, before, Index(41)));
+    EXPECT_FALSE(member.Check({token}, before).has_value());
+    EXPECT_TRUE(member.Check({token}, auth_).has_value());
+    EXPECT_FALSE(stranger.IsAhead({token}, before, Index(41)));
+    EXPECT_FALSE(stranger.Check({token}, auth_).has_value());
+  }
+}
+
+TEST_F(TokensTest, TheReplicatedStateCannotSign) {
+  Login("ann", &tokens_);
+  EXPECT_FALSE(tokens_.Check({ForgeFromBackup()}, auth_).has_value());
+}
+
+TEST_F(TokensTest, AConnectionThatSendsForgedSignaturesGetsNoFurtherChecks) {
+  const auto accepts = [&](const std::string& token, std::string_view address) {
+    return tokens_.Check({token, address}, auth_).has_value();
+  };
+  const std::string first = Login("ann", &tokens_);
+  const std::string repeated = ForgeFromBackup();
+  for (int i = 0; i < 20; ++i) {
+    EXPECT_FALSE(accepts(repeated, "h:1"));
+    EXPECT_FALSE(accepts(std::to_string(i) + first, "h:1"));
+  }
+  EXPECT_TRUE(accepts(first, "h:1")) << "those have cost only one check";
+  for (int i = 0; i < 20; ++i) EXPECT_FALSE(accepts(ForgeFromBackup(), "h:1"));
+  const std::string second = Login("root", &tokens_);
+  EXPECT_TRUE(accepts(first, "h:1"));
+  EXPECT_FALSE(accepts(second, "h:1"));
+  EXPECT_TRUE(accepts(second, "h:2"));
+}
+
+TEST_F(TokensTest, AMemberWhoseKeyWasDroppedAtTheLimitMakesAnother) {
+  Login("ann", &tokens_);
+  for (size_t i = 0; i < kv::TokenKeys::kKeysMax; ++i) {
+    ASSERT_TRUE(tokens_.HasKey(auth_));
+    Do({.action = kv::AuthAction::kAddTokenKey, .secret = other_member_.MakeKey().published});
+  }
+  EXPECT_FALSE(tokens_.HasKey(auth_));
+  EXPECT_TRUE(other_member_.Check({Login("ann", &tokens_)}, auth_).has_value());
+  EXPECT_EQ(auth_.token_keys().keys.size(), kv::TokenKeys::kKeysMax);
 }
 
 TEST_F(TokensTest, ReadsEtcdsFlag) {

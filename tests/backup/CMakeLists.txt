@@ -17,6 +17,9 @@ keel_check(backup_ways_out LABELS conformance
 keel_check(backup_space LABELS conformance
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/space_suite.py
                    --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
+keel_check(backup_tokens LABELS conformance
+           COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/tokens_suite.py
+                   --server $<TARGET_FILE:keeld> --keelctl $<TARGET_FILE:keelctl>)
 keel_check(backup_pages LABELS conformance
            COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/pages_test.py
                    $<TARGET_FILE:keeld> $<TARGET_FILE:keelctl>)

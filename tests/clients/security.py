@@ -94,7 +94,7 @@ def await_expiry_of_tokens(cluster, password):
     """Logs in after the clients' last calls, and waits until that token has expired. Each use extends it."""
     member = cluster.members[0]
     reply = member.call("/etcdserverpb.Auth/Authenticate", field(1, USER.encode()) + field(2, password.encode()))
-    token = reply[2 + reply[1] + 2:].decode()  # it follows the header, and both have a length of one byte
+    token = reply[2 + reply[1] + 3:].decode()  # it follows the header; their lengths take one and two bytes
 
     def is_refused():
         time.sleep(TOKEN_TTL_S + 1)
@@ -140,6 +140,8 @@ def a_login_renews_itself(cluster, drivers):
         await_expiry_of_tokens(cluster, options["password"])
         for_each(drivers, lambda driver: equal(clients[driver].add(key=f"app/idle/{driver.name}", delta=1)["value"], 2))
     with watching_clients(cluster, drivers, **options) as count:
+        count()
+        set_password()
         count()
         set_password()
         member.kill()

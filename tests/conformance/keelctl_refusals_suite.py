@@ -51,7 +51,7 @@ COMMANDS = {
     "snapshot restore": (f"{NO_FILE} --data-dir={{folder}}/restored", ()), "export": ("", ()), "import": ("{folder}/keys.jsonl", ()),
     "restore": (f"--archive={NO_FILE} --latest --data-dir={{folder}}/restored", ()), "archive status": (NO_FILE, ()),
     "archive verify": (NO_FILE, ()), "archive prune": (f"{NO_FILE} --keep=1h", ()), "make-mirror": (NOBODY, ()), "cert": ("--dir={folder}/certs", (OFFLINE, ALONE)), "check perf": ("--duration=1s", ()), "check datascale": ("", ()), "auth enable": ("", ()),
-    "auth disable": ("", ()), "auth status": ("", ()), "user add": ("name:password", ()), "user get": ("name", ()),
+    "auth disable": ("", ()), "auth status": ("", ()), "auth revoke-tokens": ("", ()), "user add": ("name:password", ()), "user get": ("name", ()),
     "user list": ("", ()), "user delete": ("name", ()), "user passwd": ("name --interactive=false", ()), "user grant-role": ("name role", ()),
     "user revoke-role": ("name role", ()), "role add": ("role", ()), "role get": ("role", ()), "role list": ("", ()),
     "role delete": ("role", ()), "role grant-permission": ("role read key", ()), "role revoke-permission": ("role key", ()),

@@ -219,7 +219,7 @@ def fuzz(cluster, rounds):
         fuzzer = Fuzzer(cluster, stack, SEED)
         print(f"seed {SEED}, {len(fuzzer.methods)} methods")
         # These methods could change the state at once, so they come last in a round.
-        changing = [path for path in fuzzer.methods if path.endswith(("/AuthEnable", "/AuthDisable", "/Alarm", "/Fence", "/Promote"))]
+        changing = [path for path in fuzzer.methods if path.endswith(("/AuthEnable", "/AuthDisable", "/Alarm", "/Fence", "/Promote", "/RevokeTokens"))]
 
         def run_round():
             fuzzer.call_randomly([path for path in fuzzer.methods if path not in changing], 3)

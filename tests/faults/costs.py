@@ -98,7 +98,7 @@ ROOT_ONLY = {
     "etcdserverpb.Maintenance": "Defragment Hash HashKV Snapshot MoveLeader Downgrade",
     "etcdserverpb.Auth": "AuthEnable AuthDisable UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole "
                          "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
-    "keel.api.Admin": "Upgrade GetClusterToken",
+    "keel.api.Admin": "Upgrade GetClusterToken RevokeTokens",
     "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
     "keel.api.History": "Keep",
     "keel.api.Console": "ListSlowRequests ListArchive",

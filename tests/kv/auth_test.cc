@@ -192,12 +192,13 @@ TEST_F(AuthTest, TheAuthRevisionCountsChangesAsEtcdDoes) {
   Do({.action = AuthAction::kDisable});
   EXPECT_EQ(revision(), before.Next());
   Do({.action = AuthAction::kDisable});
-  Do({.action = AuthAction::kEnable, .secret = "key"});
+  Do({.action = AuthAction::kEnable});
+  Do({.action = AuthAction::kAddTokenKey, .secret = "key"});
   EXPECT_EQ(revision(), before.Next());
   world_.Restart();
   EXPECT_EQ(revision(), before.Next());
   EXPECT_TRUE(world_.store().auth().enabled());
-  EXPECT_EQ(world_.store().auth().token_key(), "key");
+  EXPECT_EQ(world_.store().auth().token_keys().keys, std::vector<std::string>{"key"});
 }
 
 TEST_F(AuthTest, RolesTogetherCoverWhatNoneCoversAlone) {

@@ -278,6 +278,7 @@ constexpr auto kAuthCommands = std::to_array<Command>({
      RunAuthEnable},
     {"auth disable", "", "Disables authentication", "", {}, RunAuthDisable},
     {"auth status", "", "Shows whether authentication is enabled", "", {}, RunAuthStatus},
+    {"auth revoke-tokens", "", "Ends the login tokens of all users", "", {}, RunAuthRevokeTokens},
     {"user add", "<user name or user:password> [options]", "Adds a user", "", kUserAddFlags,
      RunUserAdd},
     {"user get", "<user name> [options]", "Shows the roles of a user", "", kUserGetFlags,

@@ -8,8 +8,8 @@ namespace keel::server_api {
 
 bool Authoriser::IsBehind(const kv::ReadView& now, const Caller& caller) const {
   if (caller.token.empty()) return false;
-  return auth::Tokens::AppliedAtLogin(caller.token) > now.applied() ||
-         tokens_->IsOfLaterUser(caller.token, now.auth());
+  return tokens_->IsAhead({.token = caller.token, .address = caller.address}, now.auth(),
+                          now.applied());
 }
 
 bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rules,
@@ -24,7 +24,10 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
   if (!auth.enabled()) return {};
   kv::Origin& origin = caller->origin;
   if (!caller->token.empty()) {
-    if (auto identity = tokens_->Check(caller->token, auth)) {
+    auto identity = tokens_->Check({.token = caller->token, .address = caller->address}, auth);
+    // A removed member still has its private key.
+    if (identity.has_value() && !node_->status().config->WasRemoved(identity->issuer)) {
+      caller->token_revocations = auth.token_keys().revocations;
       origin.user = std::move(identity->user);
       origin.auth_revision = identity->auth_revision;
     } else {
@@ -32,7 +35,8 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
     }
   } else if (caller->certificate_name.find('\0') == std::string::npos) {
     origin.user = caller->certificate_name;
-    origin.auth_revision = auth.revision();
+    // Neither a new password nor the revocation of tokens concerns a certificate.
+    origin.auth_revision = Revision(UINT64_MAX);
   }
   if (access == Access::kAnyone) return {};
   if (!caller->unidentified.ok()) return caller->unidentified;

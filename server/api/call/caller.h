@@ -4,6 +4,7 @@
 // It is read when the call begins. A plain value; any thread may use it.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "base/status.h"
@@ -32,6 +33,8 @@ struct Caller {
   std::string address;
   // An error if auth is on and the token is invalid.
   Status unidentified;
+  // The value of kv::TokenKeys::revocations when the token was accepted, if one was.
+  std::optional<uint64_t> token_revocations = {};
   // The span of the client. It is read only while tracing is on.
   TraceContext trace_parent;
 };

@@ -1,7 +1,5 @@
 #include "server/api/call/stream_registry.h"
 
-#include <vector>
-
 #include "server/api/call/read_queue.h"
 #include "server/api/translate/errors.h"
 
@@ -16,8 +14,8 @@ constexpr int kLeaderChecksPerTimeout = 4;
 
 }  // namespace
 
-void StreamRegistry::Add(OpenStream* stream) {
-  streams_.insert(stream);
+void StreamRegistry::Add(OpenStream* stream, const Caller* caller) {
+  streams_.emplace(stream, caller);
   if (!is_checking_) CheckLater();
 }
 
@@ -28,10 +26,22 @@ void StreamRegistry::Stop() {
 
 void StreamRegistry::End(const Status& why, bool (OpenStream::*condition)() const) {
   // Ending one stream may remove it and others from the set.
-  const std::vector<OpenStream*> streams(streams_.begin(), streams_.end());
-  for (OpenStream* stream : streams) {
+  for (const auto& [stream, caller] : std::map(streams_)) {
     if (!streams_.contains(stream)) continue;
     if (condition == nullptr || (stream->*condition)()) stream->End(why);
+  }
+}
+
+void StreamRegistry::EndOldLogins(const kv::AuthState& auth) {
+  const uint64_t revocations = auth.token_keys().revocations;
+  const std::pair now(auth.revision(), revocations);
+  if (!auth.enabled() || std::exchange(checked_auth_, now) == now) return;
+  for (const auto& [stream, caller] : std::map(streams_)) {
+    if (!streams_.contains(stream) || !caller->token_revocations.has_value()) continue;
+    const Status why = caller->token_revocations == revocations
+                           ? StatusOf(auth.CheckUser(caller->origin))
+                           : StatusOf(ApiError::kInvalidAuthToken);
+    if (!why.ok()) stream->EndLogin(why);
   }
 }
 
@@ -52,6 +62,7 @@ void StreamRegistry::Check() {
   if (const Status fenced = CheckCurrent(context_->view()); !fenced.ok()) {
     End(fenced, &OpenStream::ends_at_fence);
   }
+  EndOldLogins(context_->view()->auth());
   if (!streams_.empty()) return CheckLater();
   is_checking_ = false;
   leaderless_checks_ = 0;

@@ -1,14 +1,16 @@
 // Knows the open streams of one client thread, and ends those that this member can no longer serve:
-// at a stop, without a leader, or after another cluster has taken over.
+// at a stop, without a leader, after the end of their login, or after another cluster has taken
+// over.
 //
 // Belongs to the client thread, which must be closed before the registry is destroyed. Each stream
 // holds a reference to it, and removes itself when its connection destroys it.
 #pragma once
 
-#include <set>
+#include <map>
 #include <utility>
 
 #include "base/status.h"
+#include "server/api/call/caller.h"
 #include "server/api/call/context.h"
 
 namespace keel::server_api {
@@ -21,6 +23,8 @@ class OpenStream {
   OpenStream& operator=(const OpenStream&) = delete;
   virtual ~OpenStream() = default;
   virtual void End(const Status& why) = 0;
+  // Called when the token was revoked, or its user has a new password or was deleted.
+  virtual void EndLogin(const Status& why) { End(why); }
   [[nodiscard]] virtual bool requires_leader() const = 0;
   [[nodiscard]] virtual bool ends_at_fence() const { return true; }
 };
@@ -29,7 +33,8 @@ class StreamRegistry {
  public:
   explicit StreamRegistry(ContextPtr context) : context_(std::move(context)) {}
 
-  void Add(OpenStream* stream);
+  // The caller must live as long as the stream.
+  void Add(OpenStream* stream, const Caller* caller);
   void Remove(OpenStream* stream) { streams_.erase(stream); }
   // Ends all streams. From then on, new ones must be refused.
   void Stop();
@@ -38,11 +43,14 @@ class StreamRegistry {
  private:
   // Ends the streams for which `condition` holds, or all if it is null.
   void End(const Status& why, bool (OpenStream::*condition)() const = nullptr);
+  void EndOldLogins(const kv::AuthState& auth);
   void CheckLater();
   void Check();
 
   const ContextPtr context_;
-  std::set<OpenStream*> streams_;
+  std::map<OpenStream*, const Caller*> streams_;
+  // The auth revision and the number of revocations at the last check of the logins.
+  std::pair<Revision, uint64_t> checked_auth_;
   bool is_checking_ = false;
   int leaderless_checks_ = 0;  // consecutive checks without a leader
   bool is_stopped_ = false;

@@ -25,7 +25,7 @@ PieceStream::PieceStream(ContextPtr context, std::shared_ptr<StreamRegistry> str
       streams_(std::move(streams)),
       call_(call),
       options_(std::move(options)) {
-  streams_->Add(this);
+  streams_->Add(this, &options_.caller);
 }
 
 PieceStream::~PieceStream() {

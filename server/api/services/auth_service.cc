@@ -3,13 +3,13 @@
 #include <utility>
 
 #include "api/etcdserverpb/auth.pb.h"
+#include "api/keel/admin.pb.h"
 #include "base/text.h"
 #include "net/rpc/metadata.h"
 #include "server/api/services/add_services.h"
 #include "server/api/services/methods.h"
 #include "server/auth/login_limiter.h"
 #include "server/auth/password_hasher.h"
-#include "server/auth/secrets.h"
 
 namespace keel::server_api {
 
@@ -187,7 +187,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     parts_->reads.Add([self = shared_from_this(), login](const Result<ViewPtr>& view) {
       if (!view.ok()) return login->reply.Fail(view.status());
       if (!(*view)->auth().enabled()) return login->reply.Fail(StatusOf(ApiError::kAuthNotEnabled));
-      (*view)->auth().token_key().empty() ? self->MakeTokenKey(login) : self->Enqueue(login);
+      self->Enqueue(login);
     });
   }
 
@@ -203,15 +203,8 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   };
   using LoginPtr = std::shared_ptr<Login>;
 
-  // Users that were copied from another cluster come without a key for tokens.
-  void MakeTokenKey(const LoginPtr& login) {
-    kv::AuthOp op{.action = kv::AuthAction::kSetTokenKey, .secret = auth::RandomSecret()};
-    parts_->proposer.Propose(
-        {.command = {kv::Origin::OfCluster(), std::move(op)}},
-        [self = shared_from_this(), login](const Result<node::Applied>& applied) {
-          applied.ok() ? self->Enqueue(login) : login->reply.Fail(applied.status());
-        });
-  }
+  // A key of login_attempts that no attempt has, because theirs contain a space.
+  static constexpr const char* kTokenKeyTurn = "token-key";
 
   // All logins have the same share of the admission queue. If they kept it while they wait for
   // their hashes, one host could fill it for minutes.
@@ -230,8 +223,7 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
       return End(login, StatusOf(ApiError::kTooManyLogins));
     }
     const ViewPtr view = parts_->context->view();
-    login->token = {
-        .user = login->name, .auth_revision = view->auth().revision(), .applied = view->applied()};
+    login->token = {.user = login->name, .auth_revision = view->auth().revision()};
     const auto& users = view->auth().users();
     const auto user = users.find(login->name);
     if (user != users.end()) login->check.hash = user->second.password_hash;
@@ -252,18 +244,48 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   // Any role may call this.
   void End(const LoginPtr& login, const Status& result) {
     parts_->context->client_thread().Post([self = shared_from_this(), login, result] {
-      if (result.ok()) self->shared_.login_limiter.Succeed(login->key);
-      result.ok() ? self->Answer(login->token, login->reply) : login->reply.Fail(result);
-      self->shared_.login_limiter.EndWait(login->host, login->size_bytes);
-      self->shared_.login_attempts.Leave(login->key);
+      if (!result.ok()) return self->Finish(login, result);
+      self->shared_.login_limiter.Succeed(login->key);
+      if (self->HasTokenKey()) return self->Finish(login, {});
+      self->shared_.login_attempts.Run(kTokenKeyTurn, &self->parts_->context->client_thread(),
+                                       [self, login] { self->AddTokenKey(login); });
     });
+  }
+
+  [[nodiscard]] bool HasTokenKey() const {
+    return shared_.tokens.HasKey(parts_->context->view()->auth());
+  }
+
+  // The login has the turn kTokenKeyTurn, so that logins at the same time add only one key.
+  void AddTokenKey(const LoginPtr& login) {
+    const auto done = [self = shared_from_this(), login](const Status& result) {
+      self->shared_.login_attempts.Leave(kTokenKeyTurn);
+      self->Finish(login, result);
+    };
+    if (HasTokenKey()) return done({});
+    if (!login->reply.IsWanted()) return done(Cancelled("the client left before its turn"));
+    const auth::Tokens::KeyPair key = shared_.tokens.MakeKey();
+    AuthOp op{.action = AuthAction::kAddTokenKey, .secret = key.published};
+    parts_->proposer.Propose(
+        {.command = {kv::Origin::OfCluster(), std::move(op)}, .essential = true},
+        [self = shared_from_this(), key, done](const Result<node::Applied>& applied) {
+          if (applied.ok()) self->shared_.tokens.UseKey(key);
+          done(applied.status());
+        });
+  }
+
+  void Finish(const LoginPtr& login, const Status& result) {
+    result.ok() ? Answer(login->token, login->reply) : login->reply.Fail(result);
+    shared_.login_limiter.EndWait(login->host, login->size_bytes);
+    shared_.login_attempts.Leave(login->key);
   }
 
   // The token carries the auth revision at which the password was checked. If the password has
   // changed since then, no member accepts the token.
-  void Answer(const auth::Tokens::Login& login, const Reply& reply) {
+  void Answer(auth::Tokens::Login login, const Reply& reply) {
     const ViewPtr view = parts_->context->view();
-    const Result<std::string> token = shared_.tokens.Make(login, view->auth());
+    login.applied = view->applied();
+    const Result<std::string> token = shared_.tokens.Make(login);
     if (!token.ok()) return reply.Fail(token.status());
     pb::AuthenticateResponse response;
     *response.mutable_header() = reply.Header(view->revision());
@@ -336,8 +358,7 @@ void AddChanges(const PartsPtr& parts, const std::string& service, net::MethodTa
   methods->AddUnary(service + "AuthEnable",
                     ProposingAuth<pb::AuthEnableRequest, pb::AuthEnableResponse>(
                         parts, [](const pb::AuthEnableRequest& /*message*/) {
-                          return AuthOp{.action = AuthAction::kEnable,
-                                        .secret = auth::RandomSecret()};
+                          return AuthOp{.action = AuthAction::kEnable};
                         }));
   methods->AddUnary(service + "AuthDisable",
                     ProposingAuth<pb::AuthDisableRequest, pb::AuthDisableResponse>(
@@ -390,6 +411,11 @@ void AddAuth(const PartsPtr& parts, net::MethodTable* methods) {
   const std::string service = "/etcdserverpb.Auth/";
   AddPasswords(parts, service, methods);
   AddChanges(parts, service, methods);
+  methods->AddUnary("/keel.api.Admin/RevokeTokens",
+                    ProposingAuth<api::RevokeTokensRequest, api::RevokeTokensResponse>(
+                        parts, [](const api::RevokeTokensRequest& /*message*/) {
+                          return AuthOp{.action = AuthAction::kRevokeTokens};
+                        }));
   methods->AddUnary(service + "RoleGrantPermission",
                     Unary<pb::AuthRoleGrantPermissionRequest>(parts, {.access = Access::kRoot},
                                                               RoleGrantPermission));

@@ -100,7 +100,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
         call_(call),
         caller_(caller),
         follower_(parts_->watches, [this] { Poll(); }) {
-    parts_->streams->Add(this);
+    parts_->streams->Add(this, &caller_);
   }
   ~ObserveStream() override {
     parts_->streams->Remove(this);

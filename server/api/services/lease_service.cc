@@ -249,7 +249,7 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
   KeepAliveStream(PartsPtr parts, net::ServerCall call, const Caller& caller,
                   std::shared_ptr<size_t> all_open)
       : parts_(std::move(parts)), call_(call), caller_(caller), all_open_(std::move(all_open)) {
-    parts_->streams->Add(this);
+    parts_->streams->Add(this, &caller_);
   }
   ~KeepAliveStream() override {
     parts_->streams->Remove(this);

@@ -22,7 +22,7 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
   };
   QueuedCall(PartsPtr parts, net::ServerCall call, Caller caller, const Rules& rules)
       : parts_(std::move(parts)), call_(call), caller_(std::move(caller)), rules_(rules) {
-    parts_->streams->Add(this);
+    parts_->streams->Add(this, &caller_);
   }
   ~QueuedCall() override {
     parts_->streams->Remove(this);

@@ -37,7 +37,11 @@ SharedState::SharedState(const ServiceOptions& options, const Services::Environm
                                 .log = environment.log,
                                 .clock = environment.clock})),
       watcher_memory(std::make_shared<WatcherMemory>(options.user_watchers_bytes_max)),
-      tokens({.clock = environment.clock, .jwt = options.jwt, .ttl_ms = options.token_ttl_ms}),
+      tokens({.clock = environment.clock,
+              .jwt = options.jwt,
+              .ttl_ms = options.token_ttl_ms,
+              .cluster_id = environment.node->cluster_id(),
+              .member = environment.node->id()}),
       hasher({.executor = OrPool(environment.logins, environment),
               .method = options.bcrypt_cost == 0 ? "$y$" : "$2b$",
               .cost = options.bcrypt_cost}) {}

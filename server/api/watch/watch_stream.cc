@@ -44,7 +44,7 @@ WatchStream::WatchStream(const Environment& environment, net::ServerCall call, c
       context_(dispatcher_->context()),
       call_(call),
       caller_(caller) {
-  streams_->Add(this);
+  streams_->Add(this, &caller_);
   ++context_->counts().watch_streams;
 }
 
@@ -240,6 +240,13 @@ void WatchStream::End(const Status& why) {
   if (ended_) return;
   ended_ = true;
   call_.Finish(why);
+}
+
+// Clients of watches look for such errors in the reason of a cancellation.
+void WatchStream::EndLogin(const Status& why) {
+  caller_.unidentified = why;
+  while (!watchers_.empty()) Cancel(watchers_.begin()->first, GoErrorText(why));
+  Pump();
 }
 
 void WatchStream::OnReady(int64_t watch_id) {

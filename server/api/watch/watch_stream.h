@@ -38,6 +38,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
 
   // ---- OpenStream ----
   void End(const Status& why) override;
+  void EndLogin(const Status& why) override;
   [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 
   // ---- WatchTarget ----
@@ -85,7 +86,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   const std::shared_ptr<WatcherMemory> memory_;
   const ContextPtr context_;
   const net::ServerCall call_;
-  const Caller caller_;
+  Caller caller_;
   // The auth state against which the watchers' permissions were last checked. When it changes, the
   // stream checks them again.
   Revision auth_revision_;

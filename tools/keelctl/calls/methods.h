@@ -34,6 +34,7 @@ inline constexpr std::string_view kMoveLeader = "/etcdserverpb.Maintenance/MoveL
 
 inline constexpr std::string_view kUpgrade = "/keel.api.Admin/Upgrade";
 inline constexpr std::string_view kClusterToken = "/keel.api.Admin/GetClusterToken";
+inline constexpr std::string_view kRevokeTokens = "/keel.api.Admin/RevokeTokens";
 inline constexpr std::string_view kMetrics = "/keel.api.Metrics/Get";
 
 inline constexpr std::string_view kStandbyStatus = "/keel.api.Standby/Status";

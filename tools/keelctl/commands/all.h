@@ -90,6 +90,7 @@ ExitCode RunCheckDatascale(Context& context);
 ExitCode RunAuthEnable(Context& context);
 ExitCode RunAuthDisable(Context& context);
 ExitCode RunAuthStatus(Context& context);
+ExitCode RunAuthRevokeTokens(Context& context);
 ExitCode RunUserAdd(Context& context);
 ExitCode RunUserGet(Context& context);
 ExitCode RunUserList(Context& context);

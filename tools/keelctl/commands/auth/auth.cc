@@ -1,9 +1,11 @@
-// auth enable, disable, status; role add, get, list, delete, grant-permission, revoke-permission.
+// auth enable, disable, status, revoke-tokens; role add, get, list, delete, grant-permission,
+// revoke-permission.
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 
+#include "api/keel/admin.pb.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -141,6 +143,18 @@ ExitCode RunAuthStatus(Context& context) {
       context.calls().Any<pb::AuthStatusResponse>(method::kAuthStatus, pb::AuthStatusRequest());
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintAuthStatus(context.style(), *answer));
+}
+
+ExitCode RunAuthRevokeTokens(Context& context) {
+  if (!context.words().empty()) {
+    return WrongArguments(
+        context, "auth revoke-tokens takes no argument; user passwd ends the tokens of one user");
+  }
+  const auto answer = context.calls().Any<api::RevokeTokensResponse>(method::kRevokeTokens,
+                                                                     api::RevokeTokensRequest());
+  if (!answer.ok()) return context.Fail(answer.status());
+  context.Out("All tokens revoked\n");
+  return ExitCode::kSuccess;
 }
 
 ExitCode RunRoleAdd(Context& context) {

@@ -102,6 +102,64 @@ TEST(Lock, ACancelledRequestLeavesTheQueue) {
   EXPECT_EQ(held.key(), "lock/3");
 }
 
+TEST(Lock, OnlyTheLastOfRepeatedRequestsLeavesTheQueue) {
+  for (const size_t at : {size_t{0}, size_t{1}}) {
+    ApiCluster cluster({.members = 3});
+    for (const int64_t id : {1, 2}) GrantLease(&cluster, id);
+    ASSERT_TRUE(Lock(&cluster, 1)->WaitDone());
+    auto first = Lock(&cluster, 2);
+    cluster.RunFor(200'000);
+    auto repeated = Lock(&cluster, 2, at);
+    cluster.RunFor(200'000);
+    first->Cancel();
+    cluster.RunFor(200'000);
+    EXPECT_EQ(CountUnder(&cluster, "lock/"), 2);
+    repeated->Cancel();
+    cluster.RunFor(200'000);
+    EXPECT_EQ(CountUnder(&cluster, "lock/"), 1);
+  }
+}
+
+// The cancelled request has either created the key or found it, and has not yet seen its turn.
+TEST(Lock, ALateCleanupKeepsTheKeyOfAGrantedRequest) {
+  for (const size_t slow : {size_t{0}, size_t{1}}) {
+    ApiCluster cluster({.members = 3});
+    GrantLease(&cluster, 1);
+    cluster.server(slow).pool().SetStalled(true);
+    std::vector<std::unique_ptr<Stream>> calls;
+    for (size_t at = 0; at < 2; ++at) {
+      calls.push_back(Lock(&cluster, 1, at));
+      cluster.RunFor(200'000);
+    }
+    v3lockpb::LockResponse held;
+    ASSERT_TRUE(calls[1 - slow]->Next(&held));
+    ASSERT_FALSE(calls[slow]->log().done);
+    calls[slow]->Cancel();
+    cluster.RunFor(200'000);
+    cluster.server(slow).pool().SetStalled(false);
+    EXPECT_EQ(CountUnder(&cluster, "lock/"), 1) << slow;
+  }
+}
+
+TEST(Lock, ARepeatedRequestHoldsTheLockHoweverItOverlapsWithTheCancelledOne) {
+  ApiCluster cluster({.members = 3});
+  GrantLease(&cluster, 1, 3'600);
+  for (size_t at = 0; at < 3; ++at) cluster.server(at).transport().SetPace({.most_us = 2'000});
+  Prng prng(1);
+  for (int round = 0; round < 100; ++round) {
+    auto first = Lock(&cluster, 1, prng.Below(3));
+    cluster.RunFor(prng.Below(5'000));
+    auto repeated = Lock(&cluster, 1, prng.Below(3));
+    cluster.RunFor(prng.Below(10'000));
+    first->Cancel();
+    v3lockpb::LockResponse held;
+    ASSERT_TRUE(repeated->Next(&held)) << round << ": " << repeated->log().status;
+    cluster.RunFor(100'000);
+    ASSERT_EQ(CountUnder(&cluster, "lock/"), 1) << round;
+    ASSERT_TRUE(Unlock(&cluster, held.key()).ok());
+  }
+}
+
 TEST(Lock, AWaitingRequestFailsWhenItsLeaseExpires) {
   ApiCluster cluster;
   GrantLease(&cluster, 1);

@@ -11,9 +11,9 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from calls import Client, rpc
-from cluster import STEADY_LEADER
+from cluster import STEADY_LEADER, field
 from load import Load, time_next_write
-from suite import Suite
+from suite import Suite, equal
 
 SUITE = Suite("leaders", extra=[STEADY_LEADER])
 
@@ -101,6 +101,34 @@ def a_frozen_leader_is_replaced_and_follows(cluster):
         if not new.leads():
             raise AssertionError("the new leader lost its leadership when the old one came back")
     print(f"  frozen leader: the next write after {1000 * gap:.0f} ms")
+
+
+@SUITE.case
+def a_member_that_wakes_up_keeps_the_key_of_a_repeated_lock_call(cluster):
+    leader, sleeper = cluster.leader(), cluster.follower()
+
+    def request(name, lease):
+        return field(1, name) + bytes([2 << 3, lease])
+
+    def queue(name):
+        return [kv.lease for kv in client.kv.Range(rpc.RangeRequest(key=name + b"/", range_end=name + b"0"), TIMEOUT_S).kvs]
+
+    with Client([leader]) as client, cluster.open_channel(sleeper.endpoint) as channel:
+        for lease in 1, 2:
+            leader.call("/etcdserverpb.Lease/LeaseGrant", rpc.LeaseGrantRequest(ID=lease, TTL=3600).SerializeToString())
+        for name, path in (b"lock", "/v3lockpb.Lock/Lock"), (b"office", "/v3electionpb.Election/Campaign"):
+            leader.call(path, request(name, 1))
+            first = channel.unary_unary(path).future(request(name, 2))
+            wait_for("the call waits", lambda: sleeper.metric("etcd_debugging_mvcc_watcher_total") == 1)
+            sleeper.freeze()
+            first.cancel()
+            leader.call("/v3lockpb.Lock/Unlock", field(1, name + b"/1"))
+            leader.call(path, request(name, 2))
+            sleeper.wake()
+            # These follow the cancellation on its connection, so the second one also follows the cleanup.
+            for _ in range(2):
+                channel.unary_unary("/etcdserverpb.KV/Put")(field(1, b"later"), TIMEOUT_S)
+            equal(queue(name), [2], path)
 
 
 if __name__ == "__main__":

@@ -80,29 +80,38 @@ void QueueWaiter::OnJoined(const Result<node::Applied>& applied) {
   const auto& txn = std::get<kv::TxnResult>(applied->outcome.answer);
   if (txn.succeeded) {
     revision_ = applied->outcome.revision;
-    has_created_key_ = true;
-    return given_up_ ? Leave() : Poll();
+    return OnWritten(revision_);
   }
   // A client with the same lease is already in the queue; this call shares its place.
   const kv::KeyValue& own = std::get<kv::RangeResult>(txn.results.front()).kvs.front();
   revision_ = own.create;
-  if (given_up_) return;
-  own.value == request_.value ? Poll() : Proclaim();
+  if (!given_up_) TakeOver(own.value == request_.value);
 }
 
-void QueueWaiter::Proclaim() {
+// This is not part of Join(), so that the late request of a cancelled call changes nothing.
+void QueueWaiter::TakeOver(bool keeps_value) {
   kv::TxnOp txn;
   txn.compares.push_back(CreatedAt(key_, revision_));
   kv::PutOp put;
   put.key = key_;
-  put.value = request_.value;
+  put.ignore_value = keeps_value;
+  if (!keeps_value) put.value = request_.value;
   put.lease = request_.lease;
   txn.success.emplace_back(std::move(put));
   parts_->proposer.Propose({.command = {caller_.origin, std::move(txn)}},
                            [self = shared_from_this()](const Result<node::Applied>& applied) {
                              if (!applied.ok()) return self->Finish(applied.status());
-                             if (!self->given_up_) self->Poll();
+                             if (std::get<kv::TxnResult>(applied->outcome.answer).succeeded) {
+                               return self->OnWritten(applied->outcome.revision);
+                             }
+                             // The cleanup of the earlier call has come first.
+                             if (!self->given_up_) self->Join();
                            });
+}
+
+void QueueWaiter::OnWritten(Revision revision) {
+  written_ = revision;
+  given_up_ ? Leave() : Poll();
 }
 
 // Looks for the newest key that is older than this client's key. Its owner is directly ahead of
@@ -150,7 +159,7 @@ void QueueWaiter::OnPreviousKey(const std::string& before, Revision at, bool has
 
 void QueueWaiter::Finish(Result<Turn> result) {
   follower_.Stop();
-  if (!result.ok() && has_created_key_) Leave();
+  if (!result.ok()) Leave();
   if (!result.ok()) result = AsEtcdClientError(result.status());
   if (done_) std::move(done_)(std::move(result));
 }
@@ -160,15 +169,30 @@ void QueueWaiter::GiveUp() {
   given_up_ = true;
   done_ = Done();
   follower_.Stop();
-  if (!revision_.IsNone()) Leave();
+  Leave();
 }
 
+// Deletes the key, unless another call may have been granted with it or has taken it over.
 void QueueWaiter::Leave() {
+  if (written_.IsNone()) return;
+  kv::Compare is_unchanged = CreatedAt(key_, written_);
+  is_unchanged.target = kv::CompareTarget::kMod;
   kv::TxnOp txn;
-  txn.compares.push_back(CreatedAt(key_, revision_));
+  txn.compares.push_back(std::move(is_unchanged));
   kv::DeleteRangeOp remove;
   remove.keys.begin = key_;
-  txn.success.emplace_back(std::move(remove));
+  if (written_ == revision_) {
+    txn.success.emplace_back(std::move(remove));
+  } else {
+    // An earlier call has created the key. Only an older key proves that it was not granted.
+    kv::Compare is_oldest = CreatedAt(key_, revision_.Prev());
+    is_oldest.keys = kv::PrefixRange(PrefixOf(request_.name));
+    is_oldest.result = kv::CompareResult::kGreater;
+    kv::TxnOp unless_oldest;
+    unless_oldest.compares.push_back(std::move(is_oldest));
+    unless_oldest.failure.emplace_back(std::move(remove));
+    txn.success.emplace_back(kv::NestedTxn{{std::move(unless_oldest)}});
+  }
   // Delete the key as the cluster, because the user may have lost write permission since it joined
   // the queue.
   parts_->proposer.Propose(

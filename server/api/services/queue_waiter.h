@@ -4,6 +4,10 @@
 // holds the lock. Every other client waits until the key just before its own is deleted, so that
 // each change wakes only one client. The class belongs to the client thread; running callbacks keep
 // it alive.
+//
+// Calls with the same name and lease share one key, as when a client repeats its call at another
+// member. Each call writes the key before it can be granted. So the key's mod revision tells a call
+// that gives up whether another one relies on the key, however late its cleanup arrives.
 #pragma once
 
 #include <functional>
@@ -50,7 +54,8 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   void Grant();
   void Join();
   void OnJoined(const Result<node::Applied>& applied);
-  void Proclaim();
+  void TakeOver(bool keeps_value);
+  void OnWritten(Revision revision);
   void Poll();
   void OnPreviousKey(const std::string& before, Revision at, bool has_key);
   void Leave();
@@ -61,10 +66,10 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   QueueRequest request_;
   Done done_;
   std::string key_;
-  Revision revision_;
+  Revision revision_;  // at which the key was created
+  Revision written_;   // at which this call wrote the key; none: it has not
   KeyWatcher follower_;
   size_t reserved_bytes_ = 0;  // in the WatcherMemory
-  bool has_created_key_ = false;
   bool given_up_ = false;
 };
 

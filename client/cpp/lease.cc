@@ -5,6 +5,7 @@
 
 #include "client/cpp/core/callback.h"
 #include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/held_lease.h"
 
 namespace keel::client {
 
@@ -177,7 +178,7 @@ Status Lease::End(Milliseconds timeout) {
     return {};
   }
   const Status status = leases.Revoke({.id = state->id}).status();
-  return status.code() == Code::kNotFound ? Status() : status;
+  return status.code() == Code::kNotFound ? Status() : UnconfirmedRelease(status);
 }
 
 }  // namespace keel::client

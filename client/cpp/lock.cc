@@ -3,13 +3,13 @@
 #include "api/v3lockpb/v3lock.pb.h"
 #include "client/cpp/core/held_lease.h"
 #include "client/cpp/core/lock_queue.h"
+#include "client/cpp/core/loss_monitor.h"
 #include "client/cpp/core/view_call.h"
 
 namespace keel::client {
 
 namespace {
 
-// The session keeps a late copy from deleting the key of a later request with the same lease.
 constexpr Method kUnlock{.path = "/v3lockpb.Lock/Unlock",
                          .retry = Retry::kOnce,
                          .retry_without_session = Retry::kIdempotent};
@@ -31,23 +31,37 @@ Result<Lock> Lock::Acquire(const Client* client, std::string name) {
 }
 
 Result<Lock> Lock::Acquire(const Client* client, std::string name, Options options) {
+  return AwaitTurn(client, std::move(name), "", std::move(options));
+}
+
+Result<Lock> Lock::AwaitTurn(const Client* client, std::string name, std::string value,
+                             Options options) {
+  name = QueueName(name, client->core()->options().etcd_locks);
+  auto monitor = std::make_shared<LossMonitor>(client, options.view, std::move(options.on_lost));
   KEEL_ASSIGN_OR_RETURN(HeldLease holding,
-                        LeaseFor(client, options.lease, options.ttl, std::move(options.on_lost)));
+                        LeaseFor(client, options.lease, options.ttl,
+                                 [monitor](const Status& why) { monitor->Lose(why); }));
   // If waiting fails, the lease that was granted here is revoked with `holding`, which also deletes
   // the key in the queue.
-  KEEL_ASSIGN_OR_RETURN(Turn turn, WaitInQueue(client, options.view,
-                                               {.name = std::move(name),
-                                                .lease = holding.id,
-                                                .keeps_lease = !options.lease.IsNone(),
-                                                .timeout = options.timeout}));
+  Result<Turn> turn = WaitInQueue(client, options.view,
+                                  {.name = name,
+                                   .lease = holding.id,
+                                   .keeps_lease = !options.lease.IsNone(),
+                                   .value = std::move(value),
+                                   .timeout = options.timeout});
+  if (!turn.ok()) {
+    return ExplainQueueDenial(turn.status(), View(client, options.view).prefix + name);
+  }
   KEEL_RETURN_IF_ERROR(holding.CheckAlive());
   Lock lock;
   lock.client_ = client;
   lock.view_ = std::move(options.view);
-  lock.key_ = std::move(turn.key);
-  lock.revision_ = turn.revision;
+  lock.key_ = std::move(turn->key);
+  lock.revision_ = turn->revision;
   lock.lease_id_ = holding.id;
   lock.lease_ = std::move(holding.own);
+  lock.monitor_ = std::move(monitor);
+  lock.monitor_->Start(lock.key_, lock.revision_);
   return lock;
 }
 
@@ -57,7 +71,8 @@ Lock::Lock(Lock&& other) noexcept
       key_(std::move(other.key_)),
       revision_(other.revision_),
       lease_id_(other.lease_id_),
-      lease_(std::move(other.lease_)) {}
+      lease_(std::move(other.lease_)),
+      monitor_(std::move(other.monitor_)) {}
 
 Lock& Lock::operator=(Lock&& other) noexcept {
   if (this != &other) {
@@ -68,13 +83,16 @@ Lock& Lock::operator=(Lock&& other) noexcept {
     revision_ = other.revision_;
     lease_id_ = other.lease_id_;
     lease_ = std::move(other.lease_);
+    monitor_ = std::move(other.monitor_);
   }
   return *this;
 }
 
 Lock::~Lock() { (void)End(kReleaseTimeout); }
 
-bool Lock::alive() const { return client_ != nullptr && (!lease_.has_value() || lease_->alive()); }
+bool Lock::alive() const {
+  return client_ != nullptr && !monitor_->is_lost() && (!lease_.has_value() || lease_->alive());
+}
 
 Status Lock::Unlock() {
   if (client_ == nullptr) return {};
@@ -84,16 +102,19 @@ Status Lock::Unlock() {
 Status Lock::End(Milliseconds timeout) {
   const Client* const client = std::exchange(client_, nullptr);
   if (client == nullptr) return {};
-  const View view(client, WithTimeout(view_, timeout));
+  monitor_->Close();
+  View view(client, WithTimeout(view_, timeout));
+  const bool may_wait = !view.core->IsCurrent();
   Status status;
-  if (client->core()->IsCurrent()) {
-    StartUnlock(view, key_, [](const Status& /*status*/) {});
-  } else {
+  if (may_wait) {
     status = internal::Await<Status>(
         *view.core, [&](Done<Status> done) { StartUnlock(view, key_, std::move(done)); });
   }
+  // The caller's own lease would keep the key, and so keep all others out.
+  if (!lease_.has_value()) view.timeout = Milliseconds(0);
+  if (!may_wait || !status.ok()) StartUnlock(view, key_, [](const Status& /*status*/) {});
   lease_.reset();
-  return status;
+  return UnconfirmedRelease(status);
 }
 
 }  // namespace keel::client

@@ -174,10 +174,10 @@ func TestAWaiterThatGivesUpLeavesTheQueue(t *testing.T) {
 	ctx, cancel := context.WithCancel(background)
 	ended := make(chan error)
 	go func() { _, err := client.Lock(ctx, t.Name(), time.Hour); ended <- err }()
-	waitFor(t, "the second client is in the queue", func() bool { return len(listAll(t, client, t.Name()+"/")) == 2 })
+	waitFor(t, "the second client is in the queue", func() bool { return len(listAll(t, client, client.queuePrefix(t.Name()))) == 2 })
 	cancel()
 	failsWith(t, <-ended, context.Canceled)
-	waitFor(t, "it has left", func() bool { return len(listAll(t, client, t.Name()+"/")) == 1 })
+	waitFor(t, "it has left", func() bool { return len(listAll(t, client, client.queuePrefix(t.Name()))) == 1 })
 
 	// Even a context that has ended must not leave the lock held until its lease expires.
 	failsWith(t, first.Unlock(ctx), context.Canceled)
@@ -204,7 +204,7 @@ func TestCloseGivesUpLocksAndEndsAllGoroutines(t *testing.T) {
 		failsWith(t, lock.Err(), ErrClosed)
 		_, err = client.Put(background, t.Name(), "")
 		failsWith(t, err, ErrClosed)
-		waitFor(t, "the lock is free", func() bool { return len(listAll(t, witness, t.Name())) == 0 })
+		waitFor(t, "the lock is free", func() bool { return len(listAll(t, witness, lock.Key())) == 0 })
 	}
 	waitFor(t, "the goroutines have ended", func() bool { return runtime.NumGoroutine() <= before+2 })
 }

@@ -41,6 +41,10 @@ type Config struct {
 	// Timeout limits each call whose context has no deadline. The default is 30 seconds.
 	Timeout time.Duration
 
+	// EtcdLocks keeps locks and elections at NAME/LEASE instead of under __keel/locks/, to share
+	// them with etcd's clients. No other key may then begin with NAME/.
+	EtcdLocks bool
+
 	// Only the environment can set these.
 	requiresTLS, skipsVerification bool
 }

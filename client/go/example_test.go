@@ -162,7 +162,7 @@ func ExampleClient_Lock() {
 	ctx, client := connect()
 	defer client.Close()
 
-	lock, err := client.Lock(ctx, "locks/report", time.Minute)
+	lock, err := client.Lock(ctx, "report", time.Minute)
 	check(err)
 	fenced := keel.Txn{If: []keel.Condition{lock.Held()}, Then: []keel.Op{keel.OpPut("report", "done")}}
 	held, err := client.Commit(ctx, fenced)

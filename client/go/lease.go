@@ -120,12 +120,19 @@ func (l *Lease) Err() error {
 
 // Revoke ends the lease, and deletes its keys. It is no error if the lease has already ended. If the
 // context ends first, the client tries again in the background. If that fails too, the lease expires.
+// So any error is [ErrOutcomeUnknown], and says nothing about the writes under the lease.
 func (l *Lease) Revoke(ctx context.Context) error {
 	err := l.revoke(ctx, errLeaseGone)
-	if tasks := l.client.tasks; err != nil && ctx.Err() != nil {
-		tasks.start(func() { _ = l.revoke(tasks.ctx, errLeaseGone) })
+	if err == nil {
+		return nil
 	}
-	return err
+	// The new error must not match the kind of its cause, such as ErrUnavailable.
+	cause := errors.New(err.Error())
+	if tasks := l.client.tasks; ctx.Err() != nil {
+		tasks.start(func() { _ = l.revoke(tasks.ctx, errLeaseGone) })
+		cause = ctx.Err()
+	}
+	return errorf(ErrOutcomeUnknown, "the release is not confirmed, but the lease ends by itself: %w", cause)
 }
 
 func (l *Lease) revoke(ctx context.Context, reason error) error {

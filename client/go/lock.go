@@ -69,11 +69,11 @@ func (c *Client) Leader(ctx context.Context, election string) (KeyValue, error) 
 
 func (c *Client) findLeader(ctx context.Context, election string) (leader KeyValue, revision int64, err error) {
 	var reply pb.RangeResponse
-	err = c.call(ctx, methodList, byAge(election, pb.RangeRequest_ASCEND), &reply)
+	err = c.call(ctx, methodList, byAge(c.queuePrefix(election), pb.RangeRequest_ASCEND), &reply)
 	if err == nil && len(reply.Kvs) > 0 {
 		leader = keyValueOf(reply.Kvs[0])
 	}
-	return leader, reply.Header.GetRevision(), err
+	return leader, reply.Header.GetRevision(), c.explainDenial(election, err)
 }
 
 // Observe iterates over the leaders of an election and their values, beginning with the current one.
@@ -83,7 +83,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[KeyValu
 		var reported int64
 		for hasWorked := false; ; hasWorked = true {
 			leader, revision, err := c.findLeader(ctx, election)
-			changing := Prefix(election + "/")
+			changing := Prefix(c.queuePrefix(election))
 			if leader.Key != "" {
 				changing = Key(leader.Key)
 				if leader.ModRevision != reported && !yield(leader, nil) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,8 +13,31 @@ import (
 // A waiting client checks this often that its own key still exists. It watches only the key before.
 const queueCheckInterval = 3 * time.Second
 
-// A place is a key in the queue of a lock or election: NAME/LEASE, as in libkeel and etcd. The
-// oldest key has its turn. Each place has a lease of its own, so revoking that leaves the queue.
+// Most locks are released within this time, and so cost no watch.
+const monitorDelay = 100 * time.Millisecond
+
+var nameEscaper = strings.NewReplacer("%", "%25", "@", "%40")
+
+// queuePrefix returns the prefix of the keys of a lock or election, as in all of Keel's libraries.
+func (c *Client) queuePrefix(name string) string {
+	if c.config.EtcdLocks {
+		return name + "/"
+	}
+	// The only "@" marks the end of the name, so no queue contains another.
+	return "__keel/locks/" + nameEscaper.Replace(name) + "/@/"
+}
+
+// explainDenial adds to an error which permission the user lacks.
+func (c *Client) explainDenial(name string, err error) error {
+	if err == nil || !strings.HasSuffix(err.Error(), "etcdserver: permission denied") {
+		return err
+	}
+	return fmt.Errorf("%w: this lock or election has its keys under %q: "+
+		"grant the user's role readwrite on that prefix or a shorter one", err, c.queuePrefix(name))
+}
+
+// A place is a key in the queue of a lock or election. The oldest key has its turn. Each place has a
+// lease of its own, so revoking that leaves the queue.
 type place struct {
 	lease    *Lease
 	key      string
@@ -49,8 +73,26 @@ func (p *place) Token() int64 { return p.revision }
 // Done returns a channel that is closed when the holder has given up its turn, or may have lost it.
 func (p *place) Done() <-chan struct{} { return p.lease.Done() }
 
-// Err returns nil while the holder's lease is certain to exist, as [Lease.Err] does.
+// Err returns nil while the holder's lease is certain to exist, as [Lease.Err] does. The lease
+// also ends when the client sees that the holder's key was deleted.
 func (p *place) Err() error { return p.lease.Err() }
+
+// monitor ends the holder's lease when its key is gone.
+func (p *place) monitor() {
+	c, ctx := p.lease.client, p.lease.ctx
+	for pause := monitorDelay; c.tasks.sleep(ctx, pause); {
+		var reply pb.RangeResponse
+		err := c.call(ctx, methodGet, &pb.RangeRequest{Key: []byte(p.key), KeysOnly: true}, &reply)
+		if err == nil && (len(reply.Kvs) == 0 || reply.Kvs[0].CreateRevision != p.revision) {
+			_ = p.lease.revoke(c.tasks.ctx, errorf(ErrLeaseNotFound, "the holder's key %q was deleted: acquire it again", p.key))
+			return
+		}
+		pause = 0
+		if err != nil || c.awaitChange(ctx, Key(p.key), reply.Header.GetRevision()) != nil {
+			pause = backoffMax
+		}
+	}
+}
 
 // A queue is the wait of one client for a lock or an election.
 type queue struct {
@@ -70,8 +112,9 @@ func (q *queue) awaitTurn(ctx context.Context, ttl time.Duration) (place, error)
 		if err != nil {
 			return place{}, err
 		}
-		p := place{lease: lease, key: fmt.Sprintf("%s/%x", q.name, uint64(lease.id))}
+		p := place{lease: lease, key: fmt.Sprintf("%s%x", q.client.queuePrefix(q.name), uint64(lease.id))}
 		if err = q.wait(ctx, &p); err == nil {
+			q.client.tasks.start(p.monitor)
 			return p, nil
 		}
 		leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
@@ -82,7 +125,7 @@ func (q *queue) awaitTurn(ctx context.Context, ttl time.Duration) (place, error)
 		}
 		// A client that has lost its lease while waiting has held nothing, so it queues again.
 		if !errors.Is(err, ErrLeaseNotFound) {
-			return place{}, err
+			return place{}, q.client.explainDenial(q.name, err)
 		}
 	}
 }
@@ -101,7 +144,7 @@ func (q *queue) wait(ctx context.Context, p *place) error {
 		p.revision = found[0].CreateRevision
 	}
 	for {
-		youngestBefore := byAge(q.name, pb.RangeRequest_DESCEND)
+		youngestBefore := byAge(q.client.queuePrefix(q.name), pb.RangeRequest_DESCEND)
 		youngestBefore.KeysOnly, youngestBefore.MaxCreateRevision = true, p.revision-1
 		seen, err := q.client.Commit(ctx, Txn{If: []Condition{p.Held()}, Then: []Op{opRange(youngestBefore)}})
 		switch {
@@ -127,8 +170,8 @@ func (q *queue) wait(ctx context.Context, p *place) error {
 }
 
 // byAge asks for the oldest or the youngest key of a queue.
-func byAge(name string, order pb.RangeRequest_SortOrder) *pb.RangeRequest {
-	request := read{keys: Prefix(name + "/"), limit: 1}.request(0)
+func byAge(prefix string, order pb.RangeRequest_SortOrder) *pb.RangeRequest {
+	request := read{keys: Prefix(prefix), limit: 1}.request(0)
 	request.SortTarget, request.SortOrder = pb.RangeRequest_CREATE, order
 	return request
 }

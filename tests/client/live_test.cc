@@ -284,6 +284,24 @@ TEST_F(Live, TheCheckOfAReleasedLockStaysFalseIfItsLeaseQueuesAgain) {
   EXPECT_FALSE(MakeKv().Commit(Txn().If(released)).value().succeeded);
 }
 
+TEST_F(Live, RequestsUnderOneLeaseNeitherShareALockNorReleaseEachOther) {
+  const Result<Lease> lease = Lease::Grant(&client_, {.ttl = kLongTtl});
+  ASSERT_TRUE(lease.ok()) << lease.status();
+  Lock::Options options{.lease = lease->id(), .view = {.prefix = prefix_}};
+  std::promise<Status> lost;
+  options.on_lost = [&](const Status& why) { lost.set_value(why); };
+  Lock first = Lock::Acquire(&client_, "door", options).value();
+  options.on_lost = nullptr;
+  options.timeout = Milliseconds(1);
+  ASSERT_EQ(Lock::Acquire(&client_, "door", options).status().code(), Code::kDeadlineExceeded);
+  ASSERT_EQ(MakeKv().Delete(first.key()).value().deleted, 1U);
+  EXPECT_EQ(lost.get_future().get().code(), Code::kNotFound);
+  EXPECT_FALSE(first.alive());
+  const Result<Lock> second = Lock::Acquire(&client_, "door", options);
+  EXPECT_TRUE(first.Unlock().ok());
+  EXPECT_TRUE(MakeKv().Commit(Txn().If(second.value().Held())).value().succeeded);
+}
+
 TEST_F(Live, ElectionsHaveOneLeader) {
   const Elections elections(&client_, {.prefix = prefix_});
   const Result<std::optional<KeyValue>> no_leader = elections.Leader({.name = "primary"});

@@ -3,10 +3,12 @@
 A scenario gets a client, a prefix for its keys, and the member's gateway. All of them run side by side."""
 
 from adaptive_timeout import wait_for
+from direct import encode
 from drivers import await_reply, fails
 from suite import check, equal
 
 COMMON, KEEL_ONLY, ETCD_ONLY = [], [], []
+LOCKS = "__keel/locks/"
 HOUR_MS = 3_600_000
 LONG_TTL_S = 600
 USER = {"name": "Zoë \"Z\" 李", "age": 2**53 + 1, "tags": ["a", "<b>"]}
@@ -206,7 +208,7 @@ def a_lost_lock_fails_its_fencing_check(client, at, gateway):
         check(client.txn(**write)["succeeded"] and lock.is_alive(), "the lock is held")
         key = lock.await_reply()["key"]
         lease = client.get(key=key)["kv"]["lease"]
-        equal(key, f"{at}lock/{lease:x}")
+        equal(key, f"{LOCKS}{at}lock/@/{lease:x}")
         gateway.revoke(lease)
         equal(client.txn(**write)["succeeded"], False)
         wait_for("the library reports the loss", lambda: not lock.is_alive())
@@ -216,19 +218,61 @@ def a_lost_lock_fails_its_fencing_check(client, at, gateway):
 def a_lock_has_one_holder_and_a_fair_queue(client, at, _):
     def enqueue(length):
         handle = client.begin("lock", lock=at + "lock", ttl_s=LONG_TTL_S)
-        wait_for("the request is in the queue", lambda: len(client.list(prefix=at)["kvs"]) == length)
+        wait_for("the request is in the queue", lambda: len(client.list(prefix=LOCKS + at)["kvs"]) == length)
         return handle
 
     first = enqueue(1)
     first.await_reply()
     equal(client.lock(name=at, lock=at + "lock", ttl_s=LONG_TTL_S, wait_ms=200).get("key"), None)
-    wait_for("the request that gave up has left the queue", lambda: len(client.list(prefix=at)["kvs"]) == 1)
+    wait_for("the request that gave up has left the queue", lambda: len(client.list(prefix=LOCKS + at)["kvs"]) == 1)
     second, third = enqueue(2), enqueue(3)
     for holder, waiting in ((first, [second, third]), (second, [third]), (third, [])):
         holder.await_reply()
         check(not any(each.future.done() for each in waiting), "the others wait")
         holder.close()
-    equal(client.list(prefix=at)["kvs"], [])
+    equal(client.list(prefix=LOCKS + at)["kvs"], [])
+
+
+@scenario(COMMON)
+def a_lock_collides_neither_with_data_nor_with_other_names(client, at, _):
+    client.put(key=at + "a/1", value="data")
+    equal(client.leader(election=at + "a").get("value"), None)
+    locks = []
+    for name, escaped in (("a/@/b", "a/%40/b"), ("a/@", "a/%40"), ("a/%40", "a/%2540"), ("a/李", "a/李"), ("a/", "a/"), ("a", "a")):
+        locks.append(client.create("lock", lock=at + name, ttl_s=LONG_TTL_S))
+        equal(locks[-1].await_reply()["key"].rpartition("/")[0], f"{LOCKS}{at}{escaped}/@")
+    equal(client.delete(prefix=at)["deleted"], 1)
+    for lock in locks:
+        check(client.txn(if_=[{"held": lock.name}], then=[step("get", at)])["succeeded"], "the lock is held")
+        lock.close()
+
+
+@scenario(COMMON)
+def a_holder_notices_that_its_key_is_gone(client, at, _):
+    for op, fields in (("lock", {"lock": at}), ("campaign", {"election": at, "value": "v"})):
+        first = client.create(op, ttl_s=LONG_TTL_S, **fields)
+        client.delete(key=first.await_reply()["key"])
+        with client.create(op, ttl_s=LONG_TTL_S, **fields) as second:
+            wait_for("the library reports the loss", lambda: not first.is_alive())
+            first.close()
+            # During this wait, the second holder begins to watch its key.
+            equal(client.lock(name=at, lock=at, ttl_s=LONG_TTL_S, wait_ms=300).get("key"), None)
+            check(second.is_alive(), "the second holder is alive")
+            client.delete(key=second.await_reply()["key"])
+            wait_for("the watch reports the loss", lambda: not second.is_alive())
+
+
+@scenario(COMMON)
+def an_option_shares_locks_with_the_clients_of_etcd(client, at, gateway):
+    name = at + "a@b"
+    with client.driver.open(gateway.endpoint, etcd_locks=True) as sharing:
+        lease = gateway.post("lease/grant", TTL=LONG_TTL_S)["ID"]
+        gateway.post("election/campaign", name=encode(name), value=encode("etcd"), lease=lease)
+        equal(sharing.leader(election=name)["value"], "etcd")
+        equal(sharing.lock(name=at, lock=name, ttl_s=LONG_TTL_S, wait_ms=200).get("key"), None)
+        gateway.revoke(lease)
+        with sharing.create("campaign", election=name, value="keel", ttl_s=LONG_TTL_S):
+            equal(gateway.post("election/leader", name=encode(name))["kv"]["value"], encode("keel"))
 
 
 @scenario(COMMON)

@@ -105,7 +105,7 @@ def languages_share_values_locks_and_elections(cluster):
             for op, fields in (("lock", {"lock": "shared"}), ("campaign", {"election": "shared", "value": writer.driver.name})):
                 with writer.create(op, ttl_s=abilities.LONG_TTL_S, **fields):
                     waiting = successor.begin(op, ttl_s=abilities.LONG_TTL_S, **fields)
-                    wait_for("both are in the queue", lambda: len(writer.list(prefix="shared/")["kvs"]) == 2)
+                    wait_for("both are in the queue", lambda: len(writer.list(prefix=abilities.LOCKS)["kvs"]) == 2)
                     equal(successor.leader(election="shared")["value"], fields.get("value", ""))
                     check(not waiting.future.done(), f"{successor.driver.name} waits for {writer.driver.name}")
                 waiting.await_reply()
@@ -176,6 +176,9 @@ add_case(lost_replies.a_watch_resumes_without_a_gap, LossyCluster)
 add_case(lost_replies.a_watch_reports_events_that_were_compacted, LossyCluster)
 add_case(lost_replies.a_timeout_says_whether_something_may_be_written, LossyCluster, beside=True)
 add_case(lost_replies.a_lease_that_cannot_be_renewed_counts_as_lost, LossyCluster, beside=True)
+add_case(lost_replies.a_holder_notices_a_deletion_that_was_compacted, LossyCluster)
+add_case(lost_replies.a_release_during_an_outage_never_says_that_nothing_was_written, LossyCluster, beside=True)
+add_case(security.a_lock_names_the_permission_that_it_needs, AuthCluster, nodes=1)
 add_case(security.a_wrong_endpoint_fails_early_and_is_named, contextlib.nullcontext)
 add_case(security.a_wrong_certificate_or_password_fails_early_and_is_named, AuthCluster, nodes=1)
 add_case(security.the_certificate_must_name_the_host, TlsCluster, nodes=1)

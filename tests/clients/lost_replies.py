@@ -4,7 +4,7 @@ Each gets a LossyCluster of its own and all drivers. The order of their events i
 
 import contextlib
 
-from abilities import step
+from abilities import LONG_TTL_S, step
 from adaptive_timeout import wait_for
 from drivers import await_reply, fails, for_each
 from suite import equal
@@ -102,6 +102,32 @@ def a_watch_reports_events_that_were_compacted(cluster, drivers):
             missed, _, last = (cluster.gateway.put("k", value) for value in "123")
             cluster.gateway.compact(last)
         for_each(drivers, check_watch)
+
+
+def a_holder_notices_a_deletion_that_was_compacted(cluster, drivers):
+    with open_clients(cluster, drivers) as clients:
+        locks = for_each(drivers, lambda driver: clients[driver].create("lock", lock=driver.name, ttl_s=LONG_TTL_S))
+        wait_for("the holders watch their keys", lambda: cluster.members[0].metric("etcd_debugging_mvcc_watcher_total") == len(locks))
+        with cluster.losing_replies():
+            cluster.gateway.commit({lock.await_reply()["key"]: None for lock in locks.values()})
+            cluster.gateway.compact(cluster.gateway.put("k", "v"))
+        for name, lock in locks.items():
+            wait_for(f"{name} reports the loss", lambda: not lock.is_alive())
+            lock.close()
+
+
+def a_release_during_an_outage_never_says_that_nothing_was_written(cluster, drivers):
+    def release(driver):
+        with fails("unavailable"):  # afterwards the client has no connection on which it could send the release
+            clients[driver].get(key="warm")
+        with fails("outcome_unknown") if driver.name in ("cpp", "go") else contextlib.nullcontext():
+            locks[driver.name].close()
+
+    with open_clients(cluster, drivers, timeout_ms=6000) as clients:
+        locks = for_each(drivers, lambda driver: clients[driver].create("lock", lock=driver.name, ttl_s=LONG_TTL_S))
+        cluster.proxy.shut(cluster.proxy.listener)
+        cluster.members[0].kill()
+        for_each(drivers, release)
 
 
 def a_lease_that_cannot_be_renewed_counts_as_lost(cluster, drivers):

@@ -66,6 +66,20 @@ def a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drivers):
     for_each(drivers, overstep)
 
 
+def a_lock_names_the_permission_that_it_needs(cluster, drivers):
+    def lock(driver):
+        with driver.open(cluster.members[0].endpoint, user=USER, password=PASSWORD, **tls_files(cluster.authority)) as client:
+            for name in "app", "app/a":
+                client.create("lock", lock=name, ttl_s=600).close()
+            with fails("denied", saying="__keel/locks/apple/"):
+                client.create("lock", lock="apple", ttl_s=600)
+            with fails("denied", saying="__keel/locks/apple/"):
+                client.leader(election="apple")
+
+    cluster.run_as_root("role", "grant-permission", "app", "readwrite", "__keel/locks/app/", "--prefix")
+    for_each(drivers, lock)
+
+
 def the_certificate_must_name_the_host(cluster, drivers):
     endpoint, files = cluster.members[0].endpoint, tls_files(cluster.authority)
     cluster.authority.issue("server", hosts="DNS:localhost")

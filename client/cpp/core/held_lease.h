@@ -1,7 +1,7 @@
 // The lease of a Lock or an Election: a lease that was granted for it, or one that the caller has
 // given.
 //
-// lock.cc and election.cc include this header.
+// Leases, locks and elections include this header.
 #pragma once
 
 #include <functional>
@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/outcome.h"
 #include "keel/lease.h"
 
 namespace keel::client {
@@ -36,6 +37,12 @@ struct HeldLease {
                         Lease::Grant(client, {.ttl = ttl, .on_lost = std::move(on_lost)}));
   const LeaseId id = lease.id();
   return HeldLease{.id = id, .own = std::move(lease)};
+}
+
+// A failed release still takes effect later, so its error must not say that nothing has happened.
+[[nodiscard]] inline Status UnconfirmedRelease(const Status& status) {
+  if (status.ok() || IsOutcomeUnknown(status)) return status;
+  return OutcomeUnknown(status.WithContext("the release is not confirmed yet"));
 }
 
 [[nodiscard]] inline ViewOptions WithTimeout(ViewOptions view, Milliseconds timeout) {

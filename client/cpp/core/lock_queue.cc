@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <random>
 #include <string_view>
 #include <thread>
 
@@ -50,22 +51,15 @@ struct Queue {
 
 Status Queue::Join() {
   turn.key = queue_request.name + "/" + HexNumber(queue_request.lease.value());
-  const PutRequest put{.key = turn.key, .value = queue_request.value, .lease = queue_request.lease};
-  KEEL_ASSIGN_OR_RETURN(const TxnResult joined,
-                        kv.Commit(Txn()
-                                      .If(Missing(turn.key))
-                                      .Then(put)
-                                      .Else(GetRequest{.range = KeyRange::One(turn.key)})));
-  if (joined.succeeded) {
-    turn.revision = joined.header.revision;
-    return {};
+  // Each request has a key of its own, so that no release or cleanup can hit that of another.
+  if (queue_request.keeps_lease) {
+    std::random_device device;
+    turn.key.append("-").append(HexNumber(std::uniform_int_distribution<uint64_t>()(device)));
   }
-  // This lease already has a key in the queue. Keep its position; only the value may change.
-  if (joined.Get(0).kvs.empty()) return Internal("the reply lacks the key in the queue");
-  const KeyValue& mine = joined.Get(0).kvs[0];
-  turn.revision = mine.create_revision;
-  if (mine.value == queue_request.value) return {};
-  return kv.Commit(Txn().If(CreateRevisionOf(turn.key) == turn.revision).Then(put)).status();
+  const PutRequest put{.key = turn.key, .value = queue_request.value, .lease = queue_request.lease};
+  KEEL_ASSIGN_OR_RETURN(const TxnResult joined, kv.Commit(Txn().Then(put)));
+  turn.revision = joined.header.revision;
+  return {};
 }
 
 Result<Queue::Before> Queue::Poll() const {
@@ -98,13 +92,10 @@ Status Queue::AwaitEnd(const Before& before) const {
 }
 
 // Waits until the cluster has deleted the key, without a timeout: the key would last as long as the
-// lease, and keep all others out. A deletion in the background could hit the key of a later
-// request, which has the same name.
+// lease, and keep all others out.
 void Queue::Leave() const {
   const Kv patient_kv(client, WithTimeout(view, Milliseconds(0)));
   Txn leave;
-  // The revision is unknown if the request that created the key got no reply.
-  if (!turn.revision.IsNone()) leave.If(CreateRevisionOf(turn.key) == turn.revision);
   leave.Then(DeleteRequest{.range = KeyRange::One(turn.key)});
   Status left;
   do {
@@ -113,6 +104,26 @@ void Queue::Leave() const {
 }
 
 }  // namespace
+
+std::string QueueName(std::string_view name, bool etcd_locks) {
+  if (etcd_locks) return std::string(name);
+  std::string queue = "__keel/locks/";
+  for (const char c : name) {
+    if (c == '%' || c == '@') {
+      queue += c == '%' ? "%25" : "%40";
+    } else {
+      queue += c;
+    }
+  }
+  return queue + "/@";
+}
+
+Status ExplainQueueDenial(const Status& status, const std::string& queue) {
+  if (status.message() != "etcdserver: permission denied") return status;
+  return PermissionDenied(std::string(status.message()) +
+                          ": this lock or election has its keys under \"" + queue +
+                          "/\": grant the user's role readwrite on that prefix or a shorter one");
+}
 
 bool PauseIfLoginWasUnchecked(const Status& status) {
   if (status.message().find("too many wrong passwords") == std::string_view::npos) return false;
@@ -128,8 +139,7 @@ Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
               .queue_request = queue_request,
               .deadline = std::chrono::steady_clock::now() + ClampDuration(queue_request.timeout)};
   if (const Status joined = queue.Join(); !joined.ok()) {
-    const bool may_be_in = IsOutcomeUnknown(joined) || !queue.turn.revision.IsNone();
-    if (queue_request.keeps_lease && may_be_in) queue.Leave();
+    if (queue_request.keeps_lease && IsOutcomeUnknown(joined)) queue.Leave();
     return joined;
   }
   while (true) {

@@ -74,8 +74,11 @@ class AsyncClient:
         timeout: Duration = 30,
         connect_timeout: Duration = 2,
         discover: bool = True,
+        etcd_locks: bool = False,
     ) -> None:
-        settings = make_settings(endpoints, tls, user, password, timeout, connect_timeout, discover)
+        settings = make_settings(
+            endpoints, tls, user, password, timeout, connect_timeout, discover, etcd_locks
+        )
         self._store = Store(settings, ASYNCIO)
 
     @overload

@@ -48,6 +48,8 @@ class Client:
         timeout: The time for each call with all its retries.
         connect_timeout: A client that has never reached its cluster gives up after this time.
         discover: Whether to use the addresses that the members advertise.
+        etcd_locks: Whether to keep locks and elections at NAME/LEASE instead of under
+            __keel/locks/, to share them with etcd's clients. No data may then begin with NAME/.
     """
 
     def __init__(
@@ -60,8 +62,11 @@ class Client:
         timeout: Duration = 30,
         connect_timeout: Duration = 2,
         discover: bool = True,
+        etcd_locks: bool = False,
     ) -> None:
-        settings = make_settings(endpoints, tls, user, password, timeout, connect_timeout, discover)
+        settings = make_settings(
+            endpoints, tls, user, password, timeout, connect_timeout, discover, etcd_locks
+        )
         self._store = Store(settings, BLOCKING)
 
     @overload

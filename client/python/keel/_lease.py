@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import logging
 from typing import TypeVar
 
 from ._core.leases import LeaseKeeper
 from ._core.waiting import run_blocking
-from ._errors import KeelError
+from ._errors import KeelError, OutcomeUnknownError
 from ._operations import to_ttl
 from ._settings import Duration, to_wait
 from ._store import Store
+
+_log = logging.getLogger("keel")
 
 _Blocking = TypeVar("_Blocking", bound="Lease")
 _Async = TypeVar("_Async", bound="AsyncLease")
@@ -44,23 +47,28 @@ class _Lease:
     async def _revoke(self) -> None:
         try:
             await self._keeper.revoke(self._store.waiter, self._store.settings.timeout_s)
-        except BaseException:
+        except BaseException as error:
             self._keeper.abandon()
+            if isinstance(error, KeelError):
+                raise OutcomeUnknownError(
+                    f"the release is not confirmed; the lease {self.id:x} ends by itself "
+                    f"within {self.ttl} s"
+                ) from error
             raise
 
-    async def _exit(self, error: object) -> None:
+    async def _release(self) -> None:
         try:
             await self._revoke()
-        except KeelError:
-            # The lease expires by itself, and an error of the block matters more.
-            if error is None:
-                raise
+        except OutcomeUnknownError as error:
+            # The caller would take an error for that of its own work, and might repeat it.
+            _log.warning("%s: %s", error, error.__cause__)
 
 
 class Lease(_Lease):
     """A lease that the client renews in the background. Its keys are deleted when it ends.
 
-    It ends with `revoke`, at the end of a `with` block, or when the client is closed.
+    It ends with `revoke`, at the end of a `with` block, or when the client is closed. The end of
+    the block raises no error: a lease that cannot be revoked expires by itself.
     """
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
@@ -75,7 +83,7 @@ class Lease(_Lease):
         return self
 
     def __exit__(self, kind: object, error: object, traceback: object) -> None:
-        run_blocking(self._exit(error))
+        run_blocking(self._release())
 
 
 class AsyncLease(_Lease):
@@ -93,4 +101,4 @@ class AsyncLease(_Lease):
         return self
 
     async def __aexit__(self, kind: object, error: object, traceback: object) -> None:
-        await self._exit(error)
+        await self._release()

@@ -1,7 +1,7 @@
-"""Locks and elections, with the keys that libkeel and etcd use.
+"""Locks and elections, with the keys that all of Keel's libraries use.
 
-Each contender puts the key NAME/LEASE with a lease of its own. The oldest key wins, and each of the
-others watches the key before its own. Revoking the lease leaves the queue.
+Each contender puts a key into the queue, with a lease of its own. The oldest key wins, and each of
+the others watches the key before its own. Revoking the lease leaves the queue.
 """
 
 from __future__ import annotations
@@ -18,12 +18,16 @@ from ._conditions import Condition, create_revision, missing
 from ._core.leases import LeaseKeeper
 from ._core.login import is_unchecked_login
 from ._core.methods import RANGE
-from ._core.waiting import run_blocking
+from ._core.waiting import ASYNCIO, run_blocking
+from ._core.watches import Subscription
 from ._entries import Entry
 from ._errors import (
+    ClosedError,
     CompactedError,
+    KeelError,
     LeaseNotFoundError,
     LoginError,
+    PermissionDeniedError,
     UnavailableError,
     WaitTimeoutError,
 )
@@ -40,6 +44,9 @@ T = TypeVar("T")
 _ASCEND, _DESCEND, _BY_CREATION = 1, 2, 2
 # A contender watches only the key before its own, so it looks at its lease this often.
 _CHECK_INTERVAL_S = 0.5
+# Most locks are released within this time, and so cost no watch.
+_MONITOR_DELAY_S = 0.1
+_MONITOR_RETRY_S = 1.0
 
 
 class Turn(NamedTuple):
@@ -48,8 +55,30 @@ class Turn(NamedTuple):
     revision: int
 
 
-def _queue_of(name: Key) -> Range:
-    return prefix(encode_key(name) + b"/")
+def _queue_of(store: Store, name: Key) -> Range:
+    if store.settings.etcd_locks:
+        return prefix(encode_key(name) + b"/")
+    # The only "@" marks the end of the name, so no queue contains another.
+    escaped = encode_key(name).replace(b"%", b"%25").replace(b"@", b"%40")
+    return prefix(b"__keel/locks/" + escaped + b"/@/")
+
+
+@contextlib.contextmanager
+def _explain_denial(queue: Range) -> Iterator[None]:
+    try:
+        yield
+    except LoginError:
+        raise
+    except PermissionDeniedError as error:
+        raise PermissionDeniedError(
+            f"{error}: this lock or election has its keys under {decode_key(queue.begin)!r}: "
+            "grant the user's role readwrite on that prefix or a shorter one"
+        ) from None
+
+
+async def _read_first(store: Store, queue: Range) -> pb.RangeResponse:
+    with _explain_denial(queue):
+        return await store.call(RANGE, _find_by_age(queue, _ASCEND))
 
 
 def _find_by_age(queue: Range, order: int) -> pb.RangeRequest:
@@ -62,11 +91,11 @@ async def acquire(
     store: Store, name: Key, value: object, ttl: Duration, wait: Duration | None
 ) -> Turn:
     """Joins the queue, and waits until all earlier contenders have left it."""
-    queue, wait_s = _queue_of(name), to_wait(wait)
+    queue, wait_s = _queue_of(store, name), to_wait(wait)
     deadline = math.inf if wait_s is None else time.monotonic() + wait_s
     while True:
         # A contender that has lost its lease while waiting has held nothing, so it queues again.
-        with contextlib.suppress(LeaseNotFoundError):
+        with contextlib.suppress(LeaseNotFoundError), _explain_denial(queue):
             return await _queue_once(store, queue, value, ttl, deadline)
         if time.monotonic() >= deadline:
             raise WaitTimeoutError(f"the lease was lost, and the time to wait for {name!r} is over")
@@ -84,10 +113,11 @@ async def _queue_once(
         turn = Turn(keeper, key, joined.revision if joined else joined.results[0].create_revision)
         while await _wait_for_predecessor(store, queue, turn, deadline):
             pass
+        keeper.engine.post(lambda: keeper.engine.spawn(_monitor(turn)))
         return turn
     except WaitTimeoutError:
         # The caller may try again at once, and must not find its own key in the way.
-        await _Lease(store, keeper)._exit(error=True)
+        await _Lease(store, keeper)._release()
         raise
     except BaseException:
         keeper.abandon()
@@ -128,6 +158,30 @@ async def _wait_for_predecessor(store: Store, queue: Range, turn: Turn, deadline
     finally:
         watcher._close()
     return True
+
+
+async def _monitor(turn: Turn) -> None:
+    """Ends the holder's lease when its key is gone. It runs on the engine's thread."""
+    keeper, engine = turn.keeper, turn.keeper.engine
+    request = pb.RangeRequest(key=turn.key)
+    pause_s = _MONITOR_DELAY_S
+    while not await ASYNCIO.wait(keeper.ended, pause_s):
+        try:
+            reply = await engine.call(ASYNCIO, RANGE, request, engine.settings.timeout_s)
+        except KeelError:
+            pause_s = _MONITOR_RETRY_S
+            continue
+        if not reply.kvs or reply.kvs[0].create_revision != turn.revision:
+            keeper.ended.set()
+            return keeper.abandon()
+        watch = Subscription(turn.key, b"", reply.header.revision + 1, wants_previous=False)
+        keeper.ended.listeners.append(watch.changed.set)
+        if not keeper.ended.is_set:
+            engine.watches.add(watch)
+            await ASYNCIO.wait(watch.changed)
+        pause_s = _MONITOR_RETRY_S if watch.error else 0
+        engine.watches.remove(watch, ClosedError("the watch is closed"))
+        keeper.ended.listeners.remove(watch.changed.set)
 
 
 class _Holder(_Lease):
@@ -180,21 +234,23 @@ class _AsyncHolder(_Holder, AsyncLease):
 class Lock(_BlockingHolder):
     """A lock that this client holds, until `release` or the end of a `with` block.
 
+    `alive` turns false when its lease is lost or its key is deleted.
+
     A program that was paused may have lost it without knowing, so protect writes with `held()`
     in `txn`, or with `check` in `transact`.
     """
 
     def release(self) -> None:
-        """Lets the next client have the lock."""
-        self.revoke()
+        """Lets the next client have the lock. During an outage it logs a warning, and returns."""
+        run_blocking(self._release())
 
 
 class AsyncLock(_AsyncHolder):
     """The `Lock` of an `AsyncClient`."""
 
     async def release(self) -> None:
-        """Lets the next client have the lock."""
-        await self.revoke()
+        """Lets the next client have the lock. During an outage it logs a warning, and returns."""
+        await self._release()
 
 
 class Leadership(_BlockingHolder):
@@ -206,7 +262,7 @@ class Leadership(_BlockingHolder):
 
     def resign(self) -> None:
         """Lets the next candidate lead."""
-        self.revoke()
+        run_blocking(self._release())
 
 
 class AsyncLeadership(_AsyncHolder):
@@ -218,17 +274,17 @@ class AsyncLeadership(_AsyncHolder):
 
     async def resign(self) -> None:
         """Lets the next candidate lead."""
-        await self.revoke()
+        await self._release()
 
 
 async def find_leader(store: Store, name: Key, type: type[T]) -> Entry[T] | None:
-    kvs = (await store.call(RANGE, _find_by_age(_queue_of(name), _ASCEND))).kvs
+    kvs = (await _read_first(store, _queue_of(store, name))).kvs
     return Entry(kvs[0], type) if kvs else None
 
 
 class _Observer(Generic[T]):
     def __init__(self, store: Store, name: Key, type: type[T]) -> None:
-        self._store, self._queue, self._type = store, _queue_of(name), type
+        self._store, self._queue, self._type = store, _queue_of(store, name), type
         self._leader: Entry[T] | None = None
         self._watcher: Watcher[T] | None = None
         self._is_closed = False
@@ -237,7 +293,7 @@ class _Observer(Generic[T]):
         """Returns the next leader or value, or None when the observer was closed."""
         while not self._is_closed:
             try:
-                reply = await self._store.call(RANGE, _find_by_age(self._queue, _ASCEND))
+                reply = await _read_first(self._store, self._queue)
             except UnavailableError:
                 if self._store.engine.discovery.connected.is_set:
                     continue  # Like a watch, an observer outlasts any outage.

@@ -101,6 +101,7 @@ class Settings:
     timeout_s: float
     connect_timeout_s: float
     discovers: bool
+    etcd_locks: bool
 
 
 def _read_variable(name: str) -> str:
@@ -132,6 +133,7 @@ def make_settings(
     timeout: Duration,
     connect_timeout: Duration,
     discover: bool,
+    etcd_locks: bool,
 ) -> Settings:
     """Checks the arguments of a client. Without endpoints, keelctl's variables fill the gaps."""
     if endpoints is None:
@@ -164,4 +166,5 @@ def make_settings(
         timeout_s=to_timeout(timeout),
         connect_timeout_s=to_timeout(connect_timeout, "connect_timeout"),
         discovers=discover,
+        etcd_locks=etcd_locks,
     )

@@ -83,7 +83,7 @@ class ClientTest(ServerTest):
             async with keel.AsyncClient(self.member.endpoint) as client, client.lock("l"):
                 waiting = asyncio.create_task(client.lock("l", ttl=3600))
                 async with client.watch(
-                    keel.prefix("l/"), start=1 + self.client.put("a", 1)
+                    keel.prefix("__keel/locks/l/@/"), start=1 + self.client.put("a", 1)
                 ) as watch:
                     self.assertEqual((await watch.poll(300)).type, "put")
                     waiting.cancel()
@@ -100,7 +100,7 @@ class ClientTest(ServerTest):
                 await asyncio.wait([waiting])
 
         def count():
-            return len(list(self.client.scan("l/")))
+            return len(list(self.client.scan("__keel/locks/l/@/")))
 
         with self.client.lock("l"):
             asyncio.run(main())

@@ -202,18 +202,32 @@ class MishapsTest(ServerTest):
             finally:
                 has_tried.set()
                 client.close()
-        self.assertEqual(list(self.client.scan("l/")), [])
+        self.assertEqual(list(self.client.scan("__keel/locks/l/@/")), [])
+
+    def test_a_failed_release_does_not_hide_that_the_block_has_committed(self):
+        async def write_with_asyncio():
+            async with keel.AsyncClient(self.member.endpoint) as client, client.lock("a"):
+                await client.add("n")
+
+        outage = mock.patch.object(LeaseKeeper, "revoke", side_effect=keel.UnavailableError("down"))
+        with outage, self.assertLogs("keel", "WARNING") as logs:
+            for held in self.client.lock("b"), self.client.campaign("c", ""), self.client.lease():
+                with held:
+                    self.client.add("n")
+            asyncio.run(write_with_asyncio())
+            self.client.lock("d").release()
+        self.assertEqual((self.client.get("n", int), len(logs.output)), (4, 5))
 
     def test_a_waiter_that_loses_its_lease_queues_again(self):
         def keys():
-            return {entry.key for entry in self.client.scan("l/")}
+            return {entry.key for entry in self.client.scan("__keel/locks/l/@/")}
 
         with concurrent.futures.ThreadPoolExecutor() as pool:
             with self.client.lock("l", ttl=3600) as holder:
                 waiting = pool.submit(self.client.lock, "l", ttl=3600)
                 wait_for("it has joined", lambda: len(keys()) == 2)
                 (old,) = keys() - {holder.key}
-                self.member.cluster.etcdctl("lease", "revoke", old.removeprefix("l/"))
+                self.member.cluster.etcdctl("lease", "revoke", old.rpartition("/")[2])
             with waiting.result() as lock:
                 self.assertEqual(keys(), {lock.key})
                 self.assertNotEqual(lock.key, old)

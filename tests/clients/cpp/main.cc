@@ -32,6 +32,7 @@ Options OptionsOf(const Json& request) {
                   .user = request.value("user", ""),
                   .password = request.value("password", "")};
   options.timeout = Milliseconds(request.value("timeout_ms", options.timeout.count()));
+  options.etcd_locks = request.value("etcd_locks", false);
   if (request.contains("ca") || request.contains("cert")) {
     options.tls = TlsOptions{.certificate_file = request.value("cert", ""),
                              .key_file = request.value("key", ""),

@@ -170,7 +170,7 @@ def start_stream(name, items, convert):
 
 
 async def op_open(_, request):
-    options = choose(request, "endpoints", "user", "password")
+    options = choose(request, "endpoints", "user", "password", "etcd_locks")
     if files := choose(request, "ca", "cert", "key"):
         options["tls"] = keel.Tls(**files)
     if "timeout_ms" in request:

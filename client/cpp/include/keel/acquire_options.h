@@ -19,12 +19,12 @@ struct AcquireOptions {
   // How long to wait for the lock or the election; 0: as long as it takes.
   Milliseconds timeout{0};
   // If given, the lock or the election uses this lease instead of creating one, and the caller
-  // keeps the lease alive. Under one lease, queue for each name only once at a time: two requests
-  // would share one key, so that releasing the first would release the second too. A failed
-  // call returns only once the cluster has deleted that key, so it waits while the cluster is down.
+  // keeps the lease alive. A failed call returns only once the cluster has deleted its key, so it
+  // waits while the cluster is down.
   LeaseId lease;
-  // Called when the lease that was created for this lock or election is lost; another client may
-  // hold the lock by then. Not called if `lease` is given: that lease has its own callback.
+  // Called once, on the I/O thread, when the holder's key is gone or the lease that was created for
+  // it is lost; another client may hold the lock by then. If `lease` is given, only that lease's
+  // own callback reports that it could not be renewed.
   std::function<void(const Status&)> on_lost;
   ViewOptions view;
 };

@@ -8,10 +8,12 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "keel/acquire_options.h"
 #include "keel/client.h"
 #include "keel/lease.h"
+#include "keel/lock.h"
 #include "keel/txn.h"
 #include "keel/types.h"
 
@@ -27,33 +29,20 @@ class Election {
   [[nodiscard]] static Result<Election> Campaign(const Client* client, std::string name,
                                                  std::string value);
 
-  Election(Election&& other) noexcept;
-  Election& operator=(Election&& other) noexcept;
-  // Resigns, and waits for the reply for a limited time, as ~Lease() does.
-  ~Election();
-
-  [[nodiscard]] const std::string& key() const { return key_; }
-  [[nodiscard]] Revision revision() const { return revision_; }
-  [[nodiscard]] LeaseId lease() const { return lease_id_; }
-  [[nodiscard]] bool alive() const;
+  [[nodiscard]] const std::string& key() const { return lock_.key(); }
+  [[nodiscard]] Revision revision() const { return lock_.revision_; }
+  [[nodiscard]] LeaseId lease() const { return lock_.lease(); }
+  [[nodiscard]] bool alive() const { return lock_.alive(); }
   // A condition for transactions: it is true only while this client is elected.
-  [[nodiscard]] Compare Held() const { return CreateRevisionOf(key_) == revision_; }
+  [[nodiscard]] Compare Held() const { return lock_.Held(); }
   // Replaces the value that this client publishes.
   Status Proclaim(std::string value);
-  Status Resign();
+  Status Resign() { return lock_.Unlock(); }
 
  private:
-  Election() = default;
-  Status End(Milliseconds timeout);
+  explicit Election(Lock lock) : lock_(std::move(lock)) {}
 
-  // Null if this object holds no election: it has resigned or was moved from.
-  const Client* client_ = nullptr;
-  ViewOptions view_;
-  std::string name_;
-  std::string key_;
-  Revision revision_;
-  LeaseId lease_id_;
-  std::optional<Lease> lease_;
+  Lock lock_;
 };
 
 struct LeaderRequest {

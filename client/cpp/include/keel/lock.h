@@ -6,6 +6,7 @@
 // while the lock is held.
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -17,6 +18,8 @@
 #include "keel/types.h"
 
 namespace keel::client {
+
+class LossMonitor;
 
 class Lock {
  public:
@@ -39,21 +42,26 @@ class Lock {
   // cluster.
   [[nodiscard]] bool alive() const;
   [[nodiscard]] Compare Held() const { return CreateRevisionOf(key_) == revision_; }
-  // Releases the lock and waits for the reply.
+  // Releases the lock and waits for the reply. Any error has an unknown outcome, because the
+  // release goes on without the caller.
   Status Unlock();
 
  private:
+  friend class Election;
+
   Lock() = default;
+  static Result<Lock> AwaitTurn(const Client* client, std::string name, std::string value,
+                                Options options);
   Status End(Milliseconds timeout);
 
   // Null if this object holds no lock: it was released or moved from.
   const Client* client_ = nullptr;
   ViewOptions view_;
   std::string key_;
-  // A later request with the same lease has the same key, also while it only waits.
   Revision revision_;
   LeaseId lease_id_;
   std::optional<Lease> lease_;
+  std::shared_ptr<LossMonitor> monitor_;
 };
 
 }  // namespace keel::client

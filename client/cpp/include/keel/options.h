@@ -66,8 +66,8 @@ struct Options {
   // in. If the server does not use authentication, this has no effect.
   std::string user;
   std::string password;
-  // The client puts this prefix before every key, lock name and election name, and removes it from
-  // the keys that it returns.
+  // The client puts this prefix before every key, and removes it from the keys that it returns.
+  // That includes the keys of locks and elections, so each prefix has its own.
   std::string prefix;
 
   // ---- time ----
@@ -112,6 +112,9 @@ struct Options {
   // Also uses members that `endpoints` does not name. If this is off, the client contacts only the
   // named ones.
   bool discover = true;
+  // Keeps locks and elections at NAME/LEASE instead of under __keel/locks/, to share them with
+  // etcd's clients. No other key may then begin with NAME/.
+  bool etcd_locks = false;
 
   // ---- bounds ----
   // Most writes of one session that are in flight; further writes wait. The server keeps 1,024

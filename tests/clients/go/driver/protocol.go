@@ -20,6 +20,7 @@ type request struct {
 	Endpoints                []string
 	CA, Cert, User, Password string
 	TimeoutMs                int64 `json:"timeout_ms"`
+	EtcdLocks                bool  `json:"etcd_locks"`
 
 	Key, After text
 	Prefix     *text

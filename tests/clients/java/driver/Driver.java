@@ -108,7 +108,7 @@ public final class Driver {
     if (request.has("timeout_ms")) {
       builder.timeout(Duration.ofMillis(request.get("timeout_ms").asLong()));
     }
-    return builder.build();
+    return builder.etcdLocks(request.path("etcd_locks").asBoolean()).build();
   }
 
   private ObjectNode call(KeelClient client, JsonNode request) throws IOException {

@@ -160,6 +160,6 @@ public final class AsyncKeelClient {
 
   /** Reads the leader of an election, as {@link KeelClient#leader(CharSequence)} does. */
   public CompletableFuture<Optional<KeyValue>> leader(CharSequence election) {
-    return caller.start(() -> Operation.leader(values, election));
+    return caller.startBlocking(() -> client.leader(election), unused -> {});
   }
 }

@@ -10,9 +10,14 @@ import keel.client.internal.Dispatcher;
 
 /** Runs operations with one timeout, and either waits for them or returns futures. */
 record Caller(
-    Dispatcher dispatcher, Threads threads, OpenLeases leases, Values values, long timeoutUs) {
+    Dispatcher dispatcher,
+    Threads threads,
+    OpenLeases leases,
+    Values values,
+    boolean etcdLocks,
+    long timeoutUs) {
   Caller withTimeoutUs(long otherTimeoutUs) {
-    return new Caller(dispatcher, threads, leases, values, otherTimeoutUs);
+    return new Caller(dispatcher, threads, leases, values, etcdLocks, otherTimeoutUs);
   }
 
   <T> T call(Operation<T> operation) {

@@ -229,7 +229,11 @@ public final class KeelClient implements AutoCloseable {
 
   /** Returns the key and value of an election's leader, if it has one. */
   public Optional<KeyValue> leader(CharSequence election) {
-    return caller.call(Operation.leader(values, election));
+    try {
+      return caller.call(Operation.leader(caller, election));
+    } catch (KeelException.Denied e) {
+      throw LockQueue.explainDenial(caller, election, e);
+    }
   }
 
   /**

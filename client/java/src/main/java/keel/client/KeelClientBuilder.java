@@ -32,6 +32,7 @@ public final class KeelClientBuilder {
   private String password;
   private Duration timeout = Duration.ofSeconds(30);
   private Codec codec;
+  private boolean etcdLocks;
 
   KeelClientBuilder() {}
 
@@ -86,6 +87,15 @@ public final class KeelClientBuilder {
   }
 
   /**
+   * Keeps locks and elections at NAME/LEASE instead of under {@code __keel/locks/}, to share them
+   * with etcd's clients. No other key may then begin with NAME/.
+   */
+  public KeelClientBuilder etcdLocks(boolean etcdLocks) {
+    this.etcdLocks = etcdLocks;
+    return this;
+  }
+
+  /**
    * Returns a client. It connects when it is first used.
    *
    * @throws KeelException.InvalidArgument if an endpoint or a variable is invalid
@@ -95,7 +105,12 @@ public final class KeelClientBuilder {
     var dispatcher = new Dispatcher(toSettings(System.getenv()));
     return new KeelClient(
         new Caller(
-            dispatcher, new Threads(), new OpenLeases(), new Values(codec), Time.toUs(timeout)));
+            dispatcher,
+            new Threads(),
+            new OpenLeases(),
+            new Values(codec),
+            etcdLocks,
+            Time.toUs(timeout)));
   }
 
   Settings toSettings(Map<String, String> environment) {

@@ -22,7 +22,7 @@ final class LeaderSource {
     // Like any watch, this one outlasts an outage.
     this.caller = caller.withTimeoutUs(Time.FOREVER_US);
     this.election = election;
-    this.first = LockQueue.firstOf(election);
+    this.first = LockQueue.firstOf(caller, election);
     this.leaders = new Watch<>(caller.threads());
   }
 
@@ -41,7 +41,7 @@ final class LeaderSource {
         // The next read returns the current leader.
       } catch (KeelException e) {
         if (!Dispatcher.isUncheckedLogin(e)) {
-          leaders.fail(e);
+          leaders.fail(LockQueue.explainDenial(caller, election, e));
           return null;
         }
         LockSupport.parkNanos(LockQueue.LOGIN_PAUSE.toNanos());
@@ -55,7 +55,7 @@ final class LeaderSource {
       Caller.await(room);
     }
     RangeResponse found = caller.call(Operation.range(first));
-    Range changing = LockQueue.rangeOf(election);
+    Range changing = LockQueue.rangeOf(caller, election);
     if (found.getKvsCount() > 0) {
       var leader = new KeyValue(found.getKvs(0), caller.values());
       changing = Range.key(leader.binaryKey());

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import keel.client.internal.KeyMonitor;
 import keel.client.internal.Renewer;
 import keel.client.internal.Request;
 import keel.client.internal.Rpc;
@@ -121,6 +122,20 @@ public final class Lease implements AutoCloseable {
     } catch (KeelException e) {
       LOG.warn("Lease {} was not revoked, and will expire: {}", Long.toHexString(id), e.toString());
     }
+  }
+
+  /** Makes the lease count as lost, and revokes it, when this key is gone. */
+  void endWith(Key key, long createRevision) {
+    Runnable lose =
+        () -> {
+          renewer.fail(
+              new KeelException.LeaseNotFound(
+                  "the holder's key \"" + key + "\" was deleted: acquire it again"));
+          revoke();
+        };
+    var monitor = new KeyMonitor(caller.dispatcher(), Key.encode(key), createRevision, lose);
+    monitor.start();
+    renewer.end().thenRun(monitor::stop);
   }
 
   /** Stops the renewals and starts the revocation, unless that has been done. */

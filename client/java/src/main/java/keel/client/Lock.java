@@ -4,13 +4,13 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * A lock that this client holds. It excludes all clients that use the same name, also those of
- * other languages and of etcd. It is thread-safe, and not reentrant.
+ * other languages. It is thread-safe, and not reentrant.
  *
  * <p>A program that was paused may have lost the lock without knowing. So let the cluster check it
  * with each write, by {@link #held} or {@link #check}:
  *
  * <pre>{@code
- * try (Lock lock = keel.lock("locks/report")) {
+ * try (Lock lock = keel.lock("report")) {
  *   keel.transactWithoutResult(txn -> {
  *     lock.check(txn);
  *     txn.put("report", report);
@@ -25,7 +25,7 @@ public sealed class Lock implements AutoCloseable permits Leadership {
     this.turn = turn;
   }
 
-  /** Returns the key that exists while the lock is held: its name, a slash, and its lease. */
+  /** Returns the key that exists while the lock is held. */
   public String key() {
     return turn.key().toString();
   }
@@ -56,7 +56,10 @@ public sealed class Lock implements AutoCloseable permits Leadership {
     return turn.lease().isAlive();
   }
 
-  /** Returns a future that completes when the lock's lease is lost. See {@link Lease#onLost}. */
+  /**
+   * Returns a future that completes when the lock's lease is lost or its key is deleted. See {@link
+   * Lease#onLost}.
+   */
   public CompletableFuture<KeelException> onLost() {
     return turn.lease().onLost();
   }

@@ -1,6 +1,7 @@
 package keel.client;
 
 import com.google.protobuf.ByteString;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.Optional;
@@ -10,8 +11,8 @@ import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
 /**
- * The queue of a lock or an election, in etcd's layout. Each client puts the key NAME/LEASE, and
- * the oldest key wins. A client leaves the queue by revoking its lease.
+ * The queue of a lock or an election. Each client puts a key with a lease of its own, and the
+ * oldest key wins. A client leaves the queue by revoking its lease.
  */
 final class LockQueue {
   // A waiting client watches only the key before its own, so it checks its own key this often.
@@ -31,7 +32,8 @@ final class LockQueue {
     this.name = name;
     this.lease = lease;
     this.key =
-        new Key(prefixOf(name).concat(ByteString.copyFromUtf8(Long.toHexString(lease.id()))));
+        new Key(
+            prefixOf(caller, name).concat(ByteString.copyFromUtf8(Long.toHexString(lease.id()))));
   }
 
   /** Waits for the first place, and returns nothing if the time passes. */
@@ -48,6 +50,8 @@ final class LockQueue {
         turn = queue.awaitTurn(queue.join(bytes), deadlineUs);
       } catch (KeelException.LeaseNotFound e) {
         // A client that has lost its lease while waiting has held nothing, so it queues again.
+      } catch (KeelException.Denied e) {
+        throw explainDenial(caller, name, e);
       } finally {
         if (turn.isEmpty()) {
           lease.close();
@@ -57,22 +61,41 @@ final class LockQueue {
     return turn;
   }
 
-  static Range rangeOf(CharSequence name) {
-    return Range.prefix(new Key(prefixOf(name)));
+  static Range rangeOf(Caller caller, CharSequence name) {
+    return Range.prefix(new Key(prefixOf(caller, name)));
   }
 
   /** Returns the request for the key in the first place. */
-  static RangeRequest firstOf(CharSequence name) {
-    return byAge(name).setSortOrder(RangeRequest.SortOrder.ASCEND).build();
+  static RangeRequest firstOf(Caller caller, CharSequence name) {
+    return byAge(caller, name).setSortOrder(RangeRequest.SortOrder.ASCEND).build();
   }
 
-  private static RangeRequest.Builder byAge(CharSequence name) {
-    return rangeOf(name).limit(1).toRequest().toBuilder()
+  private static RangeRequest.Builder byAge(Caller caller, CharSequence name) {
+    return rangeOf(caller, name).limit(1).toRequest().toBuilder()
         .setSortTarget(RangeRequest.SortTarget.CREATE);
   }
 
-  private static ByteString prefixOf(CharSequence name) {
-    return Key.encode(name).concat(ByteString.copyFromUtf8("/"));
+  private static ByteString prefixOf(Caller caller, CharSequence name) {
+    // This charset maps each byte to one character, so it keeps names that are not UTF-8.
+    String queue = Key.encode(name).toString(StandardCharsets.ISO_8859_1);
+    if (!caller.etcdLocks()) {
+      // The only "@" marks the end of the name, so no queue contains another.
+      queue = "__keel/locks/" + queue.replace("%", "%25").replace("@", "%40") + "/@";
+    }
+    return ByteString.copyFrom(queue + "/", StandardCharsets.ISO_8859_1);
+  }
+
+  /** If the user lacks a permission, returns an error that says which one. */
+  static KeelException explainDenial(Caller caller, CharSequence name, KeelException error) {
+    if (!(error instanceof KeelException.Denied)
+        || !error.getMessage().contains("permission denied")) {
+      return error;
+    }
+    return new KeelException.Denied(
+        error.getMessage()
+            + ": this lock or election has its keys under \""
+            + new Key(prefixOf(caller, name))
+            + "\": grant the user's role readwrite on that prefix or a shorter one");
   }
 
   private long join(byte[] value) {
@@ -86,7 +109,7 @@ final class LockQueue {
 
   private Optional<Turn> awaitTurn(long revision, long deadlineUs) {
     RangeRequest previous =
-        byAge(name)
+        byAge(caller, name)
             .setSortOrder(RangeRequest.SortOrder.DESCEND)
             .setMaxCreateRevision(revision - 1)
             .setKeysOnly(true)
@@ -109,6 +132,7 @@ final class LockQueue {
         throw new KeelException.LeaseNotFound("the lease was lost while waiting");
       }
       if (seen.get(0).isEmpty()) {
+        lease.endWith(key, revision);
         return Optional.of(new Turn(key, revision, lease));
       }
       long leftUs = deadlineUs - Time.nowUs();

@@ -133,8 +133,9 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
                                 Math.max(0, end.toEpochMilli() - reply.getTimeMs()))));
   }
 
-  static Operation<Optional<KeyValue>> leader(Values values, CharSequence election) {
-    return range(LockQueue.firstOf(election))
+  static Operation<Optional<KeyValue>> leader(Caller caller, CharSequence election) {
+    Values values = caller.values();
+    return range(LockQueue.firstOf(caller, election))
         .map(reply -> reply.getKvsList().stream().findFirst().map(kv -> new KeyValue(kv, values)));
   }
 

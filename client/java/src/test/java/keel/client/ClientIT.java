@@ -100,7 +100,7 @@ class ClientIT {
   @Test
   void aCancelledWaitForALockLeavesTheQueue() {
     try (Lock lock = keel.lock("cancel", LONG);
-        Watch<Event> queue = keel.watch(Range.prefix("cancel/"))) {
+        Watch<Event> queue = keel.watch(Range.prefix("__keel/locks/cancel/"))) {
       var waiting = keel.async().lock("cancel", LONG);
       assertEquals(Event.Type.PUT, queue.iterator().next().type());
       waiting.cancel(false);
@@ -122,7 +122,7 @@ class ClientIT {
   @SuppressWarnings("try") // It unlocks early on purpose.
   void aWaiterThatLosesItsPlaceQueuesAgain() {
     try (Lock lock = keel.lock("again", LONG);
-        Watch<Event> queue = keel.watch(Range.prefix("again/"))) {
+        Watch<Event> queue = keel.watch(Range.prefix("__keel/locks/again/"))) {
       var waiting = keel.async().lock("again", LONG);
       keel.delete(queue.iterator().next().entry().key());
       lock.close();

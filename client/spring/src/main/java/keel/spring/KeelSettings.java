@@ -20,7 +20,8 @@ record KeelSettings(
     String password,
     String instance,
     Map<String, String> labels,
-    Path cacheDirectory) {
+    Path cacheDirectory,
+    boolean etcdLocks) {
 
   static KeelSettings bind(Binder binder) {
     var settings =
@@ -33,7 +34,8 @@ record KeelSettings(
             bindText(binder, "keel.password"),
             bindText(binder, "keel.instance"),
             bindLabels(binder),
-            bindPath(binder, "keel.cache-directory"));
+            bindPath(binder, "keel.cache-directory"),
+            binder.bind("keel.etcd-locks", Boolean.class).orElse(false));
     if ((settings.certificate == null) != (settings.key == null)) {
       throw new IllegalArgumentException("set both keel.tls.certificate and keel.tls.key, or none");
     }
@@ -45,7 +47,7 @@ record KeelSettings(
 
   /** Without endpoints, the client reads keelctl's variables. */
   KeelClient newClient() {
-    KeelClientBuilder builder = KeelClient.builder();
+    KeelClientBuilder builder = KeelClient.builder().etcdLocks(etcdLocks);
     if (!endpoints.isEmpty()) {
       builder.endpoints(endpoints);
     }

@@ -1,0 +1,73 @@
+#include "client/cpp/core/loss_monitor.h"
+
+#include <utility>
+
+namespace keel::client {
+
+namespace {
+
+// Most locks are released within this time, and so cost no watch.
+constexpr Milliseconds kMonitorDelay{100};
+constexpr Milliseconds kMonitorRetryPause{1'000};
+
+// A member that is behind may not have the key yet.
+ViewOptions WithLinearizableReads(ViewOptions view) {
+  view.read = ReadMode::kLinearizable;
+  return view;
+}
+
+}  // namespace
+
+LossMonitor::LossMonitor(const Client* client, ViewOptions view,
+                         std::function<void(const Status&)> on_lost)
+    : client_(client),
+      view_(WithLinearizableReads(std::move(view))),
+      kv_(client, view_),
+      on_lost_(client->core(), std::move(on_lost)) {}
+
+void LossMonitor::Start(std::string key, Revision held_at) {
+  key_ = std::move(key);
+  held_at_ = held_at;
+  client_->core()->Post([self = shared_from_this()] { self->ReadAfter(kMonitorDelay); });
+}
+
+void LossMonitor::ReadAfter(Milliseconds delay) {
+  if (is_closed_ || is_lost_) return;
+  kv_.view().core->executor().PostAfter(ToUs(delay), [self = shared_from_this()] {
+    if (self->is_closed_) return;
+    self->kv_.StartGet(GetRequest{.range = KeyRange::One(self->key_), .keys_only = true},
+                       [self](const Result<GetResult>& read) { self->OnRead(read); });
+  });
+}
+
+void LossMonitor::OnRead(const Result<GetResult>& read) {
+  if (!read.ok()) return ReadAfter(kMonitorRetryPause);
+  if (read->kvs.empty() || read->kvs[0].create_revision > held_at_) return LoseKey();
+  const MutexLock lock(&mutex_);
+  if (is_closed_) return;
+  const WatchRequest deletion{
+      .range = KeyRange::One(key_), .start = read->header.revision.Next(), .puts = false};
+  watcher_ = std::make_unique<Watcher>(
+      client_, deletion, view_, [self = shared_from_this()](const Result<WatchBatch>& batch) {
+        batch.ok() ? self->LoseKey() : self->ReadAfter(kMonitorRetryPause);
+      });
+}
+
+void LossMonitor::LoseKey() {
+  Lose(NotFound("the holder's key \"" + key_ + "\" was deleted: acquire it again"));
+}
+
+void LossMonitor::Lose(const Status& why) {
+  if (!is_lost_.exchange(true)) on_lost_.Call(why);
+}
+
+void LossMonitor::Close() {
+  is_closed_ = true;
+  on_lost_.Close();
+  // The watcher's destructor waits for the I/O thread, so it must run without the mutex.
+  std::unique_ptr<Watcher> watcher;
+  const MutexLock lock(&mutex_);
+  watcher.swap(watcher_);
+}
+
+}  // namespace keel::client

@@ -1,0 +1,48 @@
+// Tells the holder of a lock or an election that it has lost its turn.
+//
+// It watches the holder's key, which anybody may delete while the lease lives on. The work runs on
+// the I/O thread. The owner must call Close() before the client is destroyed.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "base/mutex.h"
+#include "client/cpp/core/callback.h"
+#include "keel/kv.h"
+#include "keel/watch.h"
+
+namespace keel::client {
+
+class LossMonitor : public std::enable_shared_from_this<LossMonitor> {
+ public:
+  LossMonitor(const Client* client, ViewOptions view, std::function<void(const Status&)> on_lost);
+
+  // Starts to watch the key that the client has held at this revision.
+  void Start(std::string key, Revision held_at);
+  // Reports the loss, unless that has been done. Call it on the I/O thread.
+  void Lose(const Status& why);
+  // Ends the watch, and waits for a running `on_lost`.
+  void Close();
+  [[nodiscard]] bool is_lost() const { return is_lost_; }
+
+ private:
+  void ReadAfter(Milliseconds delay);
+  void OnRead(const Result<GetResult>& read);
+  void LoseKey();
+
+  const Client* const client_;
+  const ViewOptions view_;
+  const Kv kv_;
+  Callback<const Status&> on_lost_;
+  std::string key_;
+  Revision held_at_;
+  std::atomic<bool> is_lost_ = false;
+  std::atomic<bool> is_closed_ = false;
+  Mutex mutex_;
+  std::unique_ptr<Watcher> watcher_ KEEL_GUARDED_BY(mutex_);
+};
+
+}  // namespace keel::client

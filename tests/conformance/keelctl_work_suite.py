@@ -68,6 +68,12 @@ def a_program_is_stopped_when_its_lock_is_lost(cluster):
     run(cluster, "lease", "revoke", holder.stdout.readline().strip().partition("/")[2])
     contains(holder.communicate(timeout=60)[0], "The lock is lost")
     equal(holder.returncode, 1)
+    for command, *rest in (("lock", "--", "sh", "-c", "echo $ETCD_LOCK_KEY; exec sleep 600"), ("lock",), ("elect", "ann")):
+        holder = cluster.start_client(KEELCTL, command, "--library-layout", "a@b", *rest)
+        key = holder.stdout.readline().strip()
+        equal(run(cluster, "del", "__keel/locks/a%40b/@/" + key.rpartition("/")[2]), "1\n")
+        contains(holder.communicate(timeout=60)[0], "session expired")
+        equal(holder.returncode, 1)
 
 
 @SUITE.case

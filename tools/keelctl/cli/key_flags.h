@@ -69,17 +69,23 @@ inline constexpr std::array<Flag, 1> kTimeToLiveFlags = {
     {{"keys", 0, FlagKind::kSwitch, "false", "also show the keys that are attached to the lease"}}};
 inline constexpr std::array<Flag, 1> kKeepAliveFlags = {
     {{"once", 0, FlagKind::kSwitch, "false", "renew the lease once and end"}}};
-inline constexpr std::array<Flag, 1> kLockFlags = {
+inline constexpr Flag kLibraryLayoutFlag = {
+    "library-layout", 0, FlagKind::kSwitch, "false",
+    "share the name with Keel's libraries instead of etcdctl"};
+inline constexpr std::array<Flag, 2> kLockFlags = {
     {{"ttl", 0, FlagKind::kText, "10s",
-      "time until the lock is released after its holder has died"}}};
+      "time until the lock is released after its holder has died"},
+     kLibraryLayoutFlag}};
 inline constexpr std::string_view kLockDetails =
     "Waits for the lock, holds it until the command is interrupted, and releases it. If a\n"
     "program is given, keelctl holds the lock while it runs, and returns its exit code. The\n"
     "program has ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. If the lock is lost,\n"
-    "because its lease was revoked or could not be renewed, the program gets SIGTERM.\n";
-inline constexpr std::array<Flag, 1> kElectFlags = {
-    {{"listen", 'l', FlagKind::kSwitch, "false",
-      "show the elected leader instead of campaigning"}}};
+    "because its key is gone or its lease could not be renewed, the program gets SIGTERM.\n"
+    "As in etcdctl, every key under <lockname>/ counts as a client of the lock. With\n"
+    "--library-layout, the keys are under __keel/locks/, apart from your data.\n";
+inline constexpr std::array<Flag, 2> kElectFlags = {
+    {{"listen", 'l', FlagKind::kSwitch, "false", "show the elected leader instead of campaigning"},
+     kLibraryLayoutFlag}};
 inline constexpr std::array<Flag, 4> kTreeFlags = {{
     {"depth", 0, FlagKind::kInteger, "2", "how many levels to show"},
     {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},

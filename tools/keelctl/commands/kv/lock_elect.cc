@@ -1,10 +1,13 @@
 // lock and elect: use the server's lock and election services, with a lease that this process keeps
 // alive.
 #include <chrono>
+#include <memory>
 #include <thread>
 
 #include "api/v3electionpb/v3election.pb.h"
 #include "api/v3lockpb/v3lock.pb.h"
+#include "client/cpp/core/lock_queue.h"
+#include "client/cpp/core/loss_monitor.h"
 #include "keel/lease.h"
 #include "keel/raw.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -34,6 +37,31 @@ Result<client::Lease> KeepLease(Context& context, int64_t ttl_seconds) {
 
 int64_t IdOf(const client::Lease& lease) { return static_cast<int64_t>(lease.id().value()); }
 
+std::string QueueOf(Context& context) {
+  return client::QueueName(context.words()[0], !context.flags().Switch("library-layout"));
+}
+
+// Knows whether this process still has the lock or the election that a reply has granted.
+class QueueHolder {
+ public:
+  QueueHolder(Context& context, const client::Lease& lease, const std::string& key,
+              const pb::ResponseHeader& granted)
+      : lease_(lease),
+        monitor_(std::make_shared<client::LossMonitor>(&context.calls().client(),
+                                                       client::ViewOptions(), nullptr)) {
+    monitor_->Start(key, Revision(static_cast<uint64_t>(granted.revision())));
+  }
+  QueueHolder(const QueueHolder&) = delete;
+  QueueHolder& operator=(const QueueHolder&) = delete;
+  ~QueueHolder() { monitor_->Close(); }
+
+  [[nodiscard]] bool alive() const { return lease_.alive() && !monitor_->is_lost(); }
+
+ private:
+  const client::Lease& lease_;
+  const std::shared_ptr<client::LossMonitor> monitor_;
+};
+
 // Prints the key. If it no longer exists, prints an error, sets *code and returns false.
 bool ShowKey(Context& context, const std::string& key, std::string_view lost, ExitCode* code) {
   pb::RangeRequest read;
@@ -51,10 +79,10 @@ bool ShowKey(Context& context, const std::string& key, std::string_view lost, Ex
   return *code == ExitCode::kSuccess;
 }
 
-// Returns true when the user interrupts the command, or false if the lease is lost first.
-bool WaitForInterrupt(const client::Lease& lease) {
+// Returns true when the user interrupts the command, or false if the turn is lost first.
+bool WaitForInterrupt(const QueueHolder& holder) {
   while (!interrupt::StopRequested()) {
-    if (!lease.alive()) return false;
+    if (!holder.alive()) return false;
     std::this_thread::sleep_for(kQueuePollInterval);
   }
   return true;
@@ -70,11 +98,11 @@ Status Unlock(Context& context, const std::string& key) {
 
 // Runs the user's program while the lock is held, and returns its exit code.
 ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
-                    const client::Lease& lease) {
+                    const QueueHolder& holder) {
   const std::vector<std::string> program(context.words().begin() + 1, context.words().end());
   bool is_lost = false;
   const auto must_stop = [&] {
-    is_lost = !lease.alive();
+    is_lost = !holder.alive();
     if (is_lost) context.terminal().Note("The lock is lost, so the program gets SIGTERM.");
     return is_lost;
   };
@@ -84,12 +112,17 @@ ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
       must_stop);
   if (is_lost) return context.Fail(ExitCode::kError, "session expired");
   const Status unlocked = Unlock(context, lock.key());
+  // An exit code for this would say that the program has failed, and a script might repeat it.
+  if (!unlocked.ok()) {
+    context.terminal().Note("The lock was not released, and ends with its TTL: " +
+                            DescribeFailure(unlocked));
+  }
   if (!ended.ok()) return context.Fail(ExitCode::kError, ended.status().message());
   if (*ended != 0) {
     context.terminal().Note("Error: exit status " + std::to_string(*ended));
     return static_cast<ExitCode>(*ended);
   }
-  return unlocked.ok() ? ExitCode::kSuccess : context.Fail(unlocked);
+  return ExitCode::kSuccess;
 }
 
 // Prints each leader. libkeel's Elections::Observe() does not fit: it returns no headers, which the
@@ -133,9 +166,10 @@ ExitCode Campaign(Context& context, const std::string& election, const std::stri
   const auto elected =
       context.calls().Any<v3electionpb::CampaignResponse>(method::kCampaign, request, kForever);
   if (!elected.ok()) return context.Fail(elected.status());
+  const QueueHolder holder(context, *lease, elected->leader().key(), elected->header());
   ExitCode code{};
   if (!ShowKey(context, elected->leader().key(), "elect: lost on init", &code)) return code;
-  if (!WaitForInterrupt(*lease)) {
+  if (!WaitForInterrupt(holder)) {
     return context.Fail(ExitCode::kError, "elect: session expired");
   }
   v3electionpb::ResignRequest resign;
@@ -157,14 +191,15 @@ ExitCode RunLock(Context& context) {
   const auto lease = KeepLease(context, *ttl);
   if (!lease.ok()) return context.Fail(lease.status());
   v3lockpb::LockRequest request;
-  request.set_name(context.words()[0]);
+  request.set_name(QueueOf(context));
   request.set_lease(IdOf(*lease));
   const auto lock = context.calls().Any<v3lockpb::LockResponse>(method::kLock, request, kForever);
   if (!lock.ok()) return context.Fail(lock.status());
-  if (context.words().size() > 1) return RunHolding(context, *lock, *lease);
+  const QueueHolder holder(context, *lease, lock->key(), lock->header());
+  if (context.words().size() > 1) return RunHolding(context, *lock, holder);
   ExitCode code{};
   if (!ShowKey(context, lock->key(), "lock lost on init", &code)) return code;
-  if (!WaitForInterrupt(*lease)) return context.Fail(ExitCode::kError, "session expired");
+  if (!WaitForInterrupt(holder)) return context.Fail(ExitCode::kError, "session expired");
   const Status unlocked = Unlock(context, lock->key());
   return unlocked.ok() ? ExitCode::kSuccess : context.Fail(unlocked);
 }
@@ -177,11 +212,11 @@ ExitCode RunElect(Context& context) {
                         "elect takes one election name argument and an optional proposal argument");
   }
   if (words.size() == 1) {
-    if (listen) return Observe(context, words[0]);
+    if (listen) return Observe(context, QueueOf(context));
     return context.Fail(ExitCode::kBadArguments, "no proposal argument but -l not set");
   }
   if (listen) return context.Fail(ExitCode::kBadArguments, "proposal given but -l is set");
-  return Campaign(context, words[0], words[1]);
+  return Campaign(context, QueueOf(context), words[1]);
 }
 
 }  // namespace keel::ctl

@@ -13,6 +13,7 @@ members at INFO, and failed attempts at DEBUG.
 
 from ._async_client import AsyncClient, Pending
 from ._client import Client
+from ._codec import register_codec
 from ._conditions import (
     Condition,
     Operand,
@@ -128,6 +129,7 @@ __all__ = [
     "number",
     "pad",
     "prefix",
+    "register_codec",
     "value",
     "version",
 ]

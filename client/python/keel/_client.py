@@ -104,7 +104,8 @@ class Client:
         """Writes a key, and returns the revision.
 
         Text is stored as UTF-8, numbers as decimal text, bytes as they are, and Protobuf messages
-        in binary. Other values become JSON: dataclasses, Pydantic models, dicts and lists.
+        in binary. Other values become JSON: dataclasses, Pydantic models, dicts and lists. A value
+        that would read back changed raises `InvalidArgumentError`; see `register_codec`.
 
         The cluster deletes the key after `ttl`, or when `lease` ends. Without either, the key
         loses the one that it had. With `create_only`, an existing key raises `AlreadyExistsError`.

@@ -1,4 +1,8 @@
-"""Turns values into the bytes that Keel stores, and back, as the clients in other languages do."""
+"""Turns values into the bytes that Keel stores, and back, as docs/reference/values.md says.
+
+A class can lose data in more ways than anyone can list. So `encode` reads each object back, and
+refuses it if the copy differs.
+"""
 
 from __future__ import annotations
 
@@ -10,76 +14,238 @@ import decimal
 import enum
 import functools
 import json
+import math
 import re
-import types
 import typing
-import uuid
-from typing import Any, TypeVar
+from typing import Any, Callable, NamedTuple, TypeVar
 
 from ._errors import DecodeError, InvalidArgumentError
+from ._hints import (
+    SEQUENCES,
+    TEXTS,
+    TIMES,
+    UNIONS,
+    find_fields,
+    find_items,
+    is_model,
+    is_subclass,
+    unwrap,
+)
 from ._keys import decode_key
 from ._number import Number
+from ._pydantic import MICROSECOND, dump_model, load_model
 
 T = TypeVar("T")
+S = TypeVar("S")
 
 _INTEGER = re.compile(rb"-?[0-9]+")
 _FRACTION = re.compile(r"(?<=\.)[0-9]+")
-UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
-TIMES = (datetime.date, datetime.time)
-TEXTS = (uuid.UUID, decimal.Decimal)
-SEQUENCES: dict[type, type] = {
-    list: list,
-    tuple: tuple,
-    set: set,
-    frozenset: frozenset,
-    collections.abc.Sequence: list,
-}
+_PLAIN = frozenset({str, int, float, bool, type(None)})
+_ENCODER = json.JSONEncoder(
+    separators=(",", ":"), sort_keys=True, ensure_ascii=False, allow_nan=False
+)
+# A number keeps all its digits until the type of its field is known.
+_DECODER = json.JSONDecoder(parse_float=decimal.Decimal)
+_ADVICE = "change its type, or use keel.register_codec"
+
+
+class _Codec(NamedTuple):
+    stored_as: Any
+    encode: Callable[[Any], Any]
+    decode: Callable[[Any], Any]
+
+
+_codecs: dict[type, _Codec] = {}
+
+
+def register_codec(
+    type: type[T], stored_as: type[S], *, encode: Callable[[T], S], decode: Callable[[S], T]
+) -> None:
+    """Makes all clients store a class and its subclasses as another type, such as str or bytes.
+
+        keel.register_codec(Fraction, str, encode=str, decode=Fraction)
+
+    The codec also applies inside lists, dicts and dataclasses, but not inside Pydantic models,
+    which have serializers for that. A put checks only that `decode` returns the value's class.
+    """
+    if not is_subclass(type, object) or type in (*_PLAIN, bytes, list, dict, object, stored_as):
+        raise InvalidArgumentError(
+            f"cannot register a codec for {type!r}: want a class other than bytes, the types of "
+            "JSON and the type that it is stored as"
+        )
+    check_value_type(stored_as)
+    _codecs[type] = _Codec(stored_as, encode, decode)
+
+
+def _find_codec(kind: Any) -> _Codec | None:
+    bases = getattr(kind, "__mro__", ()) if _codecs else ()
+    for base in bases:
+        if base in _codecs:
+            return _codecs[base]
+    return None
 
 
 def encode(value: Any) -> bytes:
-    if isinstance(value, bytes):
-        return value
     try:
-        if isinstance(value, str):
-            return value.encode()
-        if isinstance(value, (bytearray, memoryview)):
-            return bytes(value)
-        if isinstance(value, Number):
-            return str(value).encode()
-        if isinstance(value, float):
-            return float.__repr__(value).removesuffix(".0").encode()
-        if hasattr(value, "SerializeToString"):
-            return bytes(value.SerializeToString())
-        if value is None:
-            raise TypeError("delete the key instead")
-        return json.dumps(
-            value,
-            default=_to_json,
-            separators=(",", ":"),
-            sort_keys=True,
-            ensure_ascii=False,
-            allow_nan=False,
-        ).encode()
-    except (TypeError, ValueError, RecursionError) as error:
-        raise InvalidArgumentError(f"cannot store this {type(value).__name__}: {error}") from None
+        return _encode(value)
+    except Exception as error:  # Serializers, constructors and codecs raise errors of their own.
+        raise InvalidArgumentError(f"cannot store this {type(value).__name__}: {error}") from error
 
 
-def _to_json(value: Any) -> Any:
-    if dataclasses.is_dataclass(value):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if hasattr(value, "model_dump"):
-        return value.model_dump(mode="json", by_alias=True)
+def _encode(value: Any) -> bytes:
+    kind = type(value)
+    if kind in (str, int, Number):
+        return str(value).encode()
+    if value is None:
+        raise TypeError("delete the key instead")
+    if codec := _find_codec(kind):
+        data = _encode(codec.encode(value))
+    elif isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    elif hasattr(kind, "SerializeToString"):
+        return bytes(value.SerializeToString())
+    elif isinstance(value, (dict, list, tuple, set, frozenset)):
+        return _ENCODER.encode(_to_json(value, check=True)).encode()
+    else:
+        document = _to_json(value)
+        is_text = isinstance(document, str)
+        data = (document if is_text else _ENCODER.encode(document).removesuffix(".0")).encode()
+    _check_copy(value, lambda: _decode(data, kind))
+    return data
+
+
+def _to_json(value: Any, check: bool = False) -> Any:
+    """With `check`, reads back each item as its own class, since a list or dict names none."""
+    kind = type(value)
+    if kind in _PLAIN:
+        return value
+    if kind is Number:
+        return str(value)
+    if kind in (dict, collections.defaultdict):
+        if all(type(name) is str for name in value):
+            return {name: _to_json(each, check) for name, each in value.items()}
+        items = {_to_name(name, check): _to_json(each, check) for name, each in value.items()}
+        if len(items) < len(value) or len({isinstance(name, str) for name in value}) > 1:
+            raise TypeError("JSON cannot tell the keys of a dict apart; give them all one type")
+        return items
+    if kind in (list, set, frozenset) and check:
+        classes = tuple(filter(_is_record, set(map(type, value))))
+        if len(classes) > 1:
+            records = [each for each in value if type(each) in classes]
+            _check_copy(
+                records, lambda: [_from_union(_to_json(r), classes, False) for r in records]
+            )
+    if kind in (list, tuple):
+        return [_to_json(each, check) for each in value]
+    if kind in (set, frozenset):
+        members = [_to_json(each, check) for each in value]
+        return sorted(members, key=None if set(map(type, members)) in ({int}, {str}) else repr)
+    document = _object_to_json(value)
+    if check:
+        _check_copy(value, lambda: from_json(document, kind))
+    return document
+
+
+def _is_record(kind: Any) -> bool:
+    return dataclasses.is_dataclass(kind) or is_model(kind)
+
+
+def _to_name(key: Any, check: bool) -> str:
+    name = _to_json(key, check)
+    if type(name) not in (str, int):
+        raise TypeError(f"a {type(key).__name__} cannot be a key in JSON; use a str or an int")
+    return str(name)
+
+
+def _object_to_json(value: Any) -> Any:
+    if codec := _find_codec(type(value)):
+        return _to_json(codec.encode(value))
     if isinstance(value, enum.Enum):
-        return value.value
+        return _to_json(value.value)
+    if is_model(type(value)):
+        return dump_model(value)
+    if dataclasses.is_dataclass(value):
+        return {name: _to_json(each) for name, each in _list_fields(value).items()}
     if isinstance(value, TIMES):
-        return value.isoformat()
-    if isinstance(value, (Number, *TEXTS)):
+        return value.isoformat().replace("+00:00", "Z")
+    if isinstance(value, datetime.timedelta):
+        return value // MICROSECOND * 1000
+    if isinstance(value, TEXTS):
         return str(value)
     if isinstance(value, (bytes, bytearray)):
         return base64.b64encode(value).decode()
-    if isinstance(value, (set, frozenset)):
-        return sorted(value)
-    raise TypeError(f"{type(value).__name__} has no JSON form; use a dataclass, a dict or bytes")
+    for base in (str, int, float, dict, list, tuple, set, frozenset):
+        if is_subclass(type(value), base):
+            return _to_json(base(value))
+    raise TypeError(f"{type(value).__name__} has no JSON form; {_ADVICE}")
+
+
+def _list_fields(record: Any) -> dict[str, Any]:
+    if dataclasses.is_dataclass(record):
+        return {field.name: getattr(record, field.name) for field in dataclasses.fields(record)}
+    fields = {name: getattr(record, name) for name in type(record).model_fields}
+    return {**fields, **(record.model_extra or {}), **(record.__pydantic_private__ or {})}
+
+
+def _check_copy(value: Any, read: Callable[[], Any]) -> None:
+    try:
+        copy = read()
+    except Exception as error:
+        raise ValueError(f"it would not read back ({error}); {_ADVICE}") from error
+    if change := _find_change(value, copy):
+        raise ValueError(type(value).__name__ + change)
+
+
+def _find_change(value: Any, copy: Any, in_model: bool = False) -> str:
+    """Returns the path and the kind of the first change, but no value, which may be a secret."""
+    kind = type(value)
+    if kind is Number:
+        value, kind = str(value), str
+    if type(copy) in _PLAIN and value == copy and not isinstance(value, decimal.Decimal):
+        return ""
+    is_widened = isinstance(value, dict) or (kind in _PLAIN and value == copy)
+    if kind is not type(copy) and not (is_widened and isinstance(copy, (kind, dict, *TEXTS))):
+        return f" would read back as {type(copy).__name__}, not {kind.__name__}; {_ADVICE}"
+    if value is copy or (not in_model and _find_codec(kind)):
+        return ""
+    changed = f" would read back with another value; {_ADVICE}"
+    if isinstance(value, datetime.datetime):
+        offset = value.utcoffset()
+        if offset is None or offset.total_seconds() % 60:
+            return (
+                " has no time zone that other programs can read; "
+                "use datetime.now(timezone.utc), or call .astimezone(timezone.utc)"
+            )
+        # In the hour that a zone repeats, == is false even for the same instant.
+        return "" if value.isoformat() == copy.isoformat() else changed
+    if isinstance(value, collections.OrderedDict) and list(value) != sorted(value, key=str):
+        return " would lose its order; use a list of pairs, or a dict if the order does not matter"
+    if _is_record(kind):
+        for name in _attributes(value).keys() - _attributes(copy).keys() - {"__orig_class__"}:
+            if not isinstance(getattr(kind, name, None), functools.cached_property):
+                return f".{name} would be lost; make it a field"
+        in_model = in_model or is_model(kind)
+        value, copy = _list_fields(value), _list_fields(copy)
+    elif isinstance(value, (str, int, float, list, dict)) and _attributes(value) != _attributes(
+        copy
+    ):
+        return changed
+    elif isinstance(value, (list, tuple)):
+        value, copy = dict(enumerate(value)), dict(enumerate(copy))
+    elif isinstance(value, (set, frozenset)):
+        value, copy = {each: each for each in value}, {each: each for each in copy}
+    elif not isinstance(value, dict):
+        return "" if value == copy else changed
+    if value.keys() != copy.keys():
+        return changed
+    for name, each in value.items():
+        if change := _find_change(each, copy[name], in_model):
+            return f".{name}{change}"
+    return ""
+
+
+def _attributes(value: Any) -> Any:
+    return getattr(value, "__dict__", {})
 
 
 def check_value_type(kind: object) -> None:
@@ -99,72 +265,87 @@ def decode(key: bytes, data: bytes, kind: type[T]) -> T:
         raise DecodeError(f"cannot read the key {decode_key(key)!r} as {name}: {error}") from error
 
 
-def _decode(data: bytes, kind: Any) -> Any:
+def _decode(data: bytes, hint: Any) -> Any:
+    kind, arguments = unwrap(hint)
     if kind is str:
         return data.decode()
-    if kind is bytes:
-        return data
+    if codec := _find_codec(kind):
+        return codec.decode(_decode(data, codec.stored_as))
+    if is_subclass(kind, bytes, bytearray, memoryview):
+        return kind(data)
     if kind is int:
         if not _INTEGER.fullmatch(data):
             raise ValueError("the value is not a decimal number")
         return int(data)
     if kind is float:
-        return float(data)
+        return _to_float(data)
     if hasattr(kind, "FromString"):
         return kind.FromString(data)
-    if isinstance(kind, enum.EnumMeta) and issubclass(kind, str):
-        return kind(data.decode())
-    return from_json(json.loads(data), kind)
+    if kind in UNIONS and arguments[1:] == (type(None),):
+        is_raw = is_subclass(unwrap(arguments[0])[0], str, bytes, enum.Enum)
+        return None if data == b"null" and not is_raw else _decode(data, arguments[0])
+    text = data.decode()
+    if hint in (dict, list):  # Without types there is nothing to convert.
+        document = json.loads(text)
+        return hint() if document is None else _expect(document, hint)
+    # A value that is a string in JSON is stored without its quotes.
+    readings: list[Callable[[str], Any]] = [_DECODER.decode, str]
+    if kind is typing.Literal or is_subclass(kind, str, enum.Enum, *TIMES, *TEXTS):
+        readings.reverse()
+    errors = []
+    for read in readings:
+        try:
+            return from_json(read(text), hint)
+        except (TypeError, ValueError, ArithmeticError) as error:
+            errors.append(error)
+    raise errors[0]
 
 
-@functools.lru_cache(maxsize=1024)
-def find_fields(kind: Any) -> dict[str, Any]:
-    hints = typing.get_type_hints(kind)
-    return {field.name: hints[field.name] for field in dataclasses.fields(kind) if field.init}
+def _to_float(number: Any) -> float:
+    if not math.isfinite(result := float(number)):
+        raise ValueError("the number does not fit into a finite float")
+    return result
 
 
-@functools.lru_cache(maxsize=1024)
-def find_items(kind: Any) -> tuple[dict[str, Any], set[str]]:
-    """Returns the types of a TypedDict's items, and the names of the required ones."""
-    # `__required_keys__` overlooks a NotRequired in an annotation that is a string.
-    marked = typing.get_type_hints(kind, include_extras=True)
-    optional = {k for k in marked if str(typing.get_origin(marked[k])).endswith(".NotRequired")}
-    return typing.get_type_hints(kind), set(kind.__required_keys__) - optional
+def _with_floats(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _with_floats(each) for name, each in value.items()}
+    if isinstance(value, list):
+        return list(map(_with_floats, value))
+    return _to_float(value) if isinstance(value, decimal.Decimal) else value
 
 
 def _expect(value: Any, *kinds: type) -> Any:
     if not isinstance(value, kinds) or (isinstance(value, bool) and bool not in kinds):
-        raise TypeError(f"want {kinds[0].__name__}, but found {type(value).__name__}")
+        raise TypeError(f"want {kinds[0].__name__}, but found {type(_with_floats(value)).__name__}")
     return value
 
 
 def from_json(value: Any, hint: Any, strict: bool = False) -> Any:
-    """Converts parsed JSON to the type of a hint. With `strict`, null is no empty list or dict."""
-    kind, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+    """Converts parsed JSON to the type of a hint. Config is `strict`: null is no empty list."""
+    if type(value) is hint and hint in _PLAIN:
+        return value
+    kind, arguments = unwrap(hint)
     convert = functools.partial(from_json, strict=strict)
     if kind in UNIONS:
-        if value is None and type(None) in arguments:
-            return None
-        for option in arguments[:-1]:
-            try:
-                return convert(value, option)
-            except (TypeError, ValueError):
-                continue
-        return convert(value, arguments[-1])
-    if kind is typing.Literal and (type(value), value) not in [(type(a), a) for a in arguments]:
+        return _from_union(value, arguments, strict)
+    if kind is typing.Literal:
+        for option in arguments:
+            if (type(stored := _to_json(option)), stored) == (type(value), value):
+                return option
         raise ValueError(f"want one of {arguments}")
     if kind is Any or kind is object or not isinstance(kind, type):
-        return value
+        return _with_floats(value)
     if strict and value is None and kind is not type(None):
         raise TypeError("only an optional field takes null")
+    if strict and kind is datetime.timedelta:
+        raise TypeError("a person who writes a number does not mean nanoseconds")
+    if codec := _find_codec(kind):
+        return codec.decode(convert(value, codec.stored_as))
     if hasattr(kind, "model_validate_json"):
-        return kind.model_validate_json(json.dumps(value))
+        return kind.model_validate_json(json.dumps(value)) if strict else load_model(value, kind)
     if dataclasses.is_dataclass(kind):
-        # Unknown fields are ignored and missing ones keep their defaults, so that old and new
-        # versions of a program work together.
-        fields = find_fields(kind)
-        known = {name: each for name, each in _expect(value, dict).items() if name in fields}
-        return kind(**{name: convert(each, fields[name]) for name, each in known.items()})
+        return _from_fields(_expect(value, dict), kind, strict)
     if hasattr(kind, "__required_keys__"):
         hints, required = find_items(kind)
         if missing := required - set(_expect(value, dict)):
@@ -180,17 +361,79 @@ def from_json(value: Any, hint: Any, strict: bool = False) -> Any:
         items = [convert(each, arguments[0] if arguments else Any) for each in items]
         return SEQUENCES[kind](items)
     if issubclass(kind, collections.abc.Mapping):
-        key_hint, item_hint = arguments or (Any, Any)
-        return {
-            int(name) if key_hint is int else convert(name, key_hint): convert(each, item_hint)
+        key_hint, item_hint = (*arguments, Any, Any)[:2]
+        entries = {
+            _from_name(name, key_hint): convert(each, item_hint)
             for name, each in ({} if value is None else _expect(value, dict)).items()
         }
+        if kind is collections.defaultdict or not issubclass(kind, dict):
+            return entries
+        return kind(entries)
     return _from_json_scalar(value, kind)
 
 
+def _from_name(name: str, hint: Any) -> Any:
+    try:
+        return from_json(name, hint)
+    except (TypeError, ValueError):
+        return from_json(int(name), hint)
+
+
+def _from_fields(document: dict[str, Any], kind: Any, strict: bool) -> Any:
+    # Unknown fields are ignored and missing ones keep their defaults, so that old and new
+    # versions of a program work together.
+    arguments: dict[str, Any] = {}
+    others: dict[str, Any] = {}
+    for name, hint in find_fields(kind).items():
+        if name in document:
+            target = arguments if kind.__dataclass_fields__[name].init else others
+            try:
+                target[name] = from_json(document[name], hint, strict)
+            except (TypeError, ValueError) as error:
+                raise ValueError(f"{name}: {error}") from error
+    record = kind(**arguments)
+    for name, each in others.items():
+        object.__setattr__(record, name, each)
+    return record
+
+
+def _from_union(value: Any, options: tuple[Any, ...], strict: bool) -> Any:
+    if type(value) in (type(None), bool, int) and type(value) in options:
+        return value
+    results, errors = [], []
+    for option in options:
+        try:
+            if option is not type(None):
+                results.append(from_json(value, option, strict))
+        except (TypeError, ValueError, ArithmeticError) as error:
+            errors.append(error)
+    if not results:
+        raise errors[0]
+    if len(results) == 1 or not isinstance(value, (dict, list)):
+        return results[0]
+    misfits = [_count_misfits(value, _to_json(each)) for each in results]
+    best, *others = (each for each, count in zip(results, misfits) if count == min(misfits))
+    for other in others:
+        if other != best:
+            names = f"{type(best).__name__} and {type(other).__name__}"
+            raise ValueError(f"it fits both {names}, which need a Literal field to tell them apart")
+    return best
+
+
+def _count_misfits(a: Any, b: Any) -> int:
+    """Counts the fields that only one of two documents has."""
+    if isinstance(a, dict) and isinstance(b, dict):
+        return len(a.keys() ^ b.keys()) + sum(_count_misfits(a[k], b[k]) for k in a if k in b)
+    return sum(map(_count_misfits, a, b)) if isinstance(a, list) and isinstance(b, list) else 0
+
+
 def _from_json_scalar(value: Any, kind: Any) -> Any:
-    if kind is float:
-        return float(_expect(value, float, int))
+    if issubclass(kind, enum.Enum):
+        return kind(_with_floats(value))
+    if issubclass(kind, float):
+        return kind(_to_float(_expect(value, float, int, decimal.Decimal)))
+    if kind is datetime.timedelta:
+        return _expect(value, int) // 1000 * MICROSECOND
     if issubclass(kind, TIMES):
         # Go writes up to nine digits of a second, but Python before 3.11 reads only three or six.
         text = _FRACTION.sub(lambda digits: digits[0][:6].ljust(6, "0"), _expect(value, str))
@@ -200,9 +443,10 @@ def _from_json_scalar(value: Any, kind: Any) -> Any:
         return kind(base64.b64decode("" if value is None else _expect(value, str), validate=True))
     if issubclass(kind, TEXTS):
         return kind(str(value))
-    if issubclass(kind, enum.Enum):
-        return kind(value)
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):
         hints = typing.get_type_hints(kind)
         return kind(*map(from_json, _expect(value, list), (hints.get(f) for f in kind._fields)))
+    for base in (bool, int, str, list):
+        if issubclass(kind, base):
+            return kind(_with_floats(_expect(value, base)))
     return _expect(value, kind)

@@ -1,12 +1,17 @@
 """Tests the parts that need no server: values, keys, settings and the shape of the interface."""
 
+import collections
 import dataclasses
 import datetime
 import enum
 import inspect
 import os
+import pickle
 import unittest
-from typing import Optional
+import uuid
+from decimal import Decimal
+from fractions import Fraction
+from typing import Any, Literal, NewType, Optional, Union
 from unittest import mock
 
 import keel
@@ -50,7 +55,7 @@ class ValuesTest(unittest.TestCase):
             self.assertEqual(decode(b"k", data, type(value)), value)
 
     def test_nested_dataclasses_come_back_with_their_types(self):
-        basket = Basket([Item("cup")], {3: 1.5}, datetime.datetime(2024, 5, 6, 7, 8))
+        basket = Basket([Item("cup")], {3: 1.5}, datetime.datetime.now().astimezone())
         self.assertEqual(decode(b"k", encode(basket), Basket), basket)
 
     def test_times_and_bytes_in_json_are_read_and_written_as_in_go(self):
@@ -80,6 +85,115 @@ class ValuesTest(unittest.TestCase):
 
     def test_a_condition_cannot_be_mistaken_for_its_result(self):
         self.assertRaises(keel.InvalidArgumentError, bool, keel.value("a") == 1)
+
+
+def record(name, **fields):
+    return dataclasses.make_dataclass(name, fields.items())
+
+
+def box(hint, value):
+    return record("Box", value=hint)(value)
+
+
+Charge, Refund = record("Charge", cents=int), record("Refund", cents=int)
+
+
+class RoundTripTest(unittest.TestCase):
+    def assert_survives(self, hint, value):
+        self.assertEqual(repr(decode(b"k", encode(value), hint)), repr(value))
+        boxed = box(hint, value)
+        self.assertEqual(repr(decode(b"k", encode(boxed), type(boxed))), repr(boxed))
+
+    def test_values_survive_alone_and_as_fields(self):
+        Level = enum.IntEnum("Level", "LOW")
+        Digit = enum.Enum("Digit", {"ONE": "1", "HALF": 0.1})
+        Point = collections.namedtuple("Point", "x y")
+        Name = type("Name", (str,), {})
+        for hint, value in [
+            (Digit, Digit.ONE),
+            (Digit, Digit.HALF),
+            (Literal[Colour.RED], Colour.RED),
+            (Name, Name('"a"')),
+            (Point, Point(1, 0.1)),
+            (Optional[str], "null"),
+            (Union[float, int], 2**53 + 1),
+            (NewType("Id", uuid.UUID), uuid.uuid4()),
+            (dict[Level, set[Colour]], {Level.LOW: {Colour.RED}}),
+            (dict, {"a": [0.1, None]}),
+            (collections.Counter[str], collections.Counter("aab")),
+            (bytearray, bytearray(b"\xff")),
+            (datetime.timedelta, datetime.timedelta(microseconds=-1)),
+            (list[Item], [Item("cup")]),
+        ]:
+            with self.subTest(hint):
+                self.assert_survives(hint, value)
+
+    def test_an_equal_value_of_a_related_type_is_accepted(self):
+        for hint, value in (float, 1), (Decimal, 0), (dict, collections.defaultdict(int, a=1)):
+            boxed = box(hint, value)
+            self.assertEqual(decode(b"k", encode(boxed), type(boxed)), boxed)
+        encode(box(str, keel.Number()))
+
+    def test_a_field_that_the_constructor_does_not_take_survives(self):
+        Cart = dataclasses.make_dataclass(
+            "Cart", [("n", int, dataclasses.field(init=False, default=0))]
+        )
+        cart = Cart()
+        cart.n = 5
+        self.assert_survives(Cart, cart)
+
+    def test_a_union_is_read_by_its_fields_and_never_by_a_guess(self):
+        Explained = record("Explained", cents=int, reason=str)
+        self.assert_survives(Union[Charge, Explained], Explained(5, "broken"))
+        self.assert_survives(Union[list[Charge], list[Explained]], [Explained(5, "broken")])
+        In, Out = record("In", kind=Literal["in"]), record("Out", kind=Literal["out"])
+        self.assert_survives(Union[In, Out], Out("out"))
+        with self.assertRaisesRegex(keel.DecodeError, "both Charge and Refund"):
+            decode(b"k", encode(Refund(5)), Union[Charge, Refund])
+
+    def test_a_value_that_would_change_is_refused(self):
+        doubling = {"__post_init__": lambda self: setattr(self, "cents", self.cents * 2)}
+        page = type("Page", (list,), {})()
+        charge = Charge(5)
+        page.cursor = charge.note = 7
+        for value, reason in [
+            (box(Union[Charge, Refund], Refund(5)), "both Charge and Refund"),
+            ([Charge(5), Refund(5)], "fits both"),
+            (box(Charge, type("Fee", (Charge,), {})(5)), "Box.value .* as Charge, not Fee"),
+            (box(Any, Charge(5)), "as dict, not Charge"),
+            (box(dict, {1: "a"}), "another value"),
+            (box(float, 2**53 + 1), "as float, not int"),
+            (box(int, keel.Number()), "value: want int"),
+            (box(list[int], None), "as list"),
+            (
+                dataclasses.make_dataclass("Twice", [("cents", int)], namespace=doubling)(1),
+                "Twice.cents",
+            ),
+            (charge, "Charge.note would be lost"),
+            (page, "another value"),
+            ({1: "a", "1": "b"}, "keys"),
+            ({None: 1}, "key"),
+            (collections.OrderedDict(b=1, a=2), "order"),
+            (datetime.datetime.now(), "timezone.utc"),
+            (float("inf"), "float"),
+        ]:
+            for each in value, {"nested": [value]}:
+                with self.subTest(each), self.assertRaisesRegex(keel.InvalidArgumentError, reason):
+                    encode(each)
+
+    def test_a_decimal_keeps_the_digits_of_a_json_number(self):
+        digits = "0.12345678901234567890"
+        self.assertEqual(str(decode(b"k", f"[{digits}]".encode(), list[Decimal])[0]), digits)
+
+    @mock.patch.dict("keel._codec._codecs")
+    def test_a_codec_stores_what_would_be_refused(self):
+        self.assertRaisesRegex(keel.InvalidArgumentError, "register_codec", encode, Fraction(1, 3))
+        keel.register_codec(Fraction, str, encode=str, decode=Fraction)
+        keel.register_codec(Basket, bytes, encode=pickle.dumps, decode=pickle.loads)
+        self.assertEqual(encode(Fraction(1, 3)), b"1/3")
+        self.assert_survives(list[Fraction], [Fraction(1, 3)])
+        self.assert_survives(Basket, Basket([], paid=datetime.datetime.now()))
+        self.assertRaises(keel.DecodeError, decode, b"k", b"1/0", Fraction)
 
 
 class SettingsTest(unittest.TestCase):

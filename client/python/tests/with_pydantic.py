@@ -1,11 +1,18 @@
-"""Tests config with Pydantic's models. The lint runs this, because Debian 12 lacks Pydantic 2."""
+"""Tests Pydantic's models. The lint runs this, because Debian 12 lacks Pydantic 2."""
 
+import datetime
+import decimal
+import json
+import pathlib
 import unittest
-from typing import Annotated, Optional
+import uuid
+from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
 from test_config_types import Database, Mode, build
 
+import keel
+from keel._codec import decode, encode
 from keel._live.tree import MisfitError
 
 
@@ -32,6 +39,85 @@ class PydanticTest(unittest.TestCase):
         with self.assertRaisesRegex(MisfitError, '"shop/db/port"') as caught:
             build(Model, {**VALUES, "db/port": "hunter2"})
         self.assertNotIn("hunter2", str(caught.exception))
+
+
+def box(hint, value, field=..., **config):
+    return pydantic.create_model("Box", value=(hint, field), __config__=config)(value=value)
+
+
+class Charge(pydantic.BaseModel):
+    cents: int
+
+
+class Fee(Charge):
+    reason: str
+
+
+class Refund(pydantic.BaseModel):
+    cents: int
+
+
+class Count(pydantic.BaseModel):
+    kind: Literal["count"] = "count"
+    limit: int
+
+
+class Wait(pydantic.BaseModel):
+    kind: Literal["wait"] = "wait"
+    limit: datetime.timedelta
+
+
+class ValuesTest(unittest.TestCase):
+    def test_a_model_that_would_change_is_refused(self):
+        for model in [
+            box(pydantic.SecretStr, "hunter2"),
+            box(int, 500, pydantic.Field(0, exclude=True)),
+            box(int, 500, pydantic.Field(0, serialization_alias="other")),
+            box(Union[Charge, Refund], Refund(cents=5)),
+            box(Charge, Fee(cents=5, reason="hunter2")),
+            box(Annotated[int, pydantic.AfterValidator(lambda n: n * 100)], 5),
+            box(Any, uuid.uuid4()),
+            box(datetime.datetime, datetime.datetime.now()),
+        ]:
+            for each in model, {"nested": [model]}:
+                with self.subTest(each):
+                    with self.assertRaisesRegex(keel.InvalidArgumentError, "Box.value") as caught:
+                        encode(each)
+                    self.assertNotIn("hunter2", str(caught.exception))
+        self.assertRaises(keel.InvalidArgumentError, encode, box(Optional[float], float("nan")))
+
+    def test_models_survive_in_the_common_format(self):
+        reveal = pydantic.PlainSerializer(lambda each: each.get_secret_value(), when_used="json")
+        second = datetime.timedelta(seconds=1)
+        for model, stored in [
+            (box(Annotated[pydantic.SecretStr, reveal], "a"), "a"),
+            (box(pydantic.HttpUrl, "http://a/"), "http://a/"),
+            (box(bytes, b"abc"), "YWJj"),
+            (box(pydantic.Base64Bytes, b"/wA="), "/wA="),
+            (box(Optional[list[datetime.timedelta]], [second], strict=True), [10**9]),
+            (box(Union[Count, Wait], Wait(limit=second)), {"kind": "wait", "limit": 10**9}),
+            (box(pydantic.RootModel[datetime.timedelta], second), 10**9),
+            (box(Database, Database("a", 1)), {"host": "a", "port": 1}),
+            (box(int, 5, alias_generator=str.upper, populate_by_name=True), 5),
+        ]:
+            with self.subTest(model):
+                self.assertEqual(list(json.loads(encode(model)).values()), [stored])
+                self.assertEqual(decode(b"k", encode(model), type(model)), model)
+
+    def test_a_model_reads_and_writes_the_record_of_the_other_languages(self):
+        class Record(
+            pydantic.BaseModel, extra="allow", ser_json_bytes="base64", val_json_bytes="base64"
+        ):
+            bytes: bytes
+            time: datetime.datetime
+            duration: datetime.timedelta
+            decimal: decimal.Decimal
+            empty: list[str]
+
+        stored = (pathlib.Path(__file__).parents[3] / "tests/clients/values.json").read_bytes()
+        record = decode(b"k", stored.replace(b"[]", b"null"), Record)
+        self.assertEqual((record.bytes, record.duration.total_seconds()), (b"\xff\0\xfe", 90.5))
+        self.assertEqual(json.loads(encode(record)), json.loads(stored))
 
 
 if __name__ == "__main__":

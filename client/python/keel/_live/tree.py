@@ -15,8 +15,19 @@ import typing
 from collections.abc import Mapping
 from typing import Any
 
-from .._codec import SEQUENCES, TEXTS, TIMES, UNIONS, find_fields, find_items, from_json
+from .._codec import from_json
 from .._errors import InvalidArgumentError
+from .._hints import (
+    SEQUENCES,
+    TEXTS,
+    TIMES,
+    UNIONS,
+    find_fields,
+    find_items,
+    is_model,
+    is_subclass,
+    unwrap,
+)
 
 _NONE = type(None)
 _SCALARS = (int, float, enum.Enum, *TIMES, *TEXTS)
@@ -60,7 +71,7 @@ class _Node:
 
 
 def check_type(hint: Any) -> None:
-    if not _is_object(_unwrap(hint)[0]):
+    if not _is_object(unwrap(hint)[0]):
         raise InvalidArgumentError(
             f"invalid type {hint!r} for a config: want a dataclass, a Pydantic model or dict"
         )
@@ -76,32 +87,16 @@ def build(prefix: bytes, values: Mapping[bytes, bytes], hint: Any) -> Any:
         raise root.misfit("has too many levels below it") from None
 
 
-def _unwrap(hint: Any) -> tuple[Any, tuple[Any, ...]]:
-    """Returns the class and the arguments of a hint, without NewType and Annotated."""
-    if hasattr(hint, "__supertype__"):
-        return _unwrap(hint.__supertype__)
-    kind, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
-    return _unwrap(arguments[0]) if kind is typing.Annotated else (kind, arguments)
-
-
-def _is(kind: Any, *bases: type) -> bool:
-    return isinstance(kind, type) and issubclass(kind, bases)
-
-
-def _is_model(kind: Any) -> bool:
-    return isinstance(kind, type) and hasattr(kind, "model_validate_json")
-
-
 def _is_object(kind: Any) -> bool:
     is_dataclass = isinstance(kind, type) and dataclasses.is_dataclass(kind)
-    return is_dataclass or _is_model(kind) or _is(kind, collections.abc.Mapping)
+    return is_dataclass or is_model(kind) or is_subclass(kind, collections.abc.Mapping)
 
 
 def _describe(hint: Any) -> str:
-    kind, arguments = _unwrap(hint)
+    kind, arguments = unwrap(hint)
     if kind in UNIONS:
         return " or ".join(map(_describe, arguments))
-    if kind is typing.Literal or _is(kind, enum.Enum):
+    if kind is typing.Literal or is_subclass(kind, enum.Enum):
         return " or ".join(map(repr, arguments or [each.value for each in kind]))
     name = "null" if kind is _NONE else getattr(kind, "__name__", str(kind))
     return f"{name}[{', '.join(map(_describe, arguments))}]" if arguments else name
@@ -122,12 +117,12 @@ def _parse(data: bytes) -> Any:
 
 def _convert(node: _Node, hint: Any) -> Any:
     node.check_shape()
-    kind, arguments = _unwrap(hint)
+    kind, arguments = unwrap(hint)
     if kind is Any or kind is object:
         return _guess(node)
     if kind in UNIONS:
         return _convert_union(node, arguments)
-    if _is_model(kind):
+    if is_model(kind):
         return _convert_model(node, kind)
     if not _is_object(kind) or (node.value is not None and not node.below):
         return _convert_value(node, hint)
@@ -174,7 +169,7 @@ def _convert_dataclass(node: _Node, kind: Any) -> Any:
         if name in children:
             arguments[name] = _convert(children[name], hint)
         elif field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING:
-            field_kind, options = _unwrap(hint)
+            field_kind, options = unwrap(hint)
             if field_kind in UNIONS and _NONE in options:
                 arguments[name] = None
             elif dataclasses.is_dataclass(field_kind):
@@ -190,18 +185,18 @@ def _convert_value(node: _Node, hint: Any) -> Any:
     value = _read(node.value, hint)
     if value is not _INVALID:
         return value
-    kind = _unwrap(hint)[0]
+    kind = unwrap(hint)[0]
     if kind is str:
         raise node.misfit("must be text in UTF-8")
     is_nested = kind in SEQUENCES or _is_object(kind)
-    if isinstance(kind, type) and not is_nested and not _is(kind, *_SCALARS):
+    if isinstance(kind, type) and not is_nested and not is_subclass(kind, *_SCALARS):
         raise node.misfit(f"cannot be read as {kind.__name__}: give its field another type")
     raise node.misfit(f"must be {_describe(hint)}{' in JSON' if is_nested else ''}")
 
 
 def _read(data: bytes, hint: Any) -> Any:
     """Returns the value as the type, or _INVALID if it does not fit."""
-    kind = _unwrap(hint)[0]
+    kind = unwrap(hint)[0]
     if kind is bytes:
         return data
     try:
@@ -210,7 +205,7 @@ def _read(data: bytes, hint: Any) -> Any:
         return _INVALID
     if kind is str:
         return text
-    is_text = kind is typing.Literal or _is(kind, enum.Enum, *TIMES, *TEXTS)
+    is_text = kind is typing.Literal or is_subclass(kind, enum.Enum, *TIMES, *TEXTS)
     for reading in [text] * is_text + [_parse(data)]:
         try:
             if reading is not _INVALID:
@@ -256,7 +251,7 @@ def _convert_model(node: _Node, kind: Any) -> Any:
 
 
 def _find_hints(kind: Any) -> dict[str, Any]:
-    if not _is_model(kind):
+    if not is_model(kind):
         return typing.get_type_hints(kind)
     return {
         name: field.annotation
@@ -268,10 +263,10 @@ def _find_hints(kind: Any) -> dict[str, Any]:
 
 def _to_document(node: _Node, hint: Any) -> Any:
     """Returns the JSON for a model. A value stays a text unless its field has a type of JSON."""
-    kind, arguments = _unwrap(hint)
+    kind, arguments = unwrap(hint)
     if kind is not Any:  # Otherwise the model may ignore this key.
         node.check_shape()
-    options = [_unwrap(each) for each in arguments] if kind in UNIONS else [(kind, arguments)]
+    options = [unwrap(each) for each in arguments] if kind in UNIONS else [(kind, arguments)]
     objects = [each for each in options if _is_object(each[0])]
     if node.value is None or (node.below and objects):
         kind, arguments = objects[0] if objects else (dict, ())
@@ -289,7 +284,7 @@ def _to_document(node: _Node, hint: Any) -> Any:
 def _takes_json(value: Any, kind: Any, arguments: tuple[Any, ...]) -> bool:
     if kind is Any or kind is object:
         return True
-    if kind is typing.Literal or _is(kind, enum.Enum):
+    if kind is typing.Literal or is_subclass(kind, enum.Enum):
         return value in (arguments or [each.value for each in kind])
     if isinstance(value, (list, dict)):
         return kind in SEQUENCES or _is_object(kind)

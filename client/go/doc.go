@@ -12,8 +12,9 @@
 // Keys are strings, and may contain any bytes. A value is stored according to its type: strings
 // and byte slices as they are, integers as decimal text, which [Client.Add] can change, Protobuf
 // messages in their binary format, and everything else as JSON. [Get], [List] and [Decode] turn
-// the stored bytes back into the type that you name. JSON has only the exported fields of a struct,
-// so a struct whose fields are all unexported is refused.
+// the stored bytes back into the type that you name. A value that would read back changed is
+// refused, such as a struct with data in an unexported field. Tag a field that need not be stored
+// with `keel:"transient"`, or choose another format with a [Codec].
 //
 // # Timeouts
 //

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -226,8 +227,19 @@ func (n *Number) Format(state fmt.State, verb rune) {
 }
 
 // MarshalText makes a Number in a JSON value stand for its [Number.Text]. It is stored as a padded
-// string, such as "00000000000000000042", so the field that reads it must be a string.
+// string, such as "00000000000000000042", so an integer field cannot read it.
 func (n *Number) MarshalText() ([]byte, error) { return []byte(n.Text()), nil }
+
+// UnmarshalText accepts what MarshalText has written, so that a struct with a Number can be read.
+func (n *Number) UnmarshalText(text []byte) error {
+	sum, err := strconv.ParseInt(string(text), 10, 64)
+	if err != nil && len(text) != len(Pad(0)) {
+		return err
+	}
+	*n = Number{tx: &Tx{}, sum: sum, isCommitted: err == nil}
+	n.placeholder = string(text)
+	return nil
+}
 
 // Value returns the number after [Client.Transact] has succeeded. An earlier call returns 0, and
 // makes the transaction fail.

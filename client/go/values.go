@@ -9,8 +9,9 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
-	"slices"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/protoadapt"
@@ -63,6 +64,13 @@ func Decode[T any](kv KeyValue) (T, error) {
 	return value, nil
 }
 
+// A Codec is a type that chooses its own bytes when it is the whole value of a key. The client
+// does not check that they read back. A pointer to the type must have both methods.
+type Codec interface {
+	MarshalKeel() ([]byte, error)
+	UnmarshalKeel(data []byte) error
+}
+
 // A format is a way to store values.
 type format uint8
 
@@ -73,15 +81,18 @@ const (
 	asSigned
 	asUnsigned
 	asProtobuf
-	asPointer // to a value in any other format than JSON
+	asCodec
+	asPointer
 )
 
 func formatOf(t reflect.Type) format {
 	pointer := reflect.PointerTo(t)
 	switch {
+	case pointer.Implements(reflect.TypeFor[Codec]()):
+		return asCodec
 	case pointer.Implements(reflect.TypeFor[proto.Message]()), pointer.Implements(reflect.TypeFor[message]()):
 		return asProtobuf
-	case pointer.Implements(reflect.TypeFor[json.Marshaler]()):
+	case pointer.Implements(reflect.TypeFor[json.Marshaler]()), pointer.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return asJSON
 	}
 	switch t.Kind() {
@@ -96,24 +107,27 @@ func formatOf(t reflect.Type) format {
 			return asBytes
 		}
 	case reflect.Pointer:
-		if formatOf(t.Elem()) != asJSON {
-			return asPointer
-		}
+		return asPointer
 	}
 	return asJSON
 }
 
-// protobufAt returns the message at the address of a value.
-func protobufAt(value reflect.Value) proto.Message {
+// addressOf returns a pointer to the value or to a copy, which has all methods of the type.
+func addressOf(value reflect.Value) any {
 	if !value.CanAddr() {
 		copied := reflect.New(value.Type()).Elem()
 		copied.Set(value)
 		value = copied
 	}
-	if current, ok := value.Addr().Interface().(proto.Message); ok {
+	return value.Addr().Interface()
+}
+
+// protobufAt returns the message at the address of a value.
+func protobufAt(value reflect.Value) proto.Message {
+	if current, ok := addressOf(value).(proto.Message); ok {
 		return current
 	}
-	return protoadapt.MessageV2Of(value.Addr().Interface().(message))
+	return protoadapt.MessageV2Of(addressOf(value).(message))
 }
 
 // encode returns the bytes for a key's value, which share no memory with it.
@@ -148,43 +162,88 @@ func encodeValue(value reflect.Value) ([]byte, error) {
 		return strconv.AppendUint(nil, value.Uint(), 10), nil
 	case asProtobuf:
 		return proto.Marshal(protobufAt(value))
+	case asCodec:
+		data, err := addressOf(value).(Codec).MarshalKeel()
+		return bytes.Clone(data), err
 	case asPointer:
 		return encodeValue(value.Elem())
 	}
-	if hidden := findHiddenStruct(value.Type()); hidden != nil {
-		return nil, fmt.Errorf("%v has no exported fields, so its JSON would be empty; begin their names with capitals", hidden)
+	data, err := encodeJSON(value)
+	if string(data) != "null" {
+		return data, err
 	}
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(value.Interface())
-	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
+	if empty := map[reflect.Kind]string{reflect.Slice: "[]", reflect.Map: "{}"}[value.Kind()]; empty != "" && !decodesItself(value.Type()) {
+		return []byte(empty), nil
+	}
+	return nil, errors.New("the value is null; delete the key instead")
 }
 
-// findHiddenStruct returns the type, or that of its elements, if JSON would omit all its fields.
-func findHiddenStruct(t reflect.Type) reflect.Type {
-	// A type can be its own element, so the search needs a limit.
-	const depthMax = 8
-	for depth := range depthMax {
-		if encodesItself(t) || depth > 0 && encodesItself(reflect.PointerTo(t)) {
-			return nil
-		}
-		switch t.Kind() {
-		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-			t = t.Elem()
-			continue
-		case reflect.Struct:
-			if t.NumField() > 0 && !slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
-				return t
-			}
+// encodeJSON reads its result back, because package json drops or replaces what it cannot write.
+func encodeJSON(value reflect.Value) ([]byte, error) {
+	var buffer bytes.Buffer
+	encoder := json.NewEncoder(&buffer)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(addressOf(value)); err != nil {
+		return nil, err
+	}
+	data := bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
+	var text string
+	if data[0] == '"' && !isDocument(value.Type()) && json.Unmarshal(data, &text) == nil {
+		data = []byte(text)
+	}
+	copied := reflect.New(value.Type()).Elem()
+	if err := decodeJSON(copied, data); err != nil {
+		return nil, fmt.Errorf("it would not read back (%w); change its type, or implement keel.Codec", err)
+	}
+	if change := findChange(value, copied, false); change != "" {
+		return nil, fmt.Errorf("value%s; for another format, implement keel.Codec", change)
+	}
+	return data, nil
+}
+
+// isDocument reports whether a type holds any JSON. Only then does a string keep its quotes.
+func isDocument(t reflect.Type) bool {
+	return t == reflect.TypeFor[json.RawMessage]() || t.Kind() == reflect.Interface
+}
+
+func decodeJSON(value reflect.Value, data []byte) error {
+	if !utf8.Valid(data) {
+		return errors.New("it is not UTF-8")
+	}
+	if err := json.Unmarshal(data, addressOf(value)); err != nil {
+		value.SetZero()
+		if quoted, _ := json.Marshal(string(data)); isDocument(value.Type()) || json.Unmarshal(quoted, addressOf(value)) != nil {
+			return err
 		}
 		return nil
+	}
+	if !hasLongNumber(data) {
+		return nil
+	}
+	// A number in an interface has become a float64. A second reading shows whether it was rounded.
+	exact := reflect.New(value.Type())
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if err := decoder.Decode(exact.Interface()); err != nil {
+		return err
+	}
+	if change := findChange(exact.Elem(), value, true); strings.HasSuffix(change, rounded) {
+		return errors.New("value" + change)
 	}
 	return nil
 }
 
-func encodesItself(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+// hasLongNumber reports whether the data has more digits in a row than a float64 always keeps.
+func hasLongNumber(data []byte) bool {
+	digits := 0
+	for _, c := range data {
+		if digits++; c < '0' || c > '9' {
+			digits = 0
+		} else if digits > 15 {
+			return true
+		}
+	}
+	return false
 }
 
 func decodeInto(value reflect.Value, data []byte) error {
@@ -206,9 +265,14 @@ func decodeInto(value reflect.Value, data []byte) error {
 		return errors.Unwrap(err)
 	case asProtobuf:
 		return proto.Unmarshal(data, protobufAt(value))
+	case asCodec:
+		return addressOf(value).(Codec).UnmarshalKeel(bytes.Clone(data))
 	case asPointer:
+		if string(data) == "null" && formatOf(value.Type().Elem()) == asJSON {
+			return nil
+		}
 		value.Set(reflect.New(value.Type().Elem()))
 		return decodeInto(value.Elem(), data)
 	}
-	return json.Unmarshal(data, value.Addr().Interface())
+	return decodeJSON(value, data)
 }

@@ -4,7 +4,8 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 
 /**
- * Turns an application's own objects into bytes and back. The default is JSON, by Jackson.
+ * Turns an application's own objects into bytes and back. The default is JSON, by Jackson. It
+ * refuses an object that would read back changed, apart from its {@code transient} fields.
  *
  * <p>These types do not reach a codec, because all of Keel's clients store them alike:
  *
@@ -24,8 +25,8 @@ public interface Codec {
   /** Returns the value for which the bytes stand. */
   <T> T decode(byte[] bytes, Class<T> type) throws IOException;
 
-  /** Returns a codec that stores JSON with this mapper. */
+  /** Returns a codec that stores JSON with this mapper, and does not read it back. */
   static Codec json(ObjectMapper mapper) {
-    return new JsonCodec(mapper);
+    return new JsonCodec(mapper, false);
   }
 }

@@ -1,37 +1,146 @@
 package keel.client;
 
+import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.MapperFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.SerializationFeature;
+import com.fasterxml.jackson.databind.SerializerProvider;
+import com.fasterxml.jackson.databind.cfg.CoercionAction;
+import com.fasterxml.jackson.databind.cfg.CoercionInputShape;
 import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.module.SimpleModule;
+import com.fasterxml.jackson.databind.type.LogicalType;
+import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import java.io.IOException;
+import java.math.BigDecimal;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.LinkedHashSet;
+import java.util.Map;
+import java.util.Set;
 
 /** Stores objects as JSON. A program that stores none never loads this class, or Jackson. */
-record JsonCodec(ObjectMapper mapper) implements Codec {
+record JsonCodec(ObjectMapper mapper, boolean readsBack) implements Codec {
   // Like libkeel, it sorts the fields and ignores unknown ones, which a newer program may write.
   static final Codec DEFAULT =
       new JsonCodec(
           JsonMapper.builder()
               .addModule(new JavaTimeModule())
+              .addModule(new Jdk8Module())
+              .addModule(
+                  new SimpleModule("keel")
+                      .addSerializer(Duration.class, new DurationWriter())
+                      .addDeserializer(Duration.class, new DurationReader())
+                      .addAbstractTypeMapping(Set.class, LinkedHashSet.class))
+              .withConfigOverride(
+                  BigDecimal.class,
+                  type -> type.setFormat(JsonFormat.Value.forShape(JsonFormat.Shape.STRING)))
               .enable(MapperFeature.SORT_PROPERTIES_ALPHABETICALLY)
               .disable(MapperFeature.SORT_CREATOR_PROPERTIES_FIRST)
               .enable(SerializationFeature.ORDER_MAP_ENTRIES_BY_KEYS)
               .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS)
               .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
               .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
-              .build());
+              // Otherwise Jackson drops offsets and fractions, and reads "" as 0 and 2 as true.
+              .disable(DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE)
+              .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
+              .enable(DeserializationFeature.FAIL_ON_NUMBERS_FOR_ENUMS)
+              .defaultLeniency(false)
+              .withCoercionConfigDefaults(
+                  all -> all.setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail))
+              .withCoercionConfig(
+                  LogicalType.Boolean,
+                  type -> type.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail))
+              .build(),
+          true);
 
   @Override
   public byte[] encode(Object value) throws IOException {
     // Jackson's own writer of bytes would escape emoji, unlike the other clients.
-    return mapper.writeValueAsString(value).getBytes(StandardCharsets.UTF_8);
+    String text = mapper.writeValueAsString(value);
+    if (text.equals("null")) {
+      throw new IOException("the value is null: use delete to remove a key");
+    }
+    // Only a JSON document keeps the quotes of a string, because "1" and 1 differ in it.
+    if (text.startsWith("\"") && !(value instanceof JsonNode)) {
+      text = mapper.readValue(text, String.class);
+    }
+    byte[] bytes = Key.bytesOf(text).toByteArray();
+    if (readsBack) {
+      check(value, bytes);
+    }
+    return bytes;
+  }
+
+  private void check(Object value, byte[] bytes) throws IOException {
+    try {
+      if (value instanceof Map || value instanceof Collection) {
+        RoundTrip.checkItems(value, mapper);
+      } else {
+        RoundTrip.check(value, decode(bytes, RoundTrip.classOf(value)));
+      }
+    } catch (IOException | NumberFormatException e) {
+      throw new IOException(
+          e.getMessage() + "; change the type so that it reads back, or give the client a Codec",
+          e);
+    }
   }
 
   @Override
   public <T> T decode(byte[] bytes, Class<T> type) throws IOException {
-    return mapper.readValue(bytes, type);
+    T value;
+    try {
+      // As JSON, the character 5 would be a code.
+      value =
+          type == Character.class || type == char.class
+              ? decodeText(bytes, type)
+              : mapper.readValue(bytes, type);
+    } catch (IOException asJson) {
+      if (type == Object.class
+          || JsonNode.class.isAssignableFrom(type)
+          || (bytes.length > 0 && (bytes[0] == '{' || bytes[0] == '['))) {
+        throw asJson;
+      }
+      value = decodeText(bytes, type);
+    }
+    if (value == null) {
+      throw new IOException("it is null");
+    }
+    return value;
+  }
+
+  private <T> T decodeText(byte[] bytes, Class<T> type) throws IOException {
+    String text = StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+    return mapper.readValue(mapper.writeValueAsString(text), type);
+  }
+
+  /** Writes nanoseconds, as Go does. Jackson's own unit is the second. */
+  private static final class DurationWriter extends JsonSerializer<Duration> {
+    @Override
+    public void serialize(Duration value, JsonGenerator out, SerializerProvider provider)
+        throws IOException {
+      out.writeNumber(value.toNanos());
+    }
+  }
+
+  private static final class DurationReader extends JsonDeserializer<Duration> {
+    @Override
+    public Duration deserialize(JsonParser in, DeserializationContext context) throws IOException {
+      if (!in.hasToken(JsonToken.VALUE_NUMBER_INT)) {
+        return context.reportInputMismatch(this, "want a duration in whole nanoseconds");
+      }
+      return Duration.ofNanos(in.getLongValue());
+    }
   }
 }

@@ -33,7 +33,17 @@ public final class Key implements CharSequence {
   /** Returns the bytes of a prefix or a bound, which may be empty. */
   static ByteString bytesOf(CharSequence text) {
     Objects.requireNonNull(text, "the key is null");
-    return text instanceof Key key ? key.bytes : ByteString.copyFromUtf8(text.toString());
+    if (text instanceof Key key) {
+      return key.bytes;
+    }
+    String string = text.toString();
+    ByteString bytes = ByteString.copyFromUtf8(string);
+    // Java encodes half of a surrogate pair as a question mark.
+    if (!bytes.toStringUtf8().equals(string)) {
+      throw new KeelException.InvalidArgument(
+          "the text has half of a surrogate pair, which UTF-8 cannot hold: cut it at a code point");
+    }
+    return bytes;
   }
 
   /** Returns the bytes of a key. */

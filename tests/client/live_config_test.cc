@@ -69,6 +69,7 @@ TEST(DecodeConfig, AValueThatItsFieldWouldChangeIsRefused) {
       {{"count/below", "1"}},
       {{"is_on", "1"}},
       {{"ratio", "true"}},
+      {{"levels", "null"}},
       {{"levels", "[1, 256]"}},
       {{"levels", "[1, -1e30]"}},
       {{"pools", R"({"a": {"port": 70000}})"}},
@@ -77,6 +78,21 @@ TEST(DecodeConfig, AValueThatItsFieldWouldChangeIsRefused) {
     const Status status = internal::DecodeConfig<AllSettings>("app/", values).status();
     EXPECT_THAT(status.ToString(), testing::HasSubstr("\"app/" + values.begin()->first + "\""));
   }
+}
+
+TEST(JsonCodec, AValueThatItsTypeWouldChangeIsRefused) {
+  for (const char* const json :
+       {R"({"count":-1})", R"({"count":18446744073709551616})", R"({"ratio":1e300})",
+        R"({"levels":[256]})", R"({"pools":{"a":{"port":70000}}})", "[]"}) {
+    EXPECT_FALSE(Codec<AllSettings>::Decode(json).ok()) << json;
+  }
+  using Pair = std::pair<std::string, std::array<int8_t, 1>>;
+  EXPECT_EQ(Codec<Pair>::Encode(Codec<Pair>::Decode(R"(["a",[-1]])").value()).value(),
+            R"(["a",[-1]])");
+  EXPECT_FALSE(Codec<Pair>::Decode(R"(["a",[128]])").ok());
+  EXPECT_FALSE(Codec<Pair>::Decode(R"(["a",[1,2]])").ok());
+  struct Derived : PoolSettings {};
+  static_assert(!internal::JsonValue<Derived>);
 }
 
 TEST(CacheFile, EveryDamagedByteAndEveryTruncationIsNoticed) {

@@ -14,6 +14,7 @@
 
 #include <array>
 #include <charconv>
+#include <cmath>
 #include <concepts>
 #include <optional>
 #include <string>
@@ -70,6 +71,10 @@ struct Codec<T> {
 template <internal::NumberValue T>
 struct Codec<T> {
   static Result<std::string> Encode(T number) {
+    if constexpr (std::floating_point<T>) {
+      if (!std::isfinite(number))
+        return InvalidArgument("cannot store NaN or infinity: use a string");
+    }
     std::array<char, 64> text{};
     char* const end = std::to_chars(text.data(), text.data() + text.size(), number).ptr;
     return std::string(text.data(), end);

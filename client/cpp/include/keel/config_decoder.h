@@ -39,6 +39,7 @@ inline nlohmann::json& FieldAt(nlohmann::json* root, const std::vector<std::stri
 // The JSON library silently turns 1.5 and true into 1, and 70000 into the 16 bits of 4464. So this
 // compares a value with the one that comes back from its field.
 [[nodiscard]] inline bool KeepsNumbers(const nlohmann::json& given, const nlohmann::json& stored) {
+  if (given.is_null() && stored.is_structured()) return false;
   if (stored.is_number_float()) return given.is_number();
   if (stored.is_number()) return !given.is_primitive() || given.dump() == stored.dump();
   if (!given.is_structured() || given.type() != stored.type()) return true;

@@ -67,6 +67,7 @@ nav:
       - The API: docs/reference/api.md
       - Counters and TTLs: docs/reference/counters.md
       - How clients behave: docs/reference/clients.md
+      - How values are stored: docs/reference/values.md
       - Libraries:
           - C++: docs/reference/sdk.md
           - Python: client/python/README.md

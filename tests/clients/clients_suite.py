@@ -24,6 +24,7 @@ import lost_replies
 import page_programs
 import security
 import slow_link
+import values
 from adaptive_timeout import wait_for
 from cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster
 from direct import Gateway, LossyCluster
@@ -81,6 +82,9 @@ def every_ability_works(cluster):
 @SUITE.case(make=lambda _: one_member(ETCD))
 def with_etcd_an_ability_works_or_fails_clearly(cluster):
     check_abilities(cluster, abilities.COMMON + abilities.ETCD_ONLY)
+
+
+add_case(values.every_language_reads_the_values_of_every_other, one_member)
 
 
 @SUITE.case(make=one_member)

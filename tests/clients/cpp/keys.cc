@@ -170,6 +170,7 @@ std::optional<Json> RunOnKeys(const Kv& kv, const std::string& op, const Json& r
     if (status.code() != Code::kNotFound) Unwrap(status);
     return Json{{"renewed", status.ok()}};
   }
+  if (op == "put_sample" || op == "get_sample") return RunOnSample(kv, key, request);
   if (op == "put_typed") {
     Unwrap(kv.Put(key, EncodeTyped(request.at("type").get<std::string>(), request.at("value"))));
     return Json::object();

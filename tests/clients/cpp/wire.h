@@ -49,6 +49,7 @@ void Print(const Json& line);
 // Runs one of the requests on keys; returns nothing if `op` is another request.
 [[nodiscard]] std::optional<Json> RunOnKeys(const Kv& kv, const std::string& op,
                                             const Json& request);
+[[nodiscard]] Json RunOnSample(const Kv& kv, const std::string& key, const Json& request);
 // `txn` already has the conditions.
 [[nodiscard]] Json RunTxn(const Kv& kv, Txn txn, const Json& request);
 [[nodiscard]] Compare CompareOf(const Json& condition);

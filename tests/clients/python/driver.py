@@ -14,6 +14,7 @@ import sys
 import threading
 
 from google.protobuf.duration_pb2 import Duration
+from samples import SAMPLES
 
 import keel
 
@@ -238,6 +239,15 @@ async def op_get_typed(client, request):
     value = await wait(client.get(read(request["key"]), TYPES[request["type"]]))
     convert = {bytes: show, Person: dataclasses.asdict, Duration: lambda each: each.seconds}
     return {"value": convert.get(type(value), lambda same: same)(value)}
+
+
+async def op_put_sample(client, request):
+    await wait(client.put(request["key"], SAMPLES[request["sample"]][1]))
+
+
+async def op_get_sample(client, request):
+    hint, value = SAMPLES[request["sample"]]
+    return {"is_equal": repr(await wait(client.get(request["key"], hint))) == repr(value)}
 
 
 def read_condition(condition):

@@ -26,6 +26,7 @@ type request struct {
 	Prefix     *text
 	Value      json.RawMessage
 	Type       string
+	Sample     string
 	TTLMs      *int64 `json:"ttl_ms"`
 	Lease      int64
 	CreateOnly bool `json:"create_only"`

@@ -141,6 +141,10 @@ public final class Driver {
               "renewed", client.renew(key, Duration.ofMillis(request.get("ttl_ms").asLong())));
       case "put_typed" -> Wire.object("revision", client.put(key, toTyped(request)));
       case "get_typed" -> Wire.object("value", getTyped(client, key, request).orElse(null));
+      case "put_sample" ->
+          Wire.object("revision", client.put(key, Samples.find(request.get("sample").asText())));
+      case "get_sample" ->
+          Wire.object("is_equal", Samples.isStored(client, key, request.get("sample").asText()));
       case "txn" -> Transactions.txn(client, request, name -> (Lock) objects.get(name));
       case "transact" -> Transactions.transact(client, request);
       case "leader" -> Wire.showValue(client.leader(Wire.key(request.get("election"))));

@@ -18,7 +18,7 @@ readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-s
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"
 # The tests of the client libraries. A JDK and Maven may also come from elsewhere.
-readonly PACKAGES_CLIENTS="python3-venv python3-flask"
+readonly PACKAGES_CLIENTS="python3-venv python3-flask uwsgi-plugin-python3"
 readonly PACKAGES_PATRONI="postgresql"
 # The libraries that HAProxy and nginx need.
 readonly PACKAGES_SHOP="liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0"

@@ -52,6 +52,7 @@ class Store:
         engine = self._engine
         if engine is not None and not self._is_closed and not engine.thread.is_inherited:
             return engine
+        fork.check_process()
         with fork.lock:
             if self._is_closed:
                 raise ClosedError("the client is closed")
@@ -61,6 +62,7 @@ class Store:
             return self._engine
 
     async def close(self) -> None:
+        fork.check_process()
         with fork.lock:
             self._is_closed = True
         engine = self._engine

@@ -21,15 +21,19 @@ class LoopThread:
         self.loop = asyncio.SelectorEventLoop(selector)
         self.stopped = Signal()
         self._on_stop = on_stop
-        # Whether the thread runs in the process from which this one was forked.
-        self.is_inherited = False
-        fork.threads.add(self)
+        self._process = fork.check_process()
         self._tasks: set[asyncio.Task[None]] = set()
         # The garbage collector may close a watch, and so post, in the middle of another post.
         self._lock = threading.RLock()
         self._is_stopping = False
         self._thread = threading.Thread(target=self._run, name="keel-client", daemon=True)
         self._thread.start()
+        fork.loops.add(self)
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether the thread runs in the process from which this one was forked."""
+        return self._process != fork.check_process()
 
     def post(self, function: Callable[..., object], *arguments: object) -> bool:
         """Runs the function on the thread. Returns False if it is too late for that."""

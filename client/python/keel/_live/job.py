@@ -7,7 +7,6 @@ import atexit
 import contextlib
 import logging
 import math
-import os
 import random
 import threading
 import time
@@ -15,6 +14,7 @@ from collections.abc import Awaitable, Coroutine, Iterable, Iterator
 from typing import Any, Callable, Generic, TypeVar
 
 from .. import _proto as pb
+from .._core import fork
 from .._core.methods import RANGE, SCAN
 from .._core.waiting import ASYNCIO, Signal, backoff_s, run_blocking
 from .._core.watches import Subscription
@@ -134,7 +134,7 @@ class Job:
             self._ended.set()
 
     def reset_in_child(self) -> None:
-        """Forgets the parent's threads and tasks. It runs before the child has other threads."""
+        """Forgets the parent's threads and tasks."""
         self._tasks, self._ended = set(), Signal()
 
     def resume_in_child(self) -> None:
@@ -286,13 +286,17 @@ def _after_fork_in_child() -> None:
 
 # A child that is already exiting must not connect.
 atexit.register(_jobs_for_children.clear)
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork_in_child)
+fork.child_hooks.append(_after_fork_in_child)
 
 
 class Handle(Generic[J]):
     def __init__(self, job: J) -> None:
-        self._job = job
+        self._own_job = job
+
+    @property
+    def _job(self) -> J:
+        fork.check_process()  # A child that only reads its config must resume the job too.
+        return self._own_job
 
 
 class BlockingHandle(Handle[J]):

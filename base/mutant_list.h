@@ -60,6 +60,8 @@
   X(kAppliedApart40, "the applied index is written after the data, not in the same batch")       \
   X(kCompactionLowersRevision41, "a restart derives the revision from the compacted keys")       \
   X(kRetryTwice47, "a command of a session is applied as often as it is sent")                   \
+  X(kRepliesToClone, "a call gets the stored reply of another call with the same sequence")      \
+  X(kRefusesOldestWrite, "a full session also refuses the write whose end would free it")        \
   X(kWatchGap48, "a watcher that catches up starts at the oldest event in memory")               \
   X(kWatchTwice48, "the switch from disk to memory repeats the last revision")                   \
   X(kWatchHalfRevision48, "a read from the disk stops in the middle of a revision")              \

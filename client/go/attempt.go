@@ -80,7 +80,7 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m != methodLogin {
 		a.token = c.login.token.Load()
 	}
-	if pairs := t.appendTo(appendToken(make([]string, 0, 8), a.token)); len(pairs) > 0 {
+	if pairs := t.appendTo(appendToken(make([]string, 0, 10), a.token)); len(pairs) > 0 {
 		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
 	}
 	// gRPC names the peer only if the request has got a stream on a connection.

@@ -106,7 +106,7 @@ func (k *call) prepare(ctx context.Context) error {
 }
 
 func (k *call) failedAt() *member {
-	if k.lastFailure == nil {
+	if k.lastFailure == nil || k.lastFailure.outcome == sessionFull {
 		return nil
 	}
 	return k.lastFailure.member
@@ -140,6 +140,11 @@ func (k *call) recover(ctx context.Context, a *attempt) error {
 		c.login.expire(a.token)
 		k.lastFailure = nil
 		return nil
+	case sessionFull:
+		if k.ticket.isValid() {
+			k.ticket.awaitOldest(ctx)
+			return nil
+		}
 	case sessionGone:
 		c.sessions.forget(&k.ticket)
 		// The reply of an earlier attempt was lost with the session.

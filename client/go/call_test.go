@@ -121,6 +121,9 @@ var (
 	errTimedOut    = status.Error(codes.Unavailable, "etcdserver: request timed out")
 	errNoLeader    = status.Error(codes.Unavailable, "etcdserver: no leader")
 	errNoSession   = status.Error(codes.FailedPrecondition, "etcdserver: session not found")
+	errShared      = status.Error(codes.FailedPrecondition, "etcdserver: another call has used this sequence number")
+	errOvertaken   = status.Error(codes.FailedPrecondition, "etcdserver: the answer was acknowledged and is gone")
+	errFull        = status.Error(codes.ResourceExhausted, "etcdserver: too many unacknowledged answers in the session")
 	errReplyLost   = status.Error(codes.FailedPrecondition, "etcdserver: carried out before; the answer is not kept")
 	errDenied      = status.Error(codes.PermissionDenied, "etcdserver: permission denied")
 	errOldToken    = status.Error(codes.Unauthenticated, "etcdserver: invalid auth token")
@@ -137,6 +140,9 @@ var failingWrites = map[string]struct {
 	"repeated":                  {[]error{errTimedOut, errNoLeader}, nil, "1/1 1/1 1/1"},
 	"expired session":           {[]error{errNoLeader, errNoSession}, nil, "1/1 1/1 2/1"},
 	"expired session, in doubt": {[]error{errTimedOut, errNoSession}, ErrOutcomeUnknown, "1/1 1/1"},
+	"clone":                     {[]error{errShared, errOvertaken}, nil, "1/1 2/1 3/1"},
+	"clone, in doubt":           {[]error{errTimedOut, errOvertaken}, ErrOutcomeUnknown, "1/1 1/1"},
+	"full session":              {[]error{errFull}, nil, "1/1 1/1"},
 	"reply not kept":            {[]error{errReplyLost}, ErrOutcomeUnknown, "1/1"},
 	"refused":                   {[]error{errNoLeader, errDenied}, ErrPermissionDenied, "1/1 1/1"},
 	"refused, in doubt":         {[]error{errTimedOut, errDenied}, ErrOutcomeUnknown, "1/1 1/1"},
@@ -155,6 +161,16 @@ func TestAWriteIsRepeatedOnlyWhereThatIsSafe(t *testing.T) {
 			equal(t, member.seenTickets(), c.tickets)
 		})
 	}
+}
+
+func TestClonesOfASessionDrawDifferentNonces(t *testing.T) {
+	metadataOfFirstWrite := func() string {
+		first, err := (&session{slots: make(chan struct{}, 1)}).take(background)
+		succeeds(t, err)
+		return strings.Join(first.appendTo(nil), " ")
+	}
+	original, clone := metadataOfFirstWrite(), metadataOfFirstWrite()
+	equal(t, original == clone, false)
 }
 
 func TestTheDialOptionFollowsTheSameRules(t *testing.T) {

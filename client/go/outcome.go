@@ -17,7 +17,8 @@ const (
 	unknown                     // The request may have been executed.
 	refused                     // This member has refused the request without consulting the session.
 	tokenRefused                // The client must log in again.
-	sessionGone                 // The session has expired.
+	sessionFull                 // The session accepts the write when all earlier ones have ended.
+	sessionGone                 // The session has expired, or a clone of this process uses it.
 	replyLost                   // The write was executed, but the cluster has not kept its reply.
 )
 
@@ -30,13 +31,15 @@ var outcomes = []struct {
 	{"etcdserver: leader changed", notDone},
 	{"etcdserver: not leader", notDone},
 	{"etcdserver: too many requests", notDone},
-	{"etcdserver: too many unacknowledged answers in the session", notDone},
+	{"etcdserver: too many unacknowledged answers in the session", sessionFull},
 	{learnerRefusal, notDone},
 	{"etcdserver: this member is new or has crashed", notDone},
 	{"etcdserver: invalid auth token", tokenRefused},
 	{"etcdserver: revision of auth store is old", tokenRefused},
 	{"etcdserver: user name is empty", tokenRefused},
 	{"etcdserver: session not found", sessionGone},
+	{"etcdserver: another call has used this sequence number", sessionGone},
+	{"etcdserver: the answer was acknowledged and is gone", sessionGone},
 	{"etcdserver: carried out before; the answer is not kept", replyLost},
 	// gRPC gives this the code with which etcd says that it has no sessions.
 	{notFoundByProxy, unreachable},

@@ -112,6 +112,11 @@ func (k *interceptedCall) run(ctx context.Context) error {
 			return err
 		}
 		k.isInDoubt = k.isInDoubt || (k.sessions != nil && outcome.mayHaveExecuted())
+		if outcome == sessionFull && k.ticket.isValid() {
+			if k.ticket.awaitOldest(ctx); ctx.Err() == nil {
+				continue
+			}
+		}
 		if outcome == sessionGone && k.sessions != nil {
 			k.sessions.forget(&k.ticket)
 		}

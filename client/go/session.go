@@ -2,6 +2,8 @@ package keel
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"strconv"
 	"sync"
@@ -21,12 +23,15 @@ type session struct {
 	mu           sync.Mutex
 	acknowledged uint64
 	hasEnded     []bool // for each sequence above acknowledged
+	// waiting has a channel for each sequence that waits to become the oldest.
+	waiting map[uint64]chan struct{}
 }
 
 // A ticket is the place of one write in a session. The zero ticket means that there is no session.
 type ticket struct {
 	session  *session
 	sequence uint64
+	nonce    uint64
 }
 
 // sessions keeps one open session, and replaces it after it has expired.
@@ -67,9 +72,10 @@ func (s *sessions) open(ctx context.Context, open func(context.Context) (fields,
 		return errorf(ErrUnavailable, "the server's reply to the request for a session is invalid")
 	}
 	s.current.Store(&session{
-		id:     id,
-		idText: strconv.FormatUint(uint64(id), 10),
-		slots:  make(chan struct{}, writesInFlightMax),
+		id:      id,
+		idText:  strconv.FormatUint(uint64(id), 10),
+		slots:   make(chan struct{}, writesInFlightMax),
+		waiting: map[uint64]chan struct{}{},
 	})
 	return nil
 }
@@ -81,6 +87,12 @@ func (s *sessions) forget(expired *ticket) {
 }
 
 func (s *session) take(ctx context.Context) (ticket, error) {
+	// A clone of this process would repeat the numbers of any generator in its memory.
+	var random [8]byte
+	if _, err := rand.Read(random[:]); err != nil {
+		return ticket{}, errorf(ErrUnavailable, "the operating system provides no random numbers: %w", err)
+	}
+	nonce := binary.LittleEndian.Uint64(random[:])
 	select {
 	case s.slots <- struct{}{}:
 	case <-ctx.Done():
@@ -89,7 +101,7 @@ func (s *session) take(ctx context.Context) (ticket, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hasEnded = append(s.hasEnded, false)
-	return ticket{session: s, sequence: s.acknowledged + uint64(len(s.hasEnded))}, nil
+	return ticket{session: s, sequence: s.acknowledged + uint64(len(s.hasEnded)), nonce: nonce}, nil
 }
 
 func (t *ticket) isValid() bool { return t.session != nil }
@@ -105,7 +117,30 @@ func (t *ticket) appendTo(pairs []string) []string {
 	return append(pairs,
 		"keel-session", t.session.idText,
 		"keel-sequence", strconv.FormatUint(t.sequence, 10),
+		"keel-nonce", strconv.FormatUint(t.nonce, 10),
 		"keel-acknowledged", strconv.FormatUint(acknowledged, 10))
+}
+
+// awaitOldest returns when all earlier writes have ended, or the context has. A full session accepts
+// only its oldest write, so the pauses of a backoff would add up.
+func (t *ticket) awaitOldest(ctx context.Context) {
+	s, isOldest := t.session, make(chan struct{})
+	s.mu.Lock()
+	s.waiting[t.sequence] = isOldest
+	s.wakeOldest()
+	s.mu.Unlock()
+	select {
+	case <-isOldest:
+	case <-ctx.Done():
+	}
+}
+
+// wakeOldest needs the lock.
+func (s *session) wakeOldest() {
+	if isOldest, isWaiting := s.waiting[s.acknowledged+1]; isWaiting {
+		delete(s.waiting, s.acknowledged+1)
+		close(isOldest)
+	}
 }
 
 // release says that the write will not be sent again, so that the cluster may forget its reply.
@@ -122,5 +157,7 @@ func (t *ticket) release() {
 		s.acknowledged++
 		<-s.slots
 	}
+	delete(s.waiting, t.sequence)
+	s.wakeOldest()
 	*t = ticket{}
 }

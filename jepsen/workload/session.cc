@@ -89,6 +89,8 @@ class SessionWorkload final : public Workload {
     if (context_.has_sessions) {
       metadata.Add({.name = "keel-session", .value = number});
       metadata.Add({.name = "keel-sequence", .value = sequence});
+      // This process is never cloned, so the nonce need not be random.
+      metadata.Add({.name = "keel-nonce", .value = sequence});
       metadata.Add({.name = "keel-acknowledged", .value = acknowledged});
     }
     slot->node = NodeFor(*slot);

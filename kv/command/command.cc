@@ -241,7 +241,8 @@ uint8_t HeadFlags(const Command& command) {
   const Origin& origin = command.origin;
   uint8_t flags = command.budget_bytes != 0 ? kHasBudget : 0;
   if (command.is_trial) flags |= kIsTrial;
-  if (!origin.session.IsNone() || origin.sequence != 0 || origin.lowest_unacknowledged != 0) {
+  if (!origin.session.IsNone() || origin.sequence != 0 || origin.lowest_unacknowledged != 0 ||
+      origin.nonce != 0) {
     flags |= kHasSession;
   }
   if (!origin.user.empty() || !origin.auth_revision.IsNone()) flags |= kHasUser;
@@ -256,6 +257,7 @@ void VisitHead(Codec& a, Is<Command> auto& command, uint8_t flags) {
     a(origin.session);
     a(origin.sequence);
     a(origin.lowest_unacknowledged);
+    a(origin.nonce);
   }
   if (flags & kHasUser) {
     a(origin.user);
@@ -283,7 +285,7 @@ size_t EstimateBytes(const Operation& operation) {
 }  // namespace
 
 std::string EncodeCommand(const Command& command) {
-  constexpr size_t kOriginBytes = 32;
+  constexpr size_t kOriginBytes = 48;
   std::string out;
   out.reserve(kOriginBytes + command.origin.user.size() + EstimateBytes(command.operation));
   const uint8_t flags = HeadFlags(command);
@@ -307,7 +309,7 @@ bool DecodeCommand(std::string_view bytes, Command* command) {
   command->is_trial = (flags & kIsTrial) != 0;
   Origin& origin = command->origin;
   origin.session = {};
-  origin.sequence = origin.lowest_unacknowledged = 0;
+  origin.sequence = origin.lowest_unacknowledged = origin.nonce = 0;
   origin.user.clear();
   origin.note.clear();
   origin.auth_revision = {};

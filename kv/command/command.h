@@ -296,6 +296,7 @@ struct Origin {
   SessionId session;
   uint64_t sequence = 0;
   uint64_t lowest_unacknowledged = 0;
+  uint64_t nonce = 0;      // random; the same in all attempts of one call
   std::string user;        // empty if auth is off, or if the client did not log in
   Revision auth_revision;  // when the user proved its identity
   std::string note = {};   // the sender's reason for the change, which the history shows

@@ -44,6 +44,8 @@ namespace keel::kv {
   X(kSessionFull, 33, kResourceExhausted, "too many unacknowledged answers in the session")       \
   X(kTooManySessions, 34, kResourceExhausted, "too many sessions")                                \
   X(kSessionAnswerDropped, 35, kFailedPrecondition, "carried out before; the answer is not kept") \
+  X(kSessionShared, 36, kFailedPrecondition,                                                      \
+    "another call has used this sequence number: open a new session")                             \
   X(kRootUserNotExist, 40, kFailedPrecondition, "root user does not exist")                       \
   X(kRootRoleNotExist, 41, kFailedPrecondition, "root user does not have root role")              \
   X(kUserEmpty, 42, kInvalidArgument, "user name is empty")                                       \

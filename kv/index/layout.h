@@ -10,7 +10,7 @@
 //   l  leases:    id                                  -> ttl, remainder
 //   a  attached:  lease id, key                       -> nothing
 //   n  sessions:  id                                  -> user, log time of the last use, ...
-//   o  outcomes:  session id, sequence                -> an encoded Outcome
+//   o  outcomes:  session id, sequence                -> nonce, an encoded Outcome
 //   u  auth:      a name                              -> users, roles, settings
 //   q  fence:     nothing                             -> nothing
 //   c  chain:     log index                           -> chain hash there

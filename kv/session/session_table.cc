@@ -11,6 +11,12 @@ namespace {
 
 // A whole fleet of clients may have stopped at the same moment.
 constexpr int kExpiredPerCommandMax = 1'000;
+constexpr size_t kNonceBytes = 8;
+
+std::optional<Outcome> DecodeAnswer(std::string_view bytes) {
+  if (bytes.size() < kNonceBytes) return std::nullopt;
+  return DecodeOutcome(bytes.substr(kNonceBytes));
+}
 
 }  // namespace
 
@@ -126,15 +132,24 @@ SessionTable::DuplicateCheck SessionTable::CheckDuplicate(const Origin& origin,
   if (found == sessions_.end()) return {.refused = KvError::kSessionUnknown};
   Session& session = found->second;
   if (session.user->first != origin.user) return {.refused = KvError::kSessionWrongUser};
+  // This comes first, so that a clone does not acknowledge the outcomes of its original.
+  if (const auto used = session.answers.find(origin.sequence); used != session.answers.end()) {
+    const bool is_own = DecodeFixed64(used->second.data()) == origin.nonce;
+    if (!is_own && !KEEL_MUTANT(kRepliesToClone)) return {.refused = KvError::kSessionShared};
+  }
   Acknowledge(origin.session, &session, origin.lowest_unacknowledged, scope);
   Touch(origin.session, &session, scope);
   if (origin.sequence < session.lowest) return {.refused = KvError::kSessionAcknowledged};
   const auto answer = session.answers.find(origin.sequence);
   if (answer != session.answers.end() && !KEEL_MUTANT(kRetryTwice47)) {
     DuplicateCheck admission;
-    admission.answer = DecodeOutcome(answer->second);
+    admission.answer = DecodeAnswer(answer->second);
     KEEL_CHECK(admission.answer.has_value()) << "a session's stored outcome cannot be decoded";
     return admission;
+  }
+  if (origin.sequence == session.lowest && !KEEL_MUTANT(kRefusesOldestWrite)) {
+    (void)MakeRoomFor(origin.user, scope);
+    return {};
   }
   const bool full = session.answers.size() >= limits_.answers_max ||
                     session.answers_bytes >= limits_.answers_bytes_max ||
@@ -155,11 +170,16 @@ void SessionTable::SaveOutcome(const Origin& origin, const Outcome& outcome, con
   // A command may close its own session.
   if (found == sessions_.end()) return;
   std::string bytes = EncodeOutcome(outcome);
-  if (outcome.is_partial || bytes.size() > limits_.answer_bytes_max) {
+  const bool has_room =
+      size_bytes_ < limits_.table_bytes_max || kNonceBytes + bytes.size() <= kSmallAnswerBytes;
+  if (outcome.is_partial || bytes.size() > limits_.answer_bytes_max || !has_room) {
     bytes = EncodeOutcome({.error = KvError::kSessionAnswerDropped, .revision = outcome.revision});
   }
-  scope.batch->Put(layout::OutcomeKey(origin.session, origin.sequence), bytes);
-  AddAnswer(&found->second, origin.sequence, std::move(bytes));
+  std::string answer;
+  AppendFixed64(&answer, origin.nonce);
+  answer += bytes;
+  scope.batch->Put(layout::OutcomeKey(origin.session, origin.sequence), answer);
+  AddAnswer(&found->second, origin.sequence, std::move(answer));
 }
 
 Status SessionTable::Load(Engine* engine) {
@@ -183,7 +203,7 @@ Status SessionTable::Load(Engine* engine) {
   for (iterator->Seek(outcomes); iterator->Valid() && iterator->key().starts_with(outcomes);
        iterator->Next()) {
     const std::string_view numbers = iterator->key().substr(outcomes.size());
-    if (numbers.size() != 16 || !DecodeOutcome(iterator->value()).has_value()) {
+    if (numbers.size() != 16 || !DecodeAnswer(iterator->value()).has_value()) {
       return UndecodableRecord(iterator->key());
     }
     const auto found = sessions_.find(SessionId(DecodeBigEndian64(numbers)));

@@ -6,6 +6,12 @@
 // unused for `idle_max_ms` of elapsed time is deleted, and its commands are then refused and never
 // applied.
 //
+// A cloned process has the session and the numbers of its original. So each outcome is stored with
+// the random nonce of its call, and no other call gets it.
+//
+// No limit refuses the command with the lowest unacknowledged number, because the client can
+// acknowledge nothing until that one ends. So each session may have one outcome beyond the limits.
+//
 // The whole table is in memory and also in the engine, so its size is limited. When it is full, the
 // user who has the largest part loses the sessions that were unused for the longest time. So no
 // user can take another one's fair share. The table belongs to the apply role.
@@ -43,6 +49,8 @@ class SessionTable {
   // The memory of a session without outcomes, and of an outcome in addition to its encoding.
   static constexpr size_t kSessionBytes = 256;
   static constexpr size_t kAnswerOverheadBytes = 96;
+  // A full table keeps no larger outcome, so it stays below twice its limit.
+  static constexpr size_t kSmallAnswerBytes = kSessionBytes - kAnswerOverheadBytes;
 
   explicit SessionTable(const SessionLimits& limits) : limits_(limits) {}
 
@@ -85,8 +93,8 @@ class SessionTable {
   struct Session {
     Users::iterator user;
     uint64_t used_ms = 0;
-    uint64_t lowest = 0;  // outcomes with lower numbers are deleted
-    std::map<uint64_t, std::string> answers;
+    uint64_t lowest = 0;                      // outcomes with lower numbers are deleted
+    std::map<uint64_t, std::string> answers;  // the nonce, and then the encoded outcome
     size_t answers_bytes = 0;
   };
   using Sessions = std::map<SessionId, Session>;

@@ -43,7 +43,7 @@ bool EndsStream(const nghttp2_frame& frame) {
 // request, because they would only push out useful entries.
 bool BelongsInTable(std::string_view name) {
   return name != "authorization" && name != "token" && name != "keel-sequence" &&
-         name != "keel-acknowledged";
+         name != "keel-nonce" && name != "keel-acknowledged";
 }
 
 std::vector<nghttp2_nv> ToPairs(std::span<const Metadata::Field> fields) {

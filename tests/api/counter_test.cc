@@ -35,6 +35,7 @@ TEST(KeelTxn, AnOrderTakesEffectOnceAtWhicheverMemberItIsRepeated) {
     net::Metadata metadata;
     metadata.Add({"keel-session", std::to_string(open.response.session())});
     metadata.Add({"keel-sequence", sequence});
+    metadata.Add({"keel-nonce", "7"});
     return CallTxn(&cluster, kOrderText, metadata, at);
   };
   for (size_t at = 0; at < cluster.size(); ++at) {

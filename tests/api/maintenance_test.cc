@@ -109,6 +109,7 @@ TEST(Maintenance, UnderTheAlarmPutsBeyondTheAllowanceStayOutOfTheLog) {
   ApiCluster::PutOptions repeated;
   repeated.metadata.Add({"keel-session", std::to_string(open.response.session())});
   repeated.metadata.Add({"keel-sequence", "1"});
+  repeated.metadata.Add({"keel-nonce", "7"});
   ASSERT_EQ(cluster.Put("k", "v", repeated).status, Status());
   ASSERT_EQ(Alarm(&cluster, pb::AlarmRequest::ACTIVATE, pb::NOSPACE).status, Status());
   const auto last_index = [&] {

@@ -213,6 +213,7 @@ TEST_F(ReadTxnTest, ARepeatedRequestInASessionGetsTheSameReply) {
     net::Metadata metadata;
     metadata.Add({"keel-session", std::to_string(session)});
     metadata.Add({"keel-sequence", "1"});
+    metadata.Add({"keel-nonce", "7"});
     pb::TxnRequest txn;
     *txn.add_success() = Get("a");
     return cluster_.Call<pb::TxnResponse>(kTxn, txn, 0, metadata);

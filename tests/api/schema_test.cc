@@ -261,6 +261,7 @@ TEST(SchemaGate, ARetryInASessionGetsItsFirstReplyDespiteANewSchema) {
     net::Metadata metadata;
     metadata.Add({"keel-session", std::to_string(open.response.session())});
     metadata.Add({"keel-sequence", sequence});
+    metadata.Add({"keel-nonce", "7"});
     return cluster.Put("app/a", value, {.metadata = metadata});
   };
   const auto first = put("1", "text");

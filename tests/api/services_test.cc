@@ -7,6 +7,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/grpc/health/v1/health.pb.h"
 #include "api/keel/session.pb.h"
+#include "server/api/translate/errors.h"
 #include "tests/api/support/api_cluster.h"
 
 namespace keel::api_test {
@@ -18,6 +19,7 @@ net::Metadata InSession(uint64_t session, uint64_t sequence, uint64_t acknowledg
   net::Metadata metadata;
   metadata.Add({"keel-session", std::to_string(session)});
   metadata.Add({"keel-sequence", std::to_string(sequence)});
+  metadata.Add({"keel-nonce", "7"});
   if (acknowledged != 0) metadata.Add({"keel-acknowledged", std::to_string(acknowledged)});
   return metadata;
 }
@@ -39,7 +41,7 @@ TEST(Sessions, ASequenceNumberOfAnotherKindOfRequestIsRefused) {
   remove.set_key("k");
   EXPECT_EQ(cluster.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", remove, 0, first)
                 .status,
-            InvalidArgument("etcdserver: invalid session metadata"));
+            server_api::StatusOf(server_api::ApiError::kBadSession));
 }
 
 TEST(Sessions, ARepeatedCommandTakesEffectOnce) {
@@ -79,13 +81,16 @@ TEST(Sessions, RefusesInvalidSessionMetadata) {
     net::Metadata metadata;
     metadata.Add({"keel-session", "5"});
     metadata.Add({"keel-sequence", sequence});
+    metadata.Add({"keel-nonce", "7"});
     EXPECT_EQ(PutWithMetadata(&cluster, metadata).status,
-              InvalidArgument("etcdserver: invalid session metadata"))
+              server_api::StatusOf(server_api::ApiError::kBadSession))
         << sequence;
   }
   net::Metadata alone;
   alone.Add({"keel-sequence", "1"});
   EXPECT_EQ(PutWithMetadata(&cluster, alone).status.code(), Code::kInvalidArgument);
+  alone.Add({"keel-session", "5"});
+  EXPECT_EQ(PutWithMetadata(&cluster, alone).status.code(), Code::kInvalidArgument) << "no nonce";
 }
 
 TEST(Services, AllServicesAreRegistered) {

@@ -198,7 +198,7 @@ def stop_with_an_entry(cluster):
     call(leader, TXN, rpc.TxnRequest(success=puts).SerializeToString())
     # The reply has the same fields as this one of etcd.
     session = rpc.LeaseGrantResponse.FromString(call(leader, "/keel.api.Session/Open", b"")).ID % (1 << 64)
-    metadata = (("keel-session", str(session)), ("keel-sequence", "1"), ("keel-acknowledged", "0"))
+    metadata = (("keel-session", str(session)), ("keel-sequence", "1"), ("keel-nonce", "7"), ("keel-acknowledged", "0"))
     write(leader, "before")
     restart_cleanly(cluster, "before")  # so that no later start applies the many puts again
     leader = cluster.leader()

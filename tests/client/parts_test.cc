@@ -69,9 +69,9 @@ TEST(Session, AcknowledgesUpToTheFirstOpenWrite) {
   EXPECT_EQ(first.sequence, 1U);
   EXPECT_EQ(second.sequence, 2U);
   session.ReleaseSequence(second);
-  EXPECT_EQ(session.acknowledged(), 0U);
+  EXPECT_EQ(session.Acknowledged(session.id()), 0U);
   session.ReleaseSequence(first);
-  EXPECT_EQ(session.acknowledged(), 2U);
+  EXPECT_EQ(session.Acknowledged(session.id()), 2U);
 }
 
 TEST(Session, IsFullUntilTheOldestWriteEnds) {
@@ -83,6 +83,27 @@ TEST(Session, IsFullUntilTheOldestWriteEnds) {
   EXPECT_FALSE(session.HasRoom());
   session.ReleaseSequence(first);
   EXPECT_TRUE(session.HasRoom());
+}
+
+TEST(Session, ACloneTakesTheSameSequenceWithAnotherNonce) {
+  Session session(1);
+  session.OnOpened(1);
+  Session clone = session;
+  EXPECT_NE(session.Take().nonce, clone.Take().nonce);
+}
+
+TEST(Session, TheWritesOfAnOldSessionKeepTheirOwnOrder) {
+  Session session(10);
+  session.OnOpened(2);
+  const Session::Number first = session.Take();
+  const Session::Number second = session.Take();
+  EXPECT_FALSE(session.AwaitOldest(first, 11));
+  EXPECT_TRUE(session.AwaitOldest(second, 12));
+  session.OnOpened(1);
+  EXPECT_EQ(session.ReleaseSequence(session.Take()), 0U);
+  EXPECT_EQ(session.Acknowledged(2), 0U);
+  EXPECT_EQ(session.ReleaseSequence(first), 12U);
+  EXPECT_EQ(session.Acknowledged(2), 1U);
 }
 
 TEST(Session, IgnoresSequenceNumbersOfALostSession) {
@@ -97,7 +118,7 @@ TEST(Session, IgnoresSequenceNumbersOfALostSession) {
   (void)session.Take();
   session.ReleaseSequence(old);
   session.OnGone(1);
-  EXPECT_EQ(session.acknowledged(), 0U);
+  EXPECT_EQ(session.Acknowledged(session.id()), 0U);
   EXPECT_EQ(session.state(), Session::State::kOpen);
 }
 

@@ -2,6 +2,8 @@
 
 A scenario gets a client, a prefix for its keys, and the member's gateway. All of them run side by side."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from adaptive_timeout import wait_for
 from direct import encode
 from drivers import await_reply, fails
@@ -52,6 +54,15 @@ def keys_and_values_may_be_any_bytes(client, at, _):
     client.put(key=at[:-1] + "0", value="the first key after the prefix")
     equal(client.read(to_hex(at, "ff00")), {"hex": "00ff00"})
     equal([kv["key"] for kv in client.list(prefix=to_hex(at, "ff"), page_size=1)["kvs"]], [to_hex(at, "ff00"), to_hex(at, "ffff")])
+
+
+@scenario(KEEL_ONLY)
+def writes_with_large_replies_do_not_block_their_session(client, at, _):
+    client.put(key=at + "large", value="x" * 50_000)
+    steps = [step("add", at + "n", delta=1), step("get", at + "large")]
+    with ThreadPoolExecutor(64) as pool:
+        numbers = pool.map(lambda _: values_of(client.txn(then=steps))[0], range(192))
+        equal(sorted(numbers), list(range(1, 193)))
 
 
 @scenario(COMMON)

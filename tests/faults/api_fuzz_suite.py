@@ -145,7 +145,7 @@ class Fuzzer:
         if repeats == 2:
             self.sequence += self.random.random() < 0.9
             metadata += [("keel-session", str(self.session)), ("keel-sequence", str(self.sequence)),
-                         ("keel-acknowledged", str(max(self.sequence - 100, 0)))]
+                         ("keel-nonce", str(self.random.randrange(2))), ("keel-acknowledged", str(max(self.sequence - 100, 0)))]
         compression = self.random.choice((None, None, grpc.Compression.Gzip))
         return [self.random.choice(self.channels).stream_stream(path)(
             iter(requests), CALL_TIMEOUT_S, metadata=metadata, compression=compression) for _ in range(repeats)]

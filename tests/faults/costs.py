@@ -194,6 +194,7 @@ def encode_calls(path, attack, metadata, calls, session=None):
         head = common
         if session:
             head += http2.literal(b"keel-session", b"%d" % session) + http2.literal(b"keel-sequence", b"%d" % (number + 1))
+            head += http2.literal(b"keel-nonce", b"7")
         frames.append(http2.frame(http2.HEADERS, http2.END_HEADERS, 2 * number + 1, head))
         frames += [http2.frame(http2.DATA, 0, 2 * number + 1, body[at:at + FRAME_BYTES]) for at in range(0, len(body), FRAME_BYTES)]
         if not path.endswith("Watch/Watch"):

@@ -53,6 +53,7 @@ void PrintKeyCommands() {
   Print("command/origin", kv::EncodeCommand({.origin = {.session = kv::SessionId(1),
                                                         .sequence = 3,
                                                         .lowest_unacknowledged = 2,
+                                                        .nonce = 7,
                                                         .user = "u",
                                                         .auth_revision = Revision(4),
                                                         .note = "n"},

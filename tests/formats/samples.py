@@ -109,7 +109,7 @@ class Sample:
         """Sends the first write of the session, and returns the previous value in its reply."""
         wants_previous = bytes([4 << 3, 1])
         reply = self.call("/etcdserverpb.KV/Put", field(1, b"once") + field(2, b"after") + wants_previous,
-                          [("keel-session", str(session)), ("keel-sequence", "1")])
+                          [("keel-session", str(session)), ("keel-sequence", "1"), ("keel-nonce", "7")])
         return fields_of(reply[2])[5].decode()
 
     def keys(self, revision=0):

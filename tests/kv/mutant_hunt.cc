@@ -215,6 +215,26 @@ std::string RetryHunt() {
   return EncodeOutcome(first) == EncodeOutcome(again) ? "" : "a retry got a different reply";
 }
 
+std::string CloneHunt() {
+  StoreWorld world;
+  world.Apply(SessionOpenOp{.id = SessionId(1)});
+  Origin origin{.session = SessionId(1), .sequence = 1};
+  world.Apply(PutOp{.key = "a"}, origin);
+  ++origin.nonce;
+  const KvError error = world.Apply(PutOp{.key = "b"}, origin).error;
+  return error == KvError::kSessionShared ? "" : "a call got the reply of another one";
+}
+
+std::string FullSessionHunt() {
+  StoreWorld world(SessionLimits{.answers_max = 1});
+  world.Apply(SessionOpenOp{.id = SessionId(1)});
+  Origin origin{.session = SessionId(1), .sequence = 2, .lowest_unacknowledged = 1};
+  world.Apply(PutOp{.key = "a"}, origin);
+  origin.sequence = 1;
+  const KvError error = world.Apply(PutOp{.key = "b"}, origin).error;
+  return error == KvError::kNone ? "" : "the oldest write was refused";
+}
+
 std::string RepeatedAddHunt() {
   StoreWorld world;
   world.Apply(SessionOpenOp{.id = SessionId(1)});
@@ -378,6 +398,8 @@ std::vector<HuntTarget> AllHuntTargets() {
       {Mutant::kAppliedApart40, "kAppliedApart40", AppliedHunt},
       {Mutant::kCompactionLowersRevision41, "kCompactionLowersRevision41", RevisionHunt},
       {Mutant::kRetryTwice47, "kRetryTwice47", RetryHunt},
+      {Mutant::kRepliesToClone, "kRepliesToClone", CloneHunt},
+      {Mutant::kRefusesOldestWrite, "kRefusesOldestWrite", FullSessionHunt},
       {Mutant::kWatchGap48, "kWatchGap48", model},
       {Mutant::kWatchTwice48, "kWatchTwice48", model},
       {Mutant::kWatchHalfRevision48, "kWatchHalfRevision48", model},

@@ -33,6 +33,8 @@ const std::vector<KnownMutant>& KnownMutants() {
 #define KEEL_MUTANT_ROW(name, text) {Mutant::name, #name, text},
         {Mutant::kRenewsWhileRevoking57, "kRenewsWhileRevoking57",
          "a keepalive is acknowledged while the lease's revoke is in flight"},
+        {Mutant::kRepliesToClone, "kRepliesToClone", "a clone gets the reply of its original"},
+        {Mutant::kRefusesOldestWrite, "kRefusesOldestWrite", "a full session blocks itself"},
         {Mutant::kAddRepeated132, "kAddRepeated132", "a retry in a session adds again"},
         {Mutant::kKeyExpiresEarly133, "kKeyExpiresEarly133", "keys expire two seconds early"},
         KEEL_NODE_MUTANT_LIST(KEEL_MUTANT_ROW) KEEL_ARCHIVE_MUTANT_LIST(KEEL_MUTANT_ROW)

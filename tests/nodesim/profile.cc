@@ -80,6 +80,8 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
                                       : Range{100 * kMillisecond, 900 * kMillisecond};
   profile.faults_at_once = static_cast<uint32_t>(prng.Between(1, 4));
   profile.node = PickOptions(prng);
+  // A restore has the usual limits. Its keys are still the same, since these refuse only reads.
+  (seed % 2 == 0 ? profile.node.sessions.answers_max : profile.node.sessions.answers_bytes_max) = 1;
   profile.latency = prng.OneIn(4) ? node_test::Network::Latency{500, 15'000}
                                   : node_test::Network::Latency{100, 3'000};
   profile.clients_every = {10 * kMillisecond, 50 * kMillisecond};

@@ -103,7 +103,8 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
   if (call->once.sequence != 0) {
     AddNumber(&options.metadata, "keel-session", call->once.session);
     AddNumber(&options.metadata, "keel-sequence", call->once.sequence);
-    AddNumber(&options.metadata, "keel-acknowledged", session_.acknowledged());
+    AddNumber(&options.metadata, "keel-nonce", call->once.nonce);
+    AddNumber(&options.metadata, "keel-acknowledged", session_.Acknowledged(call->once.session));
   }
   if (call->deadline_us != 0) options.timeout_us = call->deadline_us - now_us;
   const uint64_t limit_us = ToUs(options_.attempt_timeout)
@@ -274,6 +275,9 @@ void Dispatcher::OnFailure(Call* call, Outcome outcome, const Status& status) {
     case Outcome::kNotDone:
       if (has_target || only_unsent) return Finish(call, status);
       return TryAgain(call, status, false);
+    case Outcome::kSessionFull:
+      if (call->once.sequence == 0) return Fail(call, status);
+      return OnSessionFull(call, status);
     case Outcome::kSessionGone:
       return OnSessionGone(call, status);
     case Outcome::kAnswerLost:
@@ -347,6 +351,11 @@ void Dispatcher::TryAgain(Call* call, const Status& reason, bool at_once) {
   if (call->deadline_us != 0 && now_us + wait_us >= call->deadline_us) {
     wait_us = call->deadline_us > now_us ? call->deadline_us - now_us : 0;
   }
+  TryAfter(call, wait_us);
+}
+
+void Dispatcher::TryAfter(Call* call, uint64_t wait_us) {
+  executor_->Cancel(call->timer);
   call->timer = executor_->PostAfter(wait_us, [this, number = call->number] {
     const auto found = calls_.find(number);
     if (found != calls_.end()) TryCall(found->second.get());
@@ -385,7 +394,7 @@ void Dispatcher::Finish(Call* call, Result<std::string> result) {
     operations_bytes_ -= call->request_bytes;
   }
   const bool counted = call->once.sequence != 0;
-  if (counted) session_.ReleaseSequence(call->once);
+  if (counted) ReleaseSequence(call);
   if (call->beginning) {
     executor_->Post([done = std::move(call->spec.done), result = std::move(result)]() mutable {
       done(std::move(result));

@@ -138,12 +138,20 @@ void Dispatcher::OnProbeRefused(const Status& status) {
 
 bool Dispatcher::IsCurrent() const { return executor_->IsCurrent(); }
 
+// A forked child lacks the client's thread, and could read its parent's replies from their sockets.
+void Dispatcher::CheckProcess() const {
+  KEEL_CHECK(getpid() == process_)
+      << "this Client belongs to process " << process_ << ": make a new one after fork()";
+}
+
 void Dispatcher::Post(Task task) {
+  CheckProcess();
   if (IsCurrent()) return std::move(task)();
   executor_->Post(std::move(task));
 }
 
 Operation Dispatcher::Submit(CallSpec spec) {
+  CheckProcess();
   auto call = std::make_unique<Call>(std::move(spec));
   call->number = ++last_number_;
   call->begun_us = NowUs();

@@ -9,6 +9,8 @@
 // when a call also goes to another member.
 #pragma once
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -144,6 +146,7 @@ class Dispatcher {
   [[nodiscard]] std::unique_ptr<net::Channel> MakeChannel(const std::string& name);
   [[nodiscard]] net::Metadata Credentials() const;
   void OnProbeRefused(const Status& status);
+  void CheckProcess() const;
   void TakeInbox();
   void Begin(std::unique_ptr<Call> call);
 
@@ -163,6 +166,7 @@ class Dispatcher {
   void TryOnceLoggedIn(Call* call);
   void Authenticate(std::function<void(Status, std::string token)> done);
   void TryAgain(Call* call, const Status& reason, bool at_once);
+  void TryAfter(Call* call, uint64_t wait_us);
   void GiveUp(Call* call);
   // Ends the call with this error, and says so if an attempt may have executed a write.
   void Fail(Call* call, const Status& status);
@@ -171,6 +175,8 @@ class Dispatcher {
   // ---- core/exactly_once.cc: writes that take effect once ----
   void AssignSequence(Call* call);
   void OpenSession();
+  void ReleaseSequence(Call* call);
+  void OnSessionFull(Call* call, const Status& status);
   void OnSessionGone(Call* call, const Status& status);
   void StartWaiting();
   void ExpireWaiting();
@@ -180,6 +186,7 @@ class Dispatcher {
   void CloseAll();
 
   const Options options_;
+  const pid_t process_ = getpid();
   const net::SystemClock clock_;
   Prng prng_;
   Status bad_options_;

@@ -68,10 +68,24 @@ void Dispatcher::OpenSession() {
   executor_->Post([this, spec = std::move(spec)]() mutable { Submit(std::move(spec)); });
 }
 
+void Dispatcher::ReleaseSequence(Call* call) {
+  const auto next = calls_.find(session_.ReleaseSequence(std::exchange(call->once, {})));
+  if (next != calls_.end()) TryAfter(next->second.get(), 0);
+}
+
+// A full session accepts only its oldest write, so the pauses of a backoff would add up.
+void Dispatcher::OnSessionFull(Call* call, const Status& status) {
+  call->last_failure = status;
+  call->failed_at = nullptr;
+  if (!session_.AwaitOldest(call->once, call->number)) return TryAfter(call, 0);
+  if (call->deadline_us == 0) return;
+  TryAfter(call, call->deadline_us - std::min(call->deadline_us, NowUs()));
+}
+
 void Dispatcher::OnSessionGone(Call* call, const Status& status) {
   KEEL_CHECK(call->running.empty() || call->once.sequence == 0);
   session_.OnGone(call->once.session);
-  session_.ReleaseSequence(std::exchange(call->once, {}));
+  ReleaseSequence(call);
   // An earlier attempt may have executed the write while the session existed; its reply was lost
   // with the session.
   if (call->maybe_executed || call->spec.retry != Retry::kOnce) {

@@ -22,7 +22,7 @@ constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
     {"etcdserver: leader changed", Outcome::kNotDone},
     {"etcdserver: not leader", Outcome::kNotDone},
     {"etcdserver: too many requests", Outcome::kNotDone},
-    {"etcdserver: too many unacknowledged answers in the session", Outcome::kNotDone},
+    {"etcdserver: too many unacknowledged answers in the session", Outcome::kSessionFull},
     {"etcdserver: rpc not supported for learner", Outcome::kNotDone},
     {"etcdserver: this member is new or has crashed, and must catch up with a leader first: use "
      "another member, or run keelctl doctor",
@@ -31,6 +31,8 @@ constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
     {"election: no leader", Outcome::kFinal},
     {"election: not leader", Outcome::kFinal},
     {"etcdserver: session not found", Outcome::kSessionGone},
+    {"etcdserver: another call has used this sequence number", Outcome::kSessionGone},
+    {"etcdserver: the answer was acknowledged and is gone", Outcome::kSessionGone},
     {"etcdserver: carried out before; the answer is not kept", Outcome::kAnswerLost},
 });
 

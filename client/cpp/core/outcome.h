@@ -23,7 +23,10 @@ enum class Outcome : uint8_t {
   kUnreachable,
   // The request may have been executed.
   kUnknown,
-  // The server no longer has the session. This attempt was not executed.
+  // Like kNotDone, and the session accepts the write when all earlier ones have ended.
+  kSessionFull,
+  // The server no longer has the session, or a clone of this process uses it. This attempt was not
+  // executed.
   kSessionGone,
   // The request was probably executed, but its response is too large for the server to keep or for
   // this client to accept.

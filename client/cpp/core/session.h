@@ -4,13 +4,14 @@
 // client acknowledges all numbers below the lowest one in use. The server may then delete their
 // replies, and refuses late copies of those writes. The window limits how far the newest number may
 // be ahead, since the server keeps only a limited number of replies. If the server has lost the
-// session (after an hour without use, or after a restore), the client opens a new one. The class
-// belongs to the client's executor and makes no calls itself.
+// session (after an hour without use, or after a restore), or a clone of this process uses it, the
+// client opens a new one. The class belongs to the client's executor and makes no calls itself.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
+#include <map>
+#include <utility>
 
 namespace keel::client {
 
@@ -25,6 +26,7 @@ class Session {
   struct Number {
     uint64_t session = 0;
     uint64_t sequence = 0;
+    uint64_t nonce = 0;
   };
 
   explicit Session(size_t window) : window_(window) {}
@@ -43,17 +45,20 @@ class Session {
   // Needs an open session with room.
   [[nodiscard]] Number Take();
   // Called when the write has ended: its reply has arrived, or the caller no longer waits for it.
-  void ReleaseSequence(Number number);
-  // All writes up to this number have ended.
-  [[nodiscard]] uint64_t acknowledged() const { return last_ - over_.size(); }
+  // Returns the call that has waited for this, or 0.
+  uint64_t ReleaseSequence(Number number);
+  // Makes `call` wait until its write is the oldest of its session. Returns false if it already is.
+  [[nodiscard]] bool AwaitOldest(Number number, uint64_t call);
+  // All writes of `session` up to this number have ended. An old session must have an open write.
+  [[nodiscard]] uint64_t Acknowledged(uint64_t session) const;
 
  private:
   const size_t window_;
   State state_ = State::kNone;
   uint64_t id_ = 0;
   uint64_t last_ = 0;
-  // Whether each write after acknowledged() has ended. The first one never has.
-  std::deque<bool> over_;
+  // Maps the session and sequence of each open write to its call if that waits, and otherwise to 0.
+  std::map<std::pair<uint64_t, uint64_t>, uint64_t> open_;
 };
 
 }  // namespace keel::client

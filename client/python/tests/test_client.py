@@ -62,7 +62,7 @@ class ClientTest(ServerTest):
         self.assertEqual(errors, [keel.ClosedError] * 2)
 
     def test_a_write_moves_to_a_new_session_if_the_old_one_has_ended(self):
-        number = int(dict(self.client._store.engine.session.describe(0))["keel-session"])
+        number = int(dict(self.client._store.engine.session.describe(0, 0))["keel-session"])
         # The only field of a CloseRequest has the type and the number of a lease's id.
         self.member.call(
             "/keel.api.Session/Close", keel._proto.LeaseRevokeRequest(ID=number).SerializeToString()
@@ -70,6 +70,14 @@ class ClientTest(ServerTest):
         old = self.client._store.engine.session
         self.assertEqual(self.client.add("n"), 1)
         self.assertIsNot(self.client._store.engine.session, old)
+
+    def test_a_clone_never_gets_the_reply_of_its_original(self):
+        for lead in 1, 2:  # With 2, the original has acknowledged the clone's next sequence.
+            session = self.client._store.engine.session
+            before = session._last
+            last = [self.client.add("n") for _ in range(lead)][-1]
+            session._last = session._acknowledged = before
+            self.assertEqual(self.client.add("n"), last + 1)
 
     def test_more_writes_than_fit_into_a_session_wait_for_room(self):
         async def main():
@@ -179,6 +187,17 @@ class ClientTest(ServerTest):
 
     def test_a_busy_client_works_in_the_parent_and_in_its_forked_children(self):
         self.run_python(str(LIBRARY / "tests/forking.py"))
+
+    def test_a_call_notices_a_fork_that_has_run_no_hooks(self):
+        program = """if True:
+            import os, keel
+            client = keel.Client()
+            lease, session = client.lease(3600), client._store.engine.session
+            os.getpid = lambda: 0
+            print(client.add("n"), lease.alive, client._store.engine.session is session, flush=True)
+            os._exit(0)
+        """
+        self.assertEqual(self.run_python("-c", program), "1 False False\n")
 
     def test_a_fork_leaves_no_epoll_object_to_share(self):
         program = "import keel, os; c = keel.Client(); c.get('a'); os.fork() and os._exit(0)\n"

@@ -230,10 +230,11 @@ class CoreTest(unittest.TestCase):
         self.assertEqual([session.take(write) for write in range(1001)], [*range(1, 1001), 0])
         for write in range(1, 1000):
             session.release(write)
-        self.assertEqual(dict(session.describe(1))["keel-acknowledged"], "0")
+        self.assertEqual(dict(session.describe(1, 0))["keel-acknowledged"], "0")
         self.assertEqual(session.take("next"), 0)
         session.release(0)
-        self.assertEqual(dict(session.describe(session.take("next")))["keel-acknowledged"], "1000")
+        sequence = session.take("next")
+        self.assertEqual(dict(session.describe(sequence, 0))["keel-acknowledged"], "1000")
 
     def test_calls_that_waited_for_one_election_hardly_raise_the_delay(self):
         latency = Latency(0.05)

@@ -50,11 +50,13 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   uint64_t acknowledged = 0;
   const bool numbers = ReadNumber(context.metadata, "keel-session", &session) &&
                        ReadNumber(context.metadata, "keel-sequence", &caller.origin.sequence) &&
+                       ReadNumber(context.metadata, "keel-nonce", &caller.origin.nonce) &&
                        ReadNumber(context.metadata, "keel-acknowledged", &acknowledged);
   caller.origin.session = kv::SessionId(session);
   caller.origin.lowest_unacknowledged = session == 0 ? 0 : acknowledged + 1;
-  // A session needs a sequence number, and a sequence number needs a session.
-  const bool is_complete = (session == 0) == (caller.origin.sequence == 0);
+  // A session needs a sequence number and a nonce, and both need a session.
+  const bool is_complete = (session == 0) == (caller.origin.sequence == 0) &&
+                           (session != 0) == context.metadata.Find("keel-nonce").has_value();
   if (!numbers || !is_complete || acknowledged > UINT64_MAX - 1) {
     caller.bad_metadata = StatusOf(ApiError::kBadSession);
     caller.origin = {};
@@ -72,6 +74,7 @@ Caller WithoutSession(Caller caller) {
   caller.origin.session = {};
   caller.origin.sequence = 0;
   caller.origin.lowest_unacknowledged = 0;
+  caller.origin.nonce = 0;
   return caller;
 }
 

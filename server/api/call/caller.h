@@ -39,9 +39,9 @@ struct Caller {
   TraceContext trace_parent;
 };
 
-// Reads the metadata of a call. `keel-session` and `keel-sequence` make a command take effect once,
-// however often the client sends it. `keel-acknowledged` is the highest sequence number up to which
-// the server may delete the stored replies. `keel-note` goes into the history.
+// Reads the metadata of a call. `keel-session`, `keel-sequence` and `keel-nonce` make a command
+// take effect once, however often the client sends it. `keel-acknowledged` is the highest sequence
+// number up to which the server may delete the stored replies. `keel-note` goes into the history.
 [[nodiscard]] Caller CallerOf(const net::CallContext& context, const MethodInfo* method);
 
 [[nodiscard]] Caller WithoutSession(Caller caller);

@@ -60,7 +60,9 @@ namespace keel::server_api {
   X(kVersionUnsupported, kFailedPrecondition,                                                   \
     "the cluster version can rise only by one, and only while all members run and support the " \
     "new one: keelctl status shows their versions")                                             \
-  X(kBadSession, kInvalidArgument, "invalid session metadata")                                  \
+  X(kBadSession, kInvalidArgument,                                                              \
+    "invalid session metadata: send keel-session, keel-sequence and keel-nonce as decimal "     \
+    "numbers, with a new sequence and nonce for each request")                                  \
   X(kBadNote, kInvalidArgument, "a note must be UTF-8 text of at most 1024 bytes")              \
   X(kBadRequest, kInvalidArgument, "malformed request")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import os
 import time
 from typing import TYPE_CHECKING, Any
 
@@ -34,7 +35,7 @@ class Call:
         self.timeout_s = timeout_s
         self.began = time.monotonic()
         self.session: Session | None = None
-        self.sequence = 0
+        self.sequence = self.nonce = 0
         self.reply = b""
         self.error: BaseException | None = None
         self.done = Signal()
@@ -45,6 +46,8 @@ class Call:
 
     def join_session(self, session: Session, has_waited: bool = False) -> bool:
         """Takes a sequence if there is room. After an interrupt, `finish` still releases it."""
+        # A clone of this process would repeat the numbers of any generator in its memory.
+        self.nonce = int.from_bytes(os.urandom(8), "little")
         self.session = session
         self.sequence = session.take(self, has_waited)
         if not self.sequence:
@@ -174,7 +177,7 @@ class Retrier:
         elif outcome is Outcome.UNKNOWN:
             is_lasting = not self._call.is_repeatable or self._internal_errors >= _STRIKES_MAX
         else:
-            is_lasting = outcome not in (Outcome.NOT_SENT, Outcome.NOT_DONE)
+            is_lasting = outcome not in (Outcome.NOT_SENT, Outcome.NOT_DONE, Outcome.SESSION_FULL)
         if is_lasting and attempt not in self._replaced:
             if outcome is Outcome.REFUSED and not failure.is_refusal_at_entry:
                 # In a session, this is the reply of the one execution of the write.
@@ -202,6 +205,10 @@ class Retrier:
         await self._try_again()
 
     async def _pause(self, outcome: Outcome) -> None:
+        if outcome is Outcome.SESSION_FULL and self._call.session is not None:
+            # A full session accepts only its oldest write, so the pauses of a backoff would add up.
+            self._failed_at = None
+            return await self._call.session.wait_until_oldest(self._call.sequence)
         # Each other member gets an attempt at once, and then the client waits.
         self._retries += 1
         rounds, place = divmod(self._retries, max(1, len(self._engine.members.voters())))

@@ -136,7 +136,7 @@ class Engine:
     def make_attempt(self, call: Call, member: Member) -> Attempt:
         metadata = () if call.method is AUTHENTICATE else self.login.metadata
         if call.session is not None:
-            metadata += call.session.describe(call.sequence)
+            metadata += call.session.describe(call.sequence, call.nonce)
         connection = self.connector.connect(member.address)
         attempt = Attempt(connection, call.method.path, call.request, metadata)
         if call.session is None:

@@ -14,7 +14,8 @@ class Outcome(enum.Enum):
     NOT_DONE = enum.auto()  # the member could not serve the request at this moment
     UNKNOWN = enum.auto()
     NEEDS_LOGIN = enum.auto()
-    SESSION_GONE = enum.auto()
+    SESSION_FULL = enum.auto()  # the session accepts the write when all earlier ones have ended
+    SESSION_GONE = enum.auto()  # it has ended, or a clone of this process uses it
     REPLY_LOST = enum.auto()  # the write was executed, but the cluster has not kept its reply
 
 
@@ -23,13 +24,15 @@ _OUTCOME_BY_BEGINNING = {
     "etcdserver: leader changed": Outcome.NOT_DONE,
     "etcdserver: not leader": Outcome.NOT_DONE,
     "etcdserver: too many requests": Outcome.NOT_DONE,
-    "etcdserver: too many unacknowledged answers": Outcome.NOT_DONE,
+    "etcdserver: too many unacknowledged answers": Outcome.SESSION_FULL,
     "etcdserver: rpc not supported for learner": Outcome.NOT_DONE,
     "etcdserver: this member is new or has crashed": Outcome.NOT_DONE,
     "etcdserver: invalid auth token": Outcome.NEEDS_LOGIN,
     "etcdserver: revision of auth store is old": Outcome.NEEDS_LOGIN,
     "etcdserver: user name is empty": Outcome.NEEDS_LOGIN,
     "etcdserver: session not found": Outcome.SESSION_GONE,
+    "etcdserver: another call has used this sequence number": Outcome.SESSION_GONE,
+    "etcdserver: the answer was acknowledged and is gone": Outcome.SESSION_GONE,
     "etcdserver: carried out before; the answer is not kept": Outcome.REPLY_LOST,
     # gRPC fails a call with these words if it has no connection on which to send it.
     "failed to connect to all addresses": Outcome.NOT_SENT,

@@ -6,6 +6,8 @@ import asyncio
 import collections
 import threading
 
+from .waiting import ASYNCIO, Signal
+
 # The cluster keeps 1,024 replies for a session. Writes beyond this window wait.
 _WINDOW = 1000
 
@@ -21,6 +23,7 @@ class Session:
         # The key is the write itself, because an interrupt may keep it from learning its sequence.
         self._running: collections.OrderedDict[object, int] = collections.OrderedDict()
         self._waiting: collections.deque[asyncio.Future[None]] = collections.deque()
+        self._is_oldest: dict[int, Signal] = {}  # for each sequence that waits for this
 
     def take(self, write: object, has_waited: bool = False) -> int:
         """Returns the next sequence, or 0 if the write must wait for room."""
@@ -36,14 +39,25 @@ class Session:
         with self._lock:
             self._running.pop(write, None)
             self._acknowledged = next(iter(self._running.values()), self._last + 1) - 1
+        if is_oldest := self._is_oldest.get(self._acknowledged + 1):
+            is_oldest.set()
 
-    def describe(self, sequence: int) -> tuple[tuple[str, str], ...]:
+    def describe(self, sequence: int, nonce: int) -> tuple[tuple[str, str], ...]:
         """Returns the metadata of a write."""
         return (
             self._header,
             ("keel-sequence", str(sequence)),
+            ("keel-nonce", str(nonce)),
             ("keel-acknowledged", str(self._acknowledged)),
         )
+
+    async def wait_until_oldest(self, sequence: int) -> None:
+        is_oldest = self._is_oldest[sequence] = Signal()
+        try:
+            if sequence > self._acknowledged + 1:
+                await ASYNCIO.wait(is_oldest)
+        finally:
+            del self._is_oldest[sequence]
 
     async def wait_for_room(self) -> None:
         future = asyncio.get_running_loop().create_future()

@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -64,6 +65,32 @@ class RetriesTest {
     assertEquals("2/1", third.ticket());
     third.reply(DONE);
     put.join();
+  }
+
+  @Test
+  void aCloneLeavesTheSessionWithTheWritesThatWaitInIt() throws Exception {
+    var older = keel.async().put("k", "v");
+    var first = member.next("Put");
+    var newer = keel.async().put("k", "v");
+    var second = member.next("Put");
+    assertNotEquals(first.header("keel-nonce"), second.header("keel-nonce"));
+    String full = "etcdserver: too many unacknowledged answers in the session";
+    String shared = "etcdserver: another call has used this sequence number";
+    String overtaken = "etcdserver: the answer was acknowledged and is gone";
+    second.fail(Status.RESOURCE_EXHAUSTED, full);
+    first.fail(Status.FAILED_PRECONDITION, shared);
+    for (int i = 0; i < 3; i++) {
+      var put = member.next("Put");
+      if (put.ticket().equals("1/2")) {
+        assertEquals("1", put.header("keel-acknowledged"));
+        put.fail(Status.FAILED_PRECONDITION, overtaken);
+      } else {
+        assertEquals("2", put.header("keel-session"));
+        put.reply(DONE);
+      }
+    }
+    older.join();
+    newer.join();
   }
 
   @Test

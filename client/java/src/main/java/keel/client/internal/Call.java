@@ -267,8 +267,19 @@ final class Call implements Dispatcher.Task {
           fail(Errors.toException(status, request.rpc(), exchange.member));
       case UNSENT -> retry(true);
       case NOT_DONE -> retry(false);
+      case SESSION_FULL -> onSessionFull();
       case SESSION_GONE -> onSessionGone(status);
       case UNKNOWN -> onUnknown(exchange);
+    }
+  }
+
+  // A full session accepts only its oldest write, so the pauses of a backoff would add up.
+  private void onSessionFull() {
+    if (ticket == null) {
+      retry(false);
+    } else {
+      failedAt = null;
+      dispatcher.session.awaitOldest(ticket, this::tryNext);
     }
   }
 
@@ -280,6 +291,7 @@ final class Call implements Dispatcher.Task {
     if (ticket == null || (mayBeExecuted && request.kind() != Request.Kind.REPEATABLE_WRITE)) {
       fail(new KeelException(Errors.textOf(status)));
     } else {
+      dispatcher.session.release(this, ticket);
       ticket = null;
       dispatcher.session.admit(this);
     }

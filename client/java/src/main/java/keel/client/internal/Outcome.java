@@ -15,7 +15,9 @@ enum Outcome {
   UNSENT,
   /** The request may have been executed. */
   UNKNOWN,
-  /** The cluster no longer has the session. This attempt was not executed. */
+  /** The write was not executed. The session accepts it when all earlier ones have ended. */
+  SESSION_FULL,
+  /** The session has ended, or a clone of this process uses it. This attempt was not executed. */
   SESSION_GONE,
   /** The request was executed, but the cluster has not kept its reply. */
   REPLY_LOST;
@@ -28,7 +30,6 @@ enum Outcome {
           "etcdserver: leader changed",
           "etcdserver: not leader",
           "etcdserver: too many requests",
-          "etcdserver: too many unacknowledged answers in the session",
           "etcdserver: this member is new or has crashed",
           LEARNER);
 
@@ -41,7 +42,12 @@ enum Outcome {
     if (isNotDone(text)) {
       return NOT_DONE;
     }
-    if (text.startsWith("etcdserver: session not found")) {
+    if (text.startsWith("etcdserver: too many unacknowledged answers in the session")) {
+      return SESSION_FULL;
+    }
+    if (text.startsWith("etcdserver: session not found")
+        || text.startsWith("etcdserver: another call has used this sequence number")
+        || text.startsWith("etcdserver: the answer was acknowledged and is gone")) {
       return SESSION_GONE;
     }
     if (text.startsWith("etcdserver: carried out before")) {

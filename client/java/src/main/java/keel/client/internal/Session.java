@@ -1,9 +1,14 @@
 package keel.client.internal;
 
 import io.grpc.Metadata;
+import java.nio.ByteBuffer;
+import java.security.NoSuchAlgorithmException;
+import java.security.SecureRandom;
+import java.util.HashMap;
 import java.util.Iterator;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import keel.client.KeelException;
 import keel.client.internal.api.CloseRequest;
@@ -17,6 +22,8 @@ final class Session {
   private static final Metadata.Key<String> SESSION = keyOf("keel-session");
   private static final Metadata.Key<String> SEQUENCE = keyOf("keel-sequence");
   private static final Metadata.Key<String> ACKNOWLEDGED = keyOf("keel-acknowledged");
+  private static final Metadata.Key<String> NONCE = keyOf("keel-nonce");
+  private static final SecureRandom ENTROPY = openEntropy();
 
   private final Dispatcher dispatcher;
   private final Set<Call> waiting = new LinkedHashSet<>();
@@ -29,6 +36,7 @@ final class Session {
     final long id;
     final String idText;
     final boolean[] hasEnded = new boolean[WINDOW];
+    final Map<Long, Runnable> onOldest = new HashMap<>();
     long last;
     long acknowledged;
 
@@ -39,10 +47,11 @@ final class Session {
   }
 
   /** The number of one write. All its attempts carry it. */
-  record Ticket(Window window, long sequence) {
+  record Ticket(Window window, long sequence, long nonce) {
     void addTo(Metadata metadata) {
       metadata.put(SESSION, window.idText);
       metadata.put(SEQUENCE, Long.toString(sequence));
+      metadata.put(NONCE, Long.toUnsignedString(nonce));
       metadata.put(ACKNOWLEDGED, Long.toString(window.acknowledged));
     }
   }
@@ -68,7 +77,22 @@ final class Session {
     while (own.hasEnded[(int) ((own.acknowledged + 1) % WINDOW)]) {
       own.hasEnded[(int) (++own.acknowledged % WINDOW)] = false;
     }
+    own.onOldest.remove(ticket.sequence);
+    wakeOldest(own);
     startWaiting();
+  }
+
+  /** Runs the action when all earlier writes of the ticket's session have ended. */
+  void awaitOldest(Ticket ticket, Runnable action) {
+    ticket.window.onOldest.put(ticket.sequence, action);
+    wakeOldest(ticket.window);
+  }
+
+  private void wakeOldest(Window own) {
+    Runnable action = own.onOldest.remove(own.acknowledged + 1);
+    if (action != null) {
+      dispatcher.loop.schedule(0, action);
+    }
   }
 
   /** Notes that the cluster no longer has the session of this ticket. */
@@ -103,7 +127,7 @@ final class Session {
       Iterator<Call> first = waiting.iterator();
       Call call = first.next();
       first.remove();
-      call.startInSession(isUnsupported ? null : new Ticket(window, ++window.last));
+      call.startInSession(isUnsupported ? null : new Ticket(window, ++window.last, drawNonce()));
     }
   }
 
@@ -125,6 +149,20 @@ final class Session {
       List.copyOf(waiting).forEach(call -> call.fail(error));
     }
     startWaiting();
+  }
+
+  // Only a seed comes straight from the operating system. A clone of this process would repeat
+  // the results of nextLong(), which has a buffer.
+  private static long drawNonce() {
+    return ByteBuffer.wrap(ENTROPY.generateSeed(Long.BYTES)).getLong();
+  }
+
+  private static SecureRandom openEntropy() {
+    try {
+      return SecureRandom.getInstance("NativePRNGNonBlocking");
+    } catch (NoSuchAlgorithmException notUnix) {
+      return new SecureRandom();
+    }
   }
 
   private static Metadata.Key<String> keyOf(String name) {

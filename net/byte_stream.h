@@ -45,6 +45,8 @@ class ByteStream {
     size_t bytes = 0;
     // The cause, if `kind` is kClosed.
     Status reason;
+    // Set if the peer has ended the stream on purpose: not by a reset, and with TLS by its alert.
+    bool is_orderly_end = false;
   };
 
   ByteStream() = default;

@@ -64,7 +64,8 @@ class TcpStream final : public ByteStream {
     }
     return {.kind = Outcome::Kind::kClosed,
             .reason = error == boost::asio::error::eof ? Unavailable("closed by the peer")
-                                                       : SocketStatus(error, context)};
+                                                       : SocketStatus(error, context),
+            .is_orderly_end = error == boost::asio::error::eof};
   }
 
   Outcome Receive(std::span<char> into, AsioSocket::message_flags flags) {

@@ -158,7 +158,7 @@ int Stream::OnNewSession(ssl_st* ssl, ssl_session_st* session) {
 // ---- the handshake ----
 
 ByteStream::Outcome Stream::Handshake() {
-  if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
+  if (!failure_.ok()) return Closed();
   inner_is_empty_ = false;
   ClearErrors();
   const int result = SSL_do_handshake(ssl_);
@@ -168,7 +168,7 @@ ByteStream::Outcome Stream::Handshake() {
     certificate_ = std::make_unique<PeerCertificate>(shown);
   }
   failure_ = CheckExpiry();
-  if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
+  if (!failure_.ok()) return Closed();
   is_open_ = true;
   read_lacks_ = Event::kReadable;
   has_more_ = SSL_has_pending(ssl_) == 1;
@@ -201,6 +201,7 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
       return {.kind = Kind::kWouldBlock};
     case SSL_ERROR_ZERO_RETURN:
       failure_ = Unavailable("closed by the peer");
+      is_orderly_end_ = true;
       break;
     default:
       if (!refusal_.empty()) {
@@ -213,13 +214,17 @@ ByteStream::Outcome Stream::Explain(int result, Event* lacks) {
       }
   }
   ClearErrors();
-  return {.kind = Kind::kClosed, .reason = failure_};
+  return Closed();
+}
+
+ByteStream::Outcome Stream::Closed() const {
+  return {.kind = Kind::kClosed, .reason = failure_, .is_orderly_end = is_orderly_end_};
 }
 
 // ---- reading and writing ----
 
 ByteStream::Outcome Stream::Read(std::span<char> into) {
-  if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
+  if (!failure_.ok()) return Closed();
   inner_is_empty_ = false;
   size_t total = 0;
   while (total < into.size()) {
@@ -244,7 +249,7 @@ ByteStream::Outcome Stream::Read(std::span<char> into) {
 }
 
 ByteStream::Outcome Stream::Peek(std::span<char> into) {
-  if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
+  if (!failure_.ok()) return Closed();
   inner_is_empty_ = false;
   size_t bytes = 0;
   ClearErrors();
@@ -253,7 +258,7 @@ ByteStream::Outcome Stream::Peek(std::span<char> into) {
 }
 
 ByteStream::Outcome Stream::Write(std::span<const std::string_view> spans) {
-  if (!failure_.ok()) return {.kind = Kind::kClosed, .reason = failure_};
+  if (!failure_.ok()) return Closed();
   std::array<std::string_view, kSpansMax> pieces;
   const size_t count = std::min(spans.size(), kSpansMax);
   std::copy_n(spans.begin(), count, pieces.begin());

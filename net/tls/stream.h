@@ -73,6 +73,7 @@ class Stream final : public ByteStream, private StreamOwner {
   // Returns the outcome of an incomplete OpenSSL operation, and sets the event that it waits for.
   [[nodiscard]] Outcome Explain(int result, Event* lacks);
   [[nodiscard]] Status CheckExpiry() const;
+  [[nodiscard]] Outcome Closed() const;
 
   Executor* const executor_;
   const std::shared_ptr<const Context> context_;
@@ -97,6 +98,7 @@ class Stream final : public ByteStream, private StreamOwner {
   Event write_lacks_ = Event::kWritable;
   bool is_open_ = false;  // the handshake is done
   LifetimeToken alive_;
+  bool is_orderly_end_ = false;
 };
 
 }  // namespace keel::net::tls

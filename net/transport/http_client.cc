@@ -1,23 +1,28 @@
 #include "net/transport/http_client.h"
 
-#include <algorithm>
 #include <array>
+#include <boost/beast/http/error.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
 #include <optional>
 #include <utility>
 
-#include "base/numbers.h"
+#include "base/text.h"
 
 namespace keel::net {
 
 namespace {
 
 constexpr size_t kHttpReplyBytesMax = size_t{16} << 20;
+constexpr uint32_t kHttpReplyHeadBytesMax = 32 * 1024;
 
 // Sends one request and collects the reply. Stops the executor when it has a result.
 class HttpExchange final : private StreamOwner {
  public:
   HttpExchange(EventLoop* executor, std::string request)
-      : executor_(executor), request_(std::move(request)), unsent_(request_) {}
+      : executor_(executor), request_(std::move(request)), unsent_(request_) {
+    BeginReply();
+  }
 
   // Must run on the executor.
   void Start(const Address& address, tls::Client* tls, uint64_t timeout_us) {
@@ -37,8 +42,13 @@ class HttpExchange final : private StreamOwner {
 
   [[nodiscard]] Result<HttpClient::Reply> TakeReply() {
     if (!status_.ok()) return status_;
-    if (reply_.code == 0) return Unavailable("not an HTTP answer");
-    return std::move(reply_);
+    auto message = parser_->release();
+    HttpClient::Reply reply{.code = static_cast<int>(message.result_int()),
+                            .body = std::move(message.body())};
+    for (const auto& field : message) {
+      reply.headers.Add({LowerCase(std::string(field.name_string())), std::string(field.value())});
+    }
+    return reply;
   }
 
  private:
@@ -53,29 +63,43 @@ class HttpExchange final : private StreamOwner {
   }
 
   void OnReadable() override {
-    std::array<char, 65536> buffer;
+    // Beast throws at a trailer of 64 KiB, so `unparsed_` must stay below that.
+    std::array<char, kHttpReplyHeadBytesMax / 2> buffer;
     const ByteStream::Outcome outcome = stream_->Read(buffer);
-    if (outcome.kind == ByteStream::Outcome::Kind::kClosed) {
-      return End(reply_.head.empty() ? outcome.reason : Status());
-    }
-    reply_.body.append(buffer.data(), outcome.bytes);
-    if (reply_.head.empty()) ReadHead();
-    if (body_bytes_.has_value() && reply_.body.size() >= *body_bytes_) return End({});
-    if (reply_.body.size() > kHttpReplyBytesMax) {
-      return End(ResourceExhausted("the answer is too large"));
-    }
+    if (outcome.kind == ByteStream::Outcome::Kind::kClosed) return End(CheckEnd(outcome));
+    unparsed_.append(buffer.data(), outcome.bytes);
+    const Status parsed = Parse();
+    if (!parsed.ok() || parser_->is_done()) return End(parsed);
     stream_->WaitReadable();
   }
 
-  void ReadHead() {
-    const size_t end = reply_.body.find("\r\n\r\n");
-    if (end == std::string::npos) return;
-    reply_.head = reply_.body.substr(0, end + 2);
-    reply_.body.erase(0, end + 4);
-    body_bytes_ = ParseNumber<size_t>(reply_.Header("content-length"));
-    // "HTTP/1.1 200 OK"
-    if (reply_.head.size() < 12) return;
-    reply_.code = ParseNumber<int>(std::string_view(reply_.head).substr(9, 3)).value_or(0);
+  void BeginReply() {
+    parser_.emplace();
+    parser_->header_limit(kHttpReplyHeadBytesMax);
+    parser_->body_limit(kHttpReplyBytesMax);
+    parser_->skip(request_.starts_with("HEAD "));
+  }
+
+  [[nodiscard]] Status Parse() {
+    using Error = boost::beast::http::error;
+    boost::beast::error_code error;
+    while (!error && !unparsed_.empty() && !parser_->is_done()) {
+      unparsed_.erase(0, parser_->put(boost::asio::buffer(unparsed_), error));
+      // An interim reply, such as "100 Continue", comes before the real one.
+      if (parser_->is_done() && parser_->get().result_int() / 100 == 1) BeginReply();
+    }
+    if (error == Error::body_limit || unparsed_.size() > kHttpReplyHeadBytesMax) {
+      return ResourceExhausted("the answer is too large");
+    }
+    if (!error || error == Error::need_more) return {};
+    return Unavailable("not an HTTP answer: " + error.message());
+  }
+
+  // Only a body without a length and without chunks may end with the connection (RFC 9112, 8).
+  [[nodiscard]] Status CheckEnd(const ByteStream::Outcome& closed) const {
+    if (!parser_->got_some()) return closed.reason;
+    if (parser_->is_header_done() && parser_->need_eof() && closed.is_orderly_end) return {};
+    return closed.reason.WithContext("the answer is incomplete");
   }
 
   void End(Status status) {
@@ -91,8 +115,8 @@ class HttpExchange final : private StreamOwner {
   TimerId timer_;
   std::unique_ptr<ByteStream> stream_;
   std::optional<TcpConnector> connector_;
-  HttpClient::Reply reply_;
-  std::optional<size_t> body_bytes_;
+  std::string unparsed_;
+  std::optional<boost::beast::http::response_parser<boost::beast::http::string_body>> parser_;
   bool has_ended_ = false;
   Status status_ = Cancelled("the client was closed");
 };
@@ -100,14 +124,7 @@ class HttpExchange final : private StreamOwner {
 }  // namespace
 
 std::string HttpClient::Reply::Header(std::string_view name) const {
-  std::string lower = head;
-  std::transform(lower.begin(), lower.end(), lower.begin(), [](char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  });
-  const size_t at = lower.find("\r\n" + std::string(name) + ":");
-  if (at == std::string::npos) return "";
-  const size_t begin = head.find_first_not_of(' ', at + name.size() + 3);
-  return head.substr(begin, head.find("\r\n", begin) - begin);
+  return std::string(headers.Find(name).value_or(""));
 }
 
 Result<std::unique_ptr<HttpClient>> HttpClient::Open(Address address, tls::Options tls) {

@@ -1,7 +1,7 @@
 // A client of one HTTP/1.1 server, with or without TLS. Each request has its own connection.
 //
-// Send blocks; one thread at a time may call it. The body of a reply ends with the connection or
-// with its Content-Length, and may have at most 16 MiB.
+// Send blocks; one thread at a time may call it. Boost.Beast parses the reply. A reply
+// that is cut short is an error, and so is a body of more than 16 MiB.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +13,7 @@
 #include "net/io/event_loop.h"
 #include "net/io/system_clock.h"
 #include "net/io/tcp.h"
+#include "net/rpc/metadata.h"
 #include "net/tls/context_source.h"
 
 namespace keel::net {
@@ -28,7 +29,7 @@ class HttpClient {
   };
   struct Reply {
     int code = 0;
-    std::string head;
+    Metadata headers;
     std::string body;
 
     // Returns the value of a header, or an empty string. `name` is lower case.

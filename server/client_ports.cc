@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -130,7 +131,7 @@ void ClientPorts::AddGateway(ClientPort* port) const {
       .methods = &port->methods,
       .executor = port->loop,
       .pool = environment_.threads->bulk.executor(),
-      .clock = environment_.clock,
+      .check_login = std::bind_front(&server_api::Services::CheckLogin, port->services.get()),
       .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
       .counts = &port->calls});
   port->gateway->AddTo(&port->http);

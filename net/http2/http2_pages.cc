@@ -132,10 +132,30 @@ WriteResult Http2Pages::WriteStream(CallId call, std::string_view bytes) {
   return result;
 }
 
-void Http2Pages::EndStream(CallId call) {
+void Http2Pages::EndStream(CallId call, std::string_view last) {
   if (FindSubscribed(call.stream) == nullptr) return;
+  if (!last.empty()) {
+    (void)environment_.http2->Send(call.stream,
+                                   {.body = Payload::Of(std::string(last)), .last = true});
+  }
   environment_.http2->End(call.stream, {});
   Forget(call.stream);
+  environment_.host->WantsFlush();
+}
+
+bool Http2Pages::IsSending(CallId call) const { return environment_.http2->HasQueued(call.stream); }
+
+bool Http2Pages::CheckClientReads(CallId /*call*/) {
+  if (environment_.http2->Challenge()) environment_.host->WantsFlush();
+  return environment_.http2->peer_reads();
+}
+
+bool Http2Pages::CheckRoom(CallId call) { return environment_.http2->CheckRoom(call.stream); }
+
+void Http2Pages::SetHandlerBytes(CallId call, size_t size_bytes) {
+  const auto found = requests_.find(call.stream.value());
+  if (found == requests_.end()) return;
+  held_bytes_ += size_bytes - std::exchange(found->second.handler_bytes, size_bytes);
   environment_.host->WantsFlush();
 }
 
@@ -157,7 +177,8 @@ void Http2Pages::OnClosed(StreamId stream) {
 void Http2Pages::Forget(StreamId stream) {
   const auto found = requests_.find(stream.value());
   if (found == requests_.end()) return;
-  held_bytes_ -= found->second.fields.ListBytes() + found->second.body.size();
+  held_bytes_ -=
+      found->second.fields.ListBytes() + found->second.body.size() + found->second.handler_bytes;
   requests_.erase(found);
 }
 

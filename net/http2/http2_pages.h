@@ -37,14 +37,18 @@ class Http2Pages final : public HttpSink {
   void OnEnd(StreamId stream);
   void OnWritable(StreamId stream);
   void OnClosed(StreamId stream);
-  // Bytes of the headers and bodies of unanswered requests.
+  // Bytes of the headers, bodies and handlers of unanswered requests.
   [[nodiscard]] size_t held_bytes() const { return held_bytes_; }
 
   void Respond(CallId call, HttpResponse response) override;
   void Subscribe(CallId call, HttpStreamEvents events) override;
   void BeginStream(CallId call, HttpResponse head) override;
   [[nodiscard]] WriteResult WriteStream(CallId call, std::string_view bytes) override;
-  void EndStream(CallId call) override;
+  void EndStream(CallId call, std::string_view last) override;
+  [[nodiscard]] bool IsSending(CallId call) const override;
+  [[nodiscard]] bool CheckClientReads(CallId call) override;
+  [[nodiscard]] bool CheckRoom(CallId call) override;
+  void SetHandlerBytes(CallId call, size_t size_bytes) override;
 
  private:
   // Limits the pages that a client has requested but not read. A page is much larger than its
@@ -55,6 +59,7 @@ class Http2Pages final : public HttpSink {
     Metadata fields;
     std::string body;
     HttpStreamEvents events;  // set once the handler has subscribed
+    size_t handler_bytes = 0;
   };
   // Sends the status, the type and `length`, which may be empty.
   void SendHead(StreamId stream, const HttpResponse& response, std::string_view length, bool end);

@@ -17,6 +17,11 @@ CallRegistry::Slot CallRegistry::SlotOf(ConnectionId connection) const {
 
 CallSink* CallRegistry::Find(CallId call) const { return SlotOf(call.connection).calls; }
 
+CallAccount* CallRegistry::FindAccount(CallId call) const {
+  if (CallSink* const sink = Find(call)) return sink;
+  return FindHttp(call);
+}
+
 void CallRegistry::SendMetadata(CallId call, const Metadata& metadata) {
   if (CallSink* sink = Find(call)) sink->SendMetadata(call, metadata);
 }
@@ -40,12 +45,12 @@ bool CallRegistry::IsOpen(CallId call) const {
 }
 
 bool CallRegistry::IsSending(CallId call) const {
-  const CallSink* sink = Find(call);
+  const CallAccount* sink = FindAccount(call);
   return sink != nullptr && sink->IsSending(call);
 }
 
 bool CallRegistry::CheckClientReads(CallId call) {
-  CallSink* sink = Find(call);
+  CallAccount* sink = FindAccount(call);
   return sink == nullptr || sink->CheckClientReads(call);
 }
 
@@ -59,12 +64,12 @@ bool CallRegistry::TakesParts(CallId call) const {
 }
 
 bool CallRegistry::CheckRoom(CallId call) {
-  CallSink* const sink = Find(call);
+  CallAccount* const sink = FindAccount(call);
   return sink == nullptr || sink->CheckRoom(call);
 }
 
 void CallRegistry::SetHandlerBytes(CallId call, size_t size_bytes) {
-  if (CallSink* const sink = Find(call)) sink->SetHandlerBytes(call, size_bytes);
+  if (CallAccount* const sink = FindAccount(call)) sink->SetHandlerBytes(call, size_bytes);
 }
 
 void CallRegistry::BeginParts(CallId call, size_t message_bytes) {
@@ -90,8 +95,8 @@ WriteResult CallRegistry::WriteStream(CallId call, std::string_view bytes) {
   return sink == nullptr ? WriteResult::kGone : sink->WriteStream(call, bytes);
 }
 
-void CallRegistry::EndStream(CallId call) {
-  if (HttpSink* sink = FindHttp(call)) sink->EndStream(call);
+void CallRegistry::EndStream(CallId call, std::string_view last) {
+  if (HttpSink* sink = FindHttp(call)) sink->EndStream(call, last);
 }
 
 }  // namespace keel::net

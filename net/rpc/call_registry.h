@@ -47,7 +47,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   void Subscribe(CallId call, HttpStreamEvents events) override;
   void BeginStream(CallId call, HttpResponse head) override;
   [[nodiscard]] WriteResult WriteStream(CallId call, std::string_view bytes) override;
-  void EndStream(CallId call) override;
+  void EndStream(CallId call, std::string_view last) override;
 
  private:
   struct Slot {
@@ -59,6 +59,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   [[nodiscard]] Slot SlotOf(ConnectionId connection) const;
   [[nodiscard]] CallSink* Find(CallId call) const;
   [[nodiscard]] HttpSink* FindHttp(CallId call) const;
+  [[nodiscard]] CallAccount* FindAccount(CallId call) const;
 
   SlotTable<ConnectionId, Slot> slots_;
   TokenBucket compression_{{.burst = 256 << 10, .per_second = 2 << 20}};  // in bytes

@@ -51,18 +51,13 @@ struct HttpStreamEvents {
   std::function<void()> on_gone;      // the client left before the end; nothing follows
 };
 
-class HttpSink {
+class HttpSink : public CallAccount {
  public:
-  HttpSink() = default;
-  HttpSink(const HttpSink&) = delete;
-  HttpSink& operator=(const HttpSink&) = delete;
-  virtual ~HttpSink() = default;
-
   virtual void Respond(CallId call, HttpResponse response) = 0;
   virtual void Subscribe(CallId call, HttpStreamEvents events) = 0;
   virtual void BeginStream(CallId call, HttpResponse head) = 0;
   [[nodiscard]] virtual WriteResult WriteStream(CallId call, std::string_view bytes) = 0;
-  virtual void EndStream(CallId call) = 0;
+  virtual void EndStream(CallId call, std::string_view last) = 0;
 };
 
 class HttpCall {
@@ -81,7 +76,15 @@ class HttpCall {
   [[nodiscard]] WriteResult Write(std::string_view bytes) const {
     return sink_->WriteStream(id_, bytes);
   }
-  void End() const { sink_->EndStream(id_); }
+  // `last` is sent even if there is no room.
+  void End(std::string_view last = {}) const { sink_->EndStream(id_, last); }
+
+  // These work like those of a ServerCall.
+  [[nodiscard]] CallId id() const { return id_; }
+  [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
+  [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
+  [[nodiscard]] bool CheckRoom() const { return sink_->CheckRoom(id_); }
+  void SetHandlerBytes(size_t size_bytes) const { sink_->SetHandlerBytes(id_, size_bytes); }
 
  private:
   HttpSink* sink_ = nullptr;

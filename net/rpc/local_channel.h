@@ -95,6 +95,13 @@ class LocalChannel final : public Channel, private CallSink {
   void ResumeReads(CallId call) override;
   [[nodiscard]] bool IsOpen(CallId call) const override;
   void SetOnWritable(CallId call, std::function<void()> on_writable) override;
+  [[nodiscard]] bool TakesParts(CallId /*call*/) const override { return false; }
+  void BeginParts(CallId /*call*/, size_t /*message_bytes*/) override {}
+  // The client is a test in the same process, so its memory needs no limit.
+  [[nodiscard]] bool IsSending(CallId /*call*/) const override { return false; }
+  [[nodiscard]] bool CheckClientReads(CallId /*call*/) override { return true; }
+  [[nodiscard]] bool CheckRoom(CallId /*call*/) override { return true; }
+  void SetHandlerBytes(CallId /*call*/, size_t /*size_bytes*/) override {}
 
   [[nodiscard]] CallContext ContextOf(const Call& call) const;
   [[nodiscard]] Call* Find(uint64_t number);

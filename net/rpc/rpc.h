@@ -1,8 +1,8 @@
 // The server's interface for handling calls, independent of the transport.
 //
-// A service includes only this header, and runs unchanged over HTTP/2 (GrpcServerSession) and in
-// memory (LocalChannel). Everything runs on the transport's executor; a handler that works on
-// another thread must post its reply back.
+// A service includes only this header, and runs unchanged over HTTP/2 (GrpcServerSession), as JSON
+// (JsonGateway) and in tests (LocalChannel). Everything runs on the transport's executor; a handler
+// that works on another thread must post its reply back.
 //
 // A handler replies through a ServerCall, which holds the number of the call and not a pointer. The
 // handler may copy and keep it. After the call has ended, every use has no effect and returns
@@ -50,8 +50,23 @@ enum class Flow : uint8_t {
 // The largest message that gRPC's clients and Protobuf can read.
 inline constexpr size_t kMessageBytesMax = (size_t{1} << 31) - 1;
 
+// The limits on memory need these answers from every transport, so none of them has a default.
+class CallAccount {
+ public:
+  CallAccount() = default;
+  CallAccount(const CallAccount&) = delete;
+  CallAccount& operator=(const CallAccount&) = delete;
+  virtual ~CallAccount() = default;
+
+  [[nodiscard]] virtual bool IsSending(CallId call) const = 0;
+  // Returns whether the client has shown that it reads its connection. If not, sends it a ping.
+  [[nodiscard]] virtual bool CheckClientReads(CallId call) = 0;
+  [[nodiscard]] virtual bool CheckRoom(CallId call) = 0;
+  virtual void SetHandlerBytes(CallId call, size_t size_bytes) = 0;
+};
+
 // The transport's side of a ServerCall.
-class CallSink {
+class CallSink : public CallAccount {
  public:
   // The end of a call: an optional last message, the status and the trailers.
   struct Ending {
@@ -61,25 +76,15 @@ class CallSink {
     Metadata trailers;
   };
 
-  CallSink() = default;
-  CallSink(const CallSink&) = delete;
-  CallSink& operator=(const CallSink&) = delete;
-  virtual ~CallSink() = default;
-
   // Sends response headers. Has no effect after the first message.
   virtual void SendMetadata(CallId call, const Metadata& metadata) = 0;
   [[nodiscard]] virtual WriteResult Write(CallId call, Payload message) = 0;
   virtual void Finish(CallId call, Ending ending) = 0;
   virtual void ResumeReads(CallId call) = 0;
   [[nodiscard]] virtual bool IsOpen(CallId call) const = 0;
-  [[nodiscard]] virtual bool IsSending(CallId /*call*/) const { return false; }
-  // Returns whether the client has shown that it reads its connection. If not, sends it a ping.
-  [[nodiscard]] virtual bool CheckClientReads(CallId /*call*/) { return true; }
   virtual void SetOnWritable(CallId call, std::function<void()> on_writable) = 0;
-  [[nodiscard]] virtual bool TakesParts(CallId /*call*/) const { return false; }
-  virtual void BeginParts(CallId /*call*/, size_t /*message_bytes*/) {}
-  [[nodiscard]] virtual bool CheckRoom(CallId /*call*/) { return true; }
-  virtual void SetHandlerBytes(CallId /*call*/, size_t /*size_bytes*/) {}
+  [[nodiscard]] virtual bool TakesParts(CallId call) const = 0;
+  virtual void BeginParts(CallId call, size_t message_bytes) = 0;
 };
 
 class ServerCall {

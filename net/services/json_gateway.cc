@@ -1,199 +1,38 @@
 #include "net/services/json_gateway.h"
 
 #include <google/protobuf/descriptor.h>
-#include <google/protobuf/dynamic_message.h>
-#include <google/protobuf/struct.pb.h>
-#include <google/protobuf/util/json_util.h>
 
 #include <algorithm>
+#include <list>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "api/keel/http.pb.h"
-#include "base/bytes.h"
+#include "base/check.h"
 #include "base/result.h"
-#include "net/rpc/local_channel.h"
+#include "net/services/json_messages.h"
 
 namespace keel::net {
 
 namespace {
 
-namespace json = google::protobuf::util;
-using google::protobuf::Descriptor;
-using google::protobuf::Message;
 using google::protobuf::MethodDescriptor;
 
 // Larger responses are converted to JSON on the pool, so that they do not delay other clients.
 constexpr size_t kInlineBytesMax = size_t{64} << 10;
-// These limits bound the time of Protobuf's JSON parser, which grows with the number of values
-// times their depth. The parser runs before the client is authenticated.
-constexpr int kJsonDepthMax = 64;
-constexpr int kJsonValuesMax = 20'000;
-constexpr size_t kJsonObjectsMax = 1'000;
 // While the responses that wait for the pool have this size, further large ones are dropped.
 constexpr size_t kConvertingBytesMax = size_t{128} << 20;
-constexpr const char* kJsonType = "application/json";
-
-// ---- messages ----
-
-std::unique_ptr<Message> NewMessage(const Descriptor* type) {
-  return std::unique_ptr<Message>(
-      google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
-}
-
-Result<Payload> FromJson(const Descriptor* type, std::string_view text) {
-  const std::unique_ptr<Message> message = NewMessage(type);
-  json::JsonParseOptions options;
-  // etcd ignores unknown fields. Keel's own transactions must not lose a misspelled bound or TTL.
-  options.ignore_unknown_fields = type->full_name() != "keel.api.TxnRequest";
-  const auto parsed = json::JsonStringToMessage(std::string(text), message.get(), options);
-  if (!parsed.ok()) {
-    return InvalidArgument("the request is not a valid " + type->name() + ": " +
-                           ToPrintable(std::string(parsed.message()), 500));
-  }
-  return Payload::Of(message->SerializeAsString());
-}
-
-Result<std::string> ToJson(const Descriptor* type, std::string_view bytes) {
-  const std::unique_ptr<Message> message = NewMessage(type);
-  json::JsonPrintOptions options;
-  options.preserve_proto_field_names = true;
-  std::string text;
-  if (!message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
-      !json::MessageToJsonString(*message, &text, options).ok()) {
-    return Internal("the response cannot be converted to JSON");
-  }
-  return text;
-}
-
-// ---- failures ----
-
-int HttpStatusOf(Code code) {
-  switch (code) {
-    case Code::kOk:
-      return 200;
-    case Code::kInvalidArgument:
-    case Code::kFailedPrecondition:
-    case Code::kOutOfRange:
-      return 400;
-    case Code::kUnauthenticated:
-      return 401;
-    case Code::kPermissionDenied:
-      return 403;
-    case Code::kNotFound:
-      return 404;
-    case Code::kCancelled:
-      return 408;
-    case Code::kAlreadyExists:
-    case Code::kAborted:
-      return 409;
-    case Code::kResourceExhausted:
-      return 429;
-    case Code::kUnimplemented:
-      return 501;
-    case Code::kUnavailable:
-      return 503;
-    case Code::kDeadlineExceeded:
-      return 504;
-    case Code::kUnknown:
-    case Code::kInternal:
-    case Code::kDataLoss:
-      return 500;
-  }
-  return 500;
-}
-
-using Object = google::protobuf::Struct;
-
-std::string TextOf(const Object& object) {
-  std::string text;
-  const auto written = json::MessageToJsonString(object, &text);
-  return written.ok() ? text : "{}";
-}
-
-// Older gateways say "error" and newer ones "message"; clients look for either.
-Object ErrorObject(const Status& failure) {
-  Object object;
-  auto& fields = *object.mutable_fields();
-  fields["error"].set_string_value(std::string(failure.message()));
-  fields["message"].set_string_value(std::string(failure.message()));
-  fields["code"].set_number_value(static_cast<double>(failure.code()));
-  return object;
-}
-
-HttpResponse ErrorResponse(const Status& failure) {
-  return {.status = HttpStatusOf(failure.code()),
-          .content_type = kJsonType,
-          .body = TextOf(ErrorObject(failure))};
-}
-
-std::string StreamError(const Status& failure) {
-  Object error = ErrorObject(failure);
-  auto& fields = *error.mutable_fields();
-  fields.erase("error");
-  fields["grpc_code"].set_number_value(static_cast<double>(failure.code()));
-  fields["http_code"].set_number_value(HttpStatusOf(failure.code()));
-  Object line;
-  *(*line.mutable_fields())["error"].mutable_struct_value() = std::move(error);
-  return TextOf(line) + "\n";
-}
-
-// ---- requests ----
-
-Status TooManyMessages() {
-  return InvalidArgument("the body has too many messages: send smaller requests");
-}
-
-// Splits a body of several JSON objects, which a client sends to a method that takes a stream.
-// Refuses a body that would take too long to parse.
-Result<std::vector<std::string_view>> SplitObjects(std::string_view body) {
-  std::vector<std::string_view> objects;
-  size_t begin = 0;
-  int depth = 0;
-  int values = 0;
-  char quote = 0;  // the parser takes single quotes too
-  for (size_t i = 0; i < body.size(); ++i) {
-    const char c = body[i];
-    if (quote != 0) {
-      if (c == '\\') ++i;
-      if (c == quote) quote = 0;
-    } else if (c == '"' || c == '\'') {
-      quote = c;
-    } else if (c == '{' || c == '[' || c == ',') {
-      if (c != ',') ++depth;
-      if (depth > kJsonDepthMax || ++values > kJsonValuesMax) {
-        return InvalidArgument("the JSON has more than " + std::to_string(kJsonValuesMax) +
-                               " values or " + std::to_string(kJsonDepthMax) +
-                               " levels: send smaller requests, or use gRPC");
-      }
-    } else if ((c == '}' || c == ']') && depth > 0 && --depth == 0) {
-      objects.push_back(body.substr(begin, i + 1 - begin));
-      begin = i + 1;
-      if (objects.size() > kJsonObjectsMax) return TooManyMessages();
-    }
-  }
-  // The rest of the body is white space, or invalid JSON that the parser will report.
-  if (body.find_first_not_of(" \t\r\n", begin) != std::string_view::npos) {
-    objects.push_back(body.substr(begin));
-  }
-  return objects;
-}
-
-// Returns at least one message.
-Result<std::vector<Payload>> ReadMessages(const MethodDescriptor* method, std::string_view body) {
-  KEEL_ASSIGN_OR_RETURN(std::vector<std::string_view> objects, SplitObjects(body));
-  if (objects.size() > 1 && !method->client_streaming()) {
-    return InvalidArgument("the body continues after its JSON object: send one request at a time");
-  }
-  std::vector<Payload> messages(std::max<size_t>(objects.size(), 1));
-  for (size_t i = 0; i < objects.size(); ++i) {
-    KEEL_ASSIGN_OR_RETURN(messages[i], FromJson(method->input_type(), objects[i]));
-  }
-  return messages;
-}
+// All streams together convert this much before the thread does other work, such as enforcing the
+// limit on memory. Each message counts as at least the second size.
+constexpr size_t kStreamsTurnBytes = size_t{128} << 10;
+constexpr size_t kStreamMessageBytesMin = size_t{2} << 10;
+// Estimates the memory of an idle call and its handler.
+constexpr size_t kJsonCallBytes = size_t{4} << 10;
 
 // Refuses requests from origins that are not allowed. A browser sends a simple POST from any web
 // page without a preflight request, and CORS only hides the response from the page.
@@ -204,205 +43,395 @@ Status CheckOrigin(const HttpAccess& access, const Metadata& headers) {
   return PermissionDenied("web pages of this origin may not use the API: add it to --cors");
 }
 
-CallOptions OptionsOf(const std::string& path, const HttpRequest& request) {
-  CallOptions options{.path = path, .metadata = {}, .peer = std::string(request.peer)};
-  options.metadata.Add({"grpcgateway-accept", "*/*"});
+Metadata MetadataOf(const Metadata& headers) {
+  Metadata metadata;
+  metadata.Add({"grpcgateway-accept", "*/*"});
   constexpr std::string_view kForwarded = "grpc-metadata-";
-  for (size_t i = 0; i < request.headers.size(); ++i) {
-    const Metadata::Field field = request.headers[i];
-    if (field.name == "authorization" || field.name == "traceparent" || field.name == "keel-note") {
-      options.metadata.Add(field);
-    }
+  for (size_t i = 0; i < headers.size(); ++i) {
+    Metadata::Field field = headers[i];
     if (field.name.starts_with(kForwarded)) {
-      options.metadata.Add({field.name.substr(kForwarded.size()), field.value});
+      field.name.remove_prefix(kForwarded.size());
+    } else if (field.name != "authorization" && field.name != "traceparent" &&
+               field.name != "keel-note") {
+      continue;
     }
+    if (Metadata::MaySend(field)) metadata.Add(field);
   }
-  return options;
+  return metadata;
 }
 
 }  // namespace
 
 // ---- calls ----
 
-// The handlers in the HttpTable keep this object alive. After Close, it sends no more responses.
-class JsonGateway::Core final : public std::enable_shared_from_this<Core> {
- public:
-  explicit Core(const Options& options)
-      : options_(options),
-        channel_(std::make_unique<LocalChannel>(
-            LocalChannel::Options{.methods = options.methods,
-                                  .executor = options.executor,
-                                  .clock = options.clock,
-                                  .message_bytes_max = options.message_bytes_max,
-                                  .counts = options.counts})) {}
+struct JsonRoute {
+  std::string_view path;
+  const MethodDescriptor* descriptor = nullptr;
+  const MethodTable::Method* method = nullptr;
+};
 
-  void Close() {
-    is_closed_ = true;
-    channel_.reset();
+// One request, until its response has been passed to the connection.
+struct JsonCall {
+  JsonRoute route;
+  HttpCall http;
+  Metadata metadata;
+  std::string peer;
+  std::string body;                   // until it is parsed
+  std::vector<std::string> requests;  // those that the handler has not got, the next one last
+  Payload reply;                      // only if the response is not streamed
+  std::unique_ptr<CallHandler> handler;
+  std::function<void()> on_writable;                // only without a handler
+  std::optional<std::list<CallId>::iterator> turn;  // its place among the streams that wait
+  CallCounts::MethodCounts* counts = nullptr;
+  uint64_t began_us = 0;  // on the clock of `counts`
+  size_t request_bytes = 0;
+  size_t handler_bytes = 0;
+  bool is_open = true;
+  bool is_paused = false;
+  bool is_half_closed = false;
+  bool has_head = false;
+  bool is_full = false;
+
+  [[nodiscard]] bool is_stream() const {
+    return route.descriptor->server_streaming() || route.descriptor->client_streaming();
   }
-  [[nodiscard]] bool is_closed() const { return is_closed_; }
-  [[nodiscard]] LocalChannel& channel() { return *channel_; }
-  [[nodiscard]] const Options& options() const { return options_; }
+  [[nodiscard]] CallContext context() const {
+    return {.path = route.path, .metadata = metadata, .peer = peer};
+  }
+  void ReportMemory() const {
+    // The handler has a copy of the metadata.
+    http.SetHandlerBytes(kJsonCallBytes + 2 * metadata.MemoryBytes() + request_bytes +
+                         requests.capacity() * sizeof(std::string) + handler_bytes + reply.size());
+  }
+};
 
-  void Call(const MethodDescriptor* method, CallOptions options, HttpCall call,
-            std::string_view body) {
-    Result<std::vector<Payload>> messages = ReadMessages(method, body);
-    if (!messages.ok()) return call.Respond(ErrorResponse(messages.status()));
-    if (method->server_streaming() || method->client_streaming()) {
-      return CallStream(method, std::move(options), call, std::move(*messages));
+class JsonGateway::Core final : private CallSink {
+ public:
+  explicit Core(Options options) : options_(std::move(options)) {}
+  ~Core() override {
+    while (!calls_.empty()) Cancel(calls_.begin()->first);
+    ended_.clear();
+  }
+
+  [[nodiscard]] const MethodTable& methods() const { return *options_.methods; }
+
+  void Begin(const JsonRoute& route, HttpCall http, const HttpRequest& request) {
+    const CallId id{http.id().connection, StreamId(++last_call_)};
+    JsonCall& call = calls_[id] = {.route = route,
+                                   .http = http,
+                                   .metadata = MetadataOf(request.headers),
+                                   .peer = std::string(request.peer),
+                                   .body = std::string(request.body),
+                                   .request_bytes = request.body.size()};
+    if (options_.counts != nullptr) {
+      call.counts = options_.counts->Begin(route.method, call.metadata);
+      call.began_us = options_.counts->NowUs();
     }
-    CallUnary(method, std::move(options), call, std::move(messages->front()));
+    http.Subscribe({.on_writable = alive_.Guard([this, id] { OnWritable(id); }),
+                    .on_gone = alive_.Guard([this, id] { Cancel(id); })});
+    call.ReportMemory();
+    const JsonSize size = MeasureJson(call.body);
+    options_.check_login(call.context(), size == JsonSize::kTiny,
+                         alive_.Guard([this, id, size](const Status& login) {
+                           login.ok() ? Parse(id, size) : Finish(id, {.status = login});
+                         }));
   }
 
  private:
-  void CallUnary(const MethodDescriptor* method, CallOptions options, HttpCall call,
-                 Payload message);
-  void CallStream(const MethodDescriptor* method, CallOptions options, HttpCall call,
-                  std::vector<Payload> messages);
-  static void Respond(const Descriptor* type, const std::string& response, HttpCall call) {
-    Result<std::string> text = ToJson(type, response);
-    if (!text.ok()) return call.Respond(ErrorResponse(text.status()));
-    call.Respond({.content_type = kJsonType, .body = std::move(*text)});
+  using Calls = std::map<CallId, JsonCall>;
+
+  // Returns the call if its handler may still reply. The pointer is valid until this task ends.
+  [[nodiscard]] JsonCall* Find(CallId id) {
+    const auto found = calls_.find(id);
+    return found == calls_.end() || !found->second.is_open ? nullptr : &found->second;
   }
-  void RespondFromPool(const Descriptor* type, std::string response, HttpCall call);
+
+  // ---- requests ----
+
+  void Parse(CallId id, JsonSize size) {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return;
+    if (size != JsonSize::kLarge) {
+      return Run(id, ReadMessages(call->route.descriptor, std::exchange(call->body, {})));
+    }
+    unparsed_.insert(id);
+    if (!is_parsing_) ParseOnPool(id.connection);
+  }
+
+  // The pool gets one body at a time, so that connections take turns, and a client that leaves
+  // causes no more work.
+  void ParseOnPool(ConnectionId previous) {
+    is_parsing_ = !unparsed_.empty();
+    if (!is_parsing_) return;
+    const auto next = unparsed_.upper_bound({previous, StreamId(last_call_)});
+    const CallId id = next == unparsed_.end() ? *unparsed_.begin() : *next;
+    unparsed_.erase(id);
+    JsonCall& call = calls_.at(id);
+    RunOnPool([method = call.route.descriptor,
+               body = std::exchange(call.body, {})] { return ReadMessages(method, body); },
+              [this, id](Result<std::vector<std::string>> requests) {
+                Run(id, std::move(requests));
+                ParseOnPool(id.connection);
+              });
+  }
+
+  // Passes the result of `work` to `then` on this thread, unless the gateway is gone by then.
+  template <class Work, class Then>
+  void RunOnPool(Work work, Then then) {
+    options_.pool->Post([executor = options_.executor, work = std::move(work),
+                         guarded = alive_.Guard(std::move(then))] {
+      executor->Post([done = guarded, result = work()]() mutable { done(std::move(result)); });
+    });
+  }
+
+  void Run(CallId id, Result<std::vector<std::string>> requests) {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return;
+    if (!requests.ok()) return Finish(id, {.status = requests.status()});
+    for (const std::string& request : *requests) {
+      if (request.size() > options_.message_bytes_max) {
+        const std::string sizes =
+            std::to_string(request.size()) + " vs. " + std::to_string(options_.message_bytes_max);
+        return Finish(
+            id, {.status = ResourceExhausted("received message larger than max (" + sizes + ")")});
+      }
+      if (call->counts != nullptr) options_.counts->Receive(call->counts, request.size());
+    }
+    const ServerCall handle(this, id);
+    if (const auto* const unary = std::get_if<UnaryMethod>(call->route.method)) {
+      return (*unary)(handle, call->context(), requests->front());
+    }
+    call->requests = *std::move(requests);
+    std::ranges::reverse(call->requests);
+    call->handler = std::get<StreamingMethod>(*call->route.method)(handle, call->context());
+    if (call->handler != nullptr) return Deliver(id);
+    Finish(id, {.status = Internal("the method returned no handler for the call")});
+  }
+
+  void Deliver(CallId id) {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return;
+    while (call->is_open && !call->is_paused && !call->is_half_closed) {
+      if (call->requests.empty()) {
+        call->requests.shrink_to_fit();
+        call->is_half_closed = true;
+        call->handler->OnHalfClose();
+      } else {
+        call->is_paused = call->handler->OnMessage(call->requests.back()) == Flow::kPause;
+        call->requests.pop_back();
+      }
+    }
+    if (call->is_open) call->ReportMemory();
+  }
+
+  void ResumeReads(CallId id) override {
+    JsonCall* const call = Find(id);
+    if (call == nullptr || !std::exchange(call->is_paused, false)) return;
+    options_.executor->Post(alive_.Guard([this, id] { Deliver(id); }));
+  }
+
+  // ---- responses ----
+
+  void SendMetadata(CallId /*id*/, const Metadata& /*metadata*/) override {}
+  [[nodiscard]] bool TakesParts(CallId /*id*/) const override { return false; }
+  void BeginParts(CallId /*id*/, size_t /*message_bytes*/) override {
+    KEEL_CHECK(false) << "only a whole message can be converted to JSON";
+  }
+
+  [[nodiscard]] WriteResult Write(CallId id, Payload message) override {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return WriteResult::kGone;
+    if (!CheckRoom(id)) return WriteResult::kRefused;
+    if (call->counts != nullptr) options_.counts->Send(call->counts, message.size());
+    if (!call->is_stream()) {
+      call->reply = std::move(message);
+      return WriteResult::kMore;
+    }
+    // The head waits for the first message, so that a refused call gets the status of its error.
+    if (!std::exchange(call->has_head, true)) call->http.Begin({.content_type = kJsonType});
+    turn_bytes_ += std::max(message.size(), kStreamMessageBytesMin);
+    PostTurn();
+    const WriteResult result =
+        call->http.Write(StreamResult(call->route.descriptor->output_type(), message.view()));
+    call->is_full = result != WriteResult::kMore;
+    return result;
+  }
+
+  [[nodiscard]] bool CheckRoom(CallId id) override {
+    JsonCall* const call = Find(id);
+    if (call == nullptr || !call->is_stream()) return true;
+    if (call->is_full || !call->http.CheckRoom()) return false;
+    if (turn_bytes_ < kStreamsTurnBytes) return true;
+    OnWritable(id);
+    return false;
+  }
+
+  void SetOnWritable(CallId id, std::function<void()> on_writable) override {
+    if (JsonCall* const call = Find(id)) call->on_writable = std::move(on_writable);
+  }
+
+  // The connection has room for this stream, which now waits for its turn.
+  void OnWritable(CallId id) {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return;
+    call->is_full = false;
+    if (!call->turn.has_value()) call->turn = waiting_.insert(waiting_.end(), id);
+    PostTurn();
+  }
+
+  void PostTurn() {
+    if (!std::exchange(is_turn_posted_, true))
+      options_.executor->Post(alive_.Guard([this] { TakeTurn(); }));
+  }
+
+  void TakeTurn() {
+    is_turn_posted_ = false;
+    turn_bytes_ = 0;
+    // A handler's destructor may end other calls, which adds to the list.
+    std::exchange(ended_, {}).clear();
+    while (!waiting_.empty() && turn_bytes_ < kStreamsTurnBytes) {
+      JsonCall& call = calls_.at(waiting_.front());
+      waiting_.pop_front();
+      call.turn.reset();
+      if (call.handler != nullptr) call.handler->OnWritable();
+      if (call.on_writable) call.on_writable();
+    }
+  }
+
+  void Finish(CallId id, Ending ending) override {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return;
+    const Status& status = ending.status;
+    const bool has_message = ending.has_message && status.ok();
+    if (has_message && call->counts != nullptr) {
+      options_.counts->Send(call->counts, ending.message.size());
+    }
+    Close(id, call, status.code());
+    if (!status.ok() && !call->has_head) return Respond(id, ErrorResponse(status));
+    if (!call->is_stream()) {
+      if (has_message) call->reply = std::move(ending.message);
+      return Convert(id, call);
+    }
+    // The last line of a stream cannot wait for room.
+    std::string last = status.ok() ? std::string() : StreamError(status);
+    if (has_message)
+      last = StreamResult(call->route.descriptor->output_type(), ending.message.view());
+    if (!call->has_head) return Respond(id, {.content_type = kJsonType, .body = std::move(last)});
+    call->http.End(last);
+    Forget(id);
+  }
+
+  void Convert(CallId id, JsonCall* call) {
+    const size_t size_bytes = call->reply.size();
+    if (size_bytes > kInlineBytesMax) call->ReportMemory();
+    auto convert = [type = call->route.descriptor->output_type(),
+                    reply = std::exchange(call->reply, {})] {
+      return JsonResponse(type, reply.view());
+    };
+    if (size_bytes <= kInlineBytesMax) return Respond(id, convert());
+    if (converting_bytes_ >= kConvertingBytesMax) {
+      return Respond(id, ErrorResponse(Unavailable(
+                             "the response was dropped because too many large ones wait for "
+                             "their conversion to JSON; the request may have taken effect")));
+    }
+    converting_bytes_ += size_bytes;
+    RunOnPool(std::move(convert), [this, id, size_bytes](HttpResponse response) {
+      converting_bytes_ -= size_bytes;
+      if (calls_.contains(id)) Respond(id, std::move(response));
+    });
+  }
+
+  void Respond(CallId id, HttpResponse response) {
+    calls_.at(id).http.Respond(std::move(response));
+    Forget(id);
+  }
+
+  // ---- the state and the end of a call ----
+
+  [[nodiscard]] bool IsOpen(CallId id) const override {
+    return calls_.contains(id) && calls_.at(id).is_open;
+  }
+
+  [[nodiscard]] bool IsSending(CallId id) const override {
+    if (calls_.contains(id)) return !IsOpen(id) || calls_.at(id).http.IsSending();
+    return unsent_.contains(id) && unsent_.at(id).IsSending();
+  }
+
+  [[nodiscard]] bool CheckClientReads(CallId id) override {
+    const JsonCall* const call = Find(id);
+    return call == nullptr || call->http.CheckClientReads();
+  }
+
+  void SetHandlerBytes(CallId id, size_t size_bytes) override {
+    JsonCall* const call = Find(id);
+    if (call == nullptr) return;
+    call->handler_bytes = size_bytes;
+    call->ReportMemory();
+  }
+
+  void Close(CallId id, JsonCall* call, Code code) {
+    call->is_open = false;
+    unparsed_.erase(id);
+    if (call->turn.has_value()) waiting_.erase(*call->turn);
+    if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
+  }
+
+  void Cancel(CallId id) {
+    if (JsonCall* const call = Find(id)) {
+      Close(id, call, Code::kCancelled);
+      if (call->handler != nullptr) call->handler->OnCancelled(Cancelled("the call was cancelled"));
+    }
+    ended_.push_back(calls_.extract(id));
+    PostTurn();
+  }
+
+  void Forget(CallId id) {
+    if (const HttpCall http = calls_.at(id).http; http.IsSending()) unsent_.emplace(id, http);
+    if (unsent_.size() > 2 * unsent_after_sweep_) {
+      std::erase_if(unsent_, [](const auto& entry) { return !entry.second.IsSending(); });
+      unsent_after_sweep_ = unsent_.size();
+    }
+    ended_.push_back(calls_.extract(id));
+    PostTurn();
+  }
 
   const Options options_;
-  bool is_closed_ = false;
+  uint64_t last_call_ = 0;
+  Calls calls_;
+  std::set<CallId> unparsed_;  // large bodies that wait for the pool
+  bool is_parsing_ = false;
   size_t converting_bytes_ = 0;
-  std::unique_ptr<LocalChannel> channel_;
+  std::list<CallId> waiting_;  // streams that wait for a turn
+  size_t turn_bytes_ = 0;
+  bool is_turn_posted_ = false;
+  // The handlers of these calls may still be running, so the next turn destroys them.
+  std::vector<Calls::node_type> ended_;
+  // The connections may still hold the responses of these ended calls.
+  std::map<CallId, HttpCall> unsent_;
+  size_t unsent_after_sweep_ = 0;
+  LifetimeToken alive_;
 };
-
-void JsonGateway::Core::CallUnary(const MethodDescriptor* method, CallOptions options,
-                                  HttpCall call, Payload message) {
-  const ClientCallId id = net::CallUnary(
-      channel_.get(), std::move(options), std::move(message),
-      [self = shared_from_this(), type = method->output_type(), call](UnaryResult result) {
-        if (self->is_closed_) return;
-        if (!result.status.ok()) return call.Respond(ErrorResponse(result.status));
-        if (result.response.size() <= kInlineBytesMax) {
-          return Respond(type, result.response, call);
-        }
-        self->RespondFromPool(type, std::move(result.response), call);
-      });
-  // A client that gives up waiting for a lock must leave the queue.
-  auto cancel = [self = shared_from_this(), id] {
-    if (!self->is_closed_) self->channel_->Cancel(id);
-  };
-  call.Subscribe({.on_writable = [] {}, .on_gone = std::move(cancel)});
-}
-
-void JsonGateway::Core::RespondFromPool(const Descriptor* type, std::string response,
-                                        HttpCall call) {
-  if (converting_bytes_ >= kConvertingBytesMax) {
-    return call.Respond(
-        ErrorResponse(Unavailable("the response was dropped because too many large ones wait for "
-                                  "their conversion to JSON; the request may have taken effect")));
-  }
-  converting_bytes_ += response.size();
-  options_.pool->Post([self = shared_from_this(), type, response = std::move(response), call] {
-    Result<std::string> text = ToJson(type, response);
-    HttpResponse answer = text.ok()
-                              ? HttpResponse{.content_type = kJsonType, .body = std::move(*text)}
-                              : ErrorResponse(text.status());
-    self->options_.executor->Post(
-        [self, call, size_bytes = response.size(), answer = std::move(answer)]() mutable {
-          self->converting_bytes_ -= size_bytes;
-          if (!self->is_closed_) call.Respond(std::move(answer));
-        });
-  });
-}
-
-namespace {
-
-// The state of a call with a streamed response. The HTTP response begins only with the first
-// message, so that a call that is refused at once gets the HTTP status of its error.
-struct StreamState {
-  HttpCall call;
-  const Descriptor* type = nullptr;
-  LocalChannel* channel = nullptr;  // null once the gateway is closed or the client is gone
-  ClientCallId id;
-  bool has_begun = false;
-  std::string refused;  // a line for which there was no room
-
-  void OnWritable() {
-    if (!refused.empty() && !Write(std::exchange(refused, {}))) return;
-    if (channel != nullptr) channel->ResumeReads(id);
-  }
-  void Leave() {
-    if (channel != nullptr) std::exchange(channel, nullptr)->Cancel(id);
-  }
-  // Returns whether there is room for more.
-  bool Write(std::string line) {
-    const WriteResult result = call.Write(line);
-    if (result == WriteResult::kRefused) refused = std::move(line);
-    return result == WriteResult::kMore;
-  }
-};
-
-class StreamObserver final : public CallObserver {
- public:
-  explicit StreamObserver(std::shared_ptr<StreamState> state) : state_(std::move(state)) {}
-
-  Flow OnMessage(std::string_view message) override {
-    if (!std::exchange(state_->has_begun, true)) state_->call.Begin({.content_type = kJsonType});
-    const Result<std::string> text = ToJson(state_->type, message);
-    const std::string line =
-        text.ok() ? "{\"result\":" + *text + "}\n" : StreamError(text.status());
-    return state_->Write(line) ? Flow::kMore : Flow::kPause;
-  }
-  void OnDone(const Status& status, const Metadata& /*trailers*/) override {
-    // The channel is null if the client has disconnected or the gateway is closed.
-    if (std::exchange(state_->channel, nullptr) == nullptr) return;
-    if (!state_->has_begun) {
-      return state_->call.Respond(status.ok() ? HttpResponse{.content_type = kJsonType}
-                                              : ErrorResponse(status));
-    }
-    if (!status.ok()) (void)state_->call.Write(StreamError(status));
-    state_->call.End();
-  }
-
- private:
-  const std::shared_ptr<StreamState> state_;
-};
-
-}  // namespace
-
-void JsonGateway::Core::CallStream(const MethodDescriptor* method, CallOptions options,
-                                   HttpCall call, std::vector<Payload> messages) {
-  auto state = std::make_shared<StreamState>(
-      StreamState{.call = call, .type = method->output_type(), .channel = channel_.get()});
-  state->id = channel_->Start(std::move(options), std::make_unique<StreamObserver>(state));
-  call.Subscribe(
-      {.on_writable = [state] { state->OnWritable(); }, .on_gone = [state] { state->Leave(); }});
-  for (Payload& message : messages) {
-    if (channel_->Write(state->id, std::move(message)) != WriteResult::kRefused) continue;
-    state->Leave();
-    return call.Respond(ErrorResponse(TooManyMessages()));
-  }
-  channel_->CloseWrites(state->id);
-}
 
 // ---- paths ----
 
-JsonGateway::JsonGateway(const Options& options) : core_(std::make_shared<Core>(options)) {}
+JsonGateway::JsonGateway(const Options& options) : core_(std::make_unique<Core>(options)) {}
 
-JsonGateway::~JsonGateway() { core_->Close(); }
+JsonGateway::~JsonGateway() = default;
 
 void JsonGateway::AddTo(HttpTable* pages) {
   const auto* const pool = google::protobuf::DescriptorPool::generated_pool();
-  for (const std::string_view found : core_->options().methods->Paths()) {
-    const std::string path(found);
-    std::string name = path.substr(1);
+  for (const std::string_view path : core_->methods().Paths()) {
+    std::string name(path.substr(1));
     name[name.find('/')] = '.';
     const MethodDescriptor* const method = pool->FindMethodByName(name);
     if (method == nullptr) continue;
-    const HttpHandler handler = [core = core_, method, path, pages](HttpCall call,
-                                                                    const HttpRequest& request) {
-      if (core->is_closed()) return;
-      const Status allowed = CheckOrigin(pages->access(), request.headers);
-      if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
-      core->Call(method, OptionsOf(path, request), call, request.body);
-    };
+    const JsonRoute route{path, method, core_->methods().Find(path)};
+    const HttpHandler handler =
+        alive_.Guard([this, route, pages](HttpCall call, const HttpRequest& request) {
+          const Status allowed = CheckOrigin(pages->access(), request.headers);
+          if (!allowed.ok()) return call.Respond(ErrorResponse(allowed));
+          core_->Begin(route, call, request);
+        });
     for (std::string url : method->options().GetRepeatedExtension(api::http_path)) {
       pages->Add({.method = "POST", .path = url}, handler);
       // Older clients use /v3beta/, which etcd still serves.

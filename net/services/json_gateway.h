@@ -7,15 +7,18 @@
 // set are left out. A failure has the HTTP status that belongs to gRPC's code, and a body with
 // "error", "message" and "code".
 //
-// Each request becomes a call in memory, so handlers cannot tell it from others. A token comes in
-// the header Authorization. Belongs to the transport's executor; destroyed before the handlers and
-// the servers that it was added to.
+// The gateway is a transport, so handlers cannot tell its calls from others. It queues no message
+// of a stream, and all memory of a call counts as that of its HTTP connection. A token comes in the
+// header Authorization. Belongs to the transport's executor; destroyed before the handlers and the
+// servers that it was added to.
 #pragma once
 
+#include <functional>
 #include <memory>
 
-#include "base/clock.h"
 #include "base/executor.h"
+#include "base/once_callback.h"
+#include "net/lifetime_token.h"
 #include "net/rpc/call_counts.h"
 #include "net/rpc/http.h"
 #include "net/rpc/method_table.h"
@@ -24,11 +27,14 @@ namespace keel::net {
 
 class JsonGateway {
  public:
+  // Decides, now or later, whether a request is parsed. A tiny one costs little.
+  using CheckLogin =
+      std::function<void(const CallContext&, bool is_tiny, OnceCallback<Status> done)>;
   struct Options {
     const MethodTable* methods = nullptr;
     Executor* executor = nullptr;
     Executor* pool = nullptr;  // converts large messages, which takes long
-    const Clock* clock = nullptr;
+    CheckLogin check_login;
     size_t message_bytes_max = 2 * 1024 * 1024;
     CallCounts* counts = nullptr;  // may be null
   };
@@ -41,7 +47,8 @@ class JsonGateway {
 
  private:
   class Core;
-  const std::shared_ptr<Core> core_;
+  const std::unique_ptr<Core> core_;
+  LifetimeToken alive_;
 };
 
 }  // namespace keel::net

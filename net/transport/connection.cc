@@ -68,6 +68,8 @@ void Connection::WantsFlush() {
   environment_.executor->Post(alive_.Guard([this] {
     flush_posted_ = false;
     RequestTurn();
+    // New output must count at once, although its turn may be far away.
+    if (waits_for_turn_) ReportHeld();
   }));
 }
 

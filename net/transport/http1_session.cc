@@ -126,7 +126,8 @@ void Http1Session::OnTransportClosed(const Status&) {
 
 Session::Held Http1Session::held() const {
   const size_t body_bytes = parser_ == nullptr ? 0 : parser_->request.get().body().size();
-  return {.requests_bytes = input_.size() + body_bytes, .answers_bytes = answer_.size()};
+  return {.requests_bytes = input_.size() + body_bytes,
+          .answers_bytes = answer_.size() + handler_bytes_};
 }
 
 // ---- receiving requests ----
@@ -220,6 +221,7 @@ void Http1Session::Respond(CallId call, HttpResponse response) {
 
 void Http1Session::EndResponse() {
   stream_ = {};
+  handler_bytes_ = 0;
   state_ = keep_alive_ ? State::kIdle : State::kClosing;
   since_us_ = now_us_;
   if (!driving_) environment_.host->WantsFlush();
@@ -241,16 +243,28 @@ void Http1Session::BeginStream(CallId call, HttpResponse head) {
 
 WriteResult Http1Session::WriteStream(CallId call, std::string_view bytes) {
   if (!IsCurrent(call, State::kStreaming)) return WriteResult::kGone;
-  stream_wants_room_ = answer_.size() >= options_.buffer_bytes_max;
-  if (stream_wants_room_) return WriteResult::kRefused;
+  if (!CheckRoom(call)) return WriteResult::kRefused;
   AppendChunk(bytes);
   if (!driving_) environment_.host->WantsFlush();
-  stream_wants_room_ = answer_.size() >= options_.buffer_bytes_max;
-  return stream_wants_room_ ? WriteResult::kFull : WriteResult::kMore;
+  return CheckRoom(call) ? WriteResult::kMore : WriteResult::kFull;
 }
 
-void Http1Session::EndStream(CallId call) {
+bool Http1Session::CheckRoom(CallId call) {
+  if (!IsCurrent(call, State::kStreaming) || answer_.size() < options_.buffer_bytes_max)
+    return true;
+  stream_wants_room_ = true;
+  return false;
+}
+
+void Http1Session::SetHandlerBytes(CallId call, size_t size_bytes) {
+  if (!IsCurrent(call, State::kAnswering) && !IsCurrent(call, State::kStreaming)) return;
+  handler_bytes_ = size_bytes;
+  if (!driving_) environment_.host->WantsFlush();
+}
+
+void Http1Session::EndStream(CallId call, std::string_view last) {
   if (!IsCurrent(call, State::kStreaming)) return;
+  AppendChunk(last);
   if (chunked_) answer_.append("0\r\n\r\n");
   stream_wants_room_ = false;
   EndResponse();

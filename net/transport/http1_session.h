@@ -66,7 +66,14 @@ class Http1Session final : public Session, public HttpSink {
   void Subscribe(CallId call, HttpStreamEvents events) override;
   void BeginStream(CallId call, HttpResponse head) override;
   [[nodiscard]] WriteResult WriteStream(CallId call, std::string_view bytes) override;
-  void EndStream(CallId call) override;
+  void EndStream(CallId call, std::string_view last) override;
+  [[nodiscard]] bool IsSending(CallId call) const override {
+    return call.stream.value() == request_number_ && !answer_.empty();
+  }
+  // HTTP/1.1 has no ping, but a request begins only when the earlier responses have been sent.
+  [[nodiscard]] bool CheckClientReads(CallId /*call*/) override { return true; }
+  [[nodiscard]] bool CheckRoom(CallId call) override;
+  void SetHandlerBytes(CallId call, size_t size_bytes) override;
 
  private:
   struct Parser;
@@ -100,6 +107,7 @@ class Http1Session final : public Session, public HttpSink {
   std::string input_;
   std::string answer_;
   HttpStreamEvents stream_;
+  size_t handler_bytes_ = 0;
   bool stream_wants_room_ = false;
   bool chunked_ = false;  // HTTP/1.0 knows no chunks: there the response ends with the connection
   std::string allowed_origin_;

@@ -144,7 +144,10 @@ TEST_F(GatewayTest, RefusesJsonThatWouldTakeLongToParse) {
   const std::string deep = std::string(100, '[') + std::string(100, ']');
   std::string wide;
   for (int i = 0; i < 30'000; ++i) wide += "{}";
-  for (const std::string& body : {"{\"a\":" + deep + "}", "{'\"':" + deep + "}", wide}) {
+  std::string dense = R"({"success":[1)";
+  for (int i = 0; i < 5'000; ++i) dense += ",1";
+  for (const std::string& body :
+       {dense + "]}", "{\"a\":" + deep + "}", "{'\"':" + deep + "}", wide}) {
     EXPECT_NE(Fetch("/v3/kv/txn", body).find("send smaller requests"), std::string::npos);
   }
 }
@@ -160,6 +163,15 @@ TEST_F(GatewayTest, OnlyWebPagesOfAllowedOriginsMayWrite) {
     EXPECT_EQ(sink.status, origin == "http://good" ? 200 : 403);
   }
   EXPECT_EQ(cluster_.Put("b").response.header().revision(), 3);
+}
+
+TEST_F(GatewayTest, TheLastMessageOfAStreamNeedsNoRoom) {
+  Fetch("/v3/kv/put", R"({"key": "Zm9v", "value": "YmFy"})");
+  RecordingSink sink;
+  sink.is_full = true;
+  gateway_.Post("/v3/kv/rangestream", R"({"key": "Zm9v"})", &sink);
+  ASSERT_TRUE(cluster_.RunUntil([&] { return sink.is_done; }));
+  EXPECT_NE(sink.body.find("YmFy"), std::string::npos) << sink.body;
 }
 
 TEST_F(GatewayTest, RenewsALease) {
@@ -183,6 +195,36 @@ TEST_F(GatewayTest, TakesTheTokenFromTheAuthorizationHeader) {
   EXPECT_EQ(Fetch("/v3/kv/range", range, "x").substr(0, 4), "401 ");
   EXPECT_EQ(Fetch("/v3/kv/range", range, token).substr(0, 4), "200 ");
   EXPECT_EQ(Fetch("/v3/kv/range", range, "Bearer " + token).substr(0, 4), "200 ");
+  EXPECT_EQ(Fetch("/v3/kv/range", range + std::string(100'000, ' '), token).substr(0, 4), "200 ");
+}
+
+TEST_F(GatewayTest, WithoutALoginParsesOnlyTinyRequestsOfOpenMethods) {
+  Fetch("/v3/auth/user/add", R"({"name": "root", "password": "pw"})");
+  Fetch("/v3/auth/role/add", R"({"name": "root"})");
+  Fetch("/v3/auth/user/grant", R"({"user": "root", "role": "root"})");
+  ASSERT_EQ(Fetch("/v3/auth/enable", "{}").substr(0, 4), "200 ");
+  EXPECT_EQ(Fetch("/v3/kv/txn", "{", "forged").substr(0, 4), "401 ");
+  for (const char* path : {"/v3/auth/authenticate", "/v3/auth/status", "/v3/watch"}) {
+    EXPECT_NE(Fetch(path, "{").find("is not a valid"), std::string::npos);
+    for (const std::string& body : {std::string(50, ','), std::string(5'000, 'x')}) {
+      EXPECT_NE(Fetch(path, body).find("user name is empty"), std::string::npos);
+    }
+  }
+}
+
+TEST_F(GatewayTest, AStreamWithoutRoomCountsItsRequestsAndGetsItsError) {
+  std::string body;
+  for (int i = 0; i < 500; ++i) body += R"({"create_request": {"key": "Zm9v"}})";
+  RecordingSink watch;
+  gateway_.Post("/v3/watch", body, &watch);
+  ASSERT_TRUE(cluster_.RunUntil([&] { return watch.body.find(R"("499")") != std::string::npos; }));
+  EXPECT_GT(watch.handler_bytes, body.size());
+  watch.is_full = true;
+  Fetch("/v3/kv/put", R"({"key": "Zm9v"})");
+  cluster_.RunFor(1'000'000);
+  EXPECT_EQ(cluster_.server(0).services().counts().events, 0u);
+  cluster_.server(0).services().Stop();
+  EXPECT_TRUE(watch.body.ends_with("server stopped\"}}\n"));
 }
 
 }  // namespace

@@ -44,6 +44,10 @@ class PartsCall final : public net::CallSink {
   }
   bool TakesParts(net::CallId /*call*/) const override { return true; }
   void BeginParts(net::CallId /*call*/, size_t size) override { announced_bytes = size; }
+  bool IsSending(net::CallId /*call*/) const override { return false; }
+  bool CheckClientReads(net::CallId /*call*/) override { return true; }
+  bool CheckRoom(net::CallId /*call*/) override { return true; }
+  void SetHandlerBytes(net::CallId /*call*/, size_t /*size_bytes*/) override {}
 
   bool is_open = true;
   size_t window_bytes = SIZE_MAX;

@@ -5,12 +5,15 @@ costs_suite.py limits what they cost, and tests/bench/costs_bench.py measures an
 import dataclasses
 import functools
 import gzip
+import json
 import struct
 
 import http2
+from api_fuzz_suite import parts
 from attacks_suite import KV, call, log_in
 from calls import rpc
 from cluster import field
+from google.protobuf import json_format, message_factory
 from suite import equal
 
 KEYS = 20_000
@@ -18,6 +21,8 @@ LEASE = 1
 LONG = b"data/" + b"x" * 1_400_000
 LONG_FIELD = field(15, LONG)
 FRAME_BYTES = 16_384
+HTTP_PATH_OPTION = 50501  # of api/keel/http.proto
+JSON_MESSAGES_MAX = 1_000
 compress = functools.cache(gzip.compress)
 OK, DENIED, WAITS = "OK", "PERMISSION_DENIED", "DEADLINE_EXCEEDED"
 
@@ -200,6 +205,15 @@ def encode_calls(path, attack, metadata, calls, session=None):
         if not path.endswith("Watch/Watch"):
             frames.append(http2.frame(http2.DATA, http2.END_STREAM, 2 * number + 1))
     return b"".join(frames)
+
+
+def to_json(method, attack):
+    """Returns the path and the body of the attack for the JSON gateway, or None if that does not serve the method."""
+    if not (paths := parts(method.GetOptions().SerializeToString(), HTTP_PATH_OPTION)):
+        return None
+    request = message_factory.MessageFactory().GetPrototype(method.input_type).FromString(attack.encoded)
+    fields = {"unknown": LONG.decode()} if attack.request is LONG_FIELD else json_format.MessageToDict(request)
+    return paths[0].decode(), json.dumps(fields).encode() * min(attack.messages, JSON_MESSAGES_MAX)
 
 
 def open_session(member, attack, metadata):

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Sends each request of the table of costs without a login, as a reader and as a writer, and reads no reply.
+It sends them with gRPC, and then through the JSON gateway.
 
 No member may use much CPU time or memory for that. The limits do not depend on how busy the machine is, and they are
 several times what the requests need. Usage: costs_suite.py [--server PATH/TO/keeld]"""
 
 import contextlib
+import itertools
 import pathlib
 import sys
 import time
@@ -18,7 +20,7 @@ from api_fuzz_suite import read_methods
 from attacks_suite import KV, MIB, TIMEOUT_S, peak_bytes
 from calls import rpc
 from cluster import STEADY_LEADER
-from costs import OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare
+from costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare, to_json
 from suite import Suite, equal
 
 SUITE = Suite("costs", extra=[STEADY_LEADER])
@@ -76,19 +78,24 @@ def no_request_costs_a_member_much(cluster):
     with contextlib.ExitStack() as opened:
         channel, *others = (opened.enter_context(grpc.insecure_channel(each.endpoint, [("grpc.max_receive_message_length", -1)]))
                             for each in (member, *cluster.others(member)))
-        equal(sorted(set(read_methods(channel)) ^ set(TABLE)), [], "methods without a row in costs.py, or rows without a method")
-        for path, attack in ROWS:
+        methods = read_methods(channel)
+        equal(sorted(set(methods) ^ set(TABLE)), [], "methods without a row in costs.py, or rows without a method")
+        for (path, attack), door in itertools.product(ROWS, ("gRPC", "JSON")):
+            # Root's methods all refuse in the same way, so one of them is enough for the gateway.
+            if door == "JSON" and ((attack.result == DENIED and path != KV + "Compact") or not (request := to_json(methods[path], attack))):
+                continue
             before_s = [each.cpu_s() for each in cluster.members]
-            if (result := result_of(channel, path, attack, users["writer"])) != attack.result:
+            if door == "gRPC" and (result := result_of(channel, path, attack, users["writer"])) != attack.result:
                 failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")
             with contextlib.ExitStack() as stack:
-                for user in ("nobody", "reader", "writer"):
-                    send(stack, member, encode_calls(path, attack, users[user], attack.calls, open_session(member, attack, users[user])))
+                for login in (users["nobody"], users["reader"], users["writer"]):
+                    send(stack, member, http2.json_calls(*request, attack.calls, login) if door == "JSON" else
+                         encode_calls(path, attack, login, attack.calls, open_session(member, attack, login)))
                 await_quiet(cluster, [channel, *others], users["other"])
             await_quiet(cluster, [channel], users["other"])
             used_s = max(each.cpu_s() - began_s for each, began_s in zip(cluster.members, before_s))
             used_bytes = max(map(peak_bytes, cluster.members))
-            row = f"{path}, {attack.about}: {used_s:.2f} s, {used_bytes // MIB} MiB"
+            row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, {used_bytes // MIB} MiB"
             print(row, flush=True)
             if used_s > CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
                 failures.append(row)

@@ -33,6 +33,16 @@ def frame(kind, flags, stream, payload=b""):
     return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
 
 
+def json_calls(path, body, calls, metadata=()):
+    """Returns the frames of so many requests to the JSON gateway on a new connection."""
+    pairs = ((":method", "POST"), (":scheme", "http"), (":path", path), (":authority", "keel"),
+             *(("grpc-metadata-" + name, text) for name, text in metadata))
+    head = b"".join(literal(name.encode(), text.encode()) for name, text in pairs)
+    return b"".join(frame(HEADERS, END_HEADERS, stream, head)
+                    + b"".join(frame(DATA, END_STREAM * (at + 16_384 >= len(body)), stream, body[at:at + 16_384])
+                               for at in range(0, len(body), 16_384)) for stream in range(1, 2 * calls, 2))
+
+
 class Connection:
     def __init__(self, member, receive_bytes=None, source=None):
         host, port = member.endpoint.split(":")

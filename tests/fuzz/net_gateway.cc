@@ -49,7 +49,9 @@ const MethodTable* Methods() {
 void Run(uint8_t choice, std::string_view body) {
   constexpr const char* kPaths[] = {"/v3/kv/txn", "/v3/auth/user/add", "/v3/watch"};
   static ManualExecutor executor;
-  static api_test::Gateway gateway(Methods(), &executor, &executor);
+  static api_test::Gateway gateway(
+      Methods(), &executor,
+      [](const CallContext&, bool, OnceCallback<Status> done) { std::move(done)(Status()); });
   api_test::RecordingSink sink;
   gateway.Post(kPaths[choice % std::size(kPaths)], body, &sink);
   executor.Run();

@@ -34,6 +34,12 @@ Caller ReadCaller(const ServiceOptions& options, const net::CallContext& details
   return caller;
 }
 
+// These are the methods with Access::kAnyone.
+bool NeedsNoLogin(std::string_view path) {
+  return path == "/etcdserverpb.Auth/Authenticate" || path == "/etcdserverpb.Auth/AuthStatus" ||
+         path == "/etcdserverpb.Watch/Watch";
+}
+
 }  // namespace
 
 // Holds a parsed request in an arena, because a transaction consists of hundreds of small objects.
@@ -167,8 +173,8 @@ class UnaryCall final : public AdmissionQueue::Request,
     accounting_ = Accounting(context_.get(), caller_, message);
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));
-    // Identify the client by both its address and its connection id: clients of the JSON gateway
-    // share one connection id, and clients of a Unix socket share one address.
+    // Identify the client by both its address and its connection id: each listener has its own
+    // connection ids, and clients of a Unix socket share one address.
     connection_ = std::hash<std::string>()(caller_.address) ^ call_.id().connection.value();
     queue_ = &method_->gate->admission(method_->info->Classify(*message).lane);
     queue_->Add({.user = caller_.origin.user,
@@ -296,6 +302,29 @@ net::StreamingMethod CallGate::Streaming(MethodRules rules, MakeStream make) {
     call.Finish(std::move(why));
     return nullptr;
   };
+}
+
+void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
+                          OnceCallback<Status> done) {
+  Context* const context = environment_.context.get();
+  // The audit log names the keys of a refused request.
+  if (is_tiny && (NeedsNoLogin(details.path) || !context->options().audit_rules.empty())) {
+    return std::move(done)(Status());
+  }
+  Caller caller = ReadCaller(context->options(), details, FindMethod(details.path));
+  const Authoriser* const authoriser = environment_.authoriser;
+  const bool is_behind =
+      !context->node().holds_state() || authoriser->IsBehind(*context->view(), caller);
+  // The method knows whether its calls wait for this member to catch up.
+  if (is_tiny && is_behind) return std::move(done)(Status());
+  auto decide = [context, authoriser, caller = std::move(caller),
+                 done = std::move(done)](const Result<ViewPtr>& view) mutable {
+    Status why = view.ok() ? authoriser->Authorise(**view, Access::kUser, &caller) : view.status();
+    if (!why.ok()) Accounting(context, caller, nullptr).Audit(why);
+    std::move(done)(std::move(why));
+  };
+  if (!is_behind) return decide(context->view());
+  environment_.reads->Add(std::move(decide));
 }
 
 Status CallGate::AuthoriseStream(const MethodRules& rules, Caller* caller) const {

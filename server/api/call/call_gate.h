@@ -53,6 +53,9 @@ class CallGate {
   using MakeStream =
       std::function<std::unique_ptr<net::CallHandler>(net::ServerCall, const Caller&)>;
   [[nodiscard]] net::StreamingMethod Streaming(MethodRules rules, MakeStream make);
+  // Tells the JSON gateway whether a request is worth parsing. Without a login only a tiny one can
+  // be. This allows nothing: the method still authorises the call.
+  void CheckLogin(const net::CallContext& details, bool is_tiny, OnceCallback<Status> done);
 
   [[nodiscard]] AdmissionQueue& admission(Lane lane) {
     return *admission_[static_cast<size_t>(lane)];

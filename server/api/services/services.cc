@@ -126,6 +126,11 @@ void Services::RegisterConsole(ConsoleSources sources, net::MethodTable* methods
   AddConsole(parts_, std::move(sources), methods);
 }
 
+void Services::CheckLogin(const net::CallContext& details, bool is_tiny,
+                          OnceCallback<Status> done) {
+  parts_->calls.CheckLogin(details, is_tiny, std::move(done));
+}
+
 std::deque<SlowRequestRecord> Services::recent_slow_requests() const {
   return parts_->shared->slow_requests->recent();
 }

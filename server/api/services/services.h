@@ -72,6 +72,8 @@ class Services {
   // the table is used.
   void Register(net::MethodTable* methods);
   void RegisterConsole(ConsoleSources sources, net::MethodTable* methods);
+  // See CallGate::CheckLogin().
+  void CheckLogin(const net::CallContext& details, bool is_tiny, OnceCallback<Status> done);
   // See node::Node::holds_state().
   [[nodiscard]] bool holds_state() const;
   // Called on the client thread. Ends all streams with UNAVAILABLE and a message that makes clients

@@ -37,7 +37,10 @@ class Server {
   [[nodiscard]] node_test::SimExecutor& transport() { return transport_; }
   [[nodiscard]] node_test::SimExecutor& pool() { return pool_; }
   [[nodiscard]] node_test::SimExecutor& scans() { return scans_; }
-  [[nodiscard]] Gateway MakeGateway() { return {&methods_, &transport_, &clock_}; }
+  [[nodiscard]] Gateway MakeGateway() {
+    return {&methods_, &transport_,
+            std::bind_front(&server_api::Services::CheckLogin, services_.get())};
+  }
 
  private:
   node_test::SimExecutor transport_;

@@ -28,10 +28,20 @@ class RecordingSink final : public net::HttpSink {
     body += bytes;
     return net::WriteResult::kMore;
   }
-  void EndStream(net::CallId /*call*/) override { is_done = true; }
+  void EndStream(net::CallId /*call*/, std::string_view last) override {
+    body += last;
+    is_done = true;
+  }
+  bool IsSending(net::CallId /*call*/) const override { return false; }
+  bool CheckClientReads(net::CallId /*call*/) override { return true; }
+  bool CheckRoom(net::CallId /*call*/) override { return !is_full; }
+  void SetHandlerBytes(net::CallId /*call*/, size_t size_bytes) override {
+    handler_bytes = size_bytes;
+  }
 
   int status = 0;
   std::string body;
+  size_t handler_bytes = 0;
   bool is_done = false;
   bool is_full = false;
   net::HttpStreamEvents events;
@@ -39,8 +49,13 @@ class RecordingSink final : public net::HttpSink {
 
 class Gateway {
  public:
-  Gateway(const net::MethodTable* methods, Executor* executor, const Clock* clock)
-      : gateway_({.methods = methods, .executor = executor, .pool = executor, .clock = clock}) {
+  Gateway(const net::MethodTable* methods, Executor* executor,
+          net::JsonGateway::CheckLogin check_login)
+      : executor_(executor),
+        gateway_({.methods = methods,
+                  .executor = executor,
+                  .pool = executor,
+                  .check_login = std::move(check_login)}) {
     gateway_.AddTo(&pages_);
   }
 
@@ -51,15 +66,18 @@ class Gateway {
     const net::HttpTable::Match match = pages_.Find("POST", path);
     KEEL_CHECK(match.handler != nullptr) << path;
     if (!token.empty()) headers.Add({"authorization", token});
-    (*match.handler)(net::HttpCall(sink, {}), {.method = "POST",
-                                               .path = path,
-                                               .query = {},
-                                               .headers = headers,
-                                               .body = body,
-                                               .peer = "127.0.0.1:1"});
+    executor_->Post([match, path, text = std::string(body), sink, headers] {
+      (*match.handler)(net::HttpCall(sink, {}), {.method = "POST",
+                                                 .path = path,
+                                                 .query = {},
+                                                 .headers = headers,
+                                                 .body = text,
+                                                 .peer = "127.0.0.1:1"});
+    });
   }
 
  private:
+  Executor* const executor_;
   net::HttpTable pages_;
   net::JsonGateway gateway_;
 };

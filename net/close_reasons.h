@@ -7,6 +7,7 @@
 namespace keel::net::close_reasons {
 
 inline constexpr char kBadRequest[] = "bad_request";
+inline constexpr char kConnectionLimit[] = "connection_limit";
 inline constexpr char kFrameFlood[] = "frame_flood";
 inline constexpr char kMemoryLimit[] = "memory_limit";
 inline constexpr char kKeepalive[] = "keepalive";
@@ -24,8 +25,9 @@ inline constexpr char kTooManyResets[] = "too_many_resets";
 inline constexpr char kTooManySettings[] = "too_many_settings";
 
 inline constexpr std::string_view kAll[] = {
-    kBadRequest,        kFrameFlood,       kMemoryLimit,     kKeepalive,     kRequestTimeout,
-    kNoSettingsInTime,  kProtocolError,    kRequestTooLarge, kStalledReader, kTlsOnPlainPort,
-    kTooManyIdleFrames, kTooManyMalformed, kTooManyPings,    kTooManyResets, kTooManySettings};
+    kBadRequest,     kFrameFlood,       kMemoryLimit,       kKeepalive,
+    kRequestTimeout, kNoSettingsInTime, kProtocolError,     kRequestTooLarge,
+    kStalledReader,  kTlsOnPlainPort,   kTooManyIdleFrames, kTooManyMalformed,
+    kTooManyPings,   kTooManyResets,    kTooManySettings,   kConnectionLimit};
 
 }  // namespace keel::net::close_reasons

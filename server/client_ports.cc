@@ -19,7 +19,7 @@ namespace keel::server {
 namespace {
 
 // Enough for Prometheus and a few health probes.
-constexpr size_t kMetricsConnectionsMax = 64;
+constexpr size_t kMetricsHeldBytesMax = size_t{64} << 20;
 constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 
@@ -172,7 +172,8 @@ net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
   net::ServerOptions options = ClientServerOptionsOf(config_, MemoryBytes());
   options.address = address;
   if (IsLogged(LogLevel::kDebug)) LogConnections(&options);
-  options.tls = TlsOptions();
+  options.tls.contexts = environment_.tls;
+  options.tls.on_failed = std::bind_front(&ConnectionFailures::OnTlsFailed, &failures_);
   options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);
   options.on_accept_failed = [this](const Status& why) { failures_.OnAcceptFailed(why); };
   options.on_cut = [this](std::string_view peer, const net::Session::Cut& cut) {
@@ -181,23 +182,18 @@ net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
   return options;
 }
 
-net::tls::AcceptorOptions ClientPorts::TlsOptions() {
-  return {.contexts = environment_.tls,
-          .on_failed = [this](std::string_view peer, const Status& why) {
-            failures_.OnTlsFailed(peer, why);
-          }};
-}
-
 Status ClientPorts::ListenForMetrics(admin::Metrics* metrics) {
   const ClientPort& port = ports_.front();
   return RunOn(port.loop, [&]() -> Status {
     port.health->AddProbesTo(&metrics_pages_);
     metrics->AddTo(&metrics_pages_, port.loop);
     for (const net::Address& address : MergeTls(config_.metrics_addresses)) {
-      auto server = net::Server::Start(
-          port.loop,
-          {.address = address, .connections_max = kMetricsConnectionsMax, .tls = TlsOptions()},
-          {.methods = &no_methods_, .http = &metrics_pages_});
+      net::ServerOptions options = ServerOptions(address);
+      options.session.http1 = {};  // no page takes a large body
+      options.connections_max = SidePortConnectionsMax(config_.connections_max);
+      options.held_bytes_max = std::min(options.held_bytes_max, kMetricsHeldBytesMax);
+      auto server = net::Server::Start(port.loop, std::move(options),
+                                       {.methods = &no_methods_, .http = &metrics_pages_});
       if (!server.ok()) return server.status();
       metrics_servers_.push_back(std::move(*server));
     }

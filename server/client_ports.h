@@ -69,7 +69,6 @@ class ClientPorts {
   void AddGateway(ClientPort* port) const;
   [[nodiscard]] Status ServeAddress(const net::Address& address, bool serves_grpc);
   [[nodiscard]] net::ServerOptions ServerOptions(const net::Address& address);
-  [[nodiscard]] net::tls::AcceptorOptions TlsOptions();
 
   const Config& config_;
   const Environment environment_;

@@ -7,6 +7,7 @@
 // another member.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -33,6 +34,11 @@ struct FileLimit {
 // Returns the limit on client connections: at most `wanted`, and at most what the reserve leaves of
 // `files_max`. If `files_max` is too small for the reserve, clients get a quarter of it.
 [[nodiscard]] size_t ConnectionsMax(uint64_t files_max, size_t wanted);
+
+// Returns the limit on the connections of a port for metrics or peers.
+[[nodiscard]] constexpr size_t SidePortConnectionsMax(size_t client_connections_max) {
+  return std::max<size_t>(client_connections_max / 20, 64);
+}
 
 // Returns the memory of the machine, or the lowest limit of the process's control groups.
 // `cgroups` is the text of /proc/self/cgroup, and `root` the directory /sys/fs/cgroup.

@@ -113,7 +113,7 @@ void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {
       {"keel_client_connections_accepted_total", "Accepted client connections.", Kind::kCounter},
       static_cast<double>(sum.accepted));
   page->Add({"keel_client_connections_refused_total",
-             "Client connections that were refused because of the limit.", Kind::kCounter},
+             "Client connections that were closed because of the limit.", Kind::kCounter},
             static_cast<double>(sum.refused));
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/run_on.h"
 #include "net/io/system_network.h"
+#include "server/file_limit.h"
 #include "server/observe/log.h"
 
 namespace keel::server {
@@ -24,6 +25,7 @@ Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
   options.peer_urls = config_.initial_advertise_peer_urls;
   options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
   options.seed = seed;
+  options.connections_max = SidePortConnectionsMax(config_.connections_max);
   const peers::PeerTransport::Environment environment{
       .executor = environment_.core,
       .clock = environment_.clock,

@@ -53,6 +53,10 @@ class Http1Session final : public Session, public HttpSink {
   [[nodiscard]] bool WantsInput() const override {
     return input_.size() < options_.buffer_bytes_max;
   }
+  [[nodiscard]] uint64_t used_us() const override {
+    if (state_ == State::kAnswering || state_ == State::kStreaming) return kNever;
+    return request_number_ == 0 ? 0 : since_us_;
+  }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

@@ -21,6 +21,8 @@ constexpr size_t kServerReceiveBytes = 16 * 1024;
 // together.
 constexpr uint64_t kSlowReadsPauseUs = 5'000;
 constexpr uint64_t kHeldPollUs = 20'000;
+// A connection without an open request counts as idle this long after its last one.
+constexpr uint64_t kIdleConnectionUs = 60'000'000;
 
 tls::AcceptorOptions CountTogether(tls::AcceptorOptions options, std::atomic<size_t>* handshakes) {
   options.shared_handshakes = handshakes;
@@ -100,6 +102,7 @@ Server::Server(EventLoop* executor, ServerOptions options, Tables tables)
       receive_buffer_(kServerReceiveBytes),
       turns_(executor, &executor->clock()),
       slow_reads_(executor, &executor->clock(), kSlowReadsPauseUs),
+      limit_(options_.connections_max / group_->slots_.size()),
       acceptor_(std::make_unique<TcpAcceptor>(
           executor, options_.address, CountTogether(options_.tls, &group_->handshakes_),
           [this](std::unique_ptr<ByteStream> stream) { OnAccept(std::move(stream)); })) {
@@ -140,13 +143,23 @@ void Server::Assign(DetachedSocket socket) {
       });
 }
 
+void Server::MakeRoomFor(uint64_t number) {
+  const uint64_t now_us = executor_->clock().MonotonicUs();
+  const std::optional<uint64_t> replaced = limit_.Add(number, [this, now_us](uint64_t other) {
+    return connections_.at(other)->session()->used_us() <=
+           now_us - std::min(now_us, kIdleConnectionUs);
+  });
+  if (!replaced.has_value()) return;
+  ++refused_;
+  connections_.at(*replaced)->Close(
+      ResourceExhausted("the port has too many connections"),
+      {.word = close_reasons::kConnectionLimit,
+       .detail = "the port has too many connections, and a new one has replaced this one"});
+}
+
 void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
-  if (group_->connections_++ >= options_.connections_max) {
-    --group_->connections_;
-    ++refused_;
-    return stream->Close();
-  }
   const uint64_t number = ++accepted_;
+  MakeRoomFor(number);
   if (options_.on_opened) options_.on_opened(stream->peer());
   const tls::PeerCertificate* const shown = stream->certificate();
   const std::string name = shown == nullptr ? "" : shown->common_name();
@@ -176,6 +189,7 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
 }
 
 void Server::OnClosed(uint64_t number, const Status& why) {
+  limit_.Remove(number);
   const auto found = connections_.find(number);
   if (options_.on_closed && found != connections_.end()) {
     options_.on_closed(found->second->peer(), why);
@@ -186,7 +200,7 @@ void Server::OnClosed(uint64_t number, const Status& why) {
   }
   // The connection is still running, so a later task destroys it.
   executor_->Post(alive_.Guard([this, number] {
-    group_->connections_ -= connections_.erase(number);
+    connections_.erase(number);
     if (connections_.empty() && on_drained_) {
       executor_->Cancel(std::exchange(cut_timer_, {}));
       std::exchange(on_drained_, {})();

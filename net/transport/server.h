@@ -2,15 +2,16 @@
 // shutdown.
 //
 // A server lives on one executor, together with its handlers; several executors may have one each.
-// Its tables are constant and outlive it. Above connections_max the server closes new connections
-// at once and counts them, so that clients can try another member. If all connections together hold
+// Its tables are constant and outlive it. At connections_max each new connection replaces
+// another one, which connection_limit.h chooses. If all connections together hold
 // too much memory, the server closes those that hold the most. These belong to clients that do not
 // read their responses or do not finish their requests. The server is destroyed on its executor, or
 // after the executor has stopped.
 //
 // To serve one address with several threads, start a server on each and give all the same
 // ServerGroup. The first one listens, and passes each socket to the server with the fewest
-// connections, where it stays. The limits on connections and memory hold for the group together.
+// connections, where it stays. The limit on memory holds for the group together, and each server
+// has an equal share of the connections.
 #pragma once
 
 #include <atomic>
@@ -29,6 +30,7 @@
 #include "net/rpc/call_registry.h"
 #include "net/session.h"
 #include "net/transport/connection.h"
+#include "net/transport/connection_limit.h"
 #include "net/transport/server_session.h"
 #include "net/transport/turn_queue.h"
 
@@ -59,7 +61,6 @@ class ServerGroup {
 
   std::deque<Slot> slots_;
   size_t next_slot_ = 0;  // slots with equally many connections take turns
-  std::atomic<size_t> connections_ = 0;
   std::atomic<size_t> handshakes_ = 0;
 };
 
@@ -91,7 +92,7 @@ class Server {
   };
   struct Counts {
     uint64_t accepted = 0;
-    uint64_t refused = 0;
+    uint64_t refused = 0;  // closed because of connections_max
     size_t open = 0;
     // Totals of all open connections.
     Session::Held held;
@@ -117,6 +118,7 @@ class Server {
 
   void Assign(DetachedSocket socket);
   void OnAccept(std::unique_ptr<ByteStream> stream);
+  void MakeRoomFor(uint64_t number);
   void OnClosed(uint64_t number, const Status& why);
   void OnHeld(ptrdiff_t change_bytes);
   // Returns whether this server holds more than its equal share of the group's memory.
@@ -140,6 +142,7 @@ class Server {
   std::vector<char> receive_buffer_;
   TurnQueue turns_;
   TurnQueue slow_reads_;
+  ConnectionLimit limit_;
   std::unordered_map<uint64_t, std::unique_ptr<Connection>> connections_;
   std::unique_ptr<TcpAcceptor> acceptor_;
   std::unique_ptr<TcpListener> listener_;

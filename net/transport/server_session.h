@@ -52,6 +52,9 @@ class ServerSession final : public Session {
   [[nodiscard]] size_t open_streams() const override {
     return chosen_ == nullptr ? 0 : chosen_->open_streams();
   }
+  [[nodiscard]] uint64_t used_us() const override {
+    return chosen_ == nullptr ? 0 : chosen_->used_us();
+  }
   void OnTime(uint64_t now_us) override;
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;

@@ -54,6 +54,7 @@ Result<std::unique_ptr<PeerTransport>> PeerTransport::Start(TransportOptions opt
   PeerTransport* const self = transport.get();
   const net::tls::AcceptorOptions tls{
       .contexts = self->options_.tls.accept,
+      .handshakes_max = self->options_.connections_max,
       .on_failed = [self](std::string_view peer, const Status& why) {
         ++self->refused_;
         const std::optional<uint64_t> left_out =
@@ -333,11 +334,11 @@ size_t PeerTransport::CountConnectionsFrom(NodeId peer) const {
 // ---- coming in ----
 
 void PeerTransport::OnAccept(std::unique_ptr<net::ByteStream> stream) {
-  if (incoming_.size() >= options_.connections_max) {
-    ++refused_;
-    return stream->Close();
-  }
   const uint64_t number = next_incoming_++;
+  if (const auto replaced = strangers_.Add(number, [](uint64_t) { return true; })) {
+    ++refused_;
+    incoming_.at(*replaced).connection->Close(ResourceExhausted("too many connections"));
+  }
   Incoming& incoming = incoming_[number];
   incoming.address = stream->peer();
   const auto make_session = [this, number, &incoming](net::SessionHost* host, std::string_view) {
@@ -391,6 +392,7 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
             .reason = "too many unknown members have connected"};
   }
   KEEL_LOG(kDebug, LinkEvent("peer_connected", hello.from, hello.traffic));
+  strangers_.Remove(number);
   ReplaceConnectionOf(hello, number);
   Peer* const peer = AddPeer(hello.from);
   if (!peer->is_member) SetAddresses(peer, hello.peer_urls);
@@ -447,6 +449,7 @@ bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
 }
 
 void PeerTransport::OnIncomingClosed(uint64_t number, const Status& why) {
+  strangers_.Remove(number);
   const auto found = incoming_.find(number);
   if (found == incoming_.end()) return;
   const AcceptSession* const session = std::exchange(found->second.session, nullptr);

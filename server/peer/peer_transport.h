@@ -29,6 +29,7 @@
 #include "net/io/name_cache.h"
 #include "net/io/network.h"
 #include "net/transport/connection.h"
+#include "net/transport/connection_limit.h"
 #include "server/node/members/bootstrap.h"
 #include "server/node/messages/transport.h"
 #include "server/node/messages/wire.h"
@@ -45,7 +46,8 @@ struct TransportOptions {
   std::vector<std::string> peer_urls;  // the URLs at which other members reach this one
   LinkOptions link;
   uint64_t seed = 0;  // for the jitter
-  // Further incoming connections are closed at once and counted.
+  // Limits the TLS handshakes, and also the incoming connections whose greeting was not accepted
+  // yet. A peer has only two others.
   size_t connections_max = 512;
   uint64_t loss_gap_us = 10'000;
   uint64_t identity_timeout_us = 1'500'000;
@@ -147,6 +149,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   std::vector<net::Network::Listener> listeners_;
   std::map<NodeId, std::unique_ptr<Peer>> peers_;
   std::map<uint64_t, Incoming> incoming_;
+  net::ConnectionLimit strangers_{options_.connections_max};
   uint64_t next_incoming_ = 1;
   std::map<uint64_t, std::unique_ptr<IdentityProbe>> identity_probes_;
   uint64_t next_identity_probe_ = 1;

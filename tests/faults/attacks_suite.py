@@ -14,6 +14,7 @@ import pathlib
 import queue
 import re
 import signal
+import socket
 import struct
 import sys
 
@@ -24,6 +25,7 @@ import http2
 from adaptive_timeout import wait_for
 from calls import rpc
 from cluster import STEADY_LEADER, Cluster, field
+from ports import free_ports
 from suite import Suite, check, contains, equal
 from tls_cluster import TlsCluster
 
@@ -216,6 +218,25 @@ def unread_json_watches_count_towards_the_memory_limit(cluster):
         wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 2_000, TIMEOUT_S)
         call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
         wait_for("the member closes a connection", lambda: "reason=memory_limit" in member.log(), TIMEOUT_S)
+
+
+@SUITE.case(nodes=1, starts=False)
+def idle_and_slow_connections_lock_nobody_out_of_any_port(cluster):
+    member, metrics_url = cluster.members[0], f"http://127.0.0.1:{free_ports(1)[0]}"
+    member.runner = ["prlimit", "--nofile=1024:1024"]  # lowers the limits of all ports
+    member.start(listen_metrics_urls=metrics_url)
+    cluster.wait_healthy()
+    greeting = http2.PREFACE + http2.frame(http2.SETTINGS, 0, 0)
+    open_call = greeting + http2.frame(http2.HEADERS, http2.END_HEADERS, 1, http2.request_head(WATCH))
+    for url, count, want in ((metrics_url, 100, 200), (member.client_url, 300, 200), (member.peer_url, 600, 400)):
+        address = ("127.0.0.1", int(url.rpartition(":")[2]))
+        for said in (b"", b"GET /li", b"GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", greeting, open_call):
+            with contextlib.ExitStack() as stack:
+                for _ in range(count):
+                    stack.enter_context(socket.create_connection(address)).sendall(said)
+                probe = stack.enter_context(contextlib.closing(http.client.HTTPConnection(*address, TIMEOUT_S)))
+                probe.request("GET", "/livez")
+                equal(probe.getresponse().status, want, f"{url} after {said}")
 
 
 def with_jwt(program, **options):

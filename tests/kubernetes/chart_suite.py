@@ -31,6 +31,7 @@ EVERY_OPTION = ("backup.claim=backups,backup.keySecret=key,storage.className=fas
                 "extraArgs={--log-format=json},nodeSelector.disk=ssd,tolerations[0].operator=Exists,podAnnotations.a=b,"
                 "archive.address=s3://b/k,archive.keySecret=key,restore.from=s3://b/k,restore.time=2026-11-21T12:00:00Z,"
                 "s3.endpoint=https://s3.example,s3.region=r,s3.addressingStyle=path,s3.credentialsSecret=s3,s3.caSecret=ca,"
+                "networkPolicy.clients[0].podSelector.matchLabels.a=b,networkPolicy.metrics[0].ipBlock.cidr=10.0.0.0/8,"
                 "serviceAccount.create=true,serviceAccount.annotations.a=b,extraEnv[0].name=A,extraEnv[0].value=b,"
                 f"image.pullSecrets[0].name=registry,{AFFINITY}.topologyKey=zone,{AFFINITY}.labelSelector.matchLabels.a=b")
 CLAIM = {"metadata": {"name": "backups"},
@@ -70,6 +71,8 @@ def the_api_server_accepts_every_manifest(release):
         accepted = release.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-",
                                    stdin=manifests)
         equal(accepted.count("(server dry run)"), manifests.count("\nkind: "), accepted)
+        contains(accepted, "networkpolicy.networking.k8s.io/keel")
+        equal("ports: [{port: 2381}]" in manifests, settings == EVERY_OPTION, "the metrics port is open only on request")
     release.server.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors",
                            f"--filename={CHART.parent / 'kubeadm' / 'etcd.yaml'}")
     fails_with("invalid replicas 0", release.helm, "template", CHART, "--set=replicas=0")

@@ -149,13 +149,11 @@ TEST_F(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
 }
 
 TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
-  StartServers({.connections_max = 3});
-  for (int i = 0; i < 3; ++i) AddCaller();
-  RawClient refused(&executor_, server_->address(), "");
-  RunBothUntil([&] { return refused.closed; });
-  clients_[0].reset();
-  RunBothUntil([&] { return server_->counts().open == 1; });
-  AddCaller();
+  StartServers({.connections_max = 4});
+  for (int i = 0; i < 10; ++i) AddCaller();
+  RunBothUntil([&] { return server_->counts().open + other_->counts().open == 4; });
+  EXPECT_EQ(server_->counts().refused + other_->counts().refused, 6u);
+  EXPECT_TRUE(log_.waiting[0].IsOpen() && log_.waiting[1].IsOpen()) << "established calls stay";
 }
 
 TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
@@ -226,15 +224,15 @@ TEST_F(ServerTest, KeepsAFileThatIsNotASocket) {
   EXPECT_EQ(listen(std::string(200, 'x')).code(), Code::kInvalidArgument);
 }
 
-TEST_F(ServerTest, ClosesConnectionsBeyondItsLimit) {
+TEST_F(ServerTest, AtItsLimitReplacesTheOldestIdleConnection) {
   StartServer({.connections_max = 2});
   RawClient first(&executor_, server_->address(), "");
   RawClient second(&executor_, server_->address(), "");
   RunUntil([&] { return server_->counts().open == 2; });
   RawClient third(&executor_, server_->address(), "");
-  RunUntil([&] { return third.closed; });
+  RunUntil([&] { return first.closed; });
   EXPECT_EQ(server_->counts().refused, 1u);
-  EXPECT_FALSE(first.closed);
+  EXPECT_FALSE(second.closed || third.closed);
 }
 
 TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {

@@ -26,6 +26,13 @@ tls:
   # Validity of the certificates. Each `helm upgrade` renews them; the CAs are valid for ten years.
   days: 1825
 
+# Only members reach the peer port. Both lists have the form of `from` in a NetworkPolicy, such as
+# [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}].
+networkPolicy:
+  create: true
+  clients: []  # may reach the client port, which needs a certificate; by default everyone
+  metrics: []  # may reach the metrics port, which needs none; by default only the kubelet
+
 # The archive receives every write, so that any moment can be restored.
 archive:
   address: ""  # such as s3://bucket/keel; without one, there is no archive

@@ -81,8 +81,8 @@ void ClientPorts::StartServices(const server_api::ConsoleSources& sources,
       port->http.SetAccess(config_.web_access);
       AddConsole(sources, port);
       if (config_.has_gateway) AddGateway(port);
-      port->health = std::make_unique<admin::Health>(
-          admin::Health::Environment{.node = environment_.node, .executor = port->loop});
+      port->health = std::make_unique<admin::Health>(admin::Health::Environment{
+          .node = environment_.node, .executor = port->loop, .is_ready = environment_.is_ready});
       port->health->AddTo(&port->http);
       metrics->AddTo(&port->methods, port->loop);
       metrics->AddTo(&port->http, port->loop);
@@ -108,7 +108,8 @@ void ClientPorts::AddServices(size_t thread) {
           .client_threads = ports_.size(),
           .log =
               [](const LogEvent& event) { KEEL_LOG(kWarning, event).Text("msg", "request stats"); },
-          .sibling = ports_.front().services.get()});
+          .sibling = ports_.front().services.get(),
+          .is_ready = environment_.is_ready});
   port->services->Register(&port->methods);
   if (IsLogged(LogLevel::kDebug)) LogFailedCalls(&port->methods, &port->calls);
 }

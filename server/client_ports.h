@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <future>
 #include <memory>
 #include <vector>
@@ -36,6 +37,7 @@ class ClientPorts {
     const Clock* clock = nullptr;
     RoleThreads* threads = nullptr;
     node::Node* node = nullptr;
+    std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
     AuditFile* audit = nullptr;              // null without --audit-log-path
     TraceExporter* traces = nullptr;         // null without --enable-distributed-tracing

@@ -15,7 +15,6 @@
 #include "server/first_start.h"
 #include "server/node_options.h"
 #include "server/observe/log.h"
-#include "server/telemetry/readiness.h"
 #include "server/telemetry/recovery_log.h"
 
 namespace keel::server {
@@ -205,13 +204,15 @@ void Member::RunNode() {
 Status Member::CreateClientPorts() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
-  clients_ =
-      std::make_unique<ClientPorts>(config_, ClientPorts::Environment{.clock = &clock_,
-                                                                      .threads = threads_.get(),
-                                                                      .node = node_.get(),
-                                                                      .tls = tls_->clients(),
-                                                                      .audit = audit_.get(),
-                                                                      .traces = traces_.get()});
+  clients_ = std::make_unique<ClientPorts>(
+      config_,
+      ClientPorts::Environment{.clock = &clock_,
+                               .threads = threads_.get(),
+                               .node = node_.get(),
+                               .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
+                               .tls = tls_->clients(),
+                               .audit = audit_.get(),
+                               .traces = traces_.get()});
   return {};
 }
 
@@ -271,7 +272,7 @@ Status Member::ServeClients() {
   for (const auto* const urls : {&config_.listen_client_urls, &config_.listen_client_http_urls}) {
     for (const std::string& url : *urls) KEEL_LOG(kInfo, "serving_clients").Word("url", url);
   }
-  AnnounceWhenReady(node_.get(), clients_->first_loop(), config_.notify_socket);
+  readiness_.Start(node_.get(), clients_->first_loop(), config_.notify_socket);
   return {};
 }
 
@@ -279,6 +280,7 @@ Status Member::ServeClients() {
 // The node serves the remaining clients until they have disconnected. Both steps have a timeout.
 Status Member::Stop() {
   if (threads_ == nullptr) return {};
+  readiness_.Stop();
   archive_.Flush();
   std::future<void> drained;
   if (clients_ != nullptr) drained = clients_->Drain(peers_->is_removed());

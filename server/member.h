@@ -28,6 +28,7 @@
 #include "server/scheduling.h"
 #include "server/space/space_keepers.h"
 #include "server/telemetry/node_log.h"
+#include "server/telemetry/readiness.h"
 #include "server/telemetry/trace_exporter.h"
 #include "server/tls_contexts.h"
 
@@ -71,6 +72,7 @@ class Member {
   Inbox* const inbox_;
   const net::SystemClock clock_;
   bool needs_operator_ = false;
+  Readiness readiness_;
   DataDirectory directory_{config_, &clock_};
   std::unique_ptr<TlsContexts> tls_;
   std::unique_ptr<AuditFile> audit_;       // null without --audit-log-path

@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "api/grpc/health/v1/health.pb.h"
@@ -40,6 +41,7 @@ class HealthService::Watcher final : public CallHandler {
     if (!request.ok()) {
       call_.Finish(request.status());
     } else if (!watched_) {
+      service_->refresh_();
       watched_ = request->service().substr(0, kServiceBytesMax);
       SendStatus();
     }
@@ -70,12 +72,15 @@ class HealthService::Watcher final : public CallHandler {
   std::optional<int> sent_;
 };
 
-HealthService::HealthService() { serving_.emplace("", false); }
+HealthService::HealthService(std::function<void()> refresh) : refresh_(std::move(refresh)) {
+  serving_.emplace("", false);
+}
 
 void HealthService::AddTo(MethodTable* table) {
   table->AddUnary("/grpc.health.v1.Health/Check",
                   UnaryOf<HealthCheckRequest>(
                       [this](const HealthCheckRequest& request) -> Result<HealthCheckResponse> {
+                        refresh_();
                         const auto found = serving_.find(request.service());
                         if (found == serving_.end()) {
                           return NotFound("unknown service " +
@@ -94,7 +99,9 @@ void HealthService::Set(std::string_view service, bool serving) {
 }
 
 void HealthService::SetAll(bool serving) {
-  for (auto& [service, value] : serving_) value = serving;
+  bool has_changed = false;
+  for (auto& [service, value] : serving_) has_changed |= std::exchange(value, serving) != serving;
+  if (!has_changed) return;
   for (Watcher* watcher : watchers_) watcher->SendStatus();
 }
 

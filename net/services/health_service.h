@@ -4,6 +4,7 @@
 // belongs to one transport's executor, and outlives its method table and every call.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -16,8 +17,9 @@ namespace keel::net {
 
 class HealthService {
  public:
-  // The server as a whole starts as NOT_SERVING.
-  HealthService();
+  // The server as a whole starts as NOT_SERVING. `refresh` runs before each request is answered,
+  // so that the owner can set a state that another thread has just changed.
+  explicit HealthService(std::function<void()> refresh = [] {});
   HealthService(const HealthService&) = delete;
   HealthService& operator=(const HealthService&) = delete;
 
@@ -33,6 +35,7 @@ class HealthService {
  private:
   class Watcher;
 
+  const std::function<void()> refresh_;
   std::map<std::string, bool, std::less<>> serving_;
   std::set<Watcher*> watchers_;
 };

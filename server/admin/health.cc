@@ -57,7 +57,8 @@ constexpr Check kReadyChecks[] = {
     {"data_corruption", &Finding::is_corrupt, "alarm activated: CORRUPT", false},
     {"non_learner", &Finding::is_learner, "this member is a learner", false},
     {"not_fenced", &Finding::is_fenced, "another cluster has taken over", false},
-    {"not_damaged", &Finding::is_damaged, "this member's store is damaged: see its log", false}};
+    {"not_damaged", &Finding::is_damaged, "this member's store is damaged: see its log", false},
+    {"serving", &Finding::is_unready, "this member is starting, joining or stopping", false}};
 constexpr Check kLiveChecks[] = {kLocalRead};
 
 net::HttpResponse ChecksResponse(std::span<const Check> checks, const Finding& finding,
@@ -125,7 +126,7 @@ net::HttpResponse HealthResponse(const Finding& finding, const std::string& quer
     // The other form serves as a liveness probe, and a restart repairs nothing.
     if (finding.is_damaged && !Excludes(query, "DAMAGED"))
       reason = "DAMAGED: this member's store is damaged: see its log";
-    if (finding.is_joining) reason = "JOINING: this member must catch up with the cluster first";
+    if (finding.is_unready) reason = "NOT SERVING: this member is starting, joining or stopping";
     if (!finding.reads) reason = "QGET ERROR: no linearizable read in time";
     if (!finding.has_leader) reason = "RAFT NO LEADER";
     if (finding.is_fenced) reason = "FENCED: another cluster has taken over";
@@ -209,11 +210,7 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
   check->format = std::move(format);
   check->finding.has_leader = status.had_leader_lately;
   check->finding.is_learner = self != nullptr && self->learns;
-  if (check->finding.is_learner && !self->IsVoter()) {
-    const node::MemberInfo* const info = status.membership->Find(status.id);
-    check->finding.is_joining =
-        self->promote_when_caught_up || (info != nullptr && info->votes_once_started);
-  }
+  check->finding.is_unready = !environment_.is_ready();
   // Without a leader the read would only time out, so do not wait for it.
   const bool needs_quorum = reach == Reach::kCluster && check->finding.has_leader;
   check->parts_missing = needs_quorum ? 2 : 1;

@@ -3,7 +3,7 @@
 // A member is healthy if it can answer a linearizable read, no alarm is raised, and its store has
 // no known damage. It is alive if it can read its own state, even when all other members are down.
 // It is ready if it can serve requests and is a voter; a full quota does not matter, because reads
-// still work.
+// still work. A member that is starting, joining or stopping is neither healthy nor ready.
 // `/health?serializable=true` checks only this member. The names of the checks are etcd's, and each
 // check also has its own page. Every request is answered within `timeout_us`, even if the node
 // hangs. Each client thread has its own Health, which must outlive its HTTP table.
@@ -31,7 +31,7 @@ struct Finding {
   bool is_corrupt = false;
   bool is_full = false;
   bool is_learner = false;
-  bool is_joining = false;  // it will become a voter, and refuses clients until then
+  bool is_unready = false;  // it is starting, joining or stopping
   bool is_fenced = false;
   bool is_damaged = false;  // this member's store has damage that is not repaired yet
 };
@@ -51,6 +51,7 @@ class Health {
   struct Environment {
     node::Node* node = nullptr;
     Executor* executor = nullptr;  // of the client thread
+    std::function<bool()> is_ready;
     uint64_t timeout_us = 2'000'000;
   };
   explicit Health(const Environment& environment) : environment_(environment) {}

@@ -10,7 +10,7 @@ namespace keel::server {
 
 namespace {
 
-constexpr uint64_t kReadyRetryUs = 100'000;
+constexpr uint64_t kReadyRetryUs = 20'000;
 
 // For a unit with Type=notify, such as etcd's, systemd needs this message. Otherwise it stops the
 // process after a timeout.
@@ -27,17 +27,21 @@ void NotifySystemd(net::EventLoop* loop, const std::string& notify_socket) {
 bool IsJoining(const node::NodeStatus& status) {
   const node::MemberInfo* info = status.membership->Find(status.id);
   const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
-  return info == nullptr || info->name.empty() || self == nullptr || self->promote_when_caught_up;
+  return info == nullptr || info->name.empty() || self == nullptr || self->promote_when_caught_up ||
+         (info->votes_once_started && !self->IsVoter());
 }
 
-void AnnounceWhenReady(node::Node* node, net::EventLoop* loop, const std::string& notify_socket) {
-  node->Read([=](const node::ReadOutcome& outcome, const node::ReadTimes&) {
+void Readiness::Start(node::Node* node, net::EventLoop* loop, const std::string& notify_socket) {
+  node->Read([=, this](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     const bool has_read = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-    loop->Post([=] {
-      if (!has_read || IsJoining(node->status())) {
-        loop->PostAfter(kReadyRetryUs, [=] { AnnounceWhenReady(node, loop, notify_socket); });
+    loop->Post([=, this] {
+      const node::NodeStatus status = node->status();
+      if (!has_read || !node->holds_state() || !status.had_leader_lately || IsJoining(status)) {
+        loop->PostAfter(kReadyRetryUs, [=, this] { Start(node, loop, notify_socket); });
         return;
       }
+      Phase starting = Phase::kStarting;
+      if (!phase_.compare_exchange_strong(starting, Phase::kReady)) return;
       KEEL_LOG(kInfo, "ready").Text("msg", "ready to serve client requests");
       NotifySystemd(loop, notify_socket);
     });

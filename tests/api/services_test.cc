@@ -111,28 +111,16 @@ auto CheckHealth(ApiCluster* cluster, size_t at = 0) {
       .response.status();
 }
 
-TEST(Services, AJoiningMemberReportsNotServingUntilItVotes) {
+TEST(Services, HealthFollowsTheReadinessWithoutDelay) {
   ApiCluster cluster;
-  node::Node& leader = cluster.sim().at(cluster.LeaderAt()).node();
-  node_test::SimMember& joiner = cluster.sim().Add();
-  ASSERT_TRUE(joiner.InstallAsJoiner().ok());
-  leader.ChangeMembers({.ops = {{.kind = raft::ConfigOpKind::kAddLearner, .id = joiner.id()}},
-                        .members = {{.id = joiner.id(), .votes_once_started = true}}},
-                       [](const node::ProposalOutcome&) {});
-  cluster.Start(1);
-  ASSERT_TRUE(cluster.RunUntil([&] { return joiner.node().holds_state(); }));
-  cluster.RunFor(100'000);
-  EXPECT_EQ(CheckHealth(&cluster, 1), grpc::health::v1::HealthCheckResponse::NOT_SERVING);
-  leader.ChangeMembers(
-      {.ops = {{.kind = raft::ConfigOpKind::kPromoteWhenCaughtUp, .id = joiner.id()}}},
-      [](const node::ProposalOutcome&) {});
-  cluster.RunFor(2'000'000);
-  EXPECT_EQ(CheckHealth(&cluster, 1), grpc::health::v1::HealthCheckResponse::SERVING);
+  cluster.server(0).SetReady(false);
+  EXPECT_EQ(CheckHealth(&cluster), grpc::health::v1::HealthCheckResponse::NOT_SERVING);
+  cluster.server(0).SetReady(true);
+  EXPECT_EQ(CheckHealth(&cluster), grpc::health::v1::HealthCheckResponse::SERVING);
 }
 
 TEST(Services, StopEndsStreamsAndReportsNotServing) {
   ApiCluster cluster;
-  cluster.RunFor(100'000);  // the health service polls whether the member has caught up
   EXPECT_EQ(CheckHealth(&cluster), grpc::health::v1::HealthCheckResponse::SERVING);
   Stream before(&cluster, "/etcdserverpb.Watch/Watch");
   cluster.RunFor(1'000);

@@ -4,7 +4,9 @@
 Usage: log_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
 import json
+import os
 import re
+import socket
 import sys
 
 import grpc
@@ -13,7 +15,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from cluster import field
-from suite import Suite, check
+from suite import Suite, check, equal
 
 SUITE = Suite("log")
 PATIENCE_S = 30
@@ -122,6 +124,21 @@ def the_debug_log_shows_why_a_member_gets_a_snapshot(cluster):
     wait_for("the others have trimmed their logs", lambda: all(one.has_trimmed(end) for one in rest), 120)
     late.start()
     wait_for("the leader logs that a snapshot is needed", lambda: has_event(rest, "snapshot_needed"))
+
+
+@SUITE.case(nodes=1, starts=False, extra=("--client-threads=2",))
+def all_probes_agree_as_soon_as_the_member_is_ready(cluster):
+    member = cluster.members[0]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(str(cluster.directory / "notify"))
+        systemd.settimeout(PATIENCE_S)
+        cluster.environment = dict(os.environ, NOTIFY_SOCKET=systemd.getsockname())
+        for _ in range(10):
+            member.start()
+            equal(systemd.recv(100), b"READY=1")
+            equal(member.call("/grpc.health.v1.Health/Check", b""), b"\x08\x01", "gRPC's health is SERVING")
+            equal([member.fetch(page)[0] for page in ("/readyz", "/health")], [200, 200])
+            member.kill()
 
 
 if __name__ == "__main__":

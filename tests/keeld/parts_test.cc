@@ -110,7 +110,8 @@ TEST(Health, ReportsProblemsWithTheTextsOfEtcd) {
 
 TEST(Health, AMemberThatRefusesClientsUntilItVotesIsAliveButNotHealthy) {
   admin::Finding finding = kWell;
-  finding.is_joining = true;
+  finding.is_unready = true;
+  EXPECT_EQ(admin::ReadyResponse(finding, "").status, 503);
   EXPECT_EQ(admin::HealthResponse(finding, "").status, 503);
   EXPECT_EQ(admin::HealthResponse(finding, "serializable=true").status, 200);
 }
@@ -141,14 +142,15 @@ TEST(Health, ReadinessNamesEachCheck) {
   EXPECT_EQ(admin::ReadyResponse(kWell, "").body, "ok\n");
   EXPECT_EQ(admin::ReadyResponse(kWell, "verbose").body,
             "[+]leader ok\n[+]linearizable_read ok\n[+]serializable_read ok\n"
-            "[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced ok\n[+]not_damaged ok\nok\n");
+            "[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced ok\n[+]not_damaged ok\n"
+            "[+]serving ok\nok\n");
   const admin::Finding no_quorum{.reads_locally = true, .has_leader = true};
   const net::HttpResponse bad = admin::ReadyResponse(no_quorum, "");
   EXPECT_EQ(bad.status, 503);
   EXPECT_EQ(bad.body,
             "[+]leader ok\n[-]linearizable_read failed: no majority confirmed a read in time\n"
             "[+]serializable_read ok\n[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced "
-            "ok\n[+]not_damaged ok\n");
+            "ok\n[+]not_damaged ok\n[+]serving ok\n");
   EXPECT_EQ(admin::ReadyResponse(no_quorum, "exclude=linearizable_read").status, 200);
   EXPECT_EQ(admin::ReadyResponse(no_quorum, "exclude=linearizable_reads").status, 503);
   EXPECT_EQ(admin::ReadyResponse(no_quorum, "", "serializable_read").status, 200);

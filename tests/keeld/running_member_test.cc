@@ -156,6 +156,24 @@ TEST_F(ReadinessTest, AMemberIsJoiningUntilItHasANameAndAPlaceInTheConfig) {
   EXPECT_TRUE(IsJoining(status));
 }
 
+TEST_F(ReadinessTest, AMemberThatWillVoteIsJoiningUntilItDoes) {
+  node::Node& leader = cluster_.at(0).node();
+  node_test::SimMember& joiner = cluster_.Add();
+  ASSERT_TRUE(joiner.InstallAsJoiner().ok());
+  leader.ChangeMembers(
+      {.ops = {{.kind = raft::ConfigOpKind::kAddLearner, .id = joiner.id()}},
+       .members = {{.id = joiner.id(), .name = "new", .votes_once_started = true}}},
+      [](const node::ProposalOutcome&) {});
+  ASSERT_TRUE(joiner.Start().ok());
+  const auto has_joined = [&] { return !IsJoining(joiner.node().status()); };
+  EXPECT_FALSE(cluster_.world().RunUntil(has_joined, 5'000'000));
+  ASSERT_TRUE(joiner.node().holds_state());
+  leader.ChangeMembers(
+      {.ops = {{.kind = raft::ConfigOpKind::kPromoteWhenCaughtUp, .id = joiner.id()}}},
+      [](const node::ProposalOutcome&) {});
+  EXPECT_TRUE(cluster_.world().RunUntil(has_joined, 5'000'000));
+}
+
 TEST(NodeLog, LogsAndCountsANewLeaderOnce) {
   const LoggedEvents events;
   const Config config;

@@ -18,16 +18,6 @@ Executor* OrPool(Executor* executor, const Services::Environment& environment) {
   return executor != nullptr ? executor : environment.pool;
 }
 
-// A member that will vote refuses clients until it does. The membership says whether it will, and
-// arrives a moment later than the state.
-bool HasJoined(const node::NodeStatus& status) {
-  const raft::Member* const self = status.config->Find(status.id);
-  if (self == nullptr) return false;
-  if (self->IsVoter()) return true;
-  const node::MemberInfo* const info = status.membership->Find(status.id);
-  return info != nullptr && !info->votes_once_started && !self->promote_when_caught_up;
-}
-
 }  // namespace
 
 SharedState::SharedState(const ServiceOptions& options, const Services::Environment& environment)
@@ -95,7 +85,8 @@ Services::Services(const ServiceOptions& options, const Environment& environment
           options, environment,
           environment.sibling != nullptr ? environment.sibling->parts_->shared
                                          : std::make_shared<SharedState>(options, environment))),
-      health_(std::make_unique<net::HealthService>()) {}
+      is_ready_(environment.is_ready),
+      health_(std::make_unique<net::HealthService>([this] { RefreshHealth(); })) {}
 
 Services::~Services() { parts_->Close(); }
 
@@ -113,13 +104,14 @@ void Services::Register(net::MethodTable* methods) {
   AddMaintenance(parts_, methods);
   health_->AddTo(methods);
   net::AddReflection(methods);
-  ReportHealthyOnceCaughtUp();
+  PollUntilReady();
 }
 
-void Services::ReportHealthyOnceCaughtUp() {
-  if (parts_->streams->is_stopped()) return;
-  if (holds_state() && HasJoined(parts_->context->node().status())) return health_->SetAll(true);
-  parts_->context->client_thread().PostAfter(kStatePollUs, [this] { ReportHealthyOnceCaughtUp(); });
+void Services::RefreshHealth() { health_->SetAll(is_ready_() && !parts_->streams->is_stopped()); }
+
+void Services::PollUntilReady() {
+  if (is_ready_() || parts_->streams->is_stopped()) return RefreshHealth();
+  parts_->context->client_thread().PostAfter(kStatePollUs, [this] { PollUntilReady(); });
 }
 
 void Services::RegisterConsole(ConsoleSources sources, net::MethodTable* methods) {

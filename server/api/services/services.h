@@ -62,6 +62,9 @@ class Services {
     // Services of the same node on another client thread, with the same options; null: there are
     // none yet.
     const Services* sibling = nullptr;
+    // Gives the answer of gRPC's health service. Once true, it stays so until shortly before
+    // Stop().
+    std::function<bool()> is_ready = [] { return true; };
   };
   Services(const ServiceOptions& options, const Environment& environment);
   ~Services();
@@ -94,9 +97,12 @@ class Services {
   [[nodiscard]] WriteAllowance* write_allowance() const;
 
  private:
-  void ReportHealthyOnceCaughtUp();
+  void RefreshHealth();
+  // Tells the watchers of the health service when the member has become ready.
+  void PollUntilReady();
 
   const std::shared_ptr<ServiceParts> parts_;
+  const std::function<bool()> is_ready_;
   const std::unique_ptr<net::HealthService> health_;
 };
 

@@ -37,7 +37,8 @@ Server::Server(World* world, SimMember* member, const server_api::ServiceOptions
                                                  .client_thread = &transport_,
                                                  .pool = &pool_,
                                                  .scans = {&scans_},
-                                                 .log = std::move(log)});
+                                                 .log = std::move(log),
+                                                 .is_ready = [this] { return is_ready_; }});
   services_->Register(&methods_);
   Reconnect("");
 }

@@ -41,8 +41,10 @@ class Server {
     return {&methods_, &transport_,
             std::bind_front(&server_api::Services::CheckLogin, services_.get())};
   }
+  void SetReady(bool is_ready) { is_ready_ = is_ready; }
 
  private:
+  bool is_ready_ = true;
   node_test::SimExecutor transport_;
   node_test::SimExecutor pool_;
   node_test::SimExecutor scans_;

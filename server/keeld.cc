@@ -4,11 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <string>
 #include <system_error>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -34,6 +36,7 @@ namespace {
 
 constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;  // systemd does not restart the member
+constexpr auto kLastLinesTimeout = std::chrono::seconds(5);
 
 #ifdef KEEL_MUTANTS
 // Only in the build for the chaos tool: activates the bug that CHAOS_MUTANT names. Must run before
@@ -84,6 +87,16 @@ void BoundConnections(const Result<FileLimit>& limit, Config* config) {
                           std::to_string(wanted) + ": raise it (LimitNOFILE, ulimit -Hn)");
 }
 
+// The log and the audit log write their last lines when they are destroyed. A stalled reader must
+// not keep a member that has stopped from exiting, and so from being started again.
+int ExitSoon(int code) {
+  std::thread([code] {
+    std::this_thread::sleep_for(kLastLinesTimeout);
+    ::_exit(code);
+  }).detach();
+  return code;
+}
+
 int Fail(const Status& why) {
   KEEL_LOG(kError, "failed").Word("code", CodeName(why.code())).Text("reason", why.message());
   return kExitFailed;
@@ -108,7 +121,7 @@ int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
   }
   BoundConnections(file_limit, &config);
   FreePorts ports;
-  if (const Status chosen = ports.Choose(&config); !chosen.ok()) return Fail(chosen);
+  if (const Status chosen = ports.Choose(&config); !chosen.ok()) return ExitSoon(Fail(chosen));
   KEEL_LOG(kInfo, "addresses")
       .Text("client_urls", Join(config.listen_client_urls, ","))
       .Text("peer_urls", Join(config.listen_peer_urls, ","))
@@ -127,11 +140,11 @@ int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
   if (ending.ok()) ending = stopped;
   if (ending.ok()) {
     KEEL_LOG(kInfo, "stopped").Word("name", config.name);
-    return 0;
+    return ExitSoon(0);
   }
   PosixFileSystem files;
   const int code = Fail(ExplainFullDisk(ending, &files, config.data_dir));
-  return member.needs_operator() ? kExitUsage : code;
+  return ExitSoon(member.needs_operator() ? kExitUsage : code);
 }
 
 Result<Config> ReadConfig(int count, char** arguments) {

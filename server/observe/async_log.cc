@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstring>
 #include <utility>
 
@@ -13,6 +14,15 @@
 namespace keel::server {
 
 namespace {
+
+// Strangers can cause warnings at any rate.
+constexpr net::TokenBucket::Options kWarningsLimit = {.burst = 200, .per_second = 10};
+constexpr net::TokenBucket::Options kPrintedLinesLimit = {.burst = 10, .per_second = 1};
+
+template <class ChronoClock>
+int64_t ReadClockUs() {
+  return ChronoClock::now().time_since_epoch() / std::chrono::microseconds(1);
+}
 
 int LowestSeverityOf(const std::string& level) {
   if (level == "warn") return google::GLOG_WARNING;
@@ -50,7 +60,8 @@ Result<std::vector<int>> OpenLogOutputs(const std::vector<std::string>& names) {
 
 AsyncLog::AsyncLog(Options options)
     : options_(std::move(options)),
-      writer_([this](std::string lines, uint64_t dropped) { Write(std::move(lines), dropped); }) {
+      writer_([this](std::string lines, uint64_t dropped) { Write(std::move(lines), dropped); }),
+      stdio_([this](std::string_view text) { AddPrinted(text); }) {
   // glog itself must write neither to files nor to stderr.
   FLAGS_stderrthreshold = google::NUM_SEVERITIES;
   FLAGS_logtostderr = false;
@@ -83,7 +94,30 @@ void AsyncLog::send(google::LogSeverity severity, const char* full_filename,
                       .file_line = file_line,
                       .event = statement == nullptr ? nullptr : &statement->event(),
                       .text = {message, message_bytes}};
+  if (severity != google::GLOG_INFO) return AddLimited(entry, kWarningsLimit);
   writer_.Add(FormatLogLine(entry, options_.format));
+}
+
+void AsyncLog::AddLimited(const LogLine& line, net::TokenBucket::Options limit) {
+  MutexLock lock(&mutex_);
+  net::TokenBucket& bucket = limits_.try_emplace({line.file, line.file_line}, limit).first->second;
+  if (!bucket.Take(ReadClockUs<std::chrono::steady_clock>())) return writer_.CountDropped();
+  lock.Unlock();
+  writer_.Add(FormatLogLine(line, options_.format));
+}
+
+// This does not use glog, which may itself print while it holds its lock.
+void AsyncLog::AddPrinted(std::string_view text) {
+  if (text.ends_with('\n')) text.remove_suffix(1);
+  const LogEvent event = LogEvent("library_output").Text("text", text);
+  const int64_t now_us = ReadClockUs<std::chrono::system_clock>();
+  AddLimited({.level = "error",
+              .at_s = now_us / 1'000'000,
+              .at_us = static_cast<int>(now_us % 1'000'000),
+              .file = __FILE__,
+              .file_line = __LINE__,
+              .event = &event},
+             kPrintedLinesLimit);
 }
 
 void AsyncLog::Write(std::string lines, uint64_t dropped) const {

@@ -1,18 +1,26 @@
 // The log of the process: takes glog's messages and writes them as key=value or JSON to stderr,
-// stdout or files. A thread that logs never waits for the output.
+// stdout or files. A thread that logs never waits for the output. Text that libraries print
+// becomes a line of the log too.
 //
-// If the output is too slow, messages are dropped, and a later one says how many. Create the
-// AsyncLog before all other threads and destroy it after them; the destructor writes the rest.
+// If the output is too slow, or one statement floods it with warnings, messages are dropped, and a
+// later one says how many. Create the AsyncLog before all other threads and destroy it after them;
+// the destructor writes the rest.
 #pragma once
 
 #include <glog/logging.h>
 
+#include <map>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "base/result.h"
+#include "net/token_bucket.h"
 #include "server/observe/line_writer.h"
 #include "server/observe/log_line.h"
+#include "server/observe/stdio_capture.h"
 
 namespace keel::server {
 
@@ -39,10 +47,16 @@ class AsyncLog final : public google::LogSink {
             size_t message_bytes) override;
 
  private:
+  void AddLimited(const LogLine& line, net::TokenBucket::Options limit);
+  void AddPrinted(std::string_view text);
   void Write(std::string lines, uint64_t dropped) const;
 
   const Options options_;
+  Mutex mutex_;
+  // Each statement, by its file and line, has its own limit.
+  std::map<std::pair<std::string_view, int>, net::TokenBucket> limits_ KEEL_GUARDED_BY(mutex_);
   LineWriter writer_;
+  StdioCapture stdio_;
 };
 
 }  // namespace keel::server

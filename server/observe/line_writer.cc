@@ -43,6 +43,11 @@ bool LineWriter::Add(std::string_view line) {
   return true;
 }
 
+void LineWriter::CountDropped() {
+  const MutexLock lock(&mutex_);
+  ++dropped_;
+}
+
 void LineWriter::Loop() {
   while (true) {
     MutexLock lock(&mutex_);

@@ -31,6 +31,8 @@ class LineWriter {
 
   // Returns false if the line was dropped.
   bool Add(std::string_view line);
+  // Counts a line that the caller has dropped.
+  void CountDropped();
 
  private:
   void Loop();

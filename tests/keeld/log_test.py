@@ -3,6 +3,7 @@
 
 Usage: log_test.py [--server PATH/TO/keeld] [--only NAME]"""
 
+import contextlib
 import json
 import os
 import re
@@ -139,6 +140,44 @@ def all_probes_agree_as_soon_as_the_member_is_ready(cluster):
             equal(member.call("/grpc.health.v1.Health/Check", b""), b"\x08\x01", "gRPC's health is SERVING")
             equal([member.fetch(page)[0] for page in ("/readyz", "/health")], [200, 200])
             member.kill()
+
+
+@contextlib.contextmanager
+def stalled_stderr(member, *flags):
+    """Starts the member with a full pipe as its stdout and stderr."""
+    path = member.cluster.directory / "pipe"
+    os.mkfifo(path)
+    with open(os.open(path, os.O_RDWR | os.O_NONBLOCK), "wb", buffering=0) as pipe:
+        while pipe.write(b"x" * 4096):
+            pass
+        member.runner = ["sh", "-c", 'ulimit -c 0; exec "$@" >"$0" 2>&1', path]
+        member.start(*flags)
+        member.cluster.wait_healthy()
+        yield
+
+
+def make_protobuf_complain(member):
+    with grpc.insecure_channel(member.endpoint) as channel:
+        for _ in range(300):
+            reply = channel.unary_unary("/etcdserverpb.Auth/Authenticate").future(field(1, b"\xff"), PATIENCE_S)
+            equal(reply.code(), grpc.StatusCode.INTERNAL)
+
+
+@SUITE.case(nodes=1, starts=False, beside=True)
+def a_stalled_reader_of_the_log_blocks_neither_requests_nor_the_exit(cluster):
+    member = cluster.members[0]
+    with stalled_stderr(member):
+        make_protobuf_complain(member)
+        check(member.put("a", "b"), "a put succeeds")
+        equal(member.stop(), 0)
+
+
+@SUITE.case(nodes=1, extra=("--log-format=json",))
+def the_output_of_a_library_becomes_a_few_lines_of_the_log(cluster):
+    member = cluster.members[0]
+    make_protobuf_complain(member)
+    equal(member.stop(), 0)
+    check(has_event([member], "library_output") and has_event([member], "log_lines_dropped"), member.log())
 
 
 if __name__ == "__main__":

@@ -20,9 +20,10 @@ Failure::Failure(const char* file, int line, const char* condition) {
 
 Failure::~Failure() {
   const std::string message = stream_.str();
+  // The hook comes first, because a write to stderr may block.
+  if (CheckFailureHook hook = failure_hook.load()) hook(message.c_str());
   std::fprintf(stderr, "%s\n", message.c_str());
   std::fflush(stderr);
-  if (CheckFailureHook hook = failure_hook.load()) hook(message.c_str());
   std::abort();
 }
 

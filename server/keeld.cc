@@ -26,6 +26,7 @@
 #include "server/inbox.h"
 #include "server/member.h"
 #include "server/observe/async_log.h"
+#include "server/observe/crash_report.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
 
@@ -204,6 +205,7 @@ int Main(int count, char** arguments, const node::Release& release) {
                       .level = config->log_level,
                       .format = config->log_format,
                       .outputs = std::move(*outputs)});
+  const CrashReporter crash_reporter(&log);
   return Run(*config, file_limit, inbox);
 }
 

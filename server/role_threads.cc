@@ -7,6 +7,7 @@
 #include <string>
 
 #include "server/file_limit.h"
+#include "server/observe/crash_report.h"
 
 // jemalloc has this function. It is null with another allocator, such as that of a sanitizer.
 // NOLINTNEXTLINE(readability-identifier-naming)
@@ -32,6 +33,7 @@ void LowerThreadPriority(int niceness) {
 RoleThread::RoleThread(const char* name, const Clock* clock, int niceness)
     : executor_(clock), thread_([this, niceness] {
         if (niceness != 0) LowerThreadPriority(niceness);
+        const SignalStack stack;
         executor_.Run();
       }) {
   ::pthread_setname_np(thread_.native_handle(), name);

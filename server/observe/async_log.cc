@@ -8,7 +8,6 @@
 #include <cstring>
 #include <utility>
 
-#include "base/check.h"
 #include "server/observe/log.h"
 
 namespace keel::server {
@@ -27,12 +26,6 @@ int64_t ReadClockUs() {
 int LowestSeverityOf(const std::string& level) {
   if (level == "warn") return google::GLOG_WARNING;
   return level == "error" ? google::GLOG_ERROR : google::GLOG_INFO;
-}
-
-// A failed CHECK ends the process at once, so its message is written directly instead of through
-// the queue.
-void WriteFailureMessage(const char* message) {
-  WriteFully(STDERR_FILENO, std::string(message) + '\n');
 }
 
 Result<int> OpenLogOutput(const std::string& name) {
@@ -71,13 +64,11 @@ AsyncLog::AsyncLog(Options options)
     google::SetLogDestination(severity, "");
   }
   google::InitGoogleLogging(options_.program);
-  SetCheckFailureHook(WriteFailureMessage);
   google::AddLogSink(this);
 }
 
 AsyncLog::~AsyncLog() {
   google::RemoveLogSink(this);
-  SetCheckFailureHook(nullptr);
   google::ShutdownGoogleLogging();
 }
 

@@ -46,6 +46,10 @@ class AsyncLog final : public google::LogSink {
             int line, const google::LogMessageTime& time, const char* message,
             size_t message_bytes) override;
 
+  // A signal handler may call these two.
+  [[nodiscard]] const std::vector<int>& outputs() const { return options_.outputs; }
+  [[nodiscard]] bool is_written() const { return writer_.is_written(); }
+
  private:
   void AddLimited(const LogLine& line, net::TokenBucket::Options limit);
   void AddPrinted(std::string_view text);

@@ -38,6 +38,7 @@ bool LineWriter::Add(std::string_view line) {
       return false;
     }
     lines_ += line;
+    is_written_ = false;
   }
   wake_.NotifyOne();
   return true;
@@ -51,6 +52,7 @@ void LineWriter::CountDropped() {
 void LineWriter::Loop() {
   while (true) {
     MutexLock lock(&mutex_);
+    is_written_ = lines_.empty();
     while (!stopping_ && lines_.empty()) wake_.Wait(&mutex_);
     if (lines_.empty()) return;
     std::string lines = std::exchange(lines_, {});

@@ -5,6 +5,7 @@
 // lines. The destructor writes those that are queued.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -33,6 +34,8 @@ class LineWriter {
   bool Add(std::string_view line);
   // Counts a line that the caller has dropped.
   void CountDropped();
+  // Returns whether all lines have been written. It takes no lock.
+  [[nodiscard]] bool is_written() const { return is_written_; }
 
  private:
   void Loop();
@@ -43,6 +46,7 @@ class LineWriter {
   std::string lines_ KEEL_GUARDED_BY(mutex_);
   uint64_t dropped_ KEEL_GUARDED_BY(mutex_) = 0;
   bool stopping_ KEEL_GUARDED_BY(mutex_) = false;
+  std::atomic<bool> is_written_ = true;
   std::thread thread_;
 };
 

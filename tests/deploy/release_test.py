@@ -10,6 +10,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -98,6 +99,15 @@ def the_tarball_runs_a_cluster_in_a_root_that_has_only_glibc(folder):
     output = run("unshare", "--mount", "--net", "--pid", "--kill-child", "sh", "-ec", IN_EMPTY_ROOT, cwd=root)
     contains(output, VERSION)
     contains(output, "hello-from-the-tarball")
+
+
+@SUITE.case
+def a_crash_of_the_released_server_names_its_functions(folder):
+    with Cluster(unpack_tarball(folder) / "bin" / "keeld", nodes=1) as cluster:
+        member = cluster.members[0]
+        member.process.send_signal(signal.SIGSEGV)
+        member.process.wait()
+        contains(member.log(), "keel::server::Main()")
 
 
 @SUITE.case

@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import re
+import signal
 import socket
 import sys
 
@@ -16,7 +17,7 @@ sys.path.append(sys.path[0] + "/../support")
 
 from adaptive_timeout import wait_for
 from cluster import field
-from suite import Suite, check, equal
+from suite import Suite, check, contains, equal
 
 SUITE = Suite("log")
 PATIENCE_S = 30
@@ -178,6 +179,15 @@ def the_output_of_a_library_becomes_a_few_lines_of_the_log(cluster):
     make_protobuf_complain(member)
     equal(member.stop(), 0)
     check(has_event([member], "library_output") and has_event([member], "log_lines_dropped"), member.log())
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_crash_leaves_its_stack_even_if_one_output_is_stalled(cluster):
+    member = cluster.members[0]
+    with stalled_stderr(member, f"--log-outputs=stderr,{member.log_path}"):
+        member.process.send_signal(signal.SIGABRT)
+        equal(member.process.wait(PATIENCE_S), -signal.SIGABRT)
+    contains(member.log(), "keel::server::Main()")
 
 
 if __name__ == "__main__":

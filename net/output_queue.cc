@@ -12,6 +12,8 @@ namespace {
 // A block that follows a full one is twice as large, within these limits.
 constexpr size_t kFirstBlockBytes = 2 * 1024;
 constexpr size_t kBlockBytes = 28 * 1024;
+// A block is freed only when all of it is written, but its written part no longer counts.
+constexpr size_t kBlockBytesMax = 32 * 1024;
 
 }  // namespace
 
@@ -21,6 +23,9 @@ std::string_view OutputQueue::ViewOf(const Piece& piece) {
 }
 
 void OutputQueue::Append(std::string_view bytes) {
+  for (; bytes.size() > kBlockBytesMax; bytes.remove_prefix(kBlockBytesMax)) {
+    Append(bytes.substr(0, kBlockBytesMax));
+  }
   if (bytes.empty()) return;
   size_bytes_ += bytes.size();
   auto* block = pieces_.empty() ? nullptr : std::get_if<std::string>(&pieces_.back());

@@ -130,7 +130,7 @@ bool Http2Session::TakesRequests() const {
 
 size_t Http2Session::overhead_bytes() const {
   constexpr size_t kStreamBytes = 1024;
-  return streams_.size() * kStreamBytes + codec_.extra_memory_bytes();
+  return streams_.size() * kStreamBytes + codec_.extra_memory_bytes() + retained_bytes_;
 }
 
 bool Http2Session::HasQueued(StreamId stream) const {
@@ -414,7 +414,9 @@ Http2Codec::DataFrame Http2Session::PlanData(StreamId stream, size_t bytes_max) 
 
 void Http2Session::WriteData(StreamId stream, size_t bytes, OutputQueue* out) {
   Stream* const state = Find(stream);
+  retained_bytes_ -= state->queue.retained_bytes();
   state->queue.MoveTo(bytes, out);
+  retained_bytes_ += state->queue.retained_bytes();
   queued_bytes_ -= bytes;
   state->has_turn = false;
   EarnReset(state, /*has_got_data=*/bytes > 0);
@@ -462,6 +464,7 @@ bool Http2Session::NotifyWritable() {
 }
 
 void Http2Session::DropQueue(Stream* state) {
+  retained_bytes_ -= state->queue.retained_bytes();
   queued_bytes_ -= std::exchange(state->queue, {}).size_bytes();
 }
 

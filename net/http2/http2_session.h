@@ -217,6 +217,7 @@ class Http2Session final : private Http2Codec::Listener {
   // Streams that get OnWritable when the connection has room.
   Ring<StreamId> starved_;
   size_t queued_bytes_ = 0;
+  size_t retained_bytes_ = 0;  // of all send queues
 
   uint64_t now_us_;
   const uint64_t started_us_;

@@ -24,6 +24,8 @@ class SendQueue {
 
   [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
   [[nodiscard]] bool empty() const { return size_bytes_ == 0; }
+  // The moved part of the first message, whose memory is freed only with the rest.
+  [[nodiscard]] size_t retained_bytes() const { return front_moved_bytes_; }
 
  private:
   struct Message {

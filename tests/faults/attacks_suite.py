@@ -206,7 +206,7 @@ def large_json_ranges_of_many_connections_have_a_limit_together(cluster):
                 client.sock.recv(1)
 
 
-@SUITE.case(nodes=1, extra=("--max-buffered-bytes=50000000",))
+@SUITE.case(nodes=1, extra=("--max-buffered-bytes=20000000",))
 def unread_json_watches_count_towards_the_memory_limit(cluster):
     member, watch = cluster.members[0], b'{"create_request": {"key": "aw=="}}' * 10
     with costs_at_most(member, 30, 200 * MIB), contextlib.ExitStack() as stack:

@@ -156,6 +156,14 @@ TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
   EXPECT_TRUE(log_.waiting[0].IsOpen() && log_.waiting[1].IsOpen()) << "established calls stay";
 }
 
+TEST_F(ServerGroupTest, APartlySentReplyCountsWithAllItsMemory) {
+  StartServers();
+  AddCaller();
+  log_.waiting[0].Reply(Payload::Of(std::string(70'000, 'x')));
+  RunBothUntil([&] { return clients_[0]->received.size() > 65'535; });
+  EXPECT_GT(server_->counts().held.total(), 70'000u);
+}
+
 TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
   StartServers({.held_bytes_max = 8'000'000});
   for (int i = 0; i < 2; ++i) AddCaller();

@@ -9,7 +9,7 @@
 //   r  revisions: revision, sub                       -> kind, previous revision, key
 //   l  leases:    id                                  -> ttl, remainder
 //   a  attached:  lease id, key                       -> nothing
-//   n  sessions:  id                                  -> user, log time of the last use, ...
+//   n  sessions:  id                                  -> user, time of the last use, ...
 //   o  outcomes:  session id, sequence                -> nonce, an encoded Outcome
 //   u  auth:      a name                              -> users, roles, settings
 //   q  fence:     nothing                             -> nothing

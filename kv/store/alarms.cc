@@ -8,6 +8,11 @@
 
 namespace keel::kv {
 
+bool IsAllowedWhileCorrupt(const Operation& operation) {
+  if (const auto* auth = std::get_if<AuthOp>(&operation)) return auth->IsAboutTokens();
+  return std::holds_alternative<AlarmOp>(operation);
+}
+
 void Alarms::Apply(const AlarmOp& op, WriteBatch* batch) {
   if (op.raise) {
     raised_.insert({op.kind, op.member});

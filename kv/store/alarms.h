@@ -14,6 +14,8 @@
 
 namespace keel::kv {
 
+[[nodiscard]] bool IsAllowedWhileCorrupt(const Operation& operation);
+
 class Alarms {
  public:
   using Raised = std::set<std::pair<AlarmKind, NodeId>>;

@@ -48,11 +48,6 @@ bool IsOfLeases(const Operation& operation) {
          std::holds_alternative<LeaseCheckpointOp>(operation);
 }
 
-bool IsAllowedWhileCorrupt(const Operation& operation) {
-  if (const auto* auth = std::get_if<AuthOp>(&operation)) return auth->IsAboutTokens();
-  return std::holds_alternative<AlarmOp>(operation);
-}
-
 }  // namespace
 
 Status UnknownCommand(const LogEntry& entry) {

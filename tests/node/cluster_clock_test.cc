@@ -38,14 +38,14 @@ class ClusterClockTest : public testing::Test {
   // their replies were under way for `delay_ms`.
   int64_t TimeOf(const Clocks& clocks, uint64_t delay_ms = 0) {
     own_.SetWallAheadUs(clocks.front().value_or(0) * 1'000);
-    const uint64_t asked_ms = own_.MonotonicMs();
+    const uint64_t request_ms = own_.MonotonicMs();
     const uint64_t sent_ms = true_.WallMs();
     Wait(delay_ms);
     std::vector<NodeId> voters;
     for (const std::optional<int64_t>& ahead_ms : clocks) {
       voters.emplace_back(voters.size() + 1);
       if (voters.size() == 1 || !ahead_ms.has_value()) continue;
-      clock_->OnReport(voters.back(), {.wall_ms = sent_ms + *ahead_ms, .echo_ms = asked_ms});
+      clock_->OnReport(voters.back(), {.wall_ms = sent_ms + *ahead_ms, .echo_ms = request_ms});
     }
     return Read(raft::Config::OfVoters(voters));
   }

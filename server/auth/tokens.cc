@@ -113,7 +113,7 @@ Result<std::string> Tokens::Make(const Login& login) const {
   MutexLock lock(&mutex_);
   const KeyPair key = key_;
   lock.Unlock();
-  const uint64_t now_ms = options_.clock->WallMs();
+  const uint64_t now_ms = options_.cluster_time_ms();
   const std::string source = std::to_string(login.applied.value()) + "." +
                              std::to_string(options_.cluster_id) + "." +
                              std::to_string(DecodeFixed64(key.published.data()));
@@ -217,7 +217,7 @@ void Tokens::VisitGenuine(const Request& request, const kv::AuthState& auth, con
 }
 
 bool Tokens::MayBegin(const Claims& claims) const {
-  const uint64_t now_ms = options_.clock->WallMs();
+  const uint64_t now_ms = options_.cluster_time_ms();
   return claims.cluster_id == options_.cluster_id && claims.not_before_ms <= now_ms &&
          now_ms < claims.expires_ms &&
          claims.expires_ms - now_ms <= options_.ttl_ms + kClockSkewMsMax;
@@ -240,7 +240,7 @@ bool Tokens::Use(Claims* claims, const kv::AuthState& auth) const {
   if (claims->life_end_ms == 0) {
     if (!MayBegin(*claims)) return false;
     const uint64_t left_ms =
-        claims->expires_ms - std::min(claims->expires_ms, options_.clock->WallMs());
+        claims->expires_ms - std::min(claims->expires_ms, options_.cluster_time_ms());
     const uint64_t extension_ms = options_.jwt == nullptr ? (kLifeInTtls - 1) * options_.ttl_ms : 0;
     claims->idle_end_ms = now_ms + left_ms;
     claims->life_end_ms = claims->idle_end_ms + extension_ms;

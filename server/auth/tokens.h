@@ -14,6 +14,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -43,6 +44,8 @@ class Tokens {
     uint64_t ttl_ms = 300'000;
     uint64_t cluster_id = 0;
     NodeId member = {};
+    // With its own wall clock, a member whose clock is wrong would refuse the others' tokens.
+    std::function<uint64_t()> cluster_time_ms = [own = clock] { return own->WallMs(); };
   };
   // Reads the value of --auth-token and the files that it names. `options->ttl_ms` is the default.
   [[nodiscard]] static Status ReadFlag(const std::string& value, Options* options);
@@ -88,7 +91,7 @@ class Tokens {
     Index applied = {};
     uint64_t cluster_id = 0;
     std::optional<uint64_t> key_id = {};  // none: an outside issuer
-    // The first use must be between these times of the wall clock.
+    // The first use must be between these values of the cluster's time.
     uint64_t not_before_ms = 0;
     uint64_t expires_ms = 0;
     // The first use sets these monotonic times.

@@ -36,6 +36,8 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
   node->members_.Update(node->apply_.machine().membership(), node->core_.applied());
   for (const auto& [index, entry] : configs) node->members_.OnAppended({&entry, 1});
   node->PublishStatus();
+  const Clock& clock = *node->environment_.clock;
+  node->status_.SetTimeOffset(clock.WallMs() - clock.MonotonicMs());
   return node;
 }
 

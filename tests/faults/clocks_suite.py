@@ -8,11 +8,12 @@ import pathlib
 import struct
 import sys
 import time
+import urllib.request
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 
 from adaptive_timeout import wait_for
-from cluster import PATIENT_CLIENT
+from cluster import CALL_TIMEOUT_S, CHEAP_PASSWORDS, PATIENT_CLIENT, STEADY_LEADER
 from suite import Suite, check, contains, equal
 
 SUITE = Suite("clocks", parallel=2)
@@ -62,6 +63,24 @@ def a_leader_with_a_wrong_clock_deletes_no_key_after_a_pause_of_all_members(clus
     contains(keelctl(cluster, "doctor"), f"the clock of member {leader.name}")
 
 
+@SUITE.case(nodes=3, starts=False)
+def a_member_with_a_wrong_clock_shares_tokens_with_the_others(cluster):
+    start(cluster, STEADY_LEADER, CHEAP_PASSWORDS)
+    for line in ("user add root:secret", "user grant-role root root", "auth enable"):
+        keelctl(cluster, line)
+    set_clock(cluster.follower(), 8 * HOUR_S)
+
+    def post(member, path, body, **headers):
+        request = urllib.request.Request(f"{member.client_url}/v3/{path}", json.dumps(body).encode(), headers)
+        with urllib.request.urlopen(request, timeout=CALL_TIMEOUT_S) as reply:
+            return json.load(reply)
+
+    for issuer in cluster.members:
+        token = post(issuer, "auth/authenticate", {"name": "root", "password": "secret"})["token"]
+        for member in cluster.members:
+            equal(post(member, "auth/user/list", {}, Authorization=token)["users"], ["root"])
+
+
 def write_orders(member, name):
     """Writes four orders, and returns a true time between the second and the third."""
     moments_ms = []
@@ -75,7 +94,7 @@ def write_orders(member, name):
 def check_a_jump_and_its_correction(cluster, change_clock):
     archive = cluster.directory / "archive"
     archive.mkdir()
-    start(cluster, f"--archive={archive}", "--election-timeout=5000")
+    start(cluster, f"--archive={archive}", STEADY_LEADER)
     member = cluster.members[0]
     wait_for("the archive has a base", lambda: list(archive.glob("*/base*")))
 

@@ -31,7 +31,8 @@ SharedState::SharedState(const ServiceOptions& options, const Services::Environm
               .jwt = options.jwt,
               .ttl_ms = options.token_ttl_ms,
               .cluster_id = environment.node->cluster_id(),
-              .member = environment.node->id()}),
+              .member = environment.node->id(),
+              .cluster_time_ms = [node = environment.node] { return node->TimeMs(); }}),
       hasher({.executor = OrPool(environment.logins, environment),
               .method = options.bcrypt_cost == 0 ? "$y$" : "$2b$",
               .cost = options.bcrypt_cost}) {}

@@ -37,7 +37,7 @@ void CompareMemberClocks(const Survey& survey, const Thresholds& thresholds,
          .what = "the clock of member " + each->name() + " is at least " + Fixed(apart, 1) + " s " +
                  (ahead > 0 ? "ahead of " : "behind ") +
                  (with_clock.size() > 2 ? "most members' clocks" : "that of " + median.name()),
-         .meaning = "certificates and tokens depend on it, and if half of the clocks are wrong, "
+         .meaning = "certificates depend on it, and if half of the clocks are wrong, "
                     "the timestamps of writes do too; leases do not",
          .advice = "run a time service such as chrony or systemd-timesyncd on every member"});
   }

@@ -64,9 +64,10 @@ class ArchiveHistory final : public Archive {
     return !options_.on_progress || options_.on_progress() ? Status() : Cancelled("interrupted");
   }
   // Makes the store contain every version from `oldest` on, and applies commands until `is_reached`
-  // returns true.
-  [[nodiscard]] Status Replay(Revision oldest, const std::function<bool()>& is_reached);
-  [[nodiscard]] Status ReplayTo(Revision oldest, Revision newest);
+  // returns true. Meanwhile it frees compacted versions before `needed`.
+  [[nodiscard]] Status Replay(Revision oldest, const std::function<bool()>& is_reached,
+                              Revision needed);
+  [[nodiscard]] Status ReplayTo(Revision oldest, Revision newest, Revision needed);
   // Returns false if `visit` has ended the list.
   [[nodiscard]] Result<bool> VisitStore(const HistoryRequest& request, const Visitor& visit);
 
@@ -104,11 +105,13 @@ Status ArchiveHistory::Open() {
                          ", not of " + HexNumber(cluster_id));
 }
 
-Status ArchiveHistory::Replay(Revision oldest, const std::function<bool()>& is_reached) {
+Status ArchiveHistory::Replay(Revision oldest, const std::function<bool()>& is_reached,
+                              Revision needed) {
   if (follower_->is_open() && follower_->oldest() <= oldest && is_reached()) return {};
   follower_->Close();
   for (int waits = 0; !follower_->is_open() || !is_reached();) {
     KEEL_RETURN_IF_ERROR(ReportProgress());
+    if (follower_->is_open()) KEEL_RETURN_IF_ERROR(follower_->Reclaim(needed));
     const Result<bool> has_advanced = follower_->Advance(oldest);
     if (has_advanced.ok() && *has_advanced) continue;
     if (has_advanced.status().code() != Code::kUnavailable) {
@@ -125,9 +128,10 @@ Status ArchiveHistory::Replay(Revision oldest, const std::function<bool()>& is_r
   return {};
 }
 
-Status ArchiveHistory::ReplayTo(Revision oldest, Revision newest) {
+Status ArchiveHistory::ReplayTo(Revision oldest, Revision newest, Revision needed) {
   KEEL_RETURN_IF_ERROR(Open());
-  return Replay(oldest, [&] { return follower_->view()->revision() >= newest; });
+  return Replay(
+      oldest, [&] { return follower_->view()->revision() >= newest; }, needed);
 }
 
 Result<Revision> ArchiveHistory::FindRevision(uint64_t time_ms) {
@@ -143,9 +147,12 @@ Result<Revision> ArchiveHistory::FindRevision(uint64_t time_ms) {
       oldest = base.revision;
     }
   }
-  KEEL_RETURN_IF_ERROR(Replay(oldest, [&] {
-    return !target.IncludesByTime(follower_->view()->applied(), follower_->complete_at_ms());
-  }));
+  KEEL_RETURN_IF_ERROR(Replay(
+      oldest,
+      [&] {
+        return !target.IncludesByTime(follower_->view()->applied(), follower_->complete_at_ms());
+      },
+      /*needed=*/Revision(UINT64_MAX)));
   const auto view = follower_->view();
   const auto span = view->time_jumps().SpanOf(std::min(target.span.through, view->applied()));
   KEEL_ASSIGN_OR_RETURN(const Revision found,
@@ -155,7 +162,7 @@ Result<Revision> ArchiveHistory::FindRevision(uint64_t time_ms) {
 }
 
 Result<std::vector<KeyValue>> ArchiveHistory::Read(const KeyRange& range, Revision at) {
-  KEEL_RETURN_IF_ERROR(ReplayTo(at, at));
+  KEEL_RETURN_IF_ERROR(ReplayTo(at, at, at));
   const auto view = follower_->view();
   kv::VersionIterator versions(*view, {range.begin, range.end}, at);
   std::vector<KeyValue> keys;
@@ -193,7 +200,8 @@ Result<Origin> ArchiveHistory::VisitChanges(const HistoryRequest& request, const
   HistoryRequest rest = request;
   Origin start{.revision = request.revision_max};
   while (start.revision > std::max(request.revision_min.Prev(), Revision(1))) {
-    const Status replayed = ReplayTo(start.revision.Prev(), start.revision);
+    const Status replayed =
+        ReplayTo(start.revision.Prev(), start.revision, request.revision_min.Prev());
     if (replayed.code() == Code::kOutOfRange) break;  // the archive begins here, or has a gap
     KEEL_RETURN_IF_ERROR(replayed);
     rest.revision_max = start.revision;

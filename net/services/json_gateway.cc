@@ -87,6 +87,7 @@ struct JsonCall {
   size_t request_bytes = 0;
   size_t handler_bytes = 0;
   bool is_open = true;
+  bool is_cancelled = false;
   bool is_paused = false;
   bool is_half_closed = false;
   bool has_head = false;
@@ -110,7 +111,7 @@ class JsonGateway::Core final : private CallSink {
   explicit Core(Options options) : options_(std::move(options)) {}
   ~Core() override {
     while (!calls_.empty()) Cancel(calls_.begin()->first);
-    ended_.clear();
+    DestroyEnded();
   }
 
   [[nodiscard]] const MethodTable& methods() const { return *options_.methods; }
@@ -287,8 +288,7 @@ class JsonGateway::Core final : private CallSink {
   void TakeTurn() {
     is_turn_posted_ = false;
     turn_bytes_ = 0;
-    // A handler's destructor may end other calls, which adds to the list.
-    std::exchange(ended_, {}).clear();
+    DestroyEnded();
     while (!waiting_.empty() && turn_bytes_ < kStreamsTurnBytes) {
       JsonCall& call = calls_.at(waiting_.front());
       waiting_.pop_front();
@@ -379,7 +379,7 @@ class JsonGateway::Core final : private CallSink {
   void Cancel(CallId id) {
     if (JsonCall* const call = Find(id)) {
       Close(id, call, Code::kCancelled);
-      if (call->handler != nullptr) call->handler->OnCancelled(Cancelled("the call was cancelled"));
+      call->is_cancelled = true;
     }
     ended_.push_back(calls_.extract(id));
     PostTurn();
@@ -393,6 +393,14 @@ class JsonGateway::Core final : private CallSink {
     }
     ended_.push_back(calls_.extract(id));
     PostTurn();
+  }
+
+  // A handler may end other calls meanwhile, which adds to the list.
+  void DestroyEnded() {
+    for (const Calls::node_type& node : std::exchange(ended_, {})) {
+      if (!node || !node.mapped().is_cancelled || node.mapped().handler == nullptr) continue;
+      node.mapped().handler->OnCancelled(Cancelled("the call was cancelled"));
+    }
   }
 
   const Options options_;

@@ -206,17 +206,20 @@ def large_json_ranges_of_many_connections_have_a_limit_together(cluster):
                 client.sock.recv(1)
 
 
-@SUITE.case(nodes=1, extra=("--max-buffered-bytes=20000000",))
+@SUITE.case(nodes=1, extra=("--max-buffered-bytes=50000000",))
 def unread_json_watches_count_towards_the_memory_limit(cluster):
-    member, watch = cluster.members[0], b'{"create_request": {"key": "aw=="}}' * 10
+    """The first connection fits into the limit, and the second does not."""
+    member, watch = cluster.members[0], b'{"create_request": {"key": "aw=="}}' * 5
     with costs_at_most(member, 30, 200 * MIB), contextlib.ExitStack() as stack:
-        client = stack.enter_context(contextlib.closing(http2.Connection(member)))
-        client.begin()
-        client.socket.sendall(http2.json_calls("/v3/watch", watch, 150))
-        for _ in range(50):
-            stack.enter_context(contextlib.closing(http.client.HTTPConnection(member.endpoint))).request("POST", "/v3/watch", watch)
-        wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 2_000, TIMEOUT_S)
-        call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
+        for watchers in (1_000, 2_000):
+            client = stack.enter_context(contextlib.closing(http2.Connection(member)))
+            client.begin()
+            client.socket.sendall(http2.json_calls("/v3/watch", watch, 200))
+            wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == watchers, TIMEOUT_S)
+            call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
+            events = None
+            while events != (events := member.metric("etcd_debugging_mvcc_events_total")):
+                pass
         wait_for("the member closes a connection", lambda: "reason=memory_limit" in member.log(), TIMEOUT_S)
 
 

@@ -128,6 +128,17 @@ def the_debug_log_shows_why_a_member_gets_a_snapshot(cluster):
     wait_for("the leader logs that a snapshot is needed", lambda: has_event(rest, "snapshot_needed"))
 
 
+@SUITE.case(nodes=2)
+def no_probe_passes_before_the_member_is_ready(cluster):
+    member = cluster.follower()
+    equal(member.stop(), 0)
+    cluster.others(member)[0].kill()
+    member.start()
+    wait_for("the member is alive", lambda: member.fetch("/livez")[0] == 200)
+    equal(member.call("/grpc.health.v1.Health/Check", b""), b"\x08\x02", "gRPC's health is NOT_SERVING")
+    equal(member.fetch("/readyz/serving")[0], 503)
+
+
 @SUITE.case(nodes=1, starts=False, extra=("--client-threads=2",))
 def all_probes_agree_as_soon_as_the_member_is_ready(cluster):
     member = cluster.members[0]

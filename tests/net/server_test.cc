@@ -263,7 +263,7 @@ TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
   const auto channel = Dial();
   EXPECT_EQ(SendRequest(channel.get(), Unary(), "beside").response, "beside");
   EXPECT_LE(server_->counts().held.total(), kHeldBytesMax);
-  EXPECT_EQ(cuts, std::vector<std::string>(7, "memory_limit"))
+  EXPECT_EQ(cuts, std::vector<std::string>(8, "memory_limit"))
       << "only as many connections are closed as necessary, and only large ones";
 }
 

@@ -1,6 +1,7 @@
 #include "kv/index/log_time.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "base/timestamp.h"
@@ -12,6 +13,11 @@ namespace {
 
 // The leader's monotonic clock may differ from the cluster's time by one part in so many.
 constexpr uint64_t kDriftOneIn = 1'000;
+constexpr auto kSmallJumpMs = static_cast<int64_t>(kTimeJumpMsMin);
+// A smaller step back is how a time service corrects an ordinary drift.
+constexpr auto kLargeJumpMs = static_cast<int64_t>(kCallerSkewMsMax);
+// The end of a live archive is at most this far behind its cluster.
+constexpr int64_t kArchiveLagMsMax = 60'000;
 
 std::string TimeJumpsKey() { return layout::NameKey(Family::kState, "time-jumps"); }
 
@@ -44,12 +50,41 @@ std::vector<TimeBreak> WithoutPauses(std::vector<TimeBreak> breaks) {
   return breaks;
 }
 
+// Returns for each span whether its clock has turned out to be wrong: a later jump has reversed the
+// one that began it, or the step from the cluster's time to the caller's clock would.
+std::vector<bool> FindWrongSpans(const std::vector<TimeBreak>& jumps, int64_t to_caller_ms) {
+  std::vector<bool> is_wrong(jumps.size() + 1);
+  std::vector<size_t> open;  // the jumps that are not reversed
+  const auto reverse = [&](size_t last_span, int64_t sum_ms, int64_t rest_ms_max) {
+    for (size_t i = open.size(); i-- > 0;) {
+      sum_ms += jumps[open[i]].SizeMs();
+      if (std::abs(sum_ms) > rest_ms_max) continue;
+      for (size_t span = open[i] + 1; span <= last_span; ++span) is_wrong[span] = true;
+      open.resize(i);
+      return true;
+    }
+    return false;
+  };
+  for (size_t i = 0; i < jumps.size(); ++i) {
+    // The size of a jump may include a downtime.
+    if (!reverse(i, jumps[i].SizeMs(), std::abs(jumps[i].SizeMs()) / 2)) open.push_back(i);
+  }
+  if (std::abs(to_caller_ms) > kSmallJumpMs) {
+    reverse(jumps.size(), to_caller_ms, std::min(std::abs(to_caller_ms) / 2, kArchiveLagMsMax));
+  }
+  // A large jump back that stays has corrected a clock that was ahead.
+  for (const size_t i : open) {
+    if (jumps[i].SizeMs() < -kLargeJumpMs) is_wrong[i] = true;
+  }
+  return is_wrong;
+}
+
 Status RefuseTime(uint64_t time_ms, const std::vector<TimeBreak>& jumps) {
   const auto crossing = std::find_if(jumps.rbegin(), jumps.rend(), [&](const TimeBreak& jump) {
     return std::min(jump.before_ms, BeginAfter(jump)) <= time_ms &&
            time_ms <= std::max(jump.before_ms, jump.after_ms);
   });
-  const TimeBreak& jump = crossing == jumps.rend() ? jumps.front() : *crossing;
+  const TimeBreak& jump = crossing == jumps.rend() ? jumps.back() : *crossing;
   const std::string cause =
       jump.before_ms == 0
           ? "the cluster's clock was ahead from its first write on, when it showed "
@@ -135,21 +170,33 @@ void TimeJumps::Add(TimeBreak added) {
   if (added.SizeMs() < 0) BlameBreak(added.before_ms + added.measured_ms - added.after_ms);
   // A pause that makes up for a jump back is probably its correction.
   if (const TimeBreak* const jump = NewestJump(); jump != nullptr && jump->SizeMs() < 0) {
-    added.is_jump |= added.before_ms < jump->before_ms && jump->before_ms <= added.after_ms;
+    const bool returns = added.before_ms < jump->before_ms && jump->before_ms <= added.after_ms;
+    const int64_t rest_ms = std::abs(added.SizeMs() + jump->SizeMs());
+    added.is_jump |= returns || (added.SizeMs() > kLargeJumpMs && rest_ms < added.SizeMs() / 4);
   }
   breaks_.push_back(added);
-  for (const auto& [is_jump, count_max] : {std::pair(true, kJumpsMax), {false, kPausesMax}}) {
-    while (std::cmp_greater(std::ranges::count(breaks_, is_jump, &TimeBreak::is_jump), count_max)) {
-      breaks_.erase(std::ranges::find(breaks_, is_jump, &TimeBreak::is_jump));
-    }
+  while (std::cmp_greater(std::ranges::count(breaks_, true, &TimeBreak::is_jump), kJumpsMax)) {
+    breaks_.erase(std::ranges::find(breaks_, true, &TimeBreak::is_jump));
+  }
+  if (std::cmp_greater(std::ranges::count(breaks_, false, &TimeBreak::is_jump), kPausesMax)) {
+    // The newest pauses stay, and the longest of the others.
+    breaks_.erase(std::ranges::min_element(
+        breaks_.begin(), breaks_.end() - kPausesMax / 2, {},
+        [](const TimeBreak& each) { return std::pair(each.is_jump, each.SizeMs()); }));
   }
 }
 
 void TimeJumps::BlameBreak(uint64_t ahead_ms) {
-  const auto found = std::find_if(breaks_.rbegin(), breaks_.rend(), [&](const TimeBreak& each) {
-    return each.SizeMs() > 0 && static_cast<uint64_t>(each.SizeMs()) + kTimeJumpMsMin >= ahead_ms;
-  });
-  if (found != breaks_.rend()) found->is_jump = true;
+  auto rest_ms = static_cast<int64_t>(ahead_ms);
+  for (auto each = breaks_.rbegin(); each != breaks_.rend() && rest_ms > kSmallJumpMs; ++each) {
+    if (each->is_jump) {
+      rest_ms -= each->SizeMs();
+    } else if (each->SizeMs() >= rest_ms / 2) {
+      each->is_jump = true;
+      // A large error may also come from an earlier pause.
+      if (rest_ms <= kLargeJumpMs) return;
+    }
+  }
 }
 
 void TimeJumps::ClearIndexes() {
@@ -163,18 +210,29 @@ const TimeBreak* TimeJumps::NewestJump() const {
 
 Result<TimeJumps::Span> TimeJumps::Find(const Search& search) const {
   TimeJumps known = *this;
-  if (search.caller_ms != 0 && search.end_ms > search.caller_ms + kCallerSkewMsMax) {
+  if (search.caller_ms != 0 &&
+      search.end_ms - std::min(search.end_ms, search.caller_ms) > kCallerSkewMsMax) {
     known.BlameBreak(search.end_ms - search.caller_ms);
   }
   const std::vector<TimeBreak> jumps = WithoutPauses(std::move(known.breaks_));
+  const uint64_t caller_ms =
+      search.caller_ms == 0 ? search.end_ms : std::min<uint64_t>(search.caller_ms, INT64_MAX / 2);
+  // Callers ask for the newest state with the largest time.
+  if (search.time_ms >= INT64_MAX) {
+    return SpanBetween(jumps, jumps.size());
+  }
+  const std::vector<bool> is_wrong =
+      FindWrongSpans(jumps, static_cast<int64_t>(caller_ms - search.end_ms));
   std::vector<size_t> spans;
   for (size_t i = jumps.size() >= kJumpsMax ? 1 : 0; i <= jumps.size(); ++i) {
-    const uint64_t begin_ms = i == 0 ? 0 : BeginAfter(jumps[i - 1]);
-    const uint64_t end_ms = i == jumps.size() ? search.end_ms : EndBefore(jumps[i]);
+    uint64_t begin_ms = 0;
+    uint64_t end_ms = search.end_ms;
+    if (i > 0) begin_ms = is_wrong[i] ? jumps[i - 1].after_ms : BeginAfter(jumps[i - 1]);
+    if (i < jumps.size()) end_ms = is_wrong[i] ? jumps[i].before_ms : EndBefore(jumps[i]);
     if (begin_ms <= search.time_ms && search.time_ms <= end_ms) spans.push_back(i);
   }
   if (spans.empty() && search.time_ms > search.end_ms) spans.push_back(jumps.size());
-  if (spans.size() != 1) return RefuseTime(search.time_ms, jumps);
+  if (spans.size() != 1 || is_wrong[spans.front()]) return RefuseTime(search.time_ms, jumps);
   return SpanBetween(jumps, spans.front());
 }
 

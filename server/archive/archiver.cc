@@ -282,7 +282,8 @@ void Archiver::PutTip(const ArchiveSource::SourceStatus& source_status) {
                         .at = *at_,
                         .whole_until_ms = time_ms - std::min(time_ms, options_.tip_margin_ms),
                         .times = source_status.times};
-  const std::string name = backup::TipName(at_->index, NewStamp());
+  // Readers take the tip with the newest stamp, so this member's clock must not decide it.
+  const std::string name = backup::TipName(at_->index, {term_, source_status.time_ms});
   if (!CheckStep(environment_.store->Put(name, backup::EncodeTip(tip)), "tip")) return;
   CountObject();
   const MutexLock lock(&counts_mutex_);

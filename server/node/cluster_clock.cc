@@ -11,6 +11,7 @@ namespace keel::node {
 namespace {
 
 constexpr uint64_t kClocksCloseMs = 500;
+constexpr uint64_t kBehindLogMsMax = 300'000;
 
 }  // namespace
 
@@ -70,9 +71,16 @@ std::optional<ClusterClock::Bounds> ClusterClock::MajorityBounds(const raft::Con
   }
   const size_t majority = voters / 2 + 1;
   if (clocks.size() < majority) return std::nullopt;
-  // Any two majorities share a clock, so the bounds cannot cross.
   std::ranges::sort(clocks, std::greater(), &Bounds::earliest_ms);
-  const uint64_t earliest_ms = clocks[majority - 1].earliest_ms;
+  size_t proving = majority;
+  if (!agreed_offset_ms_.has_value()) {
+    // A clock far behind the log belongs to the wrong minority, so fewer others can be wrong.
+    const size_t slow = std::ranges::count_if(clocks, [this](const Bounds& clock) {
+      return clock.earliest_ms + kBehindLogMsMax < options_.log_time_ms;
+    });
+    if (slow <= voters - majority) proving -= slow;
+  }
+  const uint64_t earliest_ms = clocks[proving - 1].earliest_ms;
   std::ranges::sort(clocks, std::less(), &Bounds::latest_ms);
   return Bounds{earliest_ms, clocks[majority - 1].latest_ms};
 }

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/numbers.h"
+#include "base/timestamp.h"
 #include "server/observe/log.h"
 #include "server/telemetry/recovery_log.h"
 
@@ -50,6 +51,7 @@ void NodeLog::OnStep(const raft::Raft& core, const raft::Output& out) {
   counts_.OnStep(leader, core.term());
   NoteHeartbeats(core, out);
   LogHandover(core, out);
+  if (node_ != nullptr && core.applied() > time_checked_) LogTimeJump();
   if (!out.persist.snapshot.has_value()) return;
   ++counts_.snapshots;
   KEEL_LOG(kInfo, "snapshot_received")
@@ -105,6 +107,19 @@ void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
         .Id("to", message.to)
         .Text("reason", "that member has a higher --leader-priority");
   }
+}
+
+void NodeLog::LogTimeJump() {
+  const auto view = node_->view();
+  const Index checked = time_checked_;
+  time_checked_ = view->applied();
+  const kv::TimeBreak* const jump = view->time_jumps().NewestJump();
+  if (jump == nullptr || jump->index < checked) return;
+  KEEL_LOG(kWarning, "clock_jumped")
+      .Text("msg", "the cluster's time has jumped: see docs/reference/recovery.md")
+      .Word("from", FormatTimestamp(jump->before_ms + jump->measured_ms))
+      .Word("to", FormatTimestamp(jump->after_ms))
+      .Number("revision", jump->revision);
 }
 
 void NodeLog::LogSlowApply(const node::AppliedBatch& batch) {

@@ -27,8 +27,11 @@ class NodeLog {
 
   // Sets those callbacks of `environment` that only observe.
   void Observe(node::Node::Environment* environment);
-  // The lines of the debug level about steps begin with this call.
-  void SetNode(const node::Node* node) { node_ = node; }
+  // The lines of the debug level about steps, and those about the time, begin with this call.
+  void SetNode(const node::Node* node) {
+    node_ = node;
+    time_checked_ = node->view()->applied();
+  }
 
   [[nodiscard]] const admin::CoreCounts& counts() const { return counts_; }
 
@@ -37,6 +40,7 @@ class NodeLog {
   void NoteHeartbeats(const raft::Raft& core, const raft::Output& out);
   void LogLeader(const raft::Raft& core, NodeId leader) const;
   void LogHandover(const raft::Raft& core, const raft::Output& out);
+  void LogTimeJump();
   void LogSlowApply(const node::AppliedBatch& batch);
   void LogDamagedValues(const std::vector<node::ValueName>& names);
   void LogRepairedValue(const node::ValueName& name);
@@ -44,6 +48,7 @@ class NodeLog {
   const Config& config_;
   const Clock* const clock_;
   const node::Node* node_ = nullptr;
+  Index time_checked_;  // the jumps of the time up to this entry are in the log
   StepLog steps_;
   admin::CoreCounts counts_;
   bool is_transfer_requested_ = false;

@@ -112,6 +112,7 @@ def check_a_jump_and_its_correction(cluster, change_clock):
     contains(keelctl(cluster, "doctor"), "ahead of this machine's clock")
     change_clock(member, 0)
     wait_for("the idle cluster corrects its time", lambda: member.metric("keel_clock_jump_seconds") < -HOUR_S)
+    wait_for("the jump is logged", lambda: "event=clock_jumped" in member.log())
     after_ms = write_orders(member, "c")
     contains(keelctl(cluster, "doctor"), "the cluster's time jumped back")
     contains(undo(during_ms), "is ambiguous")

@@ -83,6 +83,41 @@ TEST_F(JumpingTime, NoTrueTimeFindsAWrongRevision) {
   }
 }
 
+TEST_F(JumpingTime, AClockThatIsWrongForLongerThanItsErrorFindsNoWrongRevision) {
+  for (const int64_t wrong_ms : {15'000, -15'000, -240'000}) {
+    world_.now_ms += kHourMs;
+    const Writes before = WriteWithClock(0);
+    world_.now_ms += 500'000;
+    WriteWithClock(0);
+    const Writes during = WriteWithClock(wrong_ms);
+    ExpectRightOrRefused(during);
+    WriteWithClock(0);
+    ExpectRightOrRefused(during);
+    ExpectFound(before);
+    ExpectFound(WriteWithClock(0));
+  }
+}
+
+TEST_F(JumpingTime, AJumpInAPauseIsFoundAfterOtherJumpsAndManyLeaders) {
+  const Writes before = WriteWithClock(0);
+  Writes during;
+  for (size_t i = 0; i < 2 * TimeJumps::kPausesMax; ++i) {
+    during.merge(WriteWithClock(8 * kHourMs, /*has_new_leader=*/true));
+  }
+  during.merge(WriteWithClock(8 * kHourMs + 60'000));
+  ExpectRightOrRefused(during);
+  ExpectFound(WriteWithClock(0));
+  ExpectRightOrRefused(during);
+  ExpectFound({*before.begin()});
+}
+
+TEST_F(JumpingTime, AJumpAfterAnIdleNightDoesNotSpoilLaterTimes) {
+  WriteWithClock(0);
+  world_.now_ms += 10 * kHourMs;
+  WriteWithClock(8 * kHourMs);
+  ExpectFound(WriteWithClock(0));
+}
+
 TEST_F(JumpingTime, ADowntimeIsNoJump) {
   const Revision last = WriteWithClock(0).rbegin()->second;
   world_.now_ms += 8 * kHourMs;

@@ -110,7 +110,9 @@ TEST_F(ClusterClockTest, AfterAStartOfAllMembersTheTimeIsNeitherAheadNorBeforeTh
   EXPECT_EQ(TimeAfterStart({kAhead, 0}), 0);
   EXPECT_EQ(TimeAfterStart({0, kAhead, kSilent}), 0);
   EXPECT_EQ(TimeAfterStart({kAhead, kAhead, 0, kSilent, kSilent}), 0);
-  EXPECT_EQ(TimeAfterStart({0, kBehind, kSilent}), -kDowntimeMs);
+  EXPECT_EQ(TimeAfterStart({0, kBehind, kSilent}), 0);
+  EXPECT_EQ(TimeAfterStart({kAhead, kBehind, 0, kSilent, kSilent}), 0);
+  EXPECT_EQ(TimeAfterStart({0, -2 * kDowntimeMs, kSilent}), -kDowntimeMs);
 }
 
 TEST_F(ClusterClockTest, AMemberThatHasRestartedTakesTheAgreedTimeFromAnother) {

@@ -70,8 +70,8 @@ void CheckClusterTime(const SurveyedMember& leader, std::vector<Finding>* findin
        .meaning = std::string("keys that had a TTL then expire that much ") +
                   (jump > 0 ? "earlier" : "later") +
                   ", and restore and undo refuse the times that the jump has made ambiguous",
-       .advice =
-           "check the time service of the members; this warning ends an hour after the jump"});
+       .advice = "the members log every jump as event=clock_jumped; see \"A wrong clock\" in "
+                 "docs/reference/recovery.md. This warning ends an hour after the last jump"});
 }
 
 }  // namespace

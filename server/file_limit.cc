@@ -70,7 +70,8 @@ Result<FileLimit> RaiseFileLimit() {
 
 size_t ConnectionsMax(uint64_t files_max, size_t wanted) {
   const uint64_t left = files_max > kFilesReserved ? files_max - kFilesReserved : 0;
-  return std::min<uint64_t>(wanted, std::max(left, files_max / 4));
+  // Each port has an overflow area of an eighth (net/transport/connection_limit.h).
+  return std::min<uint64_t>(wanted, std::max(left - left / 9, files_max / 4));
 }
 
 uint64_t MemoryLimitBytes(const MemorySources& sources) {

@@ -6,6 +6,7 @@ namespace keel::net {
 
 namespace {
 
+constexpr size_t kNewestConnectionsMin = 32;  // but at most half of a small limit
 constexpr size_t kNewestConnectionsMax = 512;
 // Bounds the work for one new connection. The next search continues where this one has ended.
 constexpr size_t kExaminedConnectionsMax = 128;
@@ -13,8 +14,10 @@ constexpr size_t kExaminedConnectionsMax = 128;
 }  // namespace
 
 ConnectionLimit::ConnectionLimit(size_t connections_max)
-    : newest_max_(std::clamp<size_t>(connections_max / 2, 1, kNewestConnectionsMax)),
-      established_max_(connections_max - std::min(connections_max, newest_max_)) {}
+    : newest_max_(std::clamp(connections_max / 8,
+                             std::clamp<size_t>(connections_max / 2, 1, kNewestConnectionsMin),
+                             kNewestConnectionsMax)),
+      established_max_(connections_max) {}
 
 std::optional<uint64_t> ConnectionLimit::Add(uint64_t number,
                                              const std::function<bool(uint64_t)>& is_idle) {

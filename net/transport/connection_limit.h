@@ -1,9 +1,10 @@
 // Limits the connections of a listener, in such a way that a new one always gets in.
 //
-// A part of the limit is kept for the newest connections, so that a probe or a member has time for
-// its request, whatever the others do. When newer ones push a connection out of that part, it takes
-// a free place in the rest, or that of an idle connection. If there is none, it is closed. So new
-// connections never displace an established one that is in use.
+// The newest connections have an overflow area beyond the limit, of about an eighth of its size, so
+// that a probe or a member has time for its request, whatever the others do. When newer ones push a
+// connection out of that area, it takes a free place within the limit, or that of an idle
+// connection. If there is none, it is closed. A connection that arrived below the limit always
+// finds a place, and keeps it while it is in use.
 //
 // A plain value. Its owner numbers the connections and closes them.
 #pragma once

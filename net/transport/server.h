@@ -2,7 +2,7 @@
 // shutdown.
 //
 // A server lives on one executor, together with its handlers; several executors may have one each.
-// Its tables are constant and outlive it. At connections_max each new connection replaces
+// Its tables are constant and outlive it. Beyond connections_max a new connection may replace
 // another one, which connection_limit.h chooses. If all connections together hold
 // too much memory, the server closes those that hold the most. These belong to clients that do not
 // read their responses or do not finish their requests. The server is destroyed on its executor, or

@@ -52,8 +52,8 @@ TEST(CoreLimit, IsTheLowestOfTheMachineAndAllControlGroups) {
 
 TEST(FileLimit, ReservesFilesForTheStateTheLogAndThePeers) {
   EXPECT_EQ(ConnectionsMax(1'000'000, 20'000), 20'000u);
-  EXPECT_EQ(ConnectionsMax(10'000, 20'000), 10'000 - kFilesReserved);
-  EXPECT_EQ(ConnectionsMax(4096, 20'000), 4096 - kFilesReserved);
+  EXPECT_EQ(ConnectionsMax(kFilesReserved + 9'000, 20'000), 8'000u);
+  EXPECT_EQ(ConnectionsMax(kFilesReserved + 2'700, 20'000), 2'400u);
 }
 
 TEST(FileLimit, GivesClientsAQuarterOfALowLimit) {

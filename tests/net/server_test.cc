@@ -149,7 +149,7 @@ TEST_F(ServerGroupTest, CountsTheSocketsThatABusyServerHasNotTakenYet) {
 }
 
 TEST_F(ServerGroupTest, LimitsTheConnectionsOfAllServersTogether) {
-  StartServers({.connections_max = 4});
+  StartServers({.connections_max = 2});  // and one in the overflow area of each server
   for (int i = 0; i < 10; ++i) AddCaller();
   RunBothUntil([&] { return server_->counts().open + other_->counts().open == 4; });
   EXPECT_EQ(server_->counts().refused + other_->counts().refused, 6u);
@@ -233,7 +233,7 @@ TEST_F(ServerTest, KeepsAFileThatIsNotASocket) {
 }
 
 TEST_F(ServerTest, AtItsLimitReplacesTheOldestIdleConnection) {
-  StartServer({.connections_max = 2});
+  StartServer({.connections_max = 1});  // and one in the overflow area
   RawClient first(&executor_, server_->address(), "");
   RawClient second(&executor_, server_->address(), "");
   RunUntil([&] { return server_->counts().open == 2; });

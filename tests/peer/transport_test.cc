@@ -400,7 +400,7 @@ TEST_F(TransportTest, DescribesItselfBeforeAndAfterItHasJoined) {
 }
 
 TEST_F(TransportTest, LimitsIncomingConnections) {
-  options_.connections_max = 4;
+  options_.connections_max = 3;  // and one in the overflow area
   ASSERT_NO_FATAL_FAILURE(Start(kA));
   std::vector<std::unique_ptr<net::TcpConnector>> connectors;
   std::vector<std::unique_ptr<net::ByteStream>> streams;

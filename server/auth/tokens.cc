@@ -149,46 +149,41 @@ std::optional<Tokens::Claims> Tokens::ParseSimple(std::string_view token) const 
   return claims;
 }
 
-// A token counts only once, because after a change of the key files an honest client sends its old
-// token with many requests.
+// HTTP/2 repeats a header for one byte, so each check must cost the sender a new token. A limit for
+// each connection would lock out the other clients of a proxy.
 template <class Verify>
-bool Tokens::VerifyWithinLimit(const Request& request, const Verify& verify) {
-  const size_t hash = Hash()(request.token);
+bool Tokens::VerifyOnce(std::string_view token, const Verify& verify) {
+  const size_t hash = Hash()(token);
   {
     const MutexLock lock(&mutex_);
     if (forged_.contains(hash)) return false;
   }
-  const std::string address(request.address);
-  if (!forgeries_.Begin(address, options_.clock->MonotonicMs())) return false;
-  if (verify()) {
-    forgeries_.Succeed(address);
-    return true;
-  }
+  if (verify()) return true;
   const MutexLock lock(&mutex_);
   if (forged_.size() >= kKnownMax) forged_.clear();
   forged_.insert(hash);
   return false;
 }
 
-std::optional<Tokens::Claims> Tokens::VerifySimple(const Request& request,
+std::optional<Tokens::Claims> Tokens::VerifySimple(std::string_view token,
                                                    const kv::AuthState& auth) {
-  std::optional<Claims> claims = ParseSimple(request.token);
+  std::optional<Claims> claims = ParseSimple(token);
   if (!claims.has_value() || !MayBegin(*claims)) return std::nullopt;
   const std::string* const key = FindKey(auth, claims->key_id.value_or(0));
-  std::string_view text = request.token;
+  std::string_view text = token;
   const std::string_view tag = TakeLastPart(&text);
   if (key == nullptr || !SameSecret(tag, MakeTag(*key, text))) return std::nullopt;
   const std::string signature = DecodeBase64(TakeLastPart(&text)).value_or("");
   const auto verify = [&] {
     return VerifyWithPublicKey({.key = key->substr(kPublicKeyOffset), .bytes = text}, signature);
   };
-  return VerifyWithinLimit(request, verify) ? claims : std::nullopt;
+  return VerifyOnce(token, verify) ? claims : std::nullopt;
 }
 
-std::optional<Tokens::Claims> Tokens::VerifyJwt(const Request& request) {
+std::optional<Tokens::Claims> Tokens::VerifyJwt(std::string_view token) {
   Claims claims{.identity = {}, .cluster_id = options_.cluster_id};
   const auto verify = [&] {
-    const std::optional<JwtClaims> jwt = options_.jwt->Verify(request.token);
+    const std::optional<JwtClaims> jwt = options_.jwt->Verify(token);
     if (!jwt.has_value()) return false;
     claims.identity = {.user = jwt->user, .auth_revision = Revision(jwt->auth_revision)};
     claims.not_before_ms = jwt->not_before_s * 1'000;
@@ -196,22 +191,22 @@ std::optional<Tokens::Claims> Tokens::VerifyJwt(const Request& request) {
     std::string_view source = jwt->source;
     return source.empty() || TakeSource(&source, &claims);
   };
-  if (!VerifyWithinLimit(request, verify)) return std::nullopt;
+  if (!VerifyOnce(token, verify)) return std::nullopt;
   return claims;
 }
 
 template <class Visit>
-void Tokens::VisitGenuine(const Request& request, const kv::AuthState& auth, const Visit& visit) {
+void Tokens::VisitGenuine(std::string_view token, const kv::AuthState& auth, const Visit& visit) {
   MutexLock lock(&mutex_);
-  auto found = genuine_.find(request.token);
+  auto found = genuine_.find(token);
   if (found == genuine_.end()) {
     lock.Unlock();
     std::optional<Claims> claims =
-        options_.jwt != nullptr ? VerifyJwt(request) : VerifySimple(request, auth);
+        options_.jwt != nullptr ? VerifyJwt(token) : VerifySimple(token, auth);
     if (!claims.has_value()) return;
     lock.Lock();
     if (genuine_.size() >= kKnownMax) genuine_.clear();
-    found = genuine_.emplace(request.token, std::move(*claims)).first;
+    found = genuine_.emplace(token, std::move(*claims)).first;
   }
   visit(&found->second);
 }
@@ -251,24 +246,24 @@ bool Tokens::Use(Claims* claims, const kv::AuthState& auth) const {
   return true;
 }
 
-std::optional<Tokens::Identity> Tokens::Check(const Request& request, const kv::AuthState& auth) {
+std::optional<Tokens::Identity> Tokens::Check(std::string_view token, const kv::AuthState& auth) {
   std::optional<Identity> identity;
-  VisitGenuine(request, auth, [&](Claims* claims) {
+  VisitGenuine(token, auth, [&](Claims* claims) {
     if (Use(claims, auth)) identity = claims->identity;
   });
   return identity;
 }
 
-bool Tokens::IsAhead(const Request& request, const kv::AuthState& auth, Index applied) {
+bool Tokens::IsAhead(std::string_view token, const kv::AuthState& auth, Index applied) {
   if (options_.jwt == nullptr) {
-    std::string_view text = request.token;
+    std::string_view text = token;
     if (Index(TakeNumber(&text).value_or(0)) <= applied) return false;
-    const std::optional<Claims> claims = ParseSimple(request.token);
+    const std::optional<Claims> claims = ParseSimple(token);
     return claims.has_value() && MayBegin(*claims);
   }
   if (!auth.enabled()) return false;
   bool is_ahead = false;
-  VisitGenuine(request, auth, [&](const Claims* claims) {
+  VisitGenuine(token, auth, [&](const Claims* claims) {
     const bool is_newer = claims->identity.auth_revision > auth.revision();
     is_ahead =
         claims->key_id.has_value()

@@ -28,7 +28,6 @@
 #include "base/result.h"
 #include "kv/auth/auth_state.h"
 #include "server/auth/jwt.h"
-#include "server/auth/login_limiter.h"
 
 namespace keel::auth {
 
@@ -70,10 +69,6 @@ class Tokens {
   // Creates a token. Requires an earlier UseKey.
   [[nodiscard]] Result<std::string> Make(const Login& login) const;
 
-  struct Request {
-    std::string_view token;
-    std::string_view address = {};  // of the client's connection
-  };
   struct Identity {
     std::string user;
     Revision auth_revision;
@@ -81,9 +76,9 @@ class Tokens {
   };
   // Returns nothing if the token is forged, expired, revoked or of another cluster, or belongs to a
   // user who does not exist any more or has a new password.
-  [[nodiscard]] std::optional<Identity> Check(const Request& request, const kv::AuthState& auth);
+  [[nodiscard]] std::optional<Identity> Check(std::string_view token, const kv::AuthState& auth);
   // Returns whether the token may come from a later state than `auth`, which is that at `applied`.
-  [[nodiscard]] bool IsAhead(const Request& request, const kv::AuthState& auth, Index applied);
+  [[nodiscard]] bool IsAhead(std::string_view token, const kv::AuthState& auth, Index applied);
 
  private:
   struct Claims {
@@ -107,23 +102,22 @@ class Tokens {
   [[nodiscard]] static bool TakeSource(std::string_view* text, Claims* claims);
   // Does not check the signature.
   [[nodiscard]] std::optional<Claims> ParseSimple(std::string_view token) const;
-  [[nodiscard]] std::optional<Claims> VerifySimple(const Request& request,
+  [[nodiscard]] std::optional<Claims> VerifySimple(std::string_view token,
                                                    const kv::AuthState& auth);
-  [[nodiscard]] std::optional<Claims> VerifyJwt(const Request& request);
-  // Calls `verify`, unless the token is known to be forged or its connection has sent many such.
+  [[nodiscard]] std::optional<Claims> VerifyJwt(std::string_view token);
+  // Calls `verify`, unless the token is known to be forged.
   template <class Verify>
-  [[nodiscard]] bool VerifyWithinLimit(const Request& request, const Verify& verify);
+  [[nodiscard]] bool VerifyOnce(std::string_view token, const Verify& verify);
   // Calls `visit` with the claims of a genuine token, under the lock.
   template <class Visit>
-  void VisitGenuine(const Request& request, const kv::AuthState& auth, const Visit& visit);
+  void VisitGenuine(std::string_view token, const kv::AuthState& auth, const Visit& visit);
   // Returns whether the token is for this cluster, and the time allows its first use.
   [[nodiscard]] bool MayBegin(const Claims& claims) const;
   // Returns whether the token is valid, and notes its use.
   [[nodiscard]] bool Use(Claims* claims, const kv::AuthState& auth) const;
 
   const Options options_;
-  LoginLimiter forgeries_;  // by connection
-  mutable Mutex mutex_;     // not held while a signature is checked
+  mutable Mutex mutex_;  // not held while a signature is checked
   KeyPair key_ KEEL_GUARDED_BY(mutex_);
   // Ended tokens stay, so that sending one again costs no check of its signature.
   std::unordered_map<std::string, Claims, Hash, std::equal_to<>> genuine_ KEEL_GUARDED_BY(mutex_);

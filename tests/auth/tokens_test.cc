@@ -62,16 +62,16 @@ class TokensTest : public testing::Test {
 TEST_F(TokensTest, ATokenIsGoodAtEveryMember) {
   const std::string token = Login("ann", &tokens_);
   for (Tokens* member : {&tokens_, &other_member_}) {
-    const auto identity = member->Check({token}, auth_);
+    const auto identity = member->Check(token, auth_);
     ASSERT_TRUE(identity.has_value());
     EXPECT_EQ(identity->user, "ann");
   }
-  EXPECT_TRUE(other_member_.IsAhead({token}, auth_, Index(41)));
-  EXPECT_FALSE(other_member_.IsAhead({token}, auth_, Index(42)));
+  EXPECT_TRUE(other_member_.IsAhead(token, auth_, Index(41)));
+  EXPECT_FALSE(other_member_.IsAhead(token, auth_, Index(42)));
   for (size_t at = 0; at < token.size(); ++at) {
     std::string forged = token;
     forged[at] = forged[at] == '1' ? '2' : '1';
-    EXPECT_FALSE(tokens_.Check({forged}, auth_).has_value()) << at;
+    EXPECT_FALSE(tokens_.Check(forged, auth_).has_value()) << at;
   }
 }
 
@@ -79,30 +79,30 @@ TEST_F(TokensTest, ATokenExpiresSomeTimeAfterItsLastUse) {
   const std::string used = Login("ann", &tokens_);
   const std::string unused = Login("ann", &other_member_);
   for (int i = 0; i < 5; ++i) {
-    ASSERT_TRUE(tokens_.Check({used}, auth_).has_value());
+    ASSERT_TRUE(tokens_.Check(used, auth_).has_value());
     clock_.now_us += 9'000'000;
   }
-  EXPECT_FALSE(other_member_.Check({unused}, auth_).has_value());
+  EXPECT_FALSE(other_member_.Check(unused, auth_).has_value());
   clock_.now_us += 2'000'000;
-  EXPECT_FALSE(tokens_.Check({used}, auth_).has_value());
+  EXPECT_FALSE(tokens_.Check(used, auth_).has_value());
 }
 
 TEST_F(TokensTest, ANewPasswordOrANewKeyEndsTheToken) {
   const std::string root = Login("root", &tokens_);
   const std::string ann = Login("ann", &tokens_);
-  ASSERT_TRUE(tokens_.Check({ann}, auth_).has_value());
+  ASSERT_TRUE(tokens_.Check(ann, auth_).has_value());
   Do({.action = kv::AuthAction::kUserSetPassword, .user = "ann", .secret = "other"});
-  EXPECT_FALSE(tokens_.Check({ann}, auth_).has_value());
-  EXPECT_TRUE(tokens_.Check({root}, auth_).has_value()) << "root has its old password";
+  EXPECT_FALSE(tokens_.Check(ann, auth_).has_value());
+  EXPECT_TRUE(tokens_.Check(root, auth_).has_value()) << "root has its old password";
   Do({.action = kv::AuthAction::kDisable});
   Do({.action = kv::AuthAction::kEnable});
-  EXPECT_FALSE(tokens_.Check({root}, auth_).has_value());
+  EXPECT_FALSE(tokens_.Check(root, auth_).has_value());
 }
 
 TEST_F(TokensTest, UseDoesNotKeepATokenAliveForEver) {
   const std::string token = Login("ann", &tokens_);
   for (int s = 0; s < 130; ++s, clock_.now_us += 1'000'000) {
-    EXPECT_EQ(tokens_.Check({token}, auth_).has_value(), s < 120) << s;
+    EXPECT_EQ(tokens_.Check(token, auth_).has_value(), s < 120) << s;
   }
 }
 
@@ -110,17 +110,17 @@ TEST_F(TokensTest, TheIssuerCannotChooseALongerLife) {
   Tokens generous({.clock = &clock_, .ttl_ms = 1'000'000'000});
   const std::string old = Login("ann", &generous);
   clock_.now_us += 3'600'000'000;
-  EXPECT_FALSE(tokens_.Check({old}, auth_).has_value());
+  EXPECT_FALSE(tokens_.Check(old, auth_).has_value());
   const std::string future = Login("ann", &generous);
   clock_.now_us -= 3'600'000'000;
-  EXPECT_FALSE(tokens_.Check({future}, auth_).has_value());
+  EXPECT_FALSE(tokens_.Check(future, auth_).has_value());
 }
 
 TEST_F(TokensTest, AnOutsideIssuerCannotChooseALongerLifeOrAFutureRevision) {
   Tokens member({.clock = &clock_, .jwt = jwt_});
   const auto accepts = [&](Revision revision, uint64_t expires_s) {
     const std::string token = jwt_->Sign({"ann", revision.value(), expires_s}).value();
-    return member.Check({token}, auth_).has_value();
+    return member.Check(token, auth_).has_value();
   };
   const Revision now = auth_.revision();
   const uint64_t soon_s = clock_.WallMs() / 1'000 + 60;
@@ -138,35 +138,17 @@ TEST_F(TokensTest, AMemberWaitsForAKeyOnlyIfItIsOfItsCluster) {
     Tokens stranger({.clock = &clock_, .jwt = jwt, .cluster_id = 2});
     const kv::AuthState before = auth_;
     const std::string token = Login("ann", &member);
-    EXPECT_TRUE(member.IsAhead({token}, before, Index(41)));
-    EXPECT_FALSE(member.Check({token}, before).has_value());
-    EXPECT_TRUE(member.Check({token}, auth_).has_value());
-    EXPECT_FALSE(stranger.IsAhead({token}, before, Index(41)));
-    EXPECT_FALSE(stranger.Check({token}, auth_).has_value());
+    EXPECT_TRUE(member.IsAhead(token, before, Index(41)));
+    EXPECT_FALSE(member.Check(token, before).has_value());
+    EXPECT_TRUE(member.Check(token, auth_).has_value());
+    EXPECT_FALSE(stranger.IsAhead(token, before, Index(41)));
+    EXPECT_FALSE(stranger.Check(token, auth_).has_value());
   }
 }
 
 TEST_F(TokensTest, TheReplicatedStateCannotSign) {
   Login("ann", &tokens_);
-  EXPECT_FALSE(tokens_.Check({ForgeFromBackup()}, auth_).has_value());
-}
-
-TEST_F(TokensTest, AConnectionThatSendsForgedSignaturesGetsNoFurtherChecks) {
-  const auto accepts = [&](const std::string& token, std::string_view address) {
-    return tokens_.Check({token, address}, auth_).has_value();
-  };
-  const std::string first = Login("ann", &tokens_);
-  const std::string repeated = ForgeFromBackup();
-  for (int i = 0; i < 20; ++i) {
-    EXPECT_FALSE(accepts(repeated, "h:1"));
-    EXPECT_FALSE(accepts(std::to_string(i) + first, "h:1"));
-  }
-  EXPECT_TRUE(accepts(first, "h:1")) << "those have cost only one check";
-  for (int i = 0; i < 20; ++i) EXPECT_FALSE(accepts(ForgeFromBackup(), "h:1"));
-  const std::string second = Login("root", &tokens_);
-  EXPECT_TRUE(accepts(first, "h:1"));
-  EXPECT_FALSE(accepts(second, "h:1"));
-  EXPECT_TRUE(accepts(second, "h:2"));
+  EXPECT_FALSE(tokens_.Check(ForgeFromBackup(), auth_).has_value());
 }
 
 TEST_F(TokensTest, AMemberWhoseKeyWasDroppedAtTheLimitMakesAnother) {
@@ -176,7 +158,7 @@ TEST_F(TokensTest, AMemberWhoseKeyWasDroppedAtTheLimitMakesAnother) {
     Do({.action = kv::AuthAction::kAddTokenKey, .secret = other_member_.MakeKey().published});
   }
   EXPECT_FALSE(tokens_.HasKey(auth_));
-  EXPECT_TRUE(other_member_.Check({Login("ann", &tokens_)}, auth_).has_value());
+  EXPECT_TRUE(other_member_.Check(Login("ann", &tokens_), auth_).has_value());
   EXPECT_EQ(auth_.token_keys().keys.size(), kv::TokenKeys::kKeysMax);
 }
 

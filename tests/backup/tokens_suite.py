@@ -114,7 +114,10 @@ def a_token_outlives_its_issuer_but_not_its_removal_or_a_forced_new_cluster(clus
             call(leader, "/etcdserverpb.Cluster/MemberRemove", rpc.MemberRemoveRequest(ID=issuer_id), own)
         return not accepts(late, token) and not accepts(leader, token)
 
-    wait_for("the removal ends the token", is_removed)
+    watch = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k"))
+    with grpc.insecure_channel(late.endpoint) as channel, open_stream(rpc.WatchStub(channel).Watch, watch, token) as events:
+        wait_for("the removal ends the token", is_removed)
+        contains(next(events).cancel_reason, REFUSALS[0])
     assert accepts(late, own)
     leader.kill()
     leader.start("--force-new-cluster")

@@ -8,8 +8,7 @@ namespace keel::server_api {
 
 bool Authoriser::IsBehind(const kv::ReadView& now, const Caller& caller) const {
   if (caller.token.empty()) return false;
-  return tokens_->IsAhead({.token = caller.token, .address = caller.address}, now.auth(),
-                          now.applied());
+  return tokens_->IsAhead(caller.token, now.auth(), now.applied());
 }
 
 bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rules,
@@ -24,10 +23,11 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
   if (!auth.enabled()) return {};
   kv::Origin& origin = caller->origin;
   if (!caller->token.empty()) {
-    auto identity = tokens_->Check({.token = caller->token, .address = caller->address}, auth);
+    auto identity = tokens_->Check(caller->token, auth);
     // A removed member still has its private key.
     if (identity.has_value() && !node_->status().config->WasRemoved(identity->issuer)) {
       caller->token_revocations = auth.token_keys().revocations;
+      caller->token_issuer = identity->issuer;
       origin.user = std::move(identity->user);
       origin.auth_revision = identity->auth_revision;
     } else {

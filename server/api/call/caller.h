@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "base/ids.h"
 #include "base/status.h"
 #include "kv/command/command.h"
 #include "net/rpc/rpc.h"
@@ -35,6 +36,7 @@ struct Caller {
   Status unidentified;
   // The value of kv::TokenKeys::revocations when the token was accepted, if one was.
   std::optional<uint64_t> token_revocations = {};
+  NodeId token_issuer = {};  // the member that made the accepted token, if a member did
   // The span of the client. It is read only while tracing is on.
   TraceContext trace_parent;
 };

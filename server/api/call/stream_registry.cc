@@ -33,14 +33,17 @@ void StreamRegistry::End(const Status& why, bool (OpenStream::*condition)() cons
 }
 
 void StreamRegistry::EndOldLogins(const kv::AuthState& auth) {
+  if (!auth.enabled()) return;
   const uint64_t revocations = auth.token_keys().revocations;
-  const std::pair now(auth.revision(), revocations);
-  if (!auth.enabled() || std::exchange(checked_auth_, now) == now) return;
+  const auto config = context_->node().status().config;
+  const std::tuple now(auth.revision(), revocations, config->tombstones());
+  if (std::exchange(checked_auth_, now) == now) return;
   for (const auto& [stream, caller] : std::map(streams_)) {
     if (!streams_.contains(stream) || !caller->token_revocations.has_value()) continue;
-    const Status why = caller->token_revocations == revocations
-                           ? StatusOf(auth.CheckUser(caller->origin))
-                           : StatusOf(ApiError::kInvalidAuthToken);
+    const Status why =
+        caller->token_revocations == revocations && !config->WasRemoved(caller->token_issuer)
+            ? StatusOf(auth.CheckUser(caller->origin))
+            : StatusOf(ApiError::kInvalidAuthToken);
     if (!why.ok()) stream->EndLogin(why);
   }
 }

@@ -7,7 +7,9 @@
 #pragma once
 
 #include <map>
+#include <tuple>
 #include <utility>
+#include <vector>
 
 #include "base/status.h"
 #include "server/api/call/caller.h"
@@ -23,7 +25,8 @@ class OpenStream {
   OpenStream& operator=(const OpenStream&) = delete;
   virtual ~OpenStream() = default;
   virtual void End(const Status& why) = 0;
-  // Called when the token was revoked, or its user has a new password or was deleted.
+  // Called when the token was revoked, its issuer was removed, or its user has a new password or
+  // was deleted.
   virtual void EndLogin(const Status& why) { End(why); }
   [[nodiscard]] virtual bool requires_leader() const = 0;
   [[nodiscard]] virtual bool ends_at_fence() const { return true; }
@@ -49,8 +52,8 @@ class StreamRegistry {
 
   const ContextPtr context_;
   std::map<OpenStream*, const Caller*> streams_;
-  // The auth revision and the number of revocations at the last check of the logins.
-  std::pair<Revision, uint64_t> checked_auth_;
+  // The auth revision, the number of revocations and the removed members at the last check.
+  std::tuple<Revision, uint64_t, std::vector<NodeId>> checked_auth_;
   bool is_checking_ = false;
   int leaderless_checks_ = 0;  // consecutive checks without a leader
   bool is_stopped_ = false;

@@ -40,6 +40,32 @@ bool NeedsNoLogin(std::string_view path) {
          path == "/etcdserverpb.Watch/Watch";
 }
 
+// While the calls that wait for this member to catch up hold more, further ones are refused.
+constexpr size_t kEarlyRequestBytesMax = size_t{64} << 20;
+// Estimates the memory of such a call without its texts.
+constexpr size_t kEarlyCallBytes = 1024;
+
+size_t EarlyBytesOf(const Caller& caller) {
+  return kEarlyCallBytes + caller.token.size() + caller.certificate_name.size() +
+         caller.origin.note.capacity();
+}
+
+// Calls `done` after a linearizable read. The call waits even if its connection closes, so its
+// memory counts here.
+void AwaitCatchUp(const CallGate::Environment& environment, size_t size_bytes, ViewDone done) {
+  std::atomic<size_t>* const waiting_bytes = &environment.shared->early_request_bytes;
+  *waiting_bytes += size_bytes;
+  environment.reads->Add(
+      [waiting_bytes, size_bytes, done = std::move(done)](const Result<ViewPtr>& view) mutable {
+        *waiting_bytes -= size_bytes;
+        std::move(done)(view);
+      });
+}
+
+bool MayAwaitCatchUp(const CallGate::Environment& environment) {
+  return environment.shared->early_request_bytes <= kEarlyRequestBytesMax;
+}
+
 }  // namespace
 
 // Holds a parsed request in an arena, because a transaction consists of hundreds of small objects.
@@ -116,8 +142,6 @@ class UnaryCall final : public AdmissionQueue::Request,
   // Parsing can take far more time and memory than sending. A refused request is parsed only if it
   // is small, so that the audit log can name its keys.
   static constexpr size_t kRefusedParseBytesMax = 4096;
-  // While the requests that wait for this member to catch up are larger, further ones are refused.
-  static constexpr size_t kEarlyRequestBytesMax = size_t{64} << 20;
 
   [[nodiscard]] const Authoriser& authoriser() const { return *method_->environment.authoriser; }
 
@@ -139,14 +163,12 @@ class UnaryCall final : public AdmissionQueue::Request,
   }
 
   void AdmitAfterRead(std::string_view bytes) {
-    std::atomic<size_t>* const waiting_bytes = &method_->environment.shared->early_request_bytes;
-    if (*waiting_bytes > kEarlyRequestBytesMax) return Reject(StatusOf(ApiError::kCatchingUp));
-    *waiting_bytes += bytes.size();
-    method_->environment.reads->Add([self = shared_from_this(), waiting_bytes,
-                                     copy = std::string(bytes)](const Result<ViewPtr>& view) {
-      *waiting_bytes -= copy.size();
-      view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
-    });
+    if (!MayAwaitCatchUp(method_->environment)) return Reject(StatusOf(ApiError::kCatchingUp));
+    AwaitCatchUp(
+        method_->environment, EarlyBytesOf(caller_) + bytes.size(),
+        [self = shared_from_this(), copy = std::string(bytes)](const Result<ViewPtr>& view) {
+          view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
+        });
   }
 
   // Ends a call that this member did not look into. It has a span, but no line in the audit log.
@@ -317,6 +339,7 @@ void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
       !context->node().holds_state() || authoriser->IsBehind(*context->view(), caller);
   // The method knows whether its calls wait for this member to catch up.
   if (is_tiny && is_behind) return std::move(done)(Status());
+  const size_t size_bytes = EarlyBytesOf(caller);
   auto decide = [context, authoriser, caller = std::move(caller),
                  done = std::move(done)](const Result<ViewPtr>& view) mutable {
     Status why = view.ok() ? authoriser->Authorise(**view, Access::kUser, &caller) : view.status();
@@ -324,7 +347,8 @@ void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
     std::move(done)(std::move(why));
   };
   if (!is_behind) return decide(context->view());
-  environment_.reads->Add(std::move(decide));
+  if (!MayAwaitCatchUp(environment_)) return decide(StatusOf(ApiError::kCatchingUp));
+  AwaitCatchUp(environment_, size_bytes, std::move(decide));
 }
 
 Status CallGate::AuthoriseStream(const MethodRules& rules, Caller* caller) const {

@@ -5,6 +5,17 @@
 
 namespace keel::server_api {
 
+namespace {
+
+// A pull also holds the events that its watcher has filtered out.
+size_t PulledBytes(const kv::Pulled& pulled) {
+  size_t size_bytes = EventsBytesMax(pulled.revisions);
+  for (const auto& watched : pulled.revisions) size_bytes += kv::CostBytes(watched.revision.events);
+  return size_bytes;
+}
+
+}  // namespace
+
 WatchDispatcher::WatchDispatcher(ContextPtr context)
     : context_(std::move(context)),
       encoder_({.fragment_bytes = context_->options().max_request_bytes}) {}
@@ -72,15 +83,29 @@ void WatchDispatcher::Wake() {
 // Each target may encode megabytes, so the connections get a turn in between.
 void WatchDispatcher::PumpSome() {
   const uint64_t until_us = context_->clock().MonotonicUs() + kPumpUsMax;
-  while (!to_pump_.empty() && context_->clock().MonotonicUs() < until_us) {
+  turn_bytes_ = 0;
+  is_pump_posted_ = true;  // the end of this function posts the next turn
+  while (!to_pump_.empty() && turn_bytes_ < kTurnBytes &&
+         context_->clock().MonotonicUs() < until_us) {
     const auto [target, exists] = std::move(to_pump_.front());
     to_pump_.pop_front();
     if (exists.expired()) continue;
     target->is_queued_ = false;
     target->Pump();
   }
-  is_pump_posted_ = !to_pump_.empty();
-  if (!is_pump_posted_) return;
+  is_pump_posted_ = false;
+  if (!to_pump_.empty()) PostPump();
+}
+
+bool WatchDispatcher::CheckTurn(WatchTarget* target) {
+  if (turn_bytes_ < kTurnBytes) return true;
+  if (!std::exchange(target->is_queued_, true)) to_pump_.push_back({target, target->exists_});
+  PostPump();
+  return false;
+}
+
+void WatchDispatcher::PostPump() {
+  if (std::exchange(is_pump_posted_, true)) return;
   context_->client_thread().Post([weak = weak_from_this()] {
     if (const auto self = weak.lock(); self != nullptr) self->PumpSome();
   });
@@ -92,9 +117,41 @@ void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {
   entry.pull_bytes_max = bytes_max;
   const Revision position = hub().PositionOf(watcher).revision;
   const Revision newest = context_->view()->revision();
-  if (old_pulls_.IsRecent(position, newest)) return StartPull(watcher);
+  if (old_pulls_.IsRecent(position, newest)) {
+    recent_pulls_.push_back(watcher);
+    if (recent_pulls_.size() == 1) PullRecent();
+    return;
+  }
   old_pulls_.Push(watcher, position, newest);
   PullNextOld();
+}
+
+void WatchDispatcher::PullRecent() {
+  while (!recent_pulls_.empty() && entries_.at(recent_pulls_.front()).target == nullptr) {
+    FinishPull(recent_pulls_.front(), kv::Pulled());
+    recent_pulls_.pop_front();
+  }
+  std::vector<std::pair<kv::WatcherId, size_t>> batch;
+  for (size_t i = 0; i < std::min(recent_pulls_.size(), kBatchPullsMax); ++i) {
+    batch.emplace_back(recent_pulls_[i], entries_.at(recent_pulls_[i]).pull_bytes_max);
+  }
+  if (batch.empty()) return;
+  context_->pool().Post([self = shared_from_this(), batch = std::move(batch)] {
+    std::vector<Result<kv::Pulled>> results;
+    size_t size_bytes = 0;
+    for (const auto& [watcher, bytes_max] : batch) {
+      results.push_back(self->hub().Pull(watcher, *self->context_->view(), bytes_max));
+      if (results.back().ok()) size_bytes += PulledBytes(*results.back());
+      if (size_bytes >= kTurnBytes) break;
+    }
+    self->context_->client_thread().Post([self, results = std::move(results)]() mutable {
+      for (Result<kv::Pulled>& pulled : results) {
+        self->FinishPull(self->recent_pulls_.front(), std::move(pulled));
+        self->recent_pulls_.pop_front();
+      }
+      self->PullRecent();
+    });
+  });
 }
 
 void WatchDispatcher::PullNextOld() {
@@ -114,9 +171,8 @@ void WatchDispatcher::StartPull(kv::WatcherId watcher) {
         self->hub().Pull(watcher, *self->context_->view(), bytes_max));
     self->context_->client_thread().Post([self, watcher, pulled = std::move(pulled)] {
       // The watcher's next pull joins the others before one of them is chosen.
-      const bool was_old = self->old_pull_ == watcher;
       self->FinishPull(watcher, std::move(*pulled));
-      if (was_old) self->old_pull_ = kv::WatcherId();
+      self->old_pull_ = kv::WatcherId();
       self->PullNextOld();
     });
   });

@@ -2,6 +2,10 @@
 // belong to the client thread. All wake-ups that arrive before the client thread runs are handled
 // in one task.
 //
+// Events count towards the limit on memory only when they reach a connection, and a later task
+// enforces that limit. So the dispatcher bounds what is read and encoded in between. Neither bound
+// waits for a client.
+//
 // The dispatcher owns the registrations in the hub. A watcher that is being read on the pool is
 // removed only after that read. The dispatcher is shared by all objects that may still refer to a
 // watcher. Its methods belong to the client thread unless the comment says otherwise.
@@ -56,6 +60,9 @@ class WatchDispatcher final : public kv::WatchListener,
   void Drop(kv::WatcherId watcher);
   // Reads the watcher's events on the pool. OnPulled() is called later.
   void PullOnPool(kv::WatcherId watcher, size_t bytes_max);
+  void CountEncoded(size_t size_bytes) { turn_bytes_ += size_bytes; }
+  // Returns false if the targets have encoded enough for one turn. Pump() is then called later.
+  [[nodiscard]] bool CheckTurn(WatchTarget* target);
 
   // Called by the hub, on any role, while the hub holds its lock.
   void OnReady(kv::WatcherId watcher) override;
@@ -71,9 +78,14 @@ class WatchDispatcher final : public kv::WatchListener,
     size_t operator()(kv::WatcherId id) const { return std::hash<uint64_t>()(id.value()); }
   };
   static constexpr uint64_t kPumpUsMax = 5'000;
+  // A turn, or a batch of pulls, ends with the pull that reaches this size.
+  static constexpr size_t kTurnBytes = size_t{4} << 20;
+  static constexpr size_t kBatchPullsMax = 64;
 
   void Wake();
   void PumpSome();
+  void PostPump();
+  void PullRecent();
   void PullNextOld();
   void StartPull(kv::WatcherId watcher);
   void FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled);
@@ -83,6 +95,9 @@ class WatchDispatcher final : public kv::WatchListener,
   std::unordered_map<kv::WatcherId, Entry, Hash> entries_;
   std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;
   bool is_pump_posted_ = false;
+  size_t turn_bytes_ = 0;
+  // One batch runs at a time. Its watchers stay at the front until they have their results.
+  std::deque<kv::WatcherId> recent_pulls_;
   PullOrder<kv::WatcherId> old_pulls_;  // of old revisions; they run one at a time
   kv::WatcherId old_pull_;              // the one that runs
 

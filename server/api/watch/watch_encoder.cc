@@ -25,7 +25,8 @@ std::string FieldOf(const kv::EventView& event, const kv::KeyValueView* previous
   return carrier.SerializeAsString();
 }
 
-// Returns an upper bound for the encoded size of the events.
+}  // namespace
+
 size_t EventsBytesMax(const std::vector<kv::WatchedRevision>& revisions) {
   constexpr size_t kNumbersBytesMax = 80;
   const auto size_of = [](const kv::KeyValueView& kv) {
@@ -40,8 +41,6 @@ size_t EventsBytesMax(const std::vector<kv::WatchedRevision>& revisions) {
   }
   return bytes;
 }
-
-}  // namespace
 
 size_t WatchEncoder::CachedEvent::size_bytes() const {
   constexpr size_t kMapNodeBytes = 96;

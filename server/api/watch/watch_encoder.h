@@ -17,6 +17,9 @@
 
 namespace keel::server_api {
 
+// Returns an upper bound for the encoded size of the events.
+[[nodiscard]] size_t EventsBytesMax(const std::vector<kv::WatchedRevision>& revisions);
+
 class WatchEncoder {
  public:
   struct Options {

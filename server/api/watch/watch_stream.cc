@@ -21,8 +21,9 @@ constexpr size_t kProgressAtOnceWatchersMax = 100;
 constexpr uint64_t kProgressDelayUsPerWatcher = 5;
 // After this many pulls in a row, the stream lets other streams use the client thread.
 constexpr int kPullsInARowMax = 512;
-// More events than this are encoded on the pool, so that they delay no other call.
+// More events or bytes than this are encoded on the pool, so that they delay no other call.
 constexpr size_t kEventsOnClientThreadMax = 4'096;
+constexpr size_t kEventBytesOnClientThreadMax = size_t{16} << 20;
 constexpr size_t kWatchersMax = 1'000'000;
 // The watch id in responses that belong to no watcher.
 constexpr int64_t kNoWatcher = -1;
@@ -274,7 +275,7 @@ void WatchStream::Pump() {
       });
     }
     writable_ = call_.CheckRoom();
-    if (!writable_) break;
+    if (!writable_ || !dispatcher_->CheckTurn(this)) break;
     PullNext(&view);
     Flush();
   }
@@ -336,7 +337,9 @@ void WatchStream::SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> 
   for (const auto& revision : revisions) events += revision.picked.size();
   context_->counts().events += events;
   const pb::WatchResponse head = Head(watch_id, revisions.back().revision.number());
-  if (events <= kEventsOnClientThreadMax) {
+  const size_t size_bytes = EventsBytesMax(revisions);
+  dispatcher_->CountEncoded(size_bytes);
+  if (events <= kEventsOnClientThreadMax && size_bytes <= kEventBytesOnClientThreadMax) {
     for (Payload& response : dispatcher_->encoder().Encode(head, revisions, fragment)) {
       outbox_.push_back(std::move(response));
     }

@@ -231,7 +231,7 @@ def idle_and_slow_connections_lock_nobody_out_of_any_port(cluster):
     cluster.wait_healthy()
     greeting = http2.PREFACE + http2.frame(http2.SETTINGS, 0, 0)
     open_call = greeting + http2.frame(http2.HEADERS, http2.END_HEADERS, 1, http2.request_head(WATCH))
-    for url, count, want in ((metrics_url, 100, 200), (member.client_url, 300, 200), (member.peer_url, 600, 400)):
+    for url, count, want in ((metrics_url, 100, 200), (member.client_url, 400, 200), (member.peer_url, 600, 400)):
         address = ("127.0.0.1", int(url.rpartition(":")[2]))
         for said in (b"", b"GET /li", b"GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", greeting, open_call):
             with contextlib.ExitStack() as stack:
@@ -240,6 +240,47 @@ def idle_and_slow_connections_lock_nobody_out_of_any_port(cluster):
                 probe = stack.enter_context(contextlib.closing(http.client.HTTPConnection(*address, TIMEOUT_S)))
                 probe.request("GET", "/livez")
                 equal(probe.getresponse().status, want, f"{url} after {said}")
+
+
+@SUITE.case(nodes=1, starts=False)
+def new_connections_cut_no_watch_that_began_below_the_limit(cluster):
+    member = cluster.members[0]
+    member.runner = ["prlimit", "--nofile=1024:1024"]  # allows about 255 connections
+    member.start(client_threads="1")
+    cluster.wait_healthy()
+    with contextlib.ExitStack() as stack:
+        clients = []
+        for _ in range(400):
+            client = stack.enter_context(contextlib.closing(http2.Connection(member)))
+            client.begin()
+            client.call(1, WATCH, field(1, field(1, b"k")))
+            client.read_message(1)
+            clients.append(client)
+        call(member, KV + "Put", rpc.PutRequest(key=b"k"))
+        for client in clients[:245]:
+            equal(len(rpc.WatchResponse.FromString(client.read_message(1)).events), 1)
+
+
+@SUITE.case(nodes=1, extra=("--max-buffered-bytes=50000000", "--client-threads=1"))
+def unread_watches_of_a_large_revision_have_a_limit_together(cluster):
+    """The first round reads the disk. In the second, the remaining watches keep the revision in memory."""
+    member, keys = cluster.members[0], {"key": b"k", "range_end": b"l"}
+    with costs_at_most(member, 60, 400 * MIB), contextlib.ExitStack() as stack:
+        for events in (700, 1_400):
+            for number in range(7):
+                call(member, KV + "Put", rpc.PutRequest(key=b"k%d" % number, value=b"v" * MIB))
+            deleted = rpc.DeleteRangeResponse.FromString(call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**keys)))
+            create = rpc.WatchCreateRequest(prev_kv=True, start_revision=deleted.header.revision, **keys)
+            clients = [stack.enter_context(contextlib.closing(http2.Connection(member))) for _ in range(100)]
+            for client in clients:
+                client.begin()
+                client.call(1, WATCH, field(1, field(1, b"other")))
+                client.read_message(1)
+            member.freeze()
+            for client in clients:
+                client.call(3, WATCH, field(1, create.SerializeToString()))
+            member.wake()
+            wait_for("all events", lambda: member.metric("etcd_debugging_mvcc_events_total") == events, TIMEOUT_S)
 
 
 def with_jwt(program, **options):
@@ -257,6 +298,36 @@ def an_invalid_token_is_not_parsed(cluster):
         for _ in range(20):
             contains(error_of(call, cluster.members[0], KV + "Range", field(1, b"k"), [("token", header + ".e30.AAAA")]),
                      "invalid auth token")
+
+
+@SUITE.case(make=with_jwt)
+def forged_tokens_do_not_lock_out_others_on_a_shared_connection(cluster):
+    enable_auth(cluster)
+    login = log_in(cluster.members[0], "root")
+    with grpc.insecure_channel(cluster.members[0].endpoint) as channel:
+        read = channel.unary_unary(KV + "Range")
+        for number in range(30):
+            contains(error_of(read, field(1, b"k"), TIMEOUT_S, [("token", f"{number}{login[0][1]}")]), "invalid auth token")
+        read(field(1, b"k"), TIMEOUT_S, login)
+
+
+@SUITE.case(nodes=2)
+def calls_with_tokens_from_the_future_have_a_limit_without_a_quorum(cluster):
+    enable_auth(cluster)
+    member = cluster.follower()
+    token = b"999999" + log_in(member, "root")[0][1].encode() + b"A" * 15_000
+    size = len(token) - 127
+    head = http2.request_head(KV + "Range") + b"\0\5token" + bytes([127, size & 127 | 128, size >> 7]) + token
+    calls = b"".join(http2.frame(http2.HEADERS, http2.END_HEADERS, number, head)
+                     + http2.frame(http2.DATA, http2.END_STREAM, number, bytes(5)) for number in range(1, 400, 2))
+    cluster.leader().kill()
+    with costs_at_most(member, 30, 150 * MIB):
+        for _ in range(80):
+            with contextlib.closing(http2.Connection(member)) as client:
+                client.begin()
+                client.socket.sendall(calls + http2.frame(http2.PING, 0, 0, bytes(8)))
+                while client.read_frame()[:2] != (http2.PING, http2.ACK):
+                    pass
 
 
 @SUITE.case(nodes=1)

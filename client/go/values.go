@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
@@ -179,7 +180,13 @@ func encodeValue(value reflect.Value) ([]byte, error) {
 }
 
 // encodeJSON reads its result back, because package json drops or replaces what it cannot write.
-func encodeJSON(value reflect.Value) ([]byte, error) {
+func encodeJSON(value reflect.Value) (_ []byte, err error) {
+	defer func() {
+		// For example, package json calls the methods of an embedded pointer that is still nil.
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("a method panicked (%v); change its type, or implement keel.Codec", cause)
+		}
+	}()
 	var buffer bytes.Buffer
 	encoder := json.NewEncoder(&buffer)
 	encoder.SetEscapeHTML(false)
@@ -195,7 +202,7 @@ func encodeJSON(value reflect.Value) ([]byte, error) {
 	if err := decodeJSON(copied, data); err != nil {
 		return nil, fmt.Errorf("it would not read back (%w); change its type, or implement keel.Codec", err)
 	}
-	if change := findChange(value, copied, false); change != "" {
+	if change := findChange(value, copied, scope{}); change != "" {
 		return nil, fmt.Errorf("value%s; for another format, implement keel.Codec", change)
 	}
 	return data, nil
@@ -212,7 +219,7 @@ func decodeJSON(value reflect.Value, data []byte) error {
 	}
 	if err := json.Unmarshal(data, addressOf(value)); err != nil {
 		value.SetZero()
-		if quoted, _ := json.Marshal(string(data)); isDocument(value.Type()) || json.Unmarshal(quoted, addressOf(value)) != nil {
+		if quoted, _ := json.Marshal(string(data)); value.Type() == reflect.TypeFor[json.RawMessage]() || json.Unmarshal(quoted, addressOf(value)) != nil {
 			return err
 		}
 		return nil
@@ -220,17 +227,63 @@ func decodeJSON(value reflect.Value, data []byte) error {
 	if !hasLongNumber(data) {
 		return nil
 	}
-	// A number in an interface has become a float64. A second reading shows whether it was rounded.
-	exact := reflect.New(value.Type())
+	// A number in an interface has become a float64. A second reading keeps all its digits.
+	value.SetZero()
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
-	if err := decoder.Decode(exact.Interface()); err != nil {
+	if err := decoder.Decode(addressOf(value)); err != nil {
 		return err
 	}
-	if change := findChange(exact.Elem(), value, true); strings.HasSuffix(change, rounded) {
-		return errors.New("value" + change)
-	}
+	convertNumbers(value)
 	return nil
+}
+
+// convertNumbers replaces each json.Number that the decoder has put into an interface.
+func convertNumbers(value reflect.Value) {
+	if !value.IsValid() || decodesItself(value.Type()) {
+		return
+	}
+	switch value.Kind() {
+	case reflect.Interface, reflect.Pointer:
+		if number, ok := value.Interface().(json.Number); ok {
+			value.Set(reflect.ValueOf(convertNumber(number)))
+		} else {
+			convertNumbers(value.Elem())
+		}
+	case reflect.Struct:
+		for i := range value.NumField() {
+			convertNumbers(fieldOf(value, i))
+		}
+	case reflect.Slice, reflect.Array:
+		for i := range value.Len() {
+			convertNumbers(value.Index(i))
+		}
+	case reflect.Map:
+		for entry := value.MapRange(); entry.Next(); {
+			item := reflect.ValueOf(addressOf(entry.Value())).Elem()
+			convertNumbers(item)
+			value.SetMapIndex(entry.Key(), item)
+		}
+	}
+}
+
+// convertNumber returns a float64, as package json does, except for an integer beyond its precision.
+func convertNumber(number json.Number) any {
+	text := number.String()
+	float, _ := number.Float64()
+	if strings.ContainsAny(text, ".eE") || math.Abs(float) < 1<<53 {
+		return float
+	}
+	if signed, err := number.Int64(); err == nil {
+		return signed
+	}
+	if unsigned, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return unsigned
+	}
+	if text == strconv.FormatFloat(float, 'f', -1, 64) {
+		return float
+	}
+	return number
 }
 
 // hasLongNumber reports whether the data has more digits in a row than a float64 always keeps.

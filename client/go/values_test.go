@@ -2,6 +2,7 @@ package keel
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"math/big"
 	"net"
@@ -71,6 +72,25 @@ type masked string
 
 func (masked) MarshalText() ([]byte, error) { return []byte("***"), nil }
 
+type secret struct{ text string }
+
+func (secret) MarshalText() ([]byte, error) { return []byte("***"), nil }
+
+func (s *secret) UnmarshalText(data []byte) error {
+	s.text = string(data)
+	return nil
+}
+
+type account struct {
+	ID       any
+	Password string `json:"-"`
+}
+
+func (a *account) UnmarshalJSON(data []byte) error {
+	type plain account
+	return json.Unmarshal(data, (*plain)(a))
+}
+
 func TestAValueThatWouldChangeIsRefused(t *testing.T) {
 	type refund struct{ Cents int }
 	type excluded struct {
@@ -80,19 +100,77 @@ func TestAValueThatWouldChangeIsRefused(t *testing.T) {
 		time.Time // Its MarshalJSON hides the other field.
 		Name      string
 	}
+	type event struct {
+		time.Time
+		name string
+	}
+	filled := &struct{ Items sync.Map }{}
+	filled.Items.Store(1, 2)
 	for _, value := range []any{
 		struct{ Name, note string }{"ann", "lost"}, excluded{"lost"}, stamped{time.Now(), "lost"}, masked("secret"),
-		struct{ Event any }{refund{5}}, struct{ ID any }{int64(1<<53 + 1)}, map[string]int{"\xff": 1},
-		map[string]big.Int{"a": *big.NewInt(1)},
+		struct{ Event any }{refund{5}}, map[string]int{"\xff": 1},
+		map[string]big.Int{"a": *big.NewInt(1)}, secret{"a"}, secret{}, account{Password: "lost"}, account{ID: int64(1<<53 + 1)},
+		event{time.Now(), "lost"}, filled, map[secret]int{{"a"}: 1}, struct{ *big.Int }{big.NewInt(1)},
 	} {
 		for _, each := range []any{value, map[string]any{"nested": value}} {
 			_, err := encode("key", each)
 			failsWith(t, err, ErrInvalidArgument)
 		}
 	}
-	for _, data := range []string{`{"id":9007199254740993}`, "{\"a\":\"\xff\"}"} {
-		_, err := Decode[map[string]any](KeyValue{Value: []byte(data)})
-		failsWith(t, err, ErrInvalidArgument)
+	_, err := Decode[map[string]any](KeyValue{Value: []byte("{\"a\":\"\xff\"}")})
+	failsWith(t, err, ErrInvalidArgument)
+}
+
+func TestAnInterfaceKeepsTextsAndLargeNumbers(t *testing.T) {
+	numbers := []any{1.0, int64(1<<53 + 1), uint64(math.MaxUint64), 6.02214076e20, json.Number("123456789012345678901")}
+	for _, value := range []any{"text", "", numbers, map[string]any{"t": time.Now().UnixNano(), "nil": nil}} {
+		data, err := encode("key", value)
+		succeeds(t, err)
+		decoded, err := Decode[any](KeyValue{Value: data})
+		succeeds(t, err)
+		equal(t, decoded, value)
+	}
+	roundTrip(t, struct{ A, B any }{1<<53 + 1, 6.02214076e20}, `{"A":9007199254740993,"B":602214076000000000000}`)
+}
+
+// A fraction reads back in another form, as decimal types do.
+type fraction struct{ top, bottom int64 }
+
+func (f fraction) Equal(other fraction) bool { return f.top*other.bottom == other.top*f.bottom }
+
+func (f fraction) MarshalText() ([]byte, error) { return big.NewRat(f.top, f.bottom).MarshalText() }
+
+func (f *fraction) UnmarshalText(data []byte) error {
+	_, err := fmt.Sscanf(string(data), "%d/%d", &f.top, &f.bottom)
+	return err
+}
+
+type ring struct {
+	next *ring
+	at   time.Time
+}
+
+func (r *ring) MarshalText() ([]byte, error) { return r.at.MarshalText() }
+
+func (r *ring) UnmarshalText(data []byte) error {
+	r.next = r
+	return r.at.UnmarshalText(data)
+}
+
+func TestHiddenFieldsThatComeBackPassTheCheck(t *testing.T) {
+	type guarded struct {
+		mutex *sync.Mutex
+		cache sync.Map
+		Count json.Number
+	}
+	cycle := &ring{at: time.Now()}
+	cycle.next = cycle
+	for _, value := range []any{
+		fraction{2, 4}, cycle, big.NewInt(5), big.NewFloat(0.1), netip.MustParsePrefix("10.0.0.0/8"),
+		&guarded{mutex: &sync.Mutex{}}, map[time.Time]int{time.Now(): 1},
+	} {
+		_, err := encode("key", value)
+		succeeds(t, err)
 	}
 }
 

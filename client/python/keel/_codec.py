@@ -17,45 +17,45 @@ import json
 import math
 import re
 import typing
-from typing import Any, Callable, NamedTuple, TypeVar
+from typing import Any, Callable, TypeVar
 
 from ._errors import DecodeError, InvalidArgumentError
 from ._hints import (
+    PLAIN,
     SEQUENCES,
     TEXTS,
     TIMES,
     UNIONS,
+    Codec,
+    codecs,
+    find_codec,
     find_fields,
     find_items,
+    infer_hint,
     is_model,
     is_subclass,
+    list_options,
     unwrap,
 )
 from ._keys import decode_key
 from ._number import Number
-from ._pydantic import MICROSECOND, dump_model, load_model
+from ._pydantic import MICROSECOND, ModelError, call_hiding_input, dump_model, load_model
+from ._round_trip import ADVICE, check_copy, find_field_hint, is_record, list_fields
 
 T = TypeVar("T")
 S = TypeVar("S")
 
 _INTEGER = re.compile(rb"-?[0-9]+")
 _FRACTION = re.compile(r"(?<=\.)[0-9]+")
-_PLAIN = frozenset({str, int, float, bool, type(None)})
 _ENCODER = json.JSONEncoder(
     separators=(",", ":"), sort_keys=True, ensure_ascii=False, allow_nan=False
 )
 # A number keeps all its digits until the type of its field is known.
 _DECODER = json.JSONDecoder(parse_float=decimal.Decimal)
-_ADVICE = "change its type, or use keel.register_codec"
 
 
-class _Codec(NamedTuple):
-    stored_as: Any
-    encode: Callable[[Any], Any]
-    decode: Callable[[Any], Any]
-
-
-_codecs: dict[type, _Codec] = {}
+class _AmbiguousError(ValueError):
+    """A value fits several options of a union."""
 
 
 def register_codec(
@@ -68,21 +68,13 @@ def register_codec(
     The codec also applies inside lists, dicts and dataclasses, but not inside Pydantic models,
     which have serializers for that. A put checks only that `decode` returns the value's class.
     """
-    if not is_subclass(type, object) or type in (*_PLAIN, bytes, list, dict, object, stored_as):
+    if not is_subclass(type, object) or type in (*PLAIN, bytes, list, dict, object, stored_as):
         raise InvalidArgumentError(
             f"cannot register a codec for {type!r}: want a class other than bytes, the types of "
             "JSON and the type that it is stored as"
         )
     check_value_type(stored_as)
-    _codecs[type] = _Codec(stored_as, encode, decode)
-
-
-def _find_codec(kind: Any) -> _Codec | None:
-    bases = getattr(kind, "__mro__", ()) if _codecs else ()
-    for base in bases:
-        if base in _codecs:
-            return _codecs[base]
-    return None
+    codecs[type] = Codec(stored_as, encode, decode)
 
 
 def encode(value: Any) -> bytes:
@@ -98,7 +90,7 @@ def _encode(value: Any) -> bytes:
         return str(value).encode()
     if value is None:
         raise TypeError("delete the key instead")
-    if codec := _find_codec(kind):
+    if codec := find_codec(kind):
         data = _encode(codec.encode(value))
     elif isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
@@ -110,17 +102,19 @@ def _encode(value: Any) -> bytes:
         document = _to_json(value)
         is_text = isinstance(document, str)
         data = (document if is_text else _ENCODER.encode(document).removesuffix(".0")).encode()
-    _check_copy(value, lambda: _decode(data, kind))
-    return data
+    declared = check_copy(value, lambda: _decode(data, infer_hint(value)))
+    return data if declared is value else _encode(declared)
 
 
 def _to_json(value: Any, check: bool = False) -> Any:
     """With `check`, reads back each item as its own class, since a list or dict names none."""
     kind = type(value)
-    if kind in _PLAIN:
+    if kind in PLAIN:
         return value
     if kind is Number:
         return str(value)
+    if check and kind in (list, set, frozenset, dict, collections.defaultdict):
+        _check_distinct(value.values() if isinstance(value, dict) else value)
     if kind in (dict, collections.defaultdict):
         if all(type(name) is str for name in value):
             return {name: _to_json(each, check) for name, each in value.items()}
@@ -128,26 +122,25 @@ def _to_json(value: Any, check: bool = False) -> Any:
         if len(items) < len(value) or len({isinstance(name, str) for name in value}) > 1:
             raise TypeError("JSON cannot tell the keys of a dict apart; give them all one type")
         return items
-    if kind in (list, set, frozenset) and check:
-        classes = tuple(filter(_is_record, set(map(type, value))))
-        if len(classes) > 1:
-            records = [each for each in value if type(each) in classes]
-            _check_copy(
-                records, lambda: [_from_union(_to_json(r), classes, False) for r in records]
-            )
     if kind in (list, tuple):
         return [_to_json(each, check) for each in value]
     if kind in (set, frozenset):
         members = [_to_json(each, check) for each in value]
         return sorted(members, key=None if set(map(type, members)) in ({int}, {str}) else repr)
     document = _object_to_json(value)
-    if check:
-        _check_copy(value, lambda: from_json(document, kind))
-    return document
+    if not check:
+        return document
+    declared = check_copy(value, lambda: from_json(document, infer_hint(value)))
+    return document if declared is value else _to_json(declared, check)
 
 
-def _is_record(kind: Any) -> bool:
-    return dataclasses.is_dataclass(kind) or is_model(kind)
+def _check_distinct(items: Any) -> None:
+    """Refuses records that a reader could not tell apart with the union of their classes."""
+    classes = set(map(type, items)) - PLAIN
+    if len(classes) > 1 and len(classes := set(filter(is_record, classes))) > 1:
+        records = [each for each in items if type(each) in classes]
+        hints = tuple(dict.fromkeys(map(infer_hint, records)))
+        check_copy(records, lambda: [_from_union(_to_json(r), hints, False) for r in records])
 
 
 def _to_name(key: Any, check: bool) -> str:
@@ -158,14 +151,23 @@ def _to_name(key: Any, check: bool) -> str:
 
 
 def _object_to_json(value: Any) -> Any:
-    if codec := _find_codec(type(value)):
+    if codec := find_codec(type(value)):
         return _to_json(codec.encode(value))
     if isinstance(value, enum.Enum):
         return _to_json(value.value)
     if is_model(type(value)):
         return dump_model(value)
     if dataclasses.is_dataclass(value):
-        return {name: _to_json(each) for name, each in _list_fields(value).items()}
+        fields = list_fields(value)
+        for name, each in fields.items():
+            if type(each) is Number:
+                options = list_options(find_field_hint(type(value), name))
+                if int in options and str not in options:
+                    raise TypeError(
+                        f"{name}: want int, but the result of add is stored as padded text; "
+                        "declare the field as str"
+                    )
+        return {name: _to_json(each) for name, each in fields.items()}
     if isinstance(value, TIMES):
         return value.isoformat().replace("+00:00", "Z")
     if isinstance(value, datetime.timedelta):
@@ -177,75 +179,7 @@ def _object_to_json(value: Any) -> Any:
     for base in (str, int, float, dict, list, tuple, set, frozenset):
         if is_subclass(type(value), base):
             return _to_json(base(value))
-    raise TypeError(f"{type(value).__name__} has no JSON form; {_ADVICE}")
-
-
-def _list_fields(record: Any) -> dict[str, Any]:
-    if dataclasses.is_dataclass(record):
-        return {field.name: getattr(record, field.name) for field in dataclasses.fields(record)}
-    fields = {name: getattr(record, name) for name in type(record).model_fields}
-    return {**fields, **(record.model_extra or {}), **(record.__pydantic_private__ or {})}
-
-
-def _check_copy(value: Any, read: Callable[[], Any]) -> None:
-    try:
-        copy = read()
-    except Exception as error:
-        raise ValueError(f"it would not read back ({error}); {_ADVICE}") from error
-    if change := _find_change(value, copy):
-        raise ValueError(type(value).__name__ + change)
-
-
-def _find_change(value: Any, copy: Any, in_model: bool = False) -> str:
-    """Returns the path and the kind of the first change, but no value, which may be a secret."""
-    kind = type(value)
-    if kind is Number:
-        value, kind = str(value), str
-    if type(copy) in _PLAIN and value == copy and not isinstance(value, decimal.Decimal):
-        return ""
-    is_widened = isinstance(value, dict) or (kind in _PLAIN and value == copy)
-    if kind is not type(copy) and not (is_widened and isinstance(copy, (kind, dict, *TEXTS))):
-        return f" would read back as {type(copy).__name__}, not {kind.__name__}; {_ADVICE}"
-    if value is copy or (not in_model and _find_codec(kind)):
-        return ""
-    changed = f" would read back with another value; {_ADVICE}"
-    if isinstance(value, datetime.datetime):
-        offset = value.utcoffset()
-        if offset is None or offset.total_seconds() % 60:
-            return (
-                " has no time zone that other programs can read; "
-                "use datetime.now(timezone.utc), or call .astimezone(timezone.utc)"
-            )
-        # In the hour that a zone repeats, == is false even for the same instant.
-        return "" if value.isoformat() == copy.isoformat() else changed
-    if isinstance(value, collections.OrderedDict) and list(value) != sorted(value, key=str):
-        return " would lose its order; use a list of pairs, or a dict if the order does not matter"
-    if _is_record(kind):
-        for name in _attributes(value).keys() - _attributes(copy).keys() - {"__orig_class__"}:
-            if not isinstance(getattr(kind, name, None), functools.cached_property):
-                return f".{name} would be lost; make it a field"
-        in_model = in_model or is_model(kind)
-        value, copy = _list_fields(value), _list_fields(copy)
-    elif isinstance(value, (str, int, float, list, dict)) and _attributes(value) != _attributes(
-        copy
-    ):
-        return changed
-    elif isinstance(value, (list, tuple)):
-        value, copy = dict(enumerate(value)), dict(enumerate(copy))
-    elif isinstance(value, (set, frozenset)):
-        value, copy = {each: each for each in value}, {each: each for each in copy}
-    elif not isinstance(value, dict):
-        return "" if value == copy else changed
-    if value.keys() != copy.keys():
-        return changed
-    for name, each in value.items():
-        if change := _find_change(each, copy[name], in_model):
-            return f".{name}{change}"
-    return ""
-
-
-def _attributes(value: Any) -> Any:
-    return getattr(value, "__dict__", {})
+    raise TypeError(f"{type(value).__name__} has no JSON form; {ADVICE}")
 
 
 def check_value_type(kind: object) -> None:
@@ -269,8 +203,8 @@ def _decode(data: bytes, hint: Any) -> Any:
     kind, arguments = unwrap(hint)
     if kind is str:
         return data.decode()
-    if codec := _find_codec(kind):
-        return codec.decode(_decode(data, codec.stored_as))
+    if codec := find_codec(kind):
+        return call_hiding_input(codec.decode, _decode(data, codec.stored_as))
     if is_subclass(kind, bytes, bytearray, memoryview):
         return kind(data)
     if kind is int:
@@ -281,9 +215,13 @@ def _decode(data: bytes, hint: Any) -> Any:
         return _to_float(data)
     if hasattr(kind, "FromString"):
         return kind.FromString(data)
-    if kind in UNIONS and arguments[1:] == (type(None),):
-        is_raw = is_subclass(unwrap(arguments[0])[0], str, bytes, enum.Enum)
-        return None if data == b"null" and not is_raw else _decode(data, arguments[0])
+    if kind in UNIONS:
+        options = [each for each in arguments if each is not type(None)]
+        if any(map(_is_raw, options)):
+            return _decode_raw_union(data, options)
+        if len(options) == 1:
+            is_null = data == b"null" and not is_subclass(unwrap(options[0])[0], enum.Enum)
+            return None if is_null else _decode(data, options[0])
     text = data.decode()
     if hint in (dict, list):  # Without types there is nothing to convert.
         document = json.loads(text)
@@ -296,6 +234,30 @@ def _decode(data: bytes, hint: Any) -> Any:
     for read in readings:
         try:
             return from_json(read(text), hint)
+        except (TypeError, ValueError, ArithmeticError) as error:
+            errors.append(error)
+    raise errors[0]
+
+
+def _is_raw(hint: Any) -> bool:
+    return is_subclass(unwrap(hint)[0], str, bytes, bytearray)
+
+
+def _decode_raw_union(data: bytes, options: list[Any]) -> Any:
+    """Text and bytes that are a whole value have no quotes and no base64, and are never null."""
+    errors: list[Exception] = []
+    if others := tuple(each for each in options if not _is_raw(each)):
+        try:
+            document = _DECODER.decode(data.decode())
+            if document is not None and not isinstance(document, str):
+                return _from_union(document, others, False)
+        except _AmbiguousError:
+            raise
+        except (TypeError, ValueError, ArithmeticError) as error:
+            errors.append(error)
+    for option in options:
+        try:
+            return _decode(data, option) if _is_raw(option) else from_json(data.decode(), option)
         except (TypeError, ValueError, ArithmeticError) as error:
             errors.append(error)
     raise errors[0]
@@ -323,7 +285,7 @@ def _expect(value: Any, *kinds: type) -> Any:
 
 def from_json(value: Any, hint: Any, strict: bool = False) -> Any:
     """Converts parsed JSON to the type of a hint. Config is `strict`: null is no empty list."""
-    if type(value) is hint and hint in _PLAIN:
+    if type(value) is hint and hint in PLAIN:
         return value
     kind, arguments = unwrap(hint)
     convert = functools.partial(from_json, strict=strict)
@@ -340,12 +302,12 @@ def from_json(value: Any, hint: Any, strict: bool = False) -> Any:
         raise TypeError("only an optional field takes null")
     if strict and kind is datetime.timedelta:
         raise TypeError("a person who writes a number does not mean nanoseconds")
-    if codec := _find_codec(kind):
-        return codec.decode(convert(value, codec.stored_as))
+    if codec := find_codec(kind):
+        return call_hiding_input(codec.decode, convert(value, codec.stored_as))
     if hasattr(kind, "model_validate_json"):
         return kind.model_validate_json(json.dumps(value)) if strict else load_model(value, kind)
     if dataclasses.is_dataclass(kind):
-        return _from_fields(_expect(value, dict), kind, strict)
+        return _from_fields(_expect(value, dict), kind, find_fields(kind, arguments), strict)
     if hasattr(kind, "__required_keys__"):
         hints, required = find_items(kind)
         if missing := required - set(_expect(value, dict)):
@@ -379,19 +341,20 @@ def _from_name(name: str, hint: Any) -> Any:
         return from_json(int(name), hint)
 
 
-def _from_fields(document: dict[str, Any], kind: Any, strict: bool) -> Any:
+def _from_fields(document: dict[str, Any], kind: Any, hints: dict[str, Any], strict: bool) -> Any:
     # Unknown fields are ignored and missing ones keep their defaults, so that old and new
     # versions of a program work together.
     arguments: dict[str, Any] = {}
     others: dict[str, Any] = {}
-    for name, hint in find_fields(kind).items():
+    for name, hint in hints.items():
         if name in document:
             target = arguments if kind.__dataclass_fields__[name].init else others
             try:
                 target[name] = from_json(document[name], hint, strict)
             except (TypeError, ValueError) as error:
-                raise ValueError(f"{name}: {error}") from error
-    record = kind(**arguments)
+                wrapper = ModelError if isinstance(error, ModelError) else ValueError
+                raise wrapper(f"{name}: {error}") from error
+    record = call_hiding_input(kind, **arguments)
     for name, each in others.items():
         object.__setattr__(record, name, each)
     return record
@@ -400,6 +363,11 @@ def _from_fields(document: dict[str, Any], kind: Any, strict: bool) -> Any:
 def _from_union(value: Any, options: tuple[Any, ...], strict: bool) -> Any:
     if type(value) in (type(None), bool, int) and type(value) in options:
         return value
+    if isinstance(value, dict):
+        # Reading every option in full would double the work at each level of a recursive type.
+        options = tuple(each for each in options if each is not type(None))
+        if len(options) > 1:
+            options = tuple(each for each in options if _may_fit(value, each)) or options[:1]
     results, errors = [], []
     for option in options:
         try:
@@ -416,8 +384,28 @@ def _from_union(value: Any, options: tuple[Any, ...], strict: bool) -> Any:
     for other in others:
         if other != best:
             names = f"{type(best).__name__} and {type(other).__name__}"
-            raise ValueError(f"it fits both {names}, which need a Literal field to tell them apart")
+            raise _AmbiguousError(
+                f"it fits both {names}, which need a Literal field to tell them apart"
+            )
     return best
+
+
+def _may_fit(document: dict[str, Any], hint: Any) -> bool:
+    """Looks only at the Literal fields of an option, and at the names of its required fields."""
+    kind, arguments = unwrap(hint)
+    if hasattr(kind, "__required_keys__"):
+        hints, required = find_items(kind)
+    elif hasattr(kind, "__dataclass_fields__") and not find_codec(kind):
+        hints, fields = find_fields(kind, arguments), dataclasses.fields(kind)
+        missing = dataclasses.MISSING
+        required = {f.name for f in fields if f.init and f.default is f.default_factory is missing}
+    else:
+        return kind not in PLAIN
+    for name in hints.keys() & document.keys():
+        field_kind, tags = unwrap(hints[name])
+        if field_kind is typing.Literal and document[name] not in map(_to_json, tags):
+            return False
+    return required <= document.keys()
 
 
 def _count_misfits(a: Any, b: Any) -> int:

@@ -16,19 +16,53 @@ import typing
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from ._hints import SEQUENCES, UNIONS, is_model, is_subclass, unwrap
+from ._hints import SEQUENCES, UNIONS, find_transient, is_model, is_subclass, unwrap
 
 MICROSECOND = datetime.timedelta(microseconds=1)
+MODEL_ADVICE = "change its type, or give the field a Pydantic serializer and validator that agree"
+
+
+class ModelError(ValueError):
+    """Pydantic has refused a value."""
+
+
+def describe_problem(problem: Any) -> str:
+    """Returns the message for one item of a ValidationError, without the value."""
+    # Some messages quote a part of the value. Those of the program's validators are its own.
+    is_own = problem["type"] in ("value_error", "assertion_error")
+    may_quote = not is_own and {"error", "tag"} & set(problem.get("ctx", ()))
+    return str(problem["type" if may_quote else "msg"])
+
+
+def call_hiding_input(function: Callable[..., Any], /, *arguments: Any, **named: Any) -> Any:
+    """Calls a function that may raise a ValidationError, whose text would show secrets."""
+    try:
+        return function(*arguments, **named)
+    except ValueError as error:
+        if not (hasattr(error, "errors") and hasattr(error, "error_count")):
+            raise
+        first = error.errors()[0]
+    # Outside of the handler, the new error keeps no link to the old one.
+    path = ".".join(map(str, first["loc"]))
+    raise ModelError(f"{path}: {describe_problem(first)}".removeprefix(": "))
 
 
 def dump_model(model: Any) -> Any:
-    document = model.model_dump(mode="json", by_alias=True, round_trip=True)
+    transient = set(find_transient(type(model))) or None
+    try:
+        # The warnings would show values too.
+        document = model.model_dump(
+            mode="json", by_alias=True, round_trip=True, warnings=False, exclude=transient
+        )
+    except ValueError as error:
+        binary = 'for binary data, set ser_json_bytes and val_json_bytes to "base64" in the model'
+        raise ValueError(f"{error}; {binary if 'utf-8' in str(error) else MODEL_ADVICE}") from error
     return _translate(document, type(model), {}, _to_keel)
 
 
 def load_model(document: Any, kind: Any) -> Any:
     document = _translate(document, kind, {}, _to_pydantic)
-    return kind.model_validate_json(json.dumps(document, default=float))
+    return call_hiding_input(kind.model_validate_json, json.dumps(document, default=float))
 
 
 @functools.cache
@@ -105,6 +139,10 @@ def _translate(value: Any, hint: Any, config: Any, convert: Callable[..., Any]) 
         if kind.__pydantic_root_model__:
             return _translate(value, _find_hints(kind)["root"], config, convert)
     if isinstance(value, dict):
+        for name in find_transient(kind):
+            field = getattr(kind, "model_fields", {}).get(name)
+            stored_name = getattr(field, "serialization_alias", None) or name
+            value = {k: v for k, v in value.items() if k != stored_name}
         hints = _find_hints(kind)
         other = arguments[-1] if arguments else Any
         return {k: _translate(v, hints.get(k, other), config, convert) for k, v in value.items()}

@@ -7,11 +7,13 @@ import enum
 import inspect
 import os
 import pickle
+import threading
 import unittest
 import uuid
+from collections.abc import Sequence
 from decimal import Decimal
 from fractions import Fraction
-from typing import Any, Literal, NewType, Optional, Union
+from typing import Any, Final, Generic, Literal, NewType, Optional, TypeVar, Union
 from unittest import mock
 
 import keel
@@ -96,6 +98,27 @@ def box(hint, value):
 
 
 Charge, Refund = record("Charge", cents=int), record("Refund", cents=int)
+T = TypeVar("T")
+
+
+@dataclasses.dataclass
+class Page(Generic[T]):
+    items: list[T]
+
+
+class Charges(Page[Charge]):
+    pass
+
+
+@dataclasses.dataclass
+class Left:
+    child: "Union[Left, Right, None]"
+    kind: Literal["left"] = "left"
+
+
+@dataclasses.dataclass
+class Right(Left):
+    kind: Literal["right"] = "right"
 
 
 class RoundTripTest(unittest.TestCase):
@@ -116,6 +139,15 @@ class RoundTripTest(unittest.TestCase):
             (Name, Name('"a"')),
             (Point, Point(1, 0.1)),
             (Optional[str], "null"),
+            (Union[None, str], "null"),
+            (Union[None, int, str], '"a"'),
+            (Union[str, int], 5),
+            (Union[None, bytes], b"abcd"),
+            (Union[bytes, str], b"abcd"),
+            (Final[list[Charge]], [Charge(1)]),
+            (Page[Charge], Page[Charge]([Charge(1)])),
+            (Page[Page[Decimal]], Page([Page([Decimal(1)])])),
+            (Charges, Charges([Charge(1)])),
             (Union[float, int], 2**53 + 1),
             (NewType("Id", uuid.UUID), uuid.uuid4()),
             (dict[Level, set[Colour]], {Level.LOW: {Colour.RED}}),
@@ -133,6 +165,34 @@ class RoundTripTest(unittest.TestCase):
             boxed = box(hint, value)
             self.assertEqual(decode(b"k", encode(boxed), type(boxed)), boxed)
         encode(box(str, keel.Number()))
+
+    def test_a_field_is_stored_as_its_declared_type(self):
+        self.assertEqual(encode(box(Decimal, 0)), b'{"value":"0"}')
+        self.assertEqual(encode([box(Optional[list[Decimal]], [0])]), b'[{"value":["0"]}]')
+        self.assertEqual(
+            encode(box(Optional[Sequence[Sequence[int]]], ((1,),))), b'{"value":[[1]]}'
+        )
+
+    def test_an_attribute_is_left_out_only_if_it_is_rebuilt_or_transient(self):
+        @dataclasses.dataclass
+        class Job:
+            n: int = 0
+
+            def __post_init__(self):
+                self.log, self.lock = [], threading.Lock()
+
+        job = Job(1)
+        self.assertEqual(encode(job), b'{"n":1}')
+        job.log.append(5)
+        self.assertRaisesRegex(keel.InvalidArgumentError, "Job.log would be lost", encode, job)
+        Job.__keel_transient__ = ("log", "n")
+        self.assertEqual(encode(job), b"{}")
+
+    def test_a_recursive_union_reads_each_level_once(self):
+        tree = None
+        for _ in range(20):
+            tree = Left(Right(tree))
+        self.assert_survives(Left, tree)
 
     def test_a_field_that_the_constructor_does_not_take_survives(self):
         Cart = dataclasses.make_dataclass(
@@ -163,7 +223,9 @@ class RoundTripTest(unittest.TestCase):
             (box(Any, Charge(5)), "as dict, not Charge"),
             (box(dict, {1: "a"}), "another value"),
             (box(float, 2**53 + 1), "as float, not int"),
-            (box(int, keel.Number()), "value: want int"),
+            (box(int, keel.Number()), "value: want int.* declare the field as str"),
+            ({"a": Charge(5), "b": Refund(5)}, "fits both"),
+            (box(Sequence[Any], [(1,)]), "as list, not tuple"),
             (box(list[int], None), "as list"),
             (
                 dataclasses.make_dataclass("Twice", [("cents", int)], namespace=doubling)(1),
@@ -185,7 +247,7 @@ class RoundTripTest(unittest.TestCase):
         digits = "0.12345678901234567890"
         self.assertEqual(str(decode(b"k", f"[{digits}]".encode(), list[Decimal])[0]), digits)
 
-    @mock.patch.dict("keel._codec._codecs")
+    @mock.patch.dict("keel._hints.codecs")
     def test_a_codec_stores_what_would_be_refused(self):
         self.assertRaisesRegex(keel.InvalidArgumentError, "register_codec", encode, Fraction(1, 3))
         keel.register_codec(Fraction, str, encode=str, decode=Fraction)

@@ -4,6 +4,7 @@ import datetime
 import decimal
 import json
 import pathlib
+import threading
 import unittest
 import uuid
 from typing import Annotated, Any, Literal, Optional, Union
@@ -83,8 +84,42 @@ class ValuesTest(unittest.TestCase):
                 with self.subTest(each):
                     with self.assertRaisesRegex(keel.InvalidArgumentError, "Box.value") as caught:
                         encode(each)
-                    self.assertNotIn("hunter2", str(caught.exception))
+                    self.assertNotRegex(str(caught.exception), "hunter2|register_codec")
         self.assertRaises(keel.InvalidArgumentError, encode, box(Optional[float], float("nan")))
+
+    def test_no_error_in_the_chain_shows_the_input(self):
+        @pydantic.dataclasses.dataclass
+        class Login:
+            password: str
+            release: int
+
+        renamed = box(str, "hunter2", pydantic.Field(serialization_alias="other"))
+        for call, reason in [
+            (lambda: decode(b"k", b'{"password":"hunter2"}', Model), "release: Field required"),
+            (lambda: decode(b"k", b'{"password":"hunter2"}', Login), "release: Field required"),
+            (lambda: encode(renamed), "value: Field required.*serializer"),
+            (lambda: encode(box(bytes, b"\xff")), "ser_json_bytes"),
+        ]:
+            with self.assertRaisesRegex(Exception, reason) as caught:
+                call()
+            error = caught.exception
+            while error:
+                self.assertNotIn("hunter2", str(error))
+                error = error.__cause__ or error.__context__
+
+    def test_locks_plain_defaults_and_transient_fields_are_accepted(self):
+        class Site(pydantic.BaseModel):
+            __keel_transient__ = ("cache",)
+            url: pydantic.HttpUrl = "http://a"
+            price: decimal.Decimal = 0
+            cache: str = pydantic.Field("", alias="Cache")
+            _lock = pydantic.PrivateAttr(default_factory=threading.Lock)
+            _visits = 0
+
+        site = Site(Cache="a")
+        self.assertEqual(encode(site), b'{"price":"0","url":"http://a/"}')
+        site._visits = 1
+        self.assertRaisesRegex(keel.InvalidArgumentError, "_visits would be lost", encode, site)
 
     def test_models_survive_in_the_common_format(self):
         reveal = pydantic.PlainSerializer(lambda each: each.get_secret_value(), when_used="json")

@@ -28,6 +28,7 @@ from .._hints import (
     is_subclass,
     unwrap,
 )
+from .._pydantic import describe_problem
 
 _NONE = type(None)
 _SCALARS = (int, float, enum.Enum, *TIMES, *TEXTS)
@@ -244,10 +245,7 @@ def _convert_model(node: _Node, kind: Any) -> Any:
         first = error.errors()[0]
     for name in first["loc"]:
         node = node.make_child(str(name))
-    # Some messages quote a part of the value. Those of the program's validators are its own.
-    is_own = first["type"] in ("value_error", "assertion_error")
-    may_quote = not is_own and {"error", "tag"} & set(first.get("ctx", ()))
-    raise node.misfit(f"is invalid: {first['type' if may_quote else 'msg']}")
+    raise node.misfit(f"is invalid: {describe_problem(first)}")
 
 
 def _find_hints(kind: Any) -> dict[str, Any]:

@@ -102,21 +102,24 @@ TEST(Lock, ACancelledRequestLeavesTheQueue) {
   EXPECT_EQ(held.key(), "lock/3");
 }
 
-TEST(Lock, OnlyTheLastOfRepeatedRequestsLeavesTheQueue) {
+// The request that a client has abandoned may arrive before or after its repetition.
+TEST(Lock, ARequestKeepsItsPlaceWhenAnotherWithItsLeaseIsCancelled) {
   for (const size_t at : {size_t{0}, size_t{1}}) {
-    ApiCluster cluster({.members = 3});
-    for (const int64_t id : {1, 2}) GrantLease(&cluster, id);
-    ASSERT_TRUE(Lock(&cluster, 1)->WaitDone());
-    auto first = Lock(&cluster, 2);
-    cluster.RunFor(200'000);
-    auto repeated = Lock(&cluster, 2, at);
-    cluster.RunFor(200'000);
-    first->Cancel();
-    cluster.RunFor(200'000);
-    EXPECT_EQ(CountUnder(&cluster, "lock/"), 2);
-    repeated->Cancel();
-    cluster.RunFor(200'000);
-    EXPECT_EQ(CountUnder(&cluster, "lock/"), 1);
+    for (const bool cancels_first : {true, false}) {
+      ApiCluster cluster({.members = 3});
+      for (const int64_t id : {1, 2}) GrantLease(&cluster, id);
+      ASSERT_TRUE(Lock(&cluster, 1)->WaitDone());
+      auto first = Lock(&cluster, 2);
+      cluster.RunFor(200'000);
+      auto second = Lock(&cluster, 2, at);
+      cluster.RunFor(200'000);
+      (cancels_first ? first : second)->Cancel();
+      cluster.RunFor(200'000);
+      EXPECT_EQ(CountUnder(&cluster, "lock/"), 2);
+      ASSERT_TRUE(Unlock(&cluster, "lock/1").ok());
+      v3lockpb::LockResponse held;
+      EXPECT_TRUE((cancels_first ? second : first)->Next(&held));
+    }
   }
 }
 

@@ -80,7 +80,8 @@ void QueueWaiter::OnJoined(const Result<node::Applied>& applied) {
   const auto& txn = std::get<kv::TxnResult>(applied->outcome.answer);
   if (txn.succeeded) {
     revision_ = applied->outcome.revision;
-    return OnWritten(revision_);
+    has_created_key_ = true;
+    return given_up_ ? Leave() : Poll();
   }
   // A client with the same lease is already in the queue; this call shares its place.
   const kv::KeyValue& own = std::get<kv::RangeResult>(txn.results.front()).kvs.front();
@@ -101,17 +102,13 @@ void QueueWaiter::TakeOver(bool keeps_value) {
   parts_->proposer.Propose({.command = {caller_.origin, std::move(txn)}},
                            [self = shared_from_this()](const Result<node::Applied>& applied) {
                              if (!applied.ok()) return self->Finish(applied.status());
+                             if (self->given_up_) return;
                              if (std::get<kv::TxnResult>(applied->outcome.answer).succeeded) {
-                               return self->OnWritten(applied->outcome.revision);
+                               return self->Poll();
                              }
                              // The cleanup of the earlier call has come first.
-                             if (!self->given_up_) self->Join();
+                             self->Join();
                            });
-}
-
-void QueueWaiter::OnWritten(Revision revision) {
-  written_ = revision;
-  given_up_ ? Leave() : Poll();
 }
 
 // Looks for the newest key that is older than this client's key. Its owner is directly ahead of
@@ -172,27 +169,16 @@ void QueueWaiter::GiveUp() {
   Leave();
 }
 
-// Deletes the key, unless another call may have been granted with it or has taken it over.
+// Deletes the key if this call has created it and no other call has taken it over.
 void QueueWaiter::Leave() {
-  if (written_.IsNone()) return;
-  kv::Compare is_unchanged = CreatedAt(key_, written_);
+  if (!has_created_key_) return;
+  kv::Compare is_unchanged = CreatedAt(key_, revision_);
   is_unchanged.target = kv::CompareTarget::kMod;
   kv::TxnOp txn;
   txn.compares.push_back(std::move(is_unchanged));
   kv::DeleteRangeOp remove;
   remove.keys.begin = key_;
-  if (written_ == revision_) {
-    txn.success.emplace_back(std::move(remove));
-  } else {
-    // An earlier call has created the key. Only an older key proves that it was not granted.
-    kv::Compare is_oldest = CreatedAt(key_, revision_.Prev());
-    is_oldest.keys = kv::PrefixRange(PrefixOf(request_.name));
-    is_oldest.result = kv::CompareResult::kGreater;
-    kv::TxnOp unless_oldest;
-    unless_oldest.compares.push_back(std::move(is_oldest));
-    unless_oldest.failure.emplace_back(std::move(remove));
-    txn.success.emplace_back(kv::NestedTxn{{std::move(unless_oldest)}});
-  }
+  txn.success.emplace_back(std::move(remove));
   // Delete the key as the cluster, because the user may have lost write permission since it joined
   // the queue.
   parts_->proposer.Propose(

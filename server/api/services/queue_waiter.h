@@ -6,8 +6,9 @@
 // it alive.
 //
 // Calls with the same name and lease share one key, as when a client repeats its call at another
-// member. Each call writes the key before it can be granted. So the key's mod revision tells a call
-// that gives up whether another one relies on the key, however late its cleanup arrives.
+// member. Each call writes the key before it can be granted. Only the call that has created the key
+// may delete it: the mod revision tells that call whether another one relies on the key, however
+// late its cleanup arrives.
 #pragma once
 
 #include <functional>
@@ -55,7 +56,6 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   void Join();
   void OnJoined(const Result<node::Applied>& applied);
   void TakeOver(bool keeps_value);
-  void OnWritten(Revision revision);
   void Poll();
   void OnPreviousKey(const std::string& before, Revision at, bool has_key);
   void Leave();
@@ -67,9 +67,9 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   Done done_;
   std::string key_;
   Revision revision_;  // at which the key was created
-  Revision written_;   // at which this call wrote the key; none: it has not
   KeyWatcher follower_;
   size_t reserved_bytes_ = 0;  // in the WatcherMemory
+  bool has_created_key_ = false;
   bool given_up_ = false;
 };
 

@@ -225,5 +225,25 @@ def a_certificate_is_signed_by_the_ca_that_belongs_to_the_key(cluster):
     equal({path: path.read_bytes() for path in new.iterdir()}, before)
 
 
+@SUITE.case(beside=True, nodes=1)
+def locks_and_elections_work_for_a_user_with_one_prefix(cluster):
+    for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", "role add jobs", "user grant-role ann jobs",
+                    "role grant-permission jobs readwrite job/ --prefix", "auth enable"):
+        call(cluster, *command.split())
+    ann = "--user=ann:secret"
+    result = call(cluster, ann, "lock", "job", "echo", "ran")
+    equal((result.stdout, result.stderr), ("ran\n", ""))
+    for arguments in (("lock", "job"), ("elect", "job", "ann"), ("elect", "-l", "job")):
+        contains(call(cluster, ann, *arguments, "--library-layout", code=1).stderr, 'its keys under "__keel/locks/job/@/"')
+    observer = cluster.start_client(KEELCTL, *PATIENT_CLIENT, ann, "elect", "-l", "job")
+    try:
+        for leader in "first", "second":
+            call(cluster, ann, "put", "job/1", leader)
+            equal(lines(observer, 2), ["job/1\n", leader + "\n"])
+            call(cluster, "--user=root:secret", "auth", "revoke-tokens")
+    finally:
+        end_client(observer)
+
+
 if __name__ == "__main__":
     SUITE.main()

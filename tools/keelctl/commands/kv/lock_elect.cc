@@ -15,12 +15,14 @@
 #include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {
 
 constexpr int64_t kElectionTtlSeconds = 60;
 constexpr std::chrono::milliseconds kQueuePollInterval(20);
+constexpr int64_t kInspectedQueueKeysMax = 1'000;
 // No timeout: the command waits for the lock as long as necessary.
 constexpr Limits kForever = {.timeout_us = 0};
 
@@ -37,8 +39,48 @@ Result<client::Lease> KeepLease(Context& context, int64_t ttl_seconds) {
 
 int64_t IdOf(const client::Lease& lease) { return static_cast<int64_t>(lease.id().value()); }
 
-std::string QueueOf(Context& context) {
-  return client::QueueName(context.words()[0], !context.flags().Switch("library-layout"));
+Result<pb::RangeResponse> ReadQueue(Context& context, const std::string& queue, int64_t limit) {
+  pb::RangeRequest read;
+  read.set_key(queue + "/");
+  read.set_range_end(PrefixEnd(read.key()));
+  read.set_limit(limit);
+  read.set_keys_only(true);
+  return context.calls().Any<pb::RangeResponse>(method::kRange, read, {.is_idempotent = true});
+}
+
+// The two layouts do not exclude each other, so the user must choose if a library uses the name.
+Result<std::string> ChooseQueue(Context& context) {
+  const std::string& name = context.words()[0];
+  if (context.flags().IsSet("library-layout")) {
+    return client::QueueName(name, !context.flags().Switch("library-layout"));
+  }
+  const auto other = ReadQueue(context, client::QueueName(name, /*etcd_locks=*/false), 1);
+  if (other.status().code() == Code::kPermissionDenied) return name;
+  if (!other.ok()) return other.status();
+  if (other->kvs().empty()) return name;
+  return FailedPrecondition("a client of Keel's libraries uses the name " + Quote(name) +
+                            ", with other keys than etcdctl's: pass --library-layout to share the "
+                            "name with that client, or --library-layout=false to ignore it");
+}
+
+void WarnOfKeyWithoutLease(Context& context, const std::string& queue) {
+  const auto ahead = ReadQueue(context, queue, kInspectedQueueKeysMax);
+  if (!ahead.ok()) return;
+  for (const auto& kv : ahead->kvs()) {
+    if (kv.lease() != 0) continue;
+    context.terminal().Note("Waiting until the key " + Quote(kv.key()) +
+                            " is deleted. It has no lease: if it is data, choose another name.");
+    return;
+  }
+}
+
+ExitCode FailInQueue(Context& context, const Status& status, const std::string& queue) {
+  // These services report a denial with the code UNKNOWN.
+  const std::string words = DescribeFailure(status);
+  if (!context.flags().Switch("library-layout") || !words.ends_with("permission denied")) {
+    return context.Fail(status);
+  }
+  return context.Fail(client::ExplainQueueDenial(PermissionDenied(words), queue));
 }
 
 // Knows whether this process still has the lock or the election that a reply has granted.
@@ -47,6 +89,7 @@ class QueueHolder {
   QueueHolder(Context& context, const client::Lease& lease, const std::string& key,
               const pb::ResponseHeader& granted)
       : lease_(lease),
+        key_(key),
         monitor_(std::make_shared<client::LossMonitor>(&context.calls().client(),
                                                        client::ViewOptions(), nullptr)) {
     monitor_->Start(key, Revision(static_cast<uint64_t>(granted.revision())));
@@ -56,9 +99,15 @@ class QueueHolder {
   ~QueueHolder() { monitor_->Close(); }
 
   [[nodiscard]] bool alive() const { return lease_.alive() && !monitor_->is_lost(); }
+  // Begins with etcdctl's message. A revocation may show first as the deletion of the key.
+  [[nodiscard]] std::string DescribeLoss() const {
+    if (!lease_.alive()) return "session expired";
+    return "session expired: the key " + Quote(key_) + " was deleted, or its lease has ended";
+  }
 
  private:
   const client::Lease& lease_;
+  const std::string key_;
   const std::shared_ptr<client::LossMonitor> monitor_;
 };
 
@@ -110,7 +159,7 @@ ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
       program,
       {"ETCD_LOCK_KEY=" + lock.key(), "ETCD_LOCK_REV=" + std::to_string(lock.header().revision())},
       must_stop);
-  if (is_lost) return context.Fail(ExitCode::kError, "session expired");
+  if (is_lost) return context.Fail(ExitCode::kError, holder.DescribeLoss());
   const Status unlocked = Unlock(context, lock.key());
   // An exit code for this would say that the program has failed, and a script might repeat it.
   if (!unlocked.ok()) {
@@ -149,9 +198,17 @@ ExitCode Observe(Context& context, const std::string& election) {
     }
     if (outcome == ReadOutcome::kInterrupted) return ExitCode::kSuccess;
     const Status status = (*stream)->status();
+    if (status.message().ends_with("invalid auth token") ||
+        status.message().ends_with("revision of auth store is old")) {
+      // Unlike a stream, a read makes libkeel log in again.
+      const Status read = ReadQueue(context, election, 1).status();
+      if (!read.ok()) return FailInQueue(context, read, election);
+      std::this_thread::sleep_for(kQueuePollInterval);
+      continue;
+    }
     if (!heard || (!status.ok() && status.code() != Code::kUnavailable)) {
       return status.ok() ? context.Fail(ExitCode::kError, "elect: observer lost")
-                         : context.Fail(status);
+                         : FailInQueue(context, status, election);
     }
   }
 }
@@ -159,18 +216,19 @@ ExitCode Observe(Context& context, const std::string& election) {
 ExitCode Campaign(Context& context, const std::string& election, const std::string& proposal) {
   const auto lease = KeepLease(context, kElectionTtlSeconds);
   if (!lease.ok()) return context.Fail(lease.status());
+  WarnOfKeyWithoutLease(context, election);
   v3electionpb::CampaignRequest request;
   request.set_name(election);
   request.set_lease(IdOf(*lease));
   request.set_value(proposal);
   const auto elected =
       context.calls().Any<v3electionpb::CampaignResponse>(method::kCampaign, request, kForever);
-  if (!elected.ok()) return context.Fail(elected.status());
+  if (!elected.ok()) return FailInQueue(context, elected.status(), election);
   const QueueHolder holder(context, *lease, elected->leader().key(), elected->header());
   ExitCode code{};
   if (!ShowKey(context, elected->leader().key(), "elect: lost on init", &code)) return code;
   if (!WaitForInterrupt(holder)) {
-    return context.Fail(ExitCode::kError, "elect: session expired");
+    return context.Fail(ExitCode::kError, "elect: " + holder.DescribeLoss());
   }
   v3electionpb::ResignRequest resign;
   *resign.mutable_leader() = elected->leader();
@@ -188,18 +246,21 @@ ExitCode RunLock(Context& context) {
   }
   const auto ttl = LeaseTtlOf(context.flags().Text("ttl"));
   if (!ttl.ok()) return context.Fail(ExitCode::kError, ttl.status().message());
+  const auto queue = ChooseQueue(context);
+  if (!queue.ok()) return context.Fail(queue.status());
   const auto lease = KeepLease(context, *ttl);
   if (!lease.ok()) return context.Fail(lease.status());
+  WarnOfKeyWithoutLease(context, *queue);
   v3lockpb::LockRequest request;
-  request.set_name(QueueOf(context));
+  request.set_name(*queue);
   request.set_lease(IdOf(*lease));
   const auto lock = context.calls().Any<v3lockpb::LockResponse>(method::kLock, request, kForever);
-  if (!lock.ok()) return context.Fail(lock.status());
+  if (!lock.ok()) return FailInQueue(context, lock.status(), *queue);
   const QueueHolder holder(context, *lease, lock->key(), lock->header());
   if (context.words().size() > 1) return RunHolding(context, *lock, holder);
   ExitCode code{};
   if (!ShowKey(context, lock->key(), "lock lost on init", &code)) return code;
-  if (!WaitForInterrupt(holder)) return context.Fail(ExitCode::kError, "session expired");
+  if (!WaitForInterrupt(holder)) return context.Fail(ExitCode::kError, holder.DescribeLoss());
   const Status unlocked = Unlock(context, lock->key());
   return unlocked.ok() ? ExitCode::kSuccess : context.Fail(unlocked);
 }
@@ -211,12 +272,15 @@ ExitCode RunElect(Context& context) {
     return context.Fail(ExitCode::kBadArguments,
                         "elect takes one election name argument and an optional proposal argument");
   }
-  if (words.size() == 1) {
-    if (listen) return Observe(context, QueueOf(context));
+  if (words.size() == 1 && !listen) {
     return context.Fail(ExitCode::kBadArguments, "no proposal argument but -l not set");
   }
-  if (listen) return context.Fail(ExitCode::kBadArguments, "proposal given but -l is set");
-  return Campaign(context, QueueOf(context), words[1]);
+  if (words.size() == 2 && listen) {
+    return context.Fail(ExitCode::kBadArguments, "proposal given but -l is set");
+  }
+  const auto queue = ChooseQueue(context);
+  if (!queue.ok()) return context.Fail(queue.status());
+  return listen ? Observe(context, *queue) : Campaign(context, *queue, words[1]);
 }
 
 }  // namespace keel::ctl

@@ -74,6 +74,7 @@ class Replayer {
                         std::to_string(before_.value()) + " to " + std::to_string(end.value()) +
                         " in one step: choose one of these two");
     }
+    KEEL_RETURN_IF_ERROR(reclaimer_->Finish());
     KEEL_RETURN_IF_ERROR(machine_->Sync());
     replayed_.state = machine_->store().state();
     return replayed_;

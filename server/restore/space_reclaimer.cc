@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <memory>
+#include <string>
+#include <utility>
 
 #include "server/node/apply/state_machine.h"
 
@@ -11,23 +13,65 @@ namespace {
 
 // A collection syncs the disk several times, so a log with many compactions must share them.
 constexpr uint64_t kReclaimEveryBytes = uint64_t{4} << 20;
-// About the size of a change whose value is in its record.
-constexpr uint64_t kChangeBytes = 256;
 constexpr size_t kReclaimStepRecords = 4'096;
 
 }  // namespace
 
-Status SpaceReclaimer::Reclaim(Revision oldest_needed) {
+SpaceReclaimer::SpaceReclaimer(node::StateMachine* machine, std::function<Status()> on_progress)
+    : machine_(machine),
+      on_progress_(std::move(on_progress)),
+      purged_bytes_(RecordBytes()),
+      purged_(std::max(machine->store().state().compacted, Revision(1))) {}
+
+uint64_t SpaceReclaimer::RecordBytes() const {
   const kv::ValueFiles* const values = machine_->store().engine().values();
-  const uint64_t written_bytes =
-      machine_->changes() * kChangeBytes + (values == nullptr ? 0 : values->added_bytes());
-  if (written_bytes < written_bytes_ + kReclaimEveryBytes) return {};
-  written_bytes_ = written_bytes;
+  return machine_->SizeBytes() - (values == nullptr ? 0 : values->SizeBytes());
+}
+
+// Leaves out the records that the engine has dropped.
+uint64_t SpaceReclaimer::WrittenBytes() const {
+  const kv::ValueFiles* const values = machine_->store().engine().values();
+  return RecordBytes() + (values == nullptr ? 0 : values->added_bytes());
+}
+
+Status SpaceReclaimer::Reclaim(Revision oldest_needed) {
+  return WrittenBytes() < written_bytes_ + kReclaimEveryBytes ? Status() : Free(oldest_needed);
+}
+
+Status SpaceReclaimer::Finish() {
+  return written_bytes_ == 0 ? Status() : Free(machine_->store().state().compacted);
+}
+
+Status SpaceReclaimer::Free(Revision oldest_needed) {
   for (bool is_done = false; !is_done;) {
     KEEL_ASSIGN_OR_RETURN(is_done, machine_->Compact(oldest_needed, kReclaimStepRecords));
     KEEL_RETURN_IF_ERROR(ReportProgress());
   }
-  return values == nullptr ? Status() : CollectValues();
+  if (machine_->store().engine().values() != nullptr) KEEL_RETURN_IF_ERROR(CollectValues());
+  // A purge rewrites all records. Waiting until they have doubled keeps the total work linear.
+  if (oldest_needed > purged_ && RecordBytes() >= 2 * purged_bytes_) {
+    KEEL_RETURN_IF_ERROR(PurgeRecords());
+    purged_ = oldest_needed;
+    purged_bytes_ = RecordBytes();
+  }
+  written_bytes_ = WrittenBytes();
+  return {};
+}
+
+// LevelDB drops deleted records by itself, but too slowly for a writer that never pauses.
+Status SpaceReclaimer::PurgeRecords() {
+  // A view keeps the deleted records unless their deletions had reached LevelDB before it.
+  KEEL_RETURN_IF_ERROR(machine_->Sync());
+  machine_->RenewView();
+  std::string from;
+  do {
+    const Status purged = machine_->Defragment(&from);
+    // The rest of the replay may need less room than a purge. If not, its next write fails.
+    if (purged.code() == Code::kResourceExhausted) break;
+    KEEL_RETURN_IF_ERROR(purged);
+    KEEL_RETURN_IF_ERROR(ReportProgress());
+  } while (!from.empty());
+  return {};
 }
 
 Status SpaceReclaimer::CollectValues() {

@@ -7,6 +7,7 @@ Usage: space_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--on
 import concurrent.futures
 import contextlib
 import os
+import random
 import sys
 import threading
 
@@ -36,7 +37,7 @@ def size_of(directory):
 
 
 @contextlib.contextmanager
-def staying_small(what, directory):
+def staying_small(what, directory, bytes_max=PEAK_BYTES_MAX):
     done = threading.Event()
 
     def measure():
@@ -52,7 +53,7 @@ def staying_small(what, directory):
         finally:
             done.set()
     print(f"{what} took {peak.result() >> 20} MiB")
-    assert peak.result() <= PEAK_BYTES_MAX, f"{what} took {peak.result()} bytes"
+    assert peak.result() <= bytes_max, f"{what} took {peak.result()} bytes"
 
 
 def overwrite_and_compact(member):
@@ -94,6 +95,27 @@ def a_replay_frees_what_the_cluster_has_compacted(cluster):
             standby.members[0].await_values(values)
         finally:
             end_client(copier, TIMEOUT_S)
+
+
+@SUITE.case(nodes=1, starts=False)
+def a_replay_frees_long_keys(cluster):
+    source, archive, restored = cluster.members[0], cluster.directory / "archive", cluster.directory / "restored"
+    archive.mkdir()
+    cluster.start(archive=archive, archive_rehearsal_interval="0")
+    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    keys = random.Random(1)
+    for _ in range(ROUNDS):
+        puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=b"q/" + keys.randbytes(16_000))) for _ in range(32)]
+        for method, request in (("Txn", rpc.TxnRequest(success=puts)), ("DeleteRange", rpc.DeleteRangeRequest(key=b"q/", range_end=b"q0")),
+                                ("Put", rpc.PutRequest(key=b"last"))):
+            reply = source.call(f"/etcdserverpb.KV/{method}", request.SerializeToString(), TIMEOUT_S)
+        compaction = rpc.CompactionRequest(revision=rpc.PutResponse.FromString(reply).header.revision)
+        source.call("/etcdserverpb.KV/Compact", compaction.SerializeToString(), TIMEOUT_S)
+    wait_until_archived(cluster)
+    source.stop()
+    with staying_small("keelctl restore", restored, 2 * PEAK_BYTES_MAX):
+        succeeds("restore", f"--archive={archive}", "--latest", f"--data-dir={restored}")
+    assert size_of(restored) <= PEAK_BYTES_MAX // 2, f"{size_of(restored)} bytes remain"
 
 
 if __name__ == "__main__":

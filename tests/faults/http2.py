@@ -18,9 +18,12 @@ WINDOW_BYTES_MAX = (1 << 31) - 1
 
 
 def literal(name, value):
-    """Encodes a header as a literal without indexing. Name and value must be shorter than 127
-    bytes."""
-    return b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value
+    """Encodes a header as a literal without indexing (RFC 7541, 6.2.2). The name must be shorter than 127 bytes."""
+    size, rest = [min(len(value), 127)], len(value) - 127
+    while rest >= 0:
+        size.append(rest & 127 | 128 * (rest > 127))
+        rest = rest >> 7 or -1
+    return b"\0" + bytes([len(name)]) + name + bytes(size) + value
 
 
 def request_head(path):

@@ -245,5 +245,29 @@ def locks_and_elections_work_for_a_user_with_one_prefix(cluster):
         end_client(observer)
 
 
+@SUITE.case(nodes=1)
+def a_name_that_a_library_uses_needs_a_choice_of_layout(cluster):
+    holder = cluster.start_client(KEELCTL, *PATIENT_CLIENT, "lock", "--library-layout", "report")
+    contains(holder.stdout.readline(), "__keel/locks/report/")
+    for arguments in (("lock", "report", "echo", "ran"), ("elect", "report", "ann"), ("elect", "-l", "report")):
+        result = call(cluster, *arguments, code=1)
+        equal(result.stdout, "")
+        contains(result.stderr, "pass --library-layout")
+    equal(call(cluster, "lock", "--library-layout=false", "report", "echo", "ran").stdout, "ran\n")
+    end_client(holder)
+    equal(call(cluster, "lock", "report", "echo", "ran").stdout, "ran\n")
+
+
+@SUITE.case(nodes=1)
+def a_wait_behind_data_is_explained(cluster):
+    for arguments in (("lock", "carts"), ("elect", "carts", "ann")):
+        call(cluster, "put", "carts/1", "x")
+        waiter = cluster.start_client(KEELCTL, *PATIENT_CLIENT, *arguments)
+        contains(waiter.stdout.readline(), 'Waiting until the key "carts/1" is deleted')
+        call(cluster, "del", "carts/1")
+        contains(waiter.stdout.readline(), "carts/")
+        end_client(waiter)
+
+
 if __name__ == "__main__":
     SUITE.main()

@@ -77,30 +77,6 @@ def a_program_is_stopped_when_its_lock_is_lost(cluster):
 
 
 @SUITE.case
-def a_name_that_a_library_uses_needs_a_choice_of_layout(cluster):
-    holder = cluster.start_client(KEELCTL, "lock", "--library-layout", "report")
-    contains(holder.stdout.readline(), "__keel/locks/report/")
-    for arguments in (("lock", "report", "echo", "ran"), ("elect", "report", "ann"), ("elect", "-l", "report")):
-        result = keelctl(cluster, *arguments)
-        equal((result.returncode, result.stdout), (1, ""))
-        contains(result.stderr, "pass --library-layout")
-    equal(run(cluster, "lock", "--library-layout=false", "report", "echo", "ran"), "ran\n")
-    end_client(holder)
-    equal(run(cluster, "lock", "report", "echo", "ran"), "ran\n")
-
-
-@SUITE.case
-def a_wait_behind_data_is_explained(cluster):
-    for arguments in (("lock", "carts"), ("elect", "carts", "ann")):
-        run(cluster, "put", "carts/1", "x")
-        waiter = cluster.start_client(KEELCTL, *arguments)
-        contains(waiter.stdout.readline(), 'Waiting until the key "carts/1" is deleted')
-        run(cluster, "del", "carts/1")
-        contains(waiter.stdout.readline(), "carts/")
-        end_client(waiter)
-
-
-@SUITE.case
 def locks_and_elections_also_exclude_etcdctl(cluster):
     first = cluster.start_client(ETCDCTL, "lock", "the-lock")
     contains(first.stdout.readline(), "the-lock/")

@@ -177,6 +177,7 @@ ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
 // Prints each leader. libkeel's Elections::Observe() does not fit: it returns no headers, which the
 // JSON output contains, and the user cannot interrupt it.
 ExitCode Observe(Context& context, const std::string& election) {
+  int64_t shown_revision = 0;  // a new stream begins with the current leader
   while (true) {
     auto stream = context.calls().Open(method::kObserve);
     if (!stream.ok()) return context.Fail(stream.status());
@@ -188,6 +189,8 @@ ExitCode Observe(Context& context, const std::string& election) {
     ReadOutcome outcome{};
     while ((outcome = ReadNext(stream->get(), &leader)) == ReadOutcome::kMessage) {
       heard = true;
+      if (leader.kv().mod_revision() == shown_revision) continue;
+      shown_revision = leader.kv().mod_revision();
       pb::RangeResponse shown;
       *shown.mutable_header() = leader.header();
       *shown.add_kvs() = leader.kv();

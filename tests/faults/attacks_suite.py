@@ -316,8 +316,7 @@ def calls_with_tokens_from_the_future_have_a_limit_without_a_quorum(cluster):
     enable_auth(cluster)
     member = cluster.follower()
     token = b"999999" + log_in(member, "root")[0][1].encode() + b"A" * 15_000
-    size = len(token) - 127
-    head = http2.request_head(KV + "Range") + b"\0\5token" + bytes([127, size & 127 | 128, size >> 7]) + token
+    head = http2.request_head(KV + "Range") + http2.literal(b"token", token)
     calls = b"".join(http2.frame(http2.HEADERS, http2.END_HEADERS, number, head)
                      + http2.frame(http2.DATA, http2.END_STREAM, number, bytes(5)) for number in range(1, 400, 2))
     cluster.leader().kill()

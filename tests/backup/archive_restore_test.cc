@@ -23,7 +23,7 @@ using testing::HasSubstr;
 class FixedClock final : public Clock {
  public:
   [[nodiscard]] uint64_t MonotonicUs() const override { return 1; }
-  [[nodiscard]] uint64_t WallUs() const override { return 1'000'000; }
+  [[nodiscard]] uint64_t WallUs() const override { return 1'700'000'000'000'000; }
 };
 
 class ArchiveRestoreTest : public testing::Test {
@@ -135,7 +135,7 @@ TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   for (int i = 0; i < 600; ++i) {
     clock_ms += prng.Below(40);
     if (i % 150 == 149) {
-      skew_ms = skew_ms == 0 ? -5'000 : 0;
+      skew_ms = skew_ms == 0 ? -1'500 : 0;  // more would be a jump, whose times are refused
       archive_->world().term = archive_->world().term.Next();
     }
     const uint64_t stamp_ms = clock_ms + static_cast<uint64_t>(skew_ms);

@@ -45,7 +45,7 @@ Result<pb::RangeResponse> ReadQueue(Context& context, const std::string& queue, 
   read.set_range_end(PrefixEnd(read.key()));
   read.set_limit(limit);
   read.set_keys_only(true);
-  return context.calls().Any<pb::RangeResponse>(method::kRange, read, {.is_idempotent = true});
+  return context.calls().Any<pb::RangeResponse>(method::kRange, read);
 }
 
 // The two layouts do not exclude each other, so the user must choose if a library uses the name.

@@ -359,7 +359,12 @@ class JsonGateway::Core final : private CallSink {
 
   [[nodiscard]] bool CheckClientReads(CallId id) override {
     const JsonCall* const call = Find(id);
-    return call == nullptr || call->http.CheckClientReads();
+    if (call == nullptr) return true;
+    // A JSON response is built whole, so a connection gets no large one beside another.
+    const bool follows_unary =
+        std::any_of(calls_.lower_bound({id.connection, StreamId()}), calls_.find(id),
+                    [](const auto& earlier) { return !earlier.second.is_stream(); });
+    return !follows_unary && call->http.CheckClientReads();
   }
 
   void SetHandlerBytes(CallId id, size_t size_bytes) override {

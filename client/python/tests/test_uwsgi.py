@@ -14,13 +14,19 @@ from concurrent.futures import ThreadPoolExecutor
 from servers import LIBRARY, ServerTest, wait_for
 
 APPLICATION = """
-import asyncio, os, keel
+import asyncio, os, threading, time, keel
 
 client, async_client = keel.Client(), keel.AsyncClient()
 client.put("shop/greeting", "old")
 asyncio.run(async_client.put("count", 0))
 lease = client.lease(3600)
 config = client.load_config("shop/", dict)
+
+def hold_the_gil(until):
+    while time.monotonic() < until:
+        pass
+
+threading.Thread(target=hold_the_gil, args=[time.monotonic() + 1]).start()
 
 def application(environment, start_response):
     start_response("200 OK", [])

@@ -24,6 +24,7 @@ from typing import Any, Callable, Protocol
 
 _WAIT_S_MAX = 2.0
 _BRIEF_WAIT_S = 0.05
+_QUIET_WAIT_S_MAX = 5.0
 # Linux shows the first 15 characters of a thread's name.
 _GRPC_THREADS = ("grpc", "event_engine", "lifeguard", "timer_manager", "default-ex", "resolver-ex")
 
@@ -120,6 +121,25 @@ def _pause_loops(resumed: threading.Event) -> None:
             paused.acquire(timeout=_WAIT_S_MAX)
 
 
+def _describe_other_threads() -> list[str]:
+    own = str(threading.get_native_id())
+    tasks = [each for each in pathlib.Path("/proc/self/task").glob("*") if each.name != own]
+    lines = (line for each in tasks for line in (each / "status").read_text().splitlines())
+    return [line for line in lines if line.startswith("State:") or "ctxt_switches" in line]
+
+
+def _are_other_threads_asleep() -> bool:
+    """A thread that wants the GIL would wake up while this one sleeps."""
+    try:
+        before = _describe_other_threads()
+        time.sleep(0.01)
+        if before != _describe_other_threads():
+            return False
+    except OSError:
+        return False  # A thread has just ended.
+    return all("sleeping" in line for line in before if line.startswith("State:"))
+
+
 def _register_with_uwsgi(uwsgi: Any) -> None:
     import ctypes  # Some builds of Python lack it.
 
@@ -136,6 +156,8 @@ def _register_with_uwsgi(uwsgi: Any) -> None:
         _pause_loops(resumed)
         undo.callback(lambda: lock.release())
         _disconnect_all()
+        # The threads of watches and callbacks outlive their connections for a moment.
+        _wait_until(_are_other_threads_asleep, _QUIET_WAIT_S_MAX)
 
     def after_in_parent() -> None:
         if not sys._getframe().f_back:

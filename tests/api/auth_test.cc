@@ -371,7 +371,7 @@ TEST_F(ConcurrentLogins, OnlyWrongPasswordsCountAsGuesses) {
 
 TEST_F(ConcurrentLogins, AHostThatGuessesNamesDoesNotDelayOthers) {
   // The first login at a member also waits until its key is in the log.
-  Start("ann", "ann's password", "good:1");
+  Start("bob", "bob's password", "good:1");
   Await(1);
   ends_.clear();
   for (int i = 0; i < 5; ++i) Start(std::to_string(i), "guess", "evil:" + std::to_string(i));

@@ -26,6 +26,7 @@ from suite import Suite, equal
 SUITE = Suite("costs", extra=[STEADY_LEADER])
 CPU_S_MAX = 3
 MEMORY_BYTES_MAX = 400 * MIB
+JSON_BYTES_MAX = 8 * MIB  # for each row and user
 
 
 def wants_cpu(member):
@@ -61,6 +62,11 @@ def send(stack, member, frames):
             client.socket.sendall(http2.frame(http2.PING, http2.ACK, 0, frame[3]))
 
 
+def encode_json_calls(path, body, calls, login):
+    """Parsing JSON takes time in proportion to its size, so the limits hold for a limited size."""
+    return http2.json_calls(path, body, min(calls, max(1, JSON_BYTES_MAX // len(body))), login)
+
+
 def result_of(channel, path, attack, metadata):
     replies = channel.stream_stream(path)(iter([attack.encoded]), 0.2 if attack.result == WAITS else TIMEOUT_S, metadata=metadata)
     try:
@@ -89,7 +95,7 @@ def no_request_costs_a_member_much(cluster):
                 failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")
             with contextlib.ExitStack() as stack:
                 for login in (users["nobody"], users["reader"], users["writer"]):
-                    send(stack, member, http2.json_calls(*request, attack.calls, login) if door == "JSON" else
+                    send(stack, member, encode_json_calls(*request, attack.calls, login) if door == "JSON" else
                          encode_calls(path, attack, login, attack.calls, open_session(member, attack, login)))
                 await_quiet(cluster, [channel, *others], users["other"])
             await_quiet(cluster, [channel], users["other"])

@@ -5,7 +5,7 @@
 // cluster's time in both directions. The elapsed time never jumps, so ages are measured with it.
 //
 // Jumps divide the log into spans, within which the log time never goes back. A time names a state
-// only if exactly one span has shown it. All types are plain values.
+// only if exactly one span has shown it, with a right clock. All types are plain values.
 #pragma once
 
 #include <cstdint>
@@ -104,12 +104,13 @@ class TimeJumps {
     uint64_t end_ms = 0;     // the latest time that the cluster is known to have reached
     uint64_t caller_ms = 0;  // the caller's own clock now; 0: unknown
   };
-  // Returns FAILED_PRECONDITION if the cluster has skipped the time, or has shown it twice.
+  // Returns FAILED_PRECONDITION if the cluster has skipped the time, has shown it twice, or has
+  // shown it with a wrong clock.
   [[nodiscard]] Result<Span> Find(const Search& search) const;
   [[nodiscard]] Span SpanOf(Index entry) const;
 
  private:
-  // The time is ahead by at least this much. The newest break that is large enough has caused that.
+  // The time is ahead by at least this much. Marks the pauses that may explain it as jumps.
   void BlameBreak(uint64_t ahead_ms);
 
   std::vector<TimeBreak> breaks_;  // in the order of the log

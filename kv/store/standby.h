@@ -47,7 +47,6 @@ class Standby {
   // Returns nothing in an ordinary cluster.
   [[nodiscard]] const std::optional<StandbyState>& state() const { return state_; }
   // Returns whether the store has never had keys, and has no leases or users.
-  [[nodiscard]] bool IsOutdated(const SourceUpdate& update) const;
   [[nodiscard]] bool IsStoreNew() const;
 
   // Before Copy or Promote, the caller must write the batch's earlier changes to the engine.
@@ -55,6 +54,7 @@ class Standby {
   [[nodiscard]] Result<KvError> Promote(const PromoteOp& op);
 
  private:
+  [[nodiscard]] bool IsOutdated(const SourceUpdate& update) const;
   [[nodiscard]] std::string NameKey(std::string_view rest = {}) const;
   // Deletes the stored parts, and returns the first `count` of them as one.
   [[nodiscard]] Result<std::string> TakeParts(uint64_t count);

@@ -46,5 +46,5 @@ conformance_current() {
   build release keeld keelctl
   ensure_packages conformance current
   if (($# == 0)) || [[ " $* " == *" patroni "* ]]; then ensure_packages patroni; fi
-  /usr/bin/python3 tests/conformance/current.py --server build/bin/keeld "$@"
+  /usr/bin/python3 tests/system/conformance/current.py --server build/bin/keeld "$@"
 }

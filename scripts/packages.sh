@@ -27,7 +27,7 @@ readonly TOOLS_DIRECTORY="build/tools"
 # A browser, which tests the report pages of a chaos run, and the tools that create its network
 # namespaces.
 readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
-# The tests of Kubernetes run pods with these. tests/kubernetes/programs.py finds Kubernetes itself.
+# The tests of Kubernetes run pods with these. tests/system/kubernetes/programs.py finds Kubernetes itself.
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-botocore python3-etcd3 python3-yaml"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
 readonly PACKAGES_PEERS="etcd-server"

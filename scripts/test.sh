@@ -143,7 +143,7 @@ stage_fuzz() {
 stage_docs() {
   build release all keeld-mutants keel-mutants
   ensure_packages conformance chaos shop peers
-  /usr/bin/python3 -B tests/docs/pages_suite.py --slow
+  /usr/bin/python3 -B tests/system/docs/pages_test.py --slow
 }
 
 # Each run takes other seeds. docs/design/testing.md says how a finding becomes a fixed case.
@@ -157,7 +157,7 @@ stage_seeds() {
     "build/bin/keel-crash --first-seed ${seed} --workload wal" \
     "build/bin/keel-crash --first-seed ${seed} --workload kv" \
     "build/bin/kv_model_test --seed ${seed} --operations 1000000" \
-    "/usr/bin/python3 -B tests/faults/api_fuzz_suite.py --slow --seed ${seed}"
+    "/usr/bin/python3 -B tests/system/faults/api_fuzz_test.py --slow --seed ${seed}"
   say "seeds: first=${seed} violations=0"
 }
 
@@ -171,8 +171,8 @@ stage_packages() {
   ((EUID == 0)) || die "the stage packages needs root for its clean systems: run it with sudo"
   command_release
   ensure_packages packaging-test
-  /usr/bin/python3 -B tests/deploy/release_test.py
-  /usr/bin/python3 -B tests/deploy/packages_test.py
+  /usr/bin/python3 -B tests/system/release/release_test.py
+  /usr/bin/python3 -B tests/system/release/packages_test.py
 }
 
 # These unit tests cover the formats: checksums, encryption, the log, the store, backups and the
@@ -183,29 +183,29 @@ stage_arm64() {
   build arm64 keeld keelctl keel-sandbox "${tests[@]}"
   ensure_packages conformance
   run_ctest arm64 --parallel "$(jobs)" --tests-regex "^($(IFS='|' && say "${tests[*]}"))\$"
-  /usr/bin/python3 -B tests/deploy/arm64_test.py
+  /usr/bin/python3 -B tests/system/release/arm64_test.py
 }
 
 # The slow cases mostly wait, so they run beside the others.
 stage_s3() {
   build release keeld keelctl
   ensure_packages conformance
-  local suite="/usr/bin/python3 -B tests/s3/s3_suite.py --store seaweedfs"
+  local suite="/usr/bin/python3 -B tests/system/s3/s3_suite.py --store seaweedfs"
   side_by_side 2 "${suite}" "${suite} --slow"
 }
 
 stage_clients() {
   build release keeld keelctl keel-sandbox keel-check client_driver{,_retry_without_session,_watch_resumes_late}
   ensure_packages conformance clients
-  /usr/bin/python3 -B tests/clients/clients_suite.py
-  /usr/bin/python3 -B tests/clients/clients_suite.py --slow
-  /usr/bin/python3 -B tests/clients/go/go_suite.py
+  /usr/bin/python3 -B tests/system/clients/clients_test.py
+  /usr/bin/python3 -B tests/system/clients/clients_test.py --slow
+  /usr/bin/python3 -B tests/system/clients/go/go_test.py
 }
 
 stage_client_load() {
   build release keeld keel-sandbox keel-check client_driver
   ensure_packages conformance clients
-  /usr/bin/python3 -B tests/clients/long_run.py
+  /usr/bin/python3 -B tests/system/clients/long_run.py
 }
 
 stage_chaos() {
@@ -218,9 +218,9 @@ stage_kubernetes() {
   ((EUID == 0)) || die "the stage kubernetes needs root for its namespaces: run it with sudo"
   build release keeld keelctl
   ensure_packages kubernetes
-  /usr/bin/python3 -B tests/kubernetes/kubeadm_suite.py --server build/bin/keeld
-  /usr/bin/python3 -B tests/kubernetes/chart_suite.py --server build/bin/keeld
-  /usr/bin/python3 -B tests/kubernetes/migration_suite.py --server build/bin/keeld
+  /usr/bin/python3 -B tests/system/kubernetes/kubeadm_test.py --server build/bin/keeld
+  /usr/bin/python3 -B tests/system/kubernetes/chart_test.py --server build/bin/keeld
+  /usr/bin/python3 -B tests/system/kubernetes/migration_test.py --server build/bin/keeld
 }
 
 stage_planted() {
@@ -262,7 +262,7 @@ check_mutex_annotations() {
 stage_mutants() {
   local -a hunts=(keel-node-mutants keel-mutants keel-{crash,kv,archive}-mutants)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
-  local -a commands=("keel-sim-node --cover" "${hunts[@]}" "keel-scenarios-mutants --table tests/scenarios/mutants.txt")
+  local -a commands=("keel-sim-node --cover" "${hunts[@]}" "keel-scenarios-mutants --table tests/sim/scenarios/mutants.txt")
   side_by_side "$(tests_at_once)" "${commands[@]/#/timeout --foreground --verbose 25m build/bin/}" | add_up_mutants
 }
 

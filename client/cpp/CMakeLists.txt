@@ -5,7 +5,7 @@ file(GLOB live_sources CONFIGURE_DEPENDS live/*.cc)
 keel_library(keel_client DEPS base net api SOURCES ${sources} ${live_sources})
 # Only live config and services need the JSON library, which takes long to compile.
 set_source_files_properties(${live_sources} PROPERTIES UNITY_GROUP live)
-# tests/clients links copies of these files with planted bugs in their place.
+# tests/system/clients links copies of these files with planted bugs in their place.
 set_source_files_properties(core/calls.cc core/watch_state.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(keel_client PUBLIC include)
 target_compile_definitions(keel_client PRIVATE KEEL_VERSION="${PROJECT_VERSION}")

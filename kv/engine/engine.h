@@ -1,7 +1,7 @@
 // The storage engine: an ordered map of byte strings with atomic batches and snapshots.
 //
 // Production uses LevelDB (level_engine.h), and simulation an ordered map in memory
-// (tests/kv/support/memory_engine.h); the same tests run on both. Keys are ordered as unsigned
+// (tests/support/kv/memory_engine.h); the same tests run on both. Keys are ordered as unsigned
 // bytes. Those that begin with the byte ff belong to the engine itself.
 //
 // Threads: any thread may call every method. The engine serialises writes. The apply role is the

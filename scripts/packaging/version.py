@@ -9,18 +9,18 @@ import sys
 from common import ROOT, project_version
 
 PAGES = ("README*.md", "docs/**/*.md", "deploy/README.md", "client/*/README.md")
-POMS = ("client/**/pom.xml", "tests/clients/java/**/*.xml")
+POMS = ("client/**/pom.xml", "tests/system/clients/java/**/*.xml")
 # Each row has some files, and the text that comes before the version in them.
 PLACES = (
     (("CMakeLists.txt",), r"project\(keel VERSION "),
     (("client/python/keel/__init__.py",), r'__version__ = "'),
     (("client/go/doc.go",), r'const Version = "'),
-    (("tests/clients/go/go.mod",), r"keel/client v"),
+    (("tests/system/clients/go/go.mod",), r"keel/client v"),
     ((*POMS, *PAGES), r"<artifactId>keel-[a-z-]+</artifactId>\s*<version>"),
     (("deploy/kubernetes/chart/Chart.yaml",), r"^(?:version|appVersion): "),
     # These are the names of the image, of Maven artifacts, and of the files of a release.
     (("deploy/kubernetes/kubeadm/**/*.yaml", *PAGES), r"\bkeel(?:[-_][a-z-]+)?[-_:]"),
-    (("tests/client/package_suite.py", *PAGES), r"find_package\(Keel "),
+    (("tests/system/sdk/package_test.py", *PAGES), r"find_package\(Keel "),
 )
 
 

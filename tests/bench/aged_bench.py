@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares Keel with etcd in a store that has deleted much. The sections are:
 
   churn     queues, locks, events with leases and a hot key through many compactions: the last round beside the first
@@ -17,12 +16,10 @@ import statistics
 import sys
 import time
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
-
 from etcd3 import etcdrpc as rpc
 
-from data_side import CALL_TIMEOUT_S, Side, find_programs, make_parser, run_main, start_sides, take_turns
-from report import divide, print_heading, print_row
+from tests.bench.data_side import CALL_TIMEOUT_S, Side, find_programs, make_parser, run_main, start_sides, take_turns
+from tests.bench.report import divide, print_heading, print_row
 
 SECTIONS = ("churn", "backlog", "watchers")
 BATCH = 100

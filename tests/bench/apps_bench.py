@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares Keel with etcd as applications use them: etcd's Go client calls all three members, with values of 1 KB.
 
 The clusters run on this machine and take turns. The table shows medians, and the ratios of Keel to each --peer. Only the
@@ -24,13 +23,11 @@ import ssl
 import subprocess
 import sys
 
-sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "conformance")]
-
-import newest
-from cluster import Cluster
-from data_side import describe_machine, find_programs, make_parser, name_sides, require, run_main, show_progress
-from relay import Relay
-from report import divide, medians, print_heading, print_row
+from tests.bench.data_side import describe_machine, find_programs, make_parser, name_sides, require, run_main, show_progress
+from tests.bench.relay import Relay
+from tests.bench.report import divide, medians, print_heading, print_row
+from tests.support.cluster import Cluster
+from tests.system.conformance import newest
 
 SECTIONS = ("plain", "secure", "disk", "distant")
 # For each load: its label, and the flags of the program in apps/. Further flags are those of a load to compare it with.

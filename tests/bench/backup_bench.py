@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures saving, verifying and restoring a snapshot with keelctl and with etcdctl, and the latency of puts
 during a save.
 
@@ -26,10 +25,8 @@ import sys
 import tempfile
 import time
 
-sys.path.append(sys.path[0] + "/../support")
-
-from adaptive_timeout import wait_for
-from cluster import Cluster
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
 
 VALUE_BYTES = 256
 RUNS = 3

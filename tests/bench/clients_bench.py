@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares the libraries for Python, Go and Java with the usual etcd client of each language, on the same three members of Keel.
 
 The first endpoint is a follower, as it is in two of three cases; a client that takes only one endpoint gets that one.
@@ -8,13 +7,10 @@ import argparse
 import json
 import pathlib
 import statistics
-import sys
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../clients"]
-
-from cluster import STEADY_LEADER, Cluster
-from drivers import Language
-from report import format_number, print_cells
+from tests.bench.report import format_number, print_cells
+from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.system.clients.drivers import Language
 
 LIBRARIES = {"python": ("keel", "keel-asyncio", "etcd"), "go": ("keel", "etcd"), "java": ("keel", "etcd")}
 

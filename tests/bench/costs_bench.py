@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Measures what the most expensive requests of one user do to another user, on three members.
 
-An attacker sends one request of tests/faults/costs.py again and again at 1 MB/s, and reads the replies. It opens a new
+An attacker sends one request of tests/system/faults/costs.py again and again at 1 MB/s, and reads the replies. It opens a new
 connection for each tenth of a second, and keeps the last twenty. Meanwhile another user puts a key and lists its own keys,
 in turn, on the same member. The attacker has a low priority, because it simulates another machine.
 """
@@ -14,18 +13,16 @@ import os
 import socket
 import statistics
 import struct
-import sys
 import threading
 import time
 
-sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults")]
-
 import grpc
-import http2
-from attacks_suite import KV, MIB, TIMEOUT_S, peak_bytes
-from calls import rpc
-from cluster import Cluster
-from costs import TABLE, encode_calls, open_session, prepare
+
+from tests.support import http2
+from tests.support.calls import rpc
+from tests.support.cluster import Cluster
+from tests.system.faults.attacks_test import KV, MIB, TIMEOUT_S, peak_bytes
+from tests.system.faults.costs import TABLE, encode_calls, open_session, prepare
 
 BURST_S = 0.1
 BURST_BYTES = 100_000

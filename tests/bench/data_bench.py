@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares Keel with etcd on data like that of Kubernetes: many keys with random values of 1 KB.
 
 Starts three members of each side and loads the keys once. The sides take turns, and the one that
@@ -23,13 +22,27 @@ import time
 
 import grpc
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
-
-from adaptive_timeout import wait_for
-from data_side import (BULK, CALL_TIMEOUT_S, PUT_BYTES, History, Side, find_programs, is_etcd, is_listening, locked_in_memory, make_parser,
-                       name_sides, read_proc_number, run_main, show_progress, start_sides, take_turns)
-from repeating import repeating
-from report import divide, medians, print_heading, print_row
+from tests.bench.data_side import (
+    BULK,
+    CALL_TIMEOUT_S,
+    PUT_BYTES,
+    History,
+    Side,
+    find_programs,
+    is_etcd,
+    is_listening,
+    locked_in_memory,
+    make_parser,
+    name_sides,
+    read_proc_number,
+    run_main,
+    show_progress,
+    start_sides,
+    take_turns,
+)
+from tests.bench.report import divide, medians, print_heading, print_row
+from tests.support.adaptive_timeout import wait_for
+from tests.support.repeating import repeating
 
 SECTIONS = ("load", "reads", "puts", "isolation", "large")
 FULL_READ_KEYS = 200_000

@@ -19,11 +19,11 @@ import time
 import grpc
 from etcd3 import etcdrpc as rpc
 
-import newest
-from adaptive_timeout import wait_for
-from cluster import Cluster, field
-from ports import free_ports
-from repeating import repeating
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster, field
+from tests.support.ports import free_ports
+from tests.support.repeating import repeating
+from tests.system.conformance import newest
 
 KEY_BYTES = len("/registry/pods/ns123/p000000456")
 PUT_BYTES = KEY_BYTES + 1024

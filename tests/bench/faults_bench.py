@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """Measures how faults affect clients: the 99th percentile of puts before the fault and from 5 s after its start, and
 the length of the outage.
 
 Each fault gets its own cluster with four writers at a constant rate. The outage is the longest time without a finished
 put. The test with a full disk needs root to create a small file system. This program only measures; the tests in
-`tests/faults` check that no data is lost.
+`tests/system/faults` check that no data is lost.
 
 Usage: faults_bench.py [--server PATH/TO/keeld] [--seconds S] [--writes N] [--only NAME]
 """
@@ -15,13 +14,10 @@ import statistics
 import sys
 import time
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults"]
-
-import behind_suite
-import disk_suite
-from adaptive_timeout import wait_for
-from cluster import Cluster
-from load import Load
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
+from tests.support.load import Load
+from tests.system.faults import behind_test, disk_test
 
 SETTLE_S = 5
 FAULTS = {}
@@ -62,14 +58,14 @@ def a_killed_leader(cluster, options):
     cluster.wait_healthy([dead])
 
 
-@fault(make=disk_suite.SmallDiskCluster)
+@fault(make=disk_test.SmallDiskCluster)
 def a_full_disk(cluster, options):
     cluster.fill()
     time.sleep(options.seconds)
     cluster.make_room()
 
 
-@fault(extra=behind_suite.KEEP_LITTLE)
+@fault(extra=behind_test.KEEP_LITTLE)
 def a_member_behind_by_a_snapshot(cluster, _options):
     """Starts a member that was killed before the load began and has missed many writes."""
     late = next(one for one in cluster.members if not one.is_running())
@@ -80,12 +76,12 @@ def a_member_behind_by_a_snapshot(cluster, _options):
 def prepare(name, cluster, options):
     leader = cluster.leader()
     if name == "a-full-disk" and cluster.small.leads():
-        disk_suite.hand_over(leader, cluster.others(leader)[0])
+        disk_test.hand_over(leader, cluster.others(leader)[0])
     if name != "a-member-behind-by-a-snapshot":
         return cluster.members
     late = cluster.others(leader)[0]
     late.kill()
-    print(f"  {behind_suite.write_many(leader, options.writes)}", file=sys.stderr)
+    print(f"  {behind_test.write_many(leader, options.writes)}", file=sys.stderr)
     return cluster.others(late)
 
 

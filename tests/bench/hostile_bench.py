@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Measures the memory and CPU time of a member while many hostile clients attack it, and the latency of another client.
 
 The other client puts small keys, one after the other: first alone, then while the hostile clients of
-tests/faults/hostile.py connect and send as much as the member accepts. They run in a process with low priority, because
+tests/system/faults/hostile.py connect and send as much as the member accepts. They run in a process with low priority, because
 they simulate other machines. For reference, the client also writes to a member that nobody attacks. The last line shows
 why the attacked member closed connections.
 
@@ -19,13 +18,12 @@ import sys
 import time
 
 FAULTS = pathlib.Path(__file__).resolve().parent.parent / "faults"
-sys.path[:0] = [str(FAULTS), str(FAULTS.parent / "support")]
 
-from calls import Client, rpc  # noqa: E402  pylint: disable=wrong-import-position
-from cluster import Cluster  # noqa: E402  pylint: disable=wrong-import-position
-from hostile import KINDS  # noqa: E402  pylint: disable=wrong-import-position
-from http2 import Connection  # noqa: E402  pylint: disable=wrong-import-position
-from many_clients_suite import mebibytes, resident_bytes  # noqa: E402  pylint: disable=wrong-import-position
+from tests.support.calls import Client, rpc
+from tests.support.cluster import Cluster
+from tests.support.http2 import Connection
+from tests.system.faults.hostile import KINDS
+from tests.system.faults.many_clients_test import mebibytes, resident_bytes
 
 PAUSE_S = 0.001
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Measures three members under puts of 1 KB to random keys. The servers share one core, and the load has another.
 
   overload   more requests than the cluster can serve, and one greedy client beside others
@@ -17,14 +16,12 @@ import subprocess
 import sys
 import time
 
-sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
-
-from calls import rpc
-from cluster import Cluster, field
-from data_side import build_etcd, parse_result
-from h2load import h2load
-from many_clients_suite import mebibytes, resident_bytes
-from tls_cluster import TlsCluster
+from tests.bench.data_side import build_etcd, parse_result
+from tests.support.calls import rpc
+from tests.support.cluster import Cluster, field
+from tests.support.h2load import h2load
+from tests.support.tls_cluster import TlsCluster
+from tests.system.faults.many_clients_test import mebibytes, resident_bytes
 
 CORES = sorted(os.sched_getaffinity(0))
 SLOW_SYNC_OFFSET = 8  # of ShimControl::slow_sync_us

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares Keel with etcd when the leader falls silent, and measures what a quick failover costs. All members have default flags.
 
   failover     from the fault to the next acknowledged write through another member, in an idle cluster
@@ -31,18 +30,25 @@ import subprocess
 import sys
 import time
 
-sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
-
-from adaptive_timeout import wait_for
-from apps_bench import FAST_SYNCS
-from cluster import Cluster
-from data_side import (CALL_TIMEOUT_S, COMPACTION_INTERVAL_S, describe_machine, find_programs, is_etcd, make_parser, name_sides,
-                       require, run_main, show_progress)
-from hosts import NAME_SERVERS, HostsCluster, encode, post, serves, writes
-from relay import Relay
-from report import print_heading, print_row
-from restart_bench import await_write, connect
-from suite import check
+from tests.bench.apps_bench import FAST_SYNCS
+from tests.bench.data_side import (
+    CALL_TIMEOUT_S,
+    COMPACTION_INTERVAL_S,
+    describe_machine,
+    find_programs,
+    is_etcd,
+    make_parser,
+    name_sides,
+    require,
+    run_main,
+    show_progress,
+)
+from tests.bench.relay import Relay
+from tests.bench.report import print_heading, print_row
+from tests.bench.restart_bench import await_write, connect
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
+from tests.support.hosts import NAME_SERVERS, HostsCluster, encode, post, serves, writes
 
 SECTIONS = ("failover", "application", "jitter", "disk", "idle", "load")
 FAULTS = ("frozen", "cut", "dropped")
@@ -67,7 +73,7 @@ def start_application(stack, cluster, program, **flags):
         print(file=process.stdin, flush=True)
         return argparse.Namespace(**json.loads(process.stdout.readline()))
 
-    check(take_figures().errors == 0, "the application's first calls succeed")
+    assert take_figures().errors == 0, "the application's first calls succeed"
     return take_figures
 
 
@@ -82,7 +88,7 @@ def start_with_relay(stack, cluster, relay, *host):
     relay.carry_peers(cluster, *host)
     stack.callback(relay.close)
     cluster.start()
-    check(relay.partners, "the members connect through the relay")
+    assert relay.partners, "the members connect through the relay"
 
 
 def settle(cluster, seconds):
@@ -192,7 +198,7 @@ def disk(stack, program, label, options):
     for member in cluster.members:
         member.runner = [options.slow_syncs, str(SYNC_DELAY_US)]
     cluster.start()
-    check(all(member.metric(FAST_SYNCS) == 0 for member in cluster.members), "slow-syncs delays every sync of the log")
+    assert all(member.metric(FAST_SYNCS) == 0 for member in cluster.members), "slow-syncs delays every sync of the log"
     return count_elections(stack, cluster, label, options, writers=16, pause_ms=10)
 
 

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Runs the faults of tests/faults/reconnect_suite.py against Keel and etcd, and prints how long each
+"""Runs the faults of tests/system/faults/reconnect_test.py against Keel and etcd, and prints how long each
 cluster needed until a write had succeeded and every running member had served a linearizable read.
 
 Both servers meet each fault at the same time, on three members each. The program needs root."""
@@ -7,14 +6,11 @@ Both servers meet each fault at the same time, on three members each. The progra
 import argparse
 import concurrent.futures
 import pathlib
-import sys
 import time
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../faults", sys.path[0] + "/../conformance"]
-
-import newest
-import reconnect_suite
-from suite import require
+from tests.support.suite import require
+from tests.system.conformance import newest
+from tests.system.faults import reconnect_test
 
 # The faults start this far apart, so that starting servers do not slow down another measurement.
 STAGGER_S = 4
@@ -42,8 +38,8 @@ def main():
         print(release)
     programs = [options.server, options.peer]
     require(*programs, "ip", "nft")
-    reconnect_suite.TIMEOUTS_S.update(write=options.seconds, serve=options.seconds)
-    cases = [(function, make) for function, _, make in reconnect_suite.MEMBER_CASES if options.only in function.__name__]
+    reconnect_test.TIMEOUTS_S.update(write=options.seconds, serve=options.seconds)
+    cases = [(function, make) for function, _, make in reconnect_test.MEMBER_CASES if options.only in function.__name__]
     print(f"{'fault':64}{pathlib.Path(programs[0]).name:16}{pathlib.Path(programs[1]).name}", flush=True)
     for _ in range(options.rounds):
         with concurrent.futures.ThreadPoolExecutor(2 * len(cases)) as pool:

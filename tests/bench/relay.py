@@ -9,7 +9,7 @@ import socket
 import threading
 import time
 
-from ports import free_ports
+from tests.support.ports import free_ports
 
 
 class Relay:

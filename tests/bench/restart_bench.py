@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares Keel with etcd after a crash: how soon a cluster with many keys takes writes again, and its memory.
 
 Starts three members of each side, and loads --keys keys with values of 256 bytes. The sides take turns, and the one that
@@ -18,13 +17,11 @@ import statistics
 import sys
 import time
 
-sys.path += [f"{sys.path[0]}/../{folder}" for folder in ("support", "faults", "conformance")]
-
-import http2
-from adaptive_timeout import wait_for
-from cluster import field
-from data_side import BULK, CALL_TIMEOUT_S, find_programs, make_parser, run_main, start_sides, take_turns
-from report import medians, print_heading, print_row
+from tests.bench.data_side import BULK, CALL_TIMEOUT_S, find_programs, make_parser, run_main, start_sides, take_turns
+from tests.bench.report import medians, print_heading, print_row
+from tests.support import http2
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import field
 
 SECTIONS = ("memory", "restart", "failover", "leases")
 VALUE_BYTES = 256

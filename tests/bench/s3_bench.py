@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures backups in S3. The server is SeaweedFS on this machine, so it shares the processors and the disk with Keel.
 
 puts:     Three members without an archive and three with one take turns, and a client always has --in-flight puts in
@@ -26,18 +25,16 @@ import statistics
 import sys
 import time
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../backup", sys.path[0] + "/../s3"]
-
-import calls
+from tests.system.backup import calls
 
 calls.KEELCTL = os.path.abspath(calls.KEELCTL)
 
-from adaptive_timeout import wait_for
-from backup_bench import puts
-from cluster import STEADY_LEADER, field
-from report import format_number, print_cells
-from s3_cluster import S3Cluster, await_log, await_more
-from s3_servers import SeaweedFs
+from tests.bench.backup_bench import puts
+from tests.bench.report import format_number, print_cells
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import STEADY_LEADER, field
+from tests.system.s3.s3_cluster import S3Cluster, await_log, await_more
+from tests.system.s3.s3_servers import SeaweedFs
 
 VALUE_BYTES = 64 << 10
 PUTS_IN_FLIGHT = 16

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Compares Keel with etcd when they have many watchers, leases or keys.
 
 Each section starts three members of each side. The sides take turns, and the figures are medians. Values have 256 bytes,
@@ -16,14 +15,11 @@ The default run needs about 30 GB of disk and 16 GB of memory. If a peer fails, 
 import math
 import statistics
 import subprocess
-import sys
 
 import grpc
 
-sys.path += [sys.path[0] + "/../support", sys.path[0] + "/../conformance"]
-
-from data_side import describe_machine, find_programs, make_parser, run_main, start_sides, take_turns
-from report import print_heading, print_row
+from tests.bench.data_side import describe_machine, find_programs, make_parser, run_main, start_sides, take_turns
+from tests.bench.report import print_heading, print_row
 
 VALUE_BYTES = 256
 LEASE_TTL_S = 60

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures pipelined puts by libkeel, without and with a session, for which the server stores its replies.
 
 One thread keeps --in-flight puts open on one connection to one member. The two kinds of puts take turns. The table shows
@@ -8,12 +7,9 @@ medians; the CPU time is that of the client.
 import argparse
 import re
 import subprocess
-import sys
 
-sys.path.append(sys.path[0] + "/../support")
-
-from cluster import Cluster
-from report import medians, print_heading, print_row
+from tests.bench.report import medians, print_heading, print_row
+from tests.support.cluster import Cluster
 
 
 def libkeel(endpoint, options, once):

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the benchmarks at tiny sizes, so that they keep working. No check depends on a speed.
 
     smoke_test.py build/bin
@@ -13,11 +12,9 @@ import re
 import subprocess
 import sys
 
-sys.path.append(sys.path[0] + "/../support")
-
-import apps_bench
-from cluster import STEADY_LEADER
-from suite import check, contains, equal, judge, report
+from tests.bench import apps_bench
+from tests.support.cluster import STEADY_LEADER
+from tests.support.suite import judge, report
 
 PROGRAMS = pathlib.Path(sys.argv[1])
 # An election ends a load with an error. The members of all benchmarks inherit this setting.
@@ -31,19 +28,19 @@ def bench(script, arguments):
     output = result.stdout + result.stderr
     if result.returncode != 0:
         print(output)
-    equal(result.returncode, 0, result.stderr[-300:])  # the reason is at the end; the members' logs are in stdout
+    assert result.returncode == 0, result.stderr[-300:]  # the reason is at the end; the members' logs are in stdout
     return output
 
 
 def a_cluster_is_compared_with_another_build(_):
     output = bench("restart_bench.py", f"--peer {PROGRAMS}/keeld --only memory")
-    check(re.search(r"^resident memory.*MB( +[\d,.]+){3}$", output, re.MULTILINE), f"two figures and their ratio are in {output}")
+    assert re.search(r"^resident memory.*MB( +[\d,.]+){3}$", output, re.MULTILINE), f"two figures and their ratio are in {output}"
 
 
 def restarts_and_failovers_are_timed(_):
     output = bench("restart_bench.py", "--rounds=1 --failovers=1 --only leases")
     for row in ("after kill -9, s", "after SIGTERM, s", "next write after kill -9"):
-        contains(output, row)
+        assert row in output
 
 
 def each_condition_of_the_main_benchmark_takes_effect(_):
@@ -62,25 +59,25 @@ def a_partition_and_its_price_are_measured(_):
     defaults = {name: value for name, value in os.environ.items() if not name.startswith("KEEL_ELECTION_")}
     output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, env=defaults).stdout
     for section in sections:
-        check(re.search(rf"^{section}.*\n  .* [\d,.]+$", output, re.MULTILINE), f"{section} has a figure in {output}")
+        assert re.search(rf"^{section}.*\n  .* [\d,.]+$", output, re.MULTILINE), f"{section} has a figure in {output}"
 
 
 def an_attack_runs_beside_another_user(_):
     command = [sys.executable, "-B", f"{sys.path[0]}/costs_bench.py", f"--server={PROGRAMS}/keeld", "--seconds=0.1", "--only", "DeleteRange"]
-    contains(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout, "DeleteRange, deleted keys")
+    assert "DeleteRange, deleted keys" in subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def the_aged_store_has_all_its_figures(_):
     output = bench("aged_bench.py", "--nodes=1 --keys=200 --watchers=20 --rounds=2 --seconds=0.1 --compactions=2")
     for row in ("taking a lock", "as a multiple of the first round", "The same after a restart", "each from an earlier revision"):
-        contains(output, row)
+        assert row in output
 
 
 def the_scenarios_have_all_their_figures(_):
     output = bench("scenarios_bench.py", "--rounds=1 --seconds=0.02 --watchers=150 --leases=200 --lease-seconds=0.1")
     for row in ("ms to the last watcher", "grants a second", "disk, MB", "gets a second"):
-        contains(output, row)
-    check(float(re.search(r"client busy, % +(\S+)", output)[1]) > 0, "the client measures its CPU time")
+        assert row in output
+    assert float(re.search(r"client busy, % +(\S+)", output)[1]) > 0, "the client measures its CPU time"
 
 
 if __name__ == "__main__":

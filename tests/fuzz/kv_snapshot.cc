@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/store/store.h"
-#include "tests/kv/support/memory_engine.h"
+#include "tests/support/kv/memory_engine.h"
 
 namespace keel::kv {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "kv/store/store.h"
-#include "tests/kv/support/memory_engine.h"
+#include "tests/support/kv/memory_engine.h"
 
 namespace keel::kv {
 namespace {

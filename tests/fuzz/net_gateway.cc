@@ -7,8 +7,8 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "net/services/proto_call.h"
-#include "tests/api/support/gateway.h"
-#include "tests/net/manual_executor.h"
+#include "tests/support/api/gateway.h"
+#include "tests/unit/net/manual_executor.h"
 
 namespace keel::net {
 namespace {

@@ -1,8 +1,8 @@
-// Fuzzes the TLS handshake; see tests/net/tls/fuzz_handshake.h.
+// Fuzzes the TLS handshake; see tests/unit/net/tls/fuzz_handshake.h.
 #include <cstddef>
 #include <cstdint>
 
-#include "tests/net/tls/fuzz_handshake.h"
+#include "tests/unit/net/tls/fuzz_handshake.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   keel::net::tls::FuzzHandshake(

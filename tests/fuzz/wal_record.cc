@@ -14,8 +14,8 @@
 
 #include "base/check.h"
 #include "base/coding.h"
-#include "tests/simfs/simulated_file_system.h"
-#include "tests/wal/log_contents.h"
+#include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/wal/log_contents.h"
 #include "wal/log.h"
 #include "wal/recovery.h"
 

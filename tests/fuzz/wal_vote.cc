@@ -13,7 +13,7 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/magic.h"
-#include "tests/simfs/simulated_file_system.h"
+#include "tests/support/simfs/simulated_file_system.h"
 #include "wal/vote_file.h"
 
 namespace keel::wal {

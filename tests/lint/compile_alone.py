@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks that each source file compiles without the help of other files, so that it includes all that it uses.
 
     tests/lint/compile_alone.py COMPILE_COMMANDS [--jobs N]
@@ -18,7 +17,8 @@ import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.support.settings import ROOT
+
 PROTOBUF = "google/protobuf/message.h"
 LARGE_HEADERS = {"gtest/gtest.h", "gmock/gmock.h", "boost/asio/any_io_executor.hpp", PROTOBUF,
                  "functional", "memory", "sstream", "string", "vector", "map"}

@@ -1,11 +1,10 @@
-#!/usr/bin/env python3
 """Checks that each row of the page on guarantees and limits names a test case that exists."""
 
-import pathlib
 import re
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.support.settings import ROOT
+
 PAGE = ROOT / "docs/reference/guarantees.md"
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks the source tree against its rules. Prints file:line for each violation, and what to do about it.
 
     python3 tests/lint/house_rules.py [ROOT]
@@ -7,10 +6,7 @@
 import pathlib
 import sys
 
-import layers
-import shape
-import source
-import structure
+from tests.lint import layers, shape, source, structure
 
 
 def complaints_about(sources):

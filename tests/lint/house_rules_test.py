@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that each rule reports a source tree that breaks it."""
 
 import pathlib
@@ -7,9 +6,7 @@ import sys
 import tempfile
 import unittest
 
-import house_rules
-import shape
-import source
+from tests.lint import house_rules, shape, source
 
 HEADER = "// Says its purpose.\n#pragma once\n"
 
@@ -54,13 +51,13 @@ class Layers(unittest.TestCase):
                 ("server/node/node.cc", "raft/raft.h"), ("server/node/node.cc", "kv/store.h"),
                 ("server/peer/link.cc", "server/node/node.h"), ("server/main.cc", "server/api/kv.h"),
                 ("client/cpp/client.cc", "net/rpc/channel.h"), ("tools/waldump.cc", "wal/log.h"),
-                ("jepsen/nemesis.cc", "keel/client.h"), ("tests/sim/world.cc", "raft/raft.h"),
+                ("jepsen/nemesis.cc", "keel/client.h"), ("tests/sim/raft/world.cc", "raft/raft.h"),
                 ("examples/three.cc", "raft/raft.h")):
             self.assert_arrow(path, included, allowed=True)
 
     def test_a_folder_may_include_its_own_files(self):
         for path, included in (("raft/raft.cc", "raft/log.h"), ("kv/store/a.cc", "kv/engine/b.h"),
-                               ("tests/sim/a.cc", "tests/raft/b.h")):
+                               ("tests/sim/raft/a.cc", "tests/unit/raft/b.h")):
             self.assert_arrow(path, included, allowed=True)
 
     def test_including_a_higher_layer_fails(self):
@@ -86,7 +83,7 @@ class Layers(unittest.TestCase):
 
     def test_only_tests_may_include_tests(self):
         for path in ("base/ids.cc", "server/main.cc", "tools/a.cc", "examples/a.cc"):
-            self.assert_arrow(path, "tests/sim/world.h", allowed=False)
+            self.assert_arrow(path, "tests/sim/raft/world.h", allowed=False)
 
     def test_the_complaint_names_the_line_and_both_folders(self):
         found = complaints({"raft/raft.cc": '#include "base/ids.h"\n\n#  include "wal/log.h"\n'})

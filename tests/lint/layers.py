@@ -6,7 +6,7 @@ A file may include only files of its own folder and of lower layers. docs/design
 import functools
 import re
 
-from source import Complaint
+from tests.lint.source import Complaint
 
 # The layer of each folder. Folders of the same layer must not include each other.
 LAYERS = {

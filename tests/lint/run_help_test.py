@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks that `./run help` fits on one screen, and that every command has a help which only prints text."""
 
 import pathlib
@@ -8,7 +7,8 @@ import subprocess
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.support.settings import ROOT
+
 LINES_MAX, COLUMNS_MAX = 24, 100
 SCRIPTS = [ROOT / "run", *ROOT.glob("scripts/*.sh")]
 COMMANDS = [name for path in SCRIPTS for name in re.findall(r"^command_(\w+)\(\)", path.read_text(), re.MULTILINE)]

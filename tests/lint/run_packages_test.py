@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks that `./run` asks for the Boost package that the machine's release of Debian offers."""
 
 import os
@@ -8,7 +7,9 @@ import subprocess
 import tempfile
 import unittest
 
-RUN = pathlib.Path(__file__).resolve().parents[2] / "run"
+from tests.support.settings import ROOT
+
+RUN = ROOT / "run"
 
 
 class Packages(unittest.TestCase):

@@ -3,7 +3,7 @@
 import functools
 import re
 
-from source import TOKENS, Complaint
+from tests.lint.source import TOKENS, Complaint
 
 FILE_LINES_MAX = 500
 FUNCTION_LINES_MAX = 70

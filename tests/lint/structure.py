@@ -5,9 +5,9 @@ import graphlib
 import posixpath
 import re
 
-import layers
-from shape import kind_of
-from source import Complaint
+from tests.lint import layers
+from tests.lint.shape import kind_of
+from tests.lint.source import Complaint
 
 FOLDER_FILES_MAX = 40
 CLASS_FIELDS_MAX = 30

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs clang-tidy over every source file.
 
     tests/lint/tidy_all.py COMPILE_COMMANDS [--jobs N]
@@ -17,7 +16,8 @@ import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.support.settings import ROOT
+
 SHALLOW = ["-Xclang", "-analyzer-config", "-Xclang", "mode=shallow"]
 # These checks would object to the grouping itself.
 NOT_IN_GROUPS = "-bugprone-suspicious-include,-google-global-names-in-headers"

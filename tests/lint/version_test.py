@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks that all files have the version of CMakeLists.txt, and that `./run version NEW` changes every one."""
 
 import pathlib
@@ -8,8 +7,9 @@ import subprocess
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-COPIED = ("scripts", "client", "deploy", "docs", "tests/client", "tests/clients")
+from tests.support.settings import ROOT
+
+COPIED = ("scripts", "client", "deploy", "docs", "tests/system/sdk", "tests/system/clients")
 # These kinds of files define packages, or say which package to use.
 MANIFESTS = ("**/*.xml", "**/*.toml", "deploy/**/*.yaml", "client/python/keel/*.py", "client/go/*.go")
 

@@ -23,8 +23,8 @@ import urllib.request
 
 import grpc
 
-from adaptive_timeout import wait_for, wait_for_end
-from ports import free_ports
+from tests.support.adaptive_timeout import wait_for, wait_for_end
+from tests.support.ports import free_ports
 
 # Remove the user's settings for etcdctl and keelctl, because they would act as flags, and etcdctl
 # warns about unknown ones.
@@ -312,9 +312,12 @@ class Cluster:
         return subprocess.Popen(self.client_command(program, *arguments), stdin=subprocess.PIPE, text=True,
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=ENVIRONMENT)
 
+    def log_ends(self):
+        return "\n".join(line for member in self.members
+                         for line in (f"---- the end of {member.name}'s log", *member.log().splitlines()[-LOG_LINES:]))
+
     def print_logs(self):
-        for member in self.members:
-            print(f"---- the end of {member.name}'s log", *member.log().splitlines()[-LOG_LINES:], sep="\n")
+        print(self.log_ends())
 
     def close(self):
         for member in self.running():

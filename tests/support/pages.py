@@ -7,8 +7,9 @@ import pathlib
 import re
 import textwrap
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-DEFAULT_TEST = "tests/docs/pages_suite.py"
+from tests.support.settings import ROOT
+
+DEFAULT_TEST = "tests/system/docs/pages_test.py"
 NOTES = {"file", "shows", "fails", "background", "meanwhile", "interrupt", "slow", "by", "cannot run"}
 # No test runs these lines of a block.
 LEFT_OUT = {

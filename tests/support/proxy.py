@@ -5,7 +5,7 @@ import itertools
 import socket
 import threading
 
-from ports import free_ports
+from tests.support.ports import free_ports
 
 
 class Proxy:

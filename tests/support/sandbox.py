@@ -9,8 +9,8 @@ import signal
 import subprocess
 import tempfile
 
-from adaptive_timeout import wait_for
-from ports import free_ports
+from tests.support.adaptive_timeout import wait_for
+from tests.support.ports import free_ports
 
 TIMEOUT_S = 120
 

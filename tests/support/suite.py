@@ -27,7 +27,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster
+from tests.support.cluster import Cluster
 
 
 class Suite:

@@ -8,8 +8,7 @@ import subprocess
 
 import grpc
 
-from cluster import CHEAP_PASSWORDS, Cluster
-from suite import equal
+from tests.support.cluster import CHEAP_PASSWORDS, Cluster
 
 DAY = 1
 USER = "ann"
@@ -115,4 +114,4 @@ class AuthCluster(TlsCluster):
 
     def run_as_root(self, *arguments, **options):
         done = self.etcdctl(*client_flags(self, client="root"), *arguments, **options)
-        equal(done.returncode, 0, f"etcdctl {' '.join(arguments)}: {done.stderr}")
+        assert done.returncode == 0, f"etcdctl {' '.join(arguments)}: {done.stderr}"

@@ -11,7 +11,7 @@ import (
 	"keel/client/internal/testserver"
 )
 
-// The scenarios in tests/clients/live cover the behaviour that all languages share.
+// The scenarios in tests/system/clients/live cover the behaviour that all languages share.
 
 var background = context.Background()
 

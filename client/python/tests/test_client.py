@@ -1,4 +1,4 @@
-"""Tests the things that are special to Python; tests/clients has those that all clients share."""
+"""Tests the things that are special to Python; tests/system/clients has those that all clients share."""
 
 import asyncio
 import gc

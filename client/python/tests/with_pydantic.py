@@ -149,7 +149,7 @@ class ValuesTest(unittest.TestCase):
             decimal: decimal.Decimal
             empty: list[str]
 
-        stored = (pathlib.Path(__file__).parents[3] / "tests/clients/values.json").read_bytes()
+        stored = (pathlib.Path(__file__).parents[3] / "tests/system/clients/values.json").read_bytes()
         record = decode(b"k", stored.replace(b"[]", b"null"), Record)
         self.assertEqual((record.bytes, record.duration.total_seconds()), (b"\xff\0\xfe", 90.5))
         self.assertEqual(json.loads(encode(record)), json.loads(stored))

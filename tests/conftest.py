@@ -1,0 +1,119 @@
+"""The options and the shared fixtures of all Python tests.
+
+    pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+
+    @pytest.mark.cluster(nodes=5)
+    def test_a_killed_leader_is_replaced(cluster): ...
+
+Many tests run one after another in the same process. So a test must end its threads and undo its changes to the
+process, and importing a module must start nothing. Take every random choice from a `random.Random` with a fixed seed."""
+
+import contextlib
+import os
+
+import pytest
+
+pytest.register_assert_rewrite("tests.support", "tests.system")
+
+from tests.support.cluster import Cluster
+from tests.support.settings import OPTIONS, ROOT, program_path
+
+
+def pytest_addoption(parser):
+    group = parser.getgroup("keel")
+    group.addoption("--program", action="append", default=[], metavar="NAME=PATH",
+                    help="use another program, such as keeld=build/tsan/bin/keeld or keeld=etcd; may be repeated")
+    group.addoption("--seed", type=int, default=OPTIONS.seed, help="seed of the tests that make random calls")
+    group.addoption("--languages", default=OPTIONS.languages, help="client libraries to test, out of cpp,python,go,java")
+    group.addoption("--store", default=OPTIONS.store, choices=["moto", "seaweedfs"], help="S3 server to test with")
+
+
+def pytest_configure(config):
+    for choice in config.getoption("program"):
+        name, _, path = choice.partition("=")
+        OPTIONS.programs[name] = os.path.abspath(path) if "/" in path else path
+        if not os.path.isfile(program_path(name)):
+            raise pytest.UsageError(f"--program {choice}: want NAME=PATH, with the path of a program that exists")
+    for name in ("seed", "languages", "store"):
+        setattr(OPTIONS, name, config.getoption(name))
+
+
+def cluster_options(test):
+    """Merges the marks `cluster` of a test and of its module. The test's options win, and its flags come last."""
+    options = {}
+    for mark in reversed(list(test.iter_markers("cluster"))):
+        extra = [*options.get("extra", ()), *mark.kwargs.get("extra", ())]
+        options.update(mark.kwargs, **({"extra": extra} if extra else {}))
+    return options
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Forms the groups of tests that pytest-xdist runs in one process. Groups take longest, so they begin first."""
+    for test in items:
+        if test.get_closest_marker("xdist_group"):
+            continue
+        if test.get_closest_marker("heavy"):
+            test.add_marker(pytest.mark.xdist_group("heavy"))
+        elif cluster_options(test).get("shared"):
+            test.add_marker(pytest.mark.xdist_group(test.path.stem))
+    items.sort(key=lambda test: (not test.get_closest_marker("heavy"), not test.get_closest_marker("xdist_group")))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Adds the members' logs to the report of a failed test, and fails a test that was skipped."""
+    report = (yield).get_result()
+    if report.skipped:
+        report.outcome, report.longrepr = "failed", f"a test must not be skipped: {report.longrepr}"
+    if report.failed and report.when == "call":
+        for value in item.funcargs.values():
+            if hasattr(value, "log_ends"):
+                report.sections.append(("Logs", value.log_ends()))
+
+
+def pytest_assertrepr_compare(op, left, right):
+    """Shows the end of a text that lacks an expected part. pytest would cut out nearly all of it."""
+    if op == "in" and isinstance(left, str) and isinstance(right, str):
+        print(f"---- the end of the text that lacks {left!r}\n{right[-2000:]}")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def in_root():
+    os.chdir(ROOT)
+
+
+@pytest.fixture(scope="session")
+def keeld():
+    """The path of the server under test."""
+    return program_path("keeld")
+
+
+@pytest.fixture(scope="module")
+def shared_clusters():
+    with contextlib.ExitStack() as stack:
+        yield stack, {}
+
+
+@pytest.fixture
+def cluster(request, keeld, shared_clusters):
+    """A running cluster of three members. The mark `cluster` changes that: `make` is another class than Cluster, and
+    gets the other options. With `shared=True`, the tests of a module that have the same options use the same cluster.
+    They do not clean up, so each must use its own keys."""
+    options = cluster_options(request.node)
+    key = repr(options)
+    make = options.pop("make", Cluster)
+    if options.pop("shared", False):
+        stack, running = shared_clusters
+        if key not in running:
+            running[key] = stack.enter_context(make(keeld, **options))
+        yield running[key]
+    else:
+        with make(keeld, **options) as own:
+            yield own
+
+
+@pytest.fixture
+def three_client_threads(monkeypatch):
+    """On two cores keeld has only one client thread, which would hide the races between several."""
+    monkeypatch.setenv("KEEL_CLIENT_THREADS", "3")

@@ -1,0 +1,225 @@
+#include "tests/sim/node/shared_archive.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "tests/unit/server/archive/sim_archiver.h"
+
+namespace keel::nodesim {
+
+namespace {
+
+constexpr uint64_t kSharedArchiveWatchUs = 10'000;
+constexpr uint64_t kGapKey = 1;
+constexpr node_test::SimExecutor::Pace kSlow{.least_us = 20'000, .most_us = 900'000};
+
+// Returns the number after `word` in a log line.
+std::optional<uint64_t> NumberBehind(const std::string& line, std::string_view word) {
+  const size_t at = line.find(word);
+  if (at == std::string::npos) return std::nullopt;
+  return std::strtoull(line.c_str() + at + word.size(), nullptr, 10);
+}
+
+}  // namespace
+
+// The archiver that runs beside a node while its process lives.
+struct SharedArchive::Process {
+  Process(SharedArchive* shared_archive, node_test::SimMember* its_member)
+      : member(its_member),
+        source(&member->node()),
+        beside({.world = shared_archive->options_.world,
+                .clock = &member->clock(),
+                .store = &shared_archive->store_,
+                .source = &source},
+               shared_archive->ArchiverOptions(member->id()),
+               [shared_archive](bool, const std::string& line) { shared_archive->OnLine(line); }) {}
+
+  void SetSlow(bool slow) {
+    beside.ship.SetPace(slow ? kSlow : node_test::SimArchiver::kUsual);
+    beside.base.SetPace(slow ? kSlow : node_test::SimArchiver::kUsual);
+  }
+  [[nodiscard]] bool IsCurrent() const {
+    return beside.ship.IsCurrent() || beside.base.IsCurrent();
+  }
+
+  node_test::SimMember* const member;
+  uint64_t operations_left = 0;  // operations until the member dies; 0 means that it lives
+  std::function<void()> dies;
+  bool is_dead = false;
+  bool leads = false;
+  // The member's segment count when it became the leader; none after it has written to the archive.
+  std::optional<uint64_t> segments_before;
+
+  server::NodeArchiveSource source;
+  node_test::SimArchiver beside;
+};
+
+SharedArchive::SharedArchive(Options options) : options_(std::move(options)), prng_(options_.seed) {
+  if (!is_on()) return;
+  KEEL_CHECK(disk_.CreateDirectory(std::string(kMount)).ok())
+      << "creating a directory on the empty archive disk failed";
+  disk_.SetHook([this](const simfs::Operation& operation) { return OnOperation(operation); });
+  options_.timeline->After(kSharedArchiveWatchUs, [this] { Watch(); });
+}
+
+// Tasks that never ran remove their unfinished files when they are destroyed. By then the hook must
+// not look for the process that does so.
+SharedArchive::~SharedArchive() { disk_.SetHook({}); }
+
+server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) const {
+  const ArchiveProfile& profile = options_.profile;
+  return {.cluster_id = kCluster,
+          .member = member,
+          .new_owner = member.value(),
+          .key = profile.key,
+          .interval_ms = profile.interval_ms,
+          .segment_bytes_max = profile.segment_bytes_max,
+          .base_interval_ms = profile.base_interval_ms,
+          .retention_ms = profile.retention_ms,
+          .daily_bases = profile.daily_bases,
+          .merged_kept_ms = 500,
+          .mark_every_ms = profile.mark_every_ms,
+          .tip_every_ms = 2'000,
+          .tip_margin_ms = profile.tip_margin_ms,
+          .retry_ms = 200,
+          .maintenance_every_segments = profile.merged_parts};
+}
+
+void SharedArchive::OnOpened(node_test::SimMember* member) {
+  if (!is_on()) return;
+  auto& process = processes_[member->id()];
+  process = std::make_unique<Process>(this, member);
+  process->SetSlow(is_slow_);
+}
+
+void SharedArchive::OnEnding(NodeId member) {
+  if (is_on()) options_.phases->End(sim::Phase::kHandOver, member.value());
+  processes_.erase(member);
+}
+
+SharedArchive::Process* SharedArchive::Current() {
+  for (const auto& [id, process] : processes_) {
+    if (process->IsCurrent()) return process.get();
+  }
+  return nullptr;
+}
+
+simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
+  const auto fails = [&operation](const char* why) {
+    return simfs::Fault{.kind = simfs::Fault::Kind::kError,
+                        .status = Unavailable(operation.path + ": " + why)};
+  };
+  Process* const process = Current();
+  if (process == nullptr) return {};
+  if (const auto status = process->member->node().status(); status.role == raft::Role::kLeader) {
+    newest_term_ = std::max(newest_term_, status.term);
+  }
+  if (!process->is_dead && process->operations_left > 0 && --process->operations_left == 0) {
+    process->is_dead = true;
+    options_.timeline->After(0, std::move(process->dies));
+  }
+  if (process->is_dead) return fails("its process is dead");
+  if (errors_per_mille_ > 0 && prng_.Below(1'000) < errors_per_mille_) {
+    return fails("Input/output error");
+  }
+  if (operation.kind == simfs::OperationKind::kRemove && profile().refuses_deletes &&
+      !prng_.OneIn(4)) {
+    return fails("the object is locked");
+  }
+  if (operation.kind == simfs::OperationKind::kRename && !names_.insert(operation.path).second) {
+    repeated_name_ = operation.path;
+  }
+  return {};
+}
+
+void SharedArchive::SetSlow(bool slow) {
+  is_slow_ = slow;
+  for (const auto& [id, process] : processes_) process->SetSlow(slow);
+}
+
+void SharedArchive::SetFull(bool full) {
+  disk_.SetCapacity(full ? disk_.UsedBytes() + 1 + prng_.Below(2'048) : 0);
+}
+
+void SharedArchive::SetErrors(uint32_t per_mille) { errors_per_mille_ = per_mille; }
+
+void SharedArchive::LosePower() {
+  const std::vector<simfs::Loss> all = disk_.Losses({.seeds = 1, .cuts_max = 4});
+  simfs::Loss loss = all[prng_.Below(all.size())];
+  if (loss.mode != simfs::LossMode::kPrefix) loss.seed = prng_.Next();
+  options_.log("the archive loses power: " + loss.ToString());
+  disk_.Crash(loss);
+}
+
+void SharedArchive::KillWithin(NodeId member, std::function<void()> dies) {
+  const auto found = processes_.find(member);
+  if (found == processes_.end() || found->second->operations_left > 0) return;
+  found->second->operations_left = prng_.Between(1, 20);
+  found->second->dies = std::move(dies);
+}
+
+void SharedArchive::CancelDeaths() {
+  for (const auto& [id, process] : processes_) {
+    process->operations_left = 0;
+    process->is_dead = false;
+  }
+}
+
+void SharedArchive::SetPaused(NodeId member, bool paused) {
+  const auto found = processes_.find(member);
+  if (found == processes_.end()) return;
+  found->second->beside.ship.SetStalled(paused);
+  found->second->beside.base.SetStalled(paused);
+}
+
+std::optional<server::ArchiveCounts> SharedArchive::CountsOf(NodeId member) const {
+  const auto found = processes_.find(member);
+  if (found == processes_.end()) return std::nullopt;
+  return found->second->beside.archiver.counts();
+}
+
+Index SharedArchive::marked() {
+  for (const auto& [id, process] : processes_) {
+    marked_ = std::max(marked_, process->member->node().status().archived);
+  }
+  return marked_;
+}
+
+void SharedArchive::OnLine(const std::string& line) {
+  options_.log("archive: " + line);
+  if (line.starts_with("event=archive_gap")) {
+    options_.phases->Begin(sim::Phase::kGap, kGapKey);
+  } else if (line.starts_with("event=archive_base ")) {
+    options_.phases->End(sim::Phase::kGap, kGapKey);
+    const Index base(NumberBehind(line, " index=").value_or(0));
+    bases_.insert(base);
+    if (Current()->member->node().status().term < newest_term_) late_bases_.insert(base);
+  }
+}
+
+void SharedArchive::Watch() {
+  for (const auto& [id, process] : processes_) {
+    wall_ms_max_ = std::max(wall_ms_max_, process->member->clock().WallMs());
+    WatchHandOver(id, process.get());
+  }
+  options_.timeline->After(kSharedArchiveWatchUs, [this] { Watch(); });
+}
+
+void SharedArchive::WatchHandOver(NodeId id, Process* process) {
+  const bool leads = process->member->node().core().role() == raft::Role::kLeader;
+  const server::ArchiveCounts counts = process->beside.archiver.counts();
+  if (leads && !process->leads) {
+    process->segments_before = counts.segments;
+    options_.phases->Begin(sim::Phase::kHandOver, id.value());
+  }
+  process->leads = leads;
+  if (!process->segments_before.has_value()) return;
+  const bool goes_on =
+      counts.leads && (counts.segments > *process->segments_before || counts.exposure_ms == 0);
+  if (leads && !goes_on) return;
+  process->segments_before.reset();
+  options_.phases->End(sim::Phase::kHandOver, id.value());
+}
+
+}  // namespace keel::nodesim

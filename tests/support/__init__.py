@@ -1,0 +1,1 @@
+"""Clusters, clients, networks and other parts that several folders of tests share."""

@@ -1,0 +1,242 @@
+#include "tests/support/node/sim_member.h"
+
+#include <utility>
+
+#include "tests/support/node/tcp_transport.h"
+
+namespace keel::node_test {
+
+namespace {
+
+constexpr char kDirectory[] = "/data";
+constexpr uint64_t kClusterId = 7;
+
+simfs::Loss AnyLoss(Prng* prng) {
+  constexpr simfs::LossMode kModes[] = {simfs::LossMode::kNothing,   simfs::LossMode::kEverything,
+                                        simfs::LossMode::kSectors,   simfs::LossMode::kNamesLost,
+                                        simfs::LossMode::kNamesKept, simfs::LossMode::kZeroed};
+  return {.mode = kModes[prng->Below(std::size(kModes))], .seed = prng->Next()};
+}
+
+// These sizes are small, so that LevelDB writes and compacts tables within one seed.
+kv::LevelOptions LevelOptionsOf(FileSystem* files, const Clock* clock) {
+  return {.files = files,
+          .clock = clock,
+          .deterministic = true,
+          .cache_bytes = 256 << 10,
+          .write_buffer_bytes = 64 << 10,
+          .table_bytes = 32 << 10,
+          .sync_every_bytes = 8 << 10,
+          .small_batch_records_max = 5,
+          .inline_bytes_max = 20,
+          .value_file_bytes = 16 << 10,
+          .open_files_max = 100};
+}
+
+// Deletes everything in the directory, but not the directory itself.
+Status RemoveTree(FileSystem* files, const std::string& directory) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, files->List(directory));
+  for (const std::string& name : names) {
+    const std::string path = directory + "/" + name;
+    if (!files->Remove(path).ok()) {
+      KEEL_RETURN_IF_ERROR(RemoveTree(files, path));
+      KEEL_RETURN_IF_ERROR(files->RemoveDirectory(path));
+    }
+  }
+  return files->SyncDirectory(directory);
+}
+
+}  // namespace
+
+SimMember::SimMember(Options options)
+    : options_(std::move(options)),
+      clock_(options_.world, options_.wall_ahead_us),
+      prng_(options_.world->prng().Fork()),
+      states_({}) {}
+
+SimMember::~SimMember() {
+  if (node_ != nullptr) options_.network->SetSink(id_, nullptr);
+  EndRoles();
+}
+
+Result<std::unique_ptr<node::MemberFiles>> SimMember::OpenFiles() {
+  return node::MemberFiles::Open(
+      &files_, {.directory = kDirectory,
+                .cluster_token = "simulated",
+                .random = (options_.number << 32) + prng_.Next() % 1'000'000 + 1});
+}
+
+Status SimMember::Install(const raft::Config& config, const node::Membership& membership) {
+  KEEL_ASSIGN_OR_RETURN(const auto files, OpenFiles());
+  node::MemberRecord record = files->record();
+  record.phase = node::MemberPhase::kMember;
+  record.cluster_id = kClusterId;
+  record.config = config.Encode(membership.Encode());
+  return files->Save(record);
+}
+
+Status SimMember::InstallAsJoiner() {
+  KEEL_ASSIGN_OR_RETURN(const auto files, OpenFiles());
+  node::MemberRecord record = files->record();
+  record.phase = node::MemberPhase::kMember;
+  id_ = record.member;
+  return files->Save(record);
+}
+
+Status SimMember::Start() {
+  ++starts_;
+  failure_ = Status();
+  has_stopped_ = is_paused_ = false;
+  node_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{});
+  wal_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{20, 1'500});
+  apply_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{0, 300});
+  pool_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{0, 1'000});
+  const Status opened = OpenNode();
+  if (!opened.ok()) {
+    EndRoles();
+    return opened;
+  }
+  if (options_.on_opened) options_.on_opened(this);
+  if (tcp_transport_ != nullptr) {
+    tcp_transport_->Join(node_.get());
+  } else {
+    options_.network->SetSink(id_, node_.get());
+  }
+  node_->Start();
+  return {};
+}
+
+Status SimMember::OpenNode() {
+  KEEL_ASSIGN_OR_RETURN(auto files, OpenFiles());
+  id_ = files->record().member;
+  node::Node::Environment environment;
+  environment.clock = &clock_;
+  environment.roles = {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get()};
+  environment.files = &files_;
+  environment.states = &states_;
+  if (options_.level_engine) {
+    KEEL_ASSIGN_OR_RETURN(
+        level_states_,
+        node::LevelEngineStorage::Open(LevelOptionsOf(&files_, &clock_), files->kv_directory()));
+    environment.states = level_states_.get();
+  }
+  MakeTransport(*files, &environment);
+  environment.on_failed = [this](const Status& status) { failure_ = status; };
+  environment.on_notice = [this](const raft::Notice& notice) { notices_.push_back(notice); };
+  if (options_.on_environment) options_.on_environment(this, &environment);
+  node::NodeOptions node_options = options_.node;
+  node_options.directory = kDirectory;
+  node_options.release = release_;
+  node_options.force_new_cluster = forces_new_cluster_;
+  node_options.void_entry = void_entry_;
+  node_options.seed = prng_.Next();
+  KEEL_ASSIGN_OR_RETURN(node_,
+                        node::Node::Open(node_options, std::move(environment), std::move(files)));
+  return {};
+}
+
+void SimMember::MakeTransport(const node::MemberFiles& files,
+                              node::Node::Environment* environment) {
+  if (options_.tcp == nullptr) {
+    transport_ = std::make_unique<SimTransport>(options_.network, id_);
+    environment->transport = transport_.get();
+    return;
+  }
+  tcp_transport_ = std::make_unique<TcpTransport>(
+      TcpTransport::Options{.self = {.member = id_,
+                                     .cluster_id = kClusterId,
+                                     .boot = raft::BootId(files.vote().boot),
+                                     .version_max = release_.version_max},
+                            .executor = node_role_.get(),
+                            .clock = &clock_,
+                            .network = options_.network,
+                            .tcp = options_.tcp,
+                            .dns = options_.dns,
+                            .election_timeout_ms = options_.node.raft.election_timeout_ms,
+                            .seed = prng_.Next(),
+                            .commit = [this] { return node_->core().commit(); }});
+  environment->transport = tcp_transport_.get();
+  environment->on_members = [this](auto members, auto config) {
+    tcp_transport_->SetMembers(members, std::move(config));
+  };
+}
+
+bool SimMember::IsRefusedAsRemoved() const {
+  return tcp_transport_ != nullptr && tcp_transport_->is_removed();
+}
+
+// The executors go before the node, and destroy the tasks that never ran.
+void SimMember::EndRoles() {
+  if (tcp_transport_ != nullptr) options_.tcp->EndProcess(id_, /*loses_power=*/false);
+  tcp_transport_.reset();
+  pool_role_.reset();
+  apply_role_.reset();
+  wal_role_.reset();
+  node_role_.reset();
+  node_.reset();
+  level_states_.reset();
+}
+
+void SimMember::Kill() { KillWith(AnyLoss(&prng_)); }
+
+// The disk crashes first, so that destructors can no longer write to it.
+void SimMember::KillWith(const simfs::Loss& loss) {
+  options_.network->SetSink(id_, nullptr);
+  if (options_.tcp != nullptr && loss.mode != simfs::LossMode::kNothing) {
+    options_.tcp->EndProcess(id_, /*loses_power=*/true);
+  }
+  files_.Crash(loss);
+  EndRoles();
+  if (loss.mode == simfs::LossMode::kNothing) return;
+  states_.Crash(&prng_);
+}
+
+simfs::Loss SimMember::AnyLossNow() {
+  const std::vector<simfs::Loss> all = files_.Losses({.seeds = 1, .cuts_max = 4});
+  if (all.empty() || prng_.OneIn(3)) return AnyLoss(&prng_);
+  simfs::Loss loss = all[prng_.Below(all.size())];
+  if (loss.mode != simfs::LossMode::kPrefix) loss.seed = prng_.Next();
+  return loss;
+}
+
+Status SimMember::StopCleanly() {
+  BeginStop();
+  (void)options_.world->RunUntil([&] { return has_stopped_; }, 30'000'000);
+  const Status status =
+      has_stopped_ ? stopped_with_ : DeadlineExceeded("the node did not stop in time");
+  EndStopped();
+  return status;
+}
+
+void SimMember::BeginStop() {
+  node_->Stop([this](const Status& how) {
+    has_stopped_ = true;
+    stopped_with_ = how;
+  });
+}
+
+void SimMember::EndStopped() {
+  options_.network->SetSink(id_, nullptr);
+  EndRoles();
+}
+
+void SimMember::SetPaused(bool paused) {
+  is_paused_ = paused;
+  for (SimExecutor* role :
+       {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get()}) {
+    role->SetStalled(paused);
+  }
+}
+
+void SimMember::AfterDisk(Task task) { wal_role_->Post(std::move(task)); }
+
+Status SimMember::LoseState() {
+  states_.Wipe();
+  if (!options_.level_engine) return {};
+  const std::string root = std::string(kDirectory) + "/kv";
+  if (!files_.Exists(root).value()) return {};
+  KEEL_RETURN_IF_ERROR(RemoveTree(&files_, root));
+  return files_.RemoveDirectory(root);
+}
+
+}  // namespace keel::node_test

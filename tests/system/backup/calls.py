@@ -1,0 +1,38 @@
+"""Runs keelctl and waits for archives. This module removes the option --keelctl PROGRAM from the command
+line, so that the suites do not see it."""
+
+import subprocess
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import PATIENT_CLIENT
+from tests.support.settings import program_path
+
+KEELCTL = program_path("keelctl")
+
+
+def keelctl(*arguments, member=None):
+    """Runs a command that needs no cluster, or one that uses `member`."""
+    if member is not None:
+        # These two commands run without a majority, so some of their calls only wait for the timeout.
+        timeouts = () if arguments[0] in ("doctor", "survivor") else PATIENT_CLIENT
+        return member.cluster.run_client(KEELCTL, *timeouts, *arguments, endpoints=[member], timeout_s=60)
+    return subprocess.run([KEELCTL, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60,
+                          check=False)
+
+
+def succeeds(*arguments, member=None):
+    result = keelctl(*arguments, member=member)
+    assert result.returncode == 0, f"{' '.join(arguments)}: {result.stderr}"
+    return result.stdout
+
+
+def wait_until_archived(cluster):
+    """Waits until the archive contains all entries so far."""
+    end = cluster.leader().last_index()
+
+    def has_all():
+        """The exposure counts only applied entries, and is 0 on a member that no longer leads."""
+        leader = cluster.leader()
+        return ((leader.metric("etcd_server_proposals_applied_total") or 0) >= end
+                and leader.metric("keel_archive_exposure_seconds") == leader.metric("keel_archive_alarm") == 0 and leader.leads())
+    wait_for("the archive has received all entries", has_all)

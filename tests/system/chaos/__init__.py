@@ -1,0 +1,1 @@
+"""The tools that break clusters: keel-jepsen and keel-sandbox."""

@@ -1,0 +1,1 @@
+"""The same scenarios for the client libraries of all languages (README.md)."""

@@ -1,0 +1,85 @@
+// The samples of ../values.py in the types of C++.
+#include <cmath>
+#include <map>
+#include <vector>
+
+#include "tests/system/clients/cpp/wire.h"
+
+namespace keel::client::driver {
+
+namespace {
+
+enum class Colour : uint8_t { kRed, kGreen };
+NLOHMANN_JSON_SERIALIZE_ENUM(Colour, {{Colour::kRed, "RED"}, {Colour::kGreen, "GREEN"}})
+
+struct SampleRecord {
+  std::string text;
+  bool flag{};
+  int64_t integer{};
+  uint64_t big{};
+  double real{};
+  std::string decimal;
+  std::string bytes;
+  Colour colour{};
+  std::string time;
+  std::string utc;
+  std::string date;
+  int64_t duration{};
+  std::string uuid;
+  std::vector<std::string> list;
+  std::vector<std::string> empty;
+  std::map<int, Colour> map;
+  std::optional<int> nothing;
+
+  bool operator==(const SampleRecord&) const = default;
+};
+KEEL_JSON(SampleRecord, text, flag, integer, big, real, decimal, bytes, colour, time, utc, date,
+          duration, uuid, list, empty, map, nothing)
+
+}  // namespace
+
+Json RunOnSample(const Kv& kv, const std::string& key, const Json& request) {
+  const auto run = [&]<class T>(const T& value) -> Json {
+    if (request.at("op") == "put_sample") {
+      Unwrap(kv.Put(key, Unwrap(Codec<T>::Encode(value))));
+      return Json::object();
+    }
+    const std::string stored = Unwrap(kv.Get(key)).value_or(KeyValue()).value;
+    return {{"is_equal", Unwrap(internal::DecodeValue<T>(key, stored)) == value}};
+  };
+  const SampleRecord record{.text = "\"é\" <😀>",
+                            .flag = true,
+                            .integer = 9007199254740993,
+                            .big = UINT64_MAX,
+                            .real = 0.1,
+                            .decimal = "12345678901234567890.10",
+                            .bytes = "/wD+",
+                            .colour = Colour::kGreen,
+                            .time = "2024-05-06T07:08:09.123456+02:00",
+                            .utc = "2024-05-06T07:08:00Z",
+                            .date = "2024-05-06",
+                            .duration = 90'500'000'000,
+                            .uuid = "123e4567-e89b-12d3-a456-426614174000",
+                            .list = {"a", "b"},
+                            .map = {{7, Colour::kGreen}}};
+  const auto name = request.at("sample").get<std::string>();
+  if (name == "record") return run(record);
+  if (name == "flag") return run(record.flag);
+  if (name == "integer") return run(record.integer);
+  if (name == "big") return run(record.big);
+  if (name == "real") return run(record.real);
+  if (name == "bytes") return run(std::string("\xff\0\xfe", 3));
+  if (name == "colour") return run(record.colour);
+  if (name == "duration") return run(record.duration);
+  if (name == "list") return run(record.list);
+  if (name == "empty") return run(record.empty);
+  if (name == "map") return run(record.map);
+  if (name == "nothing") return run(Json());
+  if (name == "now") return run(std::string("2025-01-02T03:04:05.123456789Z"));
+  if (name == "nan") return run(std::nan(""));
+  if (name == "nested_nan") return run(std::vector<double>{std::nan("")});
+  if (name == "nested_broken_text") return run(std::vector<std::string>{"\xff"});
+  return run(Json(record).at(name).get<std::string>());
+}
+
+}  // namespace keel::client::driver

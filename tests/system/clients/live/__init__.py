@@ -1,0 +1,1 @@
+"""Scenarios of live config, services and caches."""

@@ -1,0 +1,137 @@
+"""Scenarios in which a member executes requests, and their replies never arrive.
+
+Each gets a LossyCluster of its own and all drivers. The order of their events is fixed, so they always find the planted bugs."""
+
+import contextlib
+
+from tests.support.adaptive_timeout import wait_for
+from tests.system.clients.abilities import LONG_TTL_S, step
+from tests.system.clients.drivers import await_reply, fails, for_each
+
+
+@contextlib.contextmanager
+def open_clients(cluster, drivers, **options):
+    """Yields a client for each driver, which has written once, and so has its connection and its session."""
+    with contextlib.ExitStack() as stack:
+        clients = {driver: stack.enter_context(driver.open(cluster.endpoint, **options)) for driver in drivers}
+        for_each(drivers, lambda driver: clients[driver].put(key="warm", value=""))
+        yield clients
+
+
+def a_write_whose_reply_is_lost_takes_effect_once(cluster, drivers):
+    def send_writes(driver):
+        put, txn, add, transact = (f"{driver.name}/{op}" for op in ("put", "txn", "add", "transact"))
+        is_new = {"key": txn, "target": "version", "is": "=", "to": 0}
+        writes = {put: ("put", {"key": put, "value": "v"}), txn: ("txn", {"if_": [is_new], "then": [step("put", txn, "v")]})}
+        if driver.is_complete:
+            writes.update({add: ("add", {"key": add, "delta": 1}), transact: ("transact", {"steps": [step("put", transact, "v")]})})
+        futures = {key: clients[driver].send(op, **request) for key, (op, request) in writes.items()}
+        wait_for("the writes are executed", lambda: all(map(cluster.gateway.find, writes)))
+        return futures
+
+    def check_writes(driver):
+        for key, future in sent[driver.name].items():
+            reply, kv = await_reply(future), cluster.gateway.find(key)
+            assert int(kv["version"]) == 1, f"executions of {key}"
+            first = {"revision": int(kv["mod_revision"]), "succeeded": True, "value": 1, "runs": 1}
+            assert {**first, **reply, "results": None} == {**first, "results": None}, f"the reply to {key}"
+
+    with open_clients(cluster, drivers) as clients:
+        with cluster.losing_replies():
+            sent = for_each(drivers, send_writes)
+        for_each(drivers, check_writes)
+
+
+def without_sessions_a_write_is_not_repeated(cluster, drivers):
+    def check_write(driver):
+        with fails("outcome_unknown") if driver.is_complete else fails("outcome_unknown", "other"):
+            await_reply(sent[driver.name])
+        assert int(cluster.gateway.find(driver.name)["version"]) == 1, "executions"
+
+    with open_clients(cluster, drivers) as clients:
+        with cluster.losing_replies():
+            sent = {driver.name: clients[driver].send("put", key=driver.name, value="v") for driver in drivers}
+            wait_for("the writes are executed", lambda: all(map(cluster.gateway.find, sent)))
+        for_each(drivers, check_write)
+
+
+def a_timeout_says_whether_something_may_be_written(cluster, drivers):
+    def time_out(driver):
+        read = clients[driver].send("get", key="warm")
+        with fails("outcome_unknown"):
+            clients[driver].add(key=driver.name, delta=1)
+        with fails("unavailable"):
+            await_reply(read)
+        assert cluster.gateway.read(driver.name) == b"1"
+
+    with open_clients(cluster, drivers, timeout_ms=6000) as clients, cluster.losing_replies():
+        for_each(drivers, time_out)
+
+
+def a_watch_resumes_without_a_gap(cluster, drivers):
+    """One watch has delivered an event when its stream breaks, and the other has not."""
+    def check_watches(driver):
+        busy, idle = watches[driver.name]
+        for watch, revisions in ((busy, [seen, *missed[::2], last[0]]), (idle, [*missed[1::2], last[1]])):
+            assert [event["kv"]["mod_revision"] for event in watch.await_revision(revisions[-1])] == revisions, "revisions of the events"
+            watch.close()
+
+    with open_clients(cluster, drivers) as clients:
+        watches = for_each(drivers, lambda driver: [clients[driver].create("watch", key=key) for key in ("busy", "idle")])
+        seen = cluster.gateway.put("busy", "v")
+        for_each(drivers, lambda driver: watches[driver.name][0].await_revision(seen))
+        with cluster.losing_replies():
+            missed = [cluster.gateway.put(key, "v") for key in ("busy", "idle") * 2]
+        last = [cluster.gateway.put(key, "v") for key in ("busy", "idle")]
+        for_each(drivers, check_watches)
+
+
+def a_watch_reports_events_that_were_compacted(cluster, drivers):
+    def check_watch(driver):
+        with fails("compacted"):
+            watches[driver.name].await_revision(last)
+        with fails("compacted"):
+            clients[driver].create("watch", key="k", start=missed).await_revision(last)
+        with clients[driver].create("watch", key="k", start=last) as watch:
+            watch.await_revision(last)
+
+    with open_clients(cluster, drivers) as clients:
+        watches = for_each(drivers, lambda driver: clients[driver].create("watch", key="k"))
+        with cluster.losing_replies():
+            missed, _, last = (cluster.gateway.put("k", value) for value in "123")
+            cluster.gateway.compact(last)
+        for_each(drivers, check_watch)
+
+
+def a_holder_notices_a_deletion_that_was_compacted(cluster, drivers):
+    with open_clients(cluster, drivers) as clients:
+        locks = for_each(drivers, lambda driver: clients[driver].create("lock", lock=driver.name, ttl_s=LONG_TTL_S))
+        wait_for("the holders watch their keys", lambda: cluster.members[0].metric("etcd_debugging_mvcc_watcher_total") == len(locks))
+        with cluster.losing_replies():
+            cluster.gateway.commit({lock.await_reply()["key"]: None for lock in locks.values()})
+            cluster.gateway.compact(cluster.gateway.put("k", "v"))
+        for name, lock in locks.items():
+            wait_for(f"{name} reports the loss", lambda: not lock.is_alive())
+            lock.close()
+
+
+def a_release_during_an_outage_never_says_that_nothing_was_written(cluster, drivers):
+    def release(driver):
+        with fails("unavailable"):  # afterwards the client has no connection on which it could send the release
+            clients[driver].get(key="warm")
+        with fails("outcome_unknown") if driver.name in ("cpp", "go") else contextlib.nullcontext():
+            locks[driver.name].close()
+
+    with open_clients(cluster, drivers, timeout_ms=6000) as clients:
+        locks = for_each(drivers, lambda driver: clients[driver].create("lock", lock=driver.name, ttl_s=LONG_TTL_S))
+        cluster.proxy.shut(cluster.proxy.listener)
+        cluster.members[0].kill()
+        for_each(drivers, release)
+
+
+def a_lease_that_cannot_be_renewed_counts_as_lost(cluster, drivers):
+    with open_clients(cluster, drivers) as clients:
+        leases = for_each(drivers, lambda driver: clients[driver].create("lease", ttl_s=5))
+        with cluster.losing_replies():
+            for_each(drivers, lambda driver: wait_for("the lease counts as lost", lambda: not leases[driver.name].is_alive()))
+        for_each(drivers, lambda driver: leases[driver.name].close())

@@ -1,0 +1,64 @@
+#!/bin/bash
+# The tasks of the Python client, as tests/system/clients/README.md describes them.
+# They use Debian's Python with its grpcio and protobuf, unless KEEL_PYTHON names another one.
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+library=$(cd "$here/../../../client/python" && pwd)
+task=$1 out=$2
+shift 2
+python=${KEEL_PYTHON:-/usr/bin/python3}
+export PYTHONPYCACHEPREFIX=$out/pycache
+
+# Installs packages into the environment $out/$1, which is made on first use.
+install() {
+  local environment=$out/$1
+  shift
+  [[ -x $environment/bin/pip ]] || "$python" -m venv "$environment"
+  "$environment/bin/pip" install --quiet --disable-pip-version-check "$@"
+}
+
+case $task in
+  build)
+    PYTHONPATH=$library "$python" -c 'import keel'
+    ;;
+  driver)
+    PYTHONPATH=$library exec "$python" -X faulthandler "$here/driver.py" "$@"
+    ;;
+  build-examples) ;;
+  example)
+    PYTHONPATH=$library exec "$python" "$1"
+    ;;
+  build-app)
+    "$python" -c 'import flask'
+    ;;
+  app)
+    PYTHONPATH=$library exec "$python" "$here/app.py"
+    ;;
+  check)
+    "$python" "$library/generate.py" --check
+    PYTHONPATH=$library "$python" -m unittest discover --start-directory "$library/tests" "$@"
+    ;;
+  lint)
+    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gunicorn pydantic
+    tools=$out/newest/bin
+    for command in "format --check" check; do
+      "$tools/ruff" $command --quiet --no-cache --config "$library/pyproject.toml" \
+        --exclude '_proto.py*' "$library" "$here"
+    done
+    "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel"
+    # These use the installed library, with the newest grpcio and protobuf.
+    "$tools/python" "$library/tests/with_pydantic.py"
+    if [[ -n ${KEEL_BIN:-} ]]; then
+      "$tools/python" -m unittest discover --start-directory "$library/tests"
+      "$tools/python" "$library/tests/under_gunicorn.py"
+    fi
+    ;;
+  bench)
+    # Debian's python3-etcd3 works with Debian's fast protobuf, unlike the one from pip.
+    PYTHONPATH=$library exec "$python" "$here/bench.py" "$@"
+    ;;
+  *)
+    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, check, lint or bench" >&2
+    exit 2
+    ;;
+esac

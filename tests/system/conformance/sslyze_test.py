@@ -1,0 +1,59 @@
+"""Scans the client and peer ports with sslyze for weak protocols, weak ciphers and known attacks.
+
+--sslyze names the program. `./run conformance --current` installs the newest release."""
+
+import json
+import subprocess
+
+import pytest
+
+from tests.support.settings import program_path
+from tests.support.tls_cluster import TlsCluster
+from tests.system.conformance.tls_test import SECURE_SUITES
+
+pytestmark = pytest.mark.cluster(make=TlsCluster)
+SSLYZE = program_path("sslyze")
+SCANS = ("--sslv2", "--sslv3", "--tlsv1", "--tlsv1_1", "--tlsv1_2", "--tlsv1_3", "--elliptic_curves", "--compression",
+         "--heartbleed", "--openssl_ccs", "--robot", "--reneg", "--early_data", "--ems")
+# Each row has a scan, a field of its result and the expected value.
+EXPECTED = (
+    *((f"{version}_cipher_suites", "accepted_cipher_suites", []) for version in ("ssl_2_0", "ssl_3_0", "tls_1_0", "tls_1_1")),
+    ("tls_compression", "supports_compression", False),
+    ("heartbleed", "is_vulnerable_to_heartbleed", False),
+    ("openssl_ccs_injection", "is_vulnerable_to_ccs_injection", False),
+    ("robot", "robot_result", "NOT_VULNERABLE_RSA_NOT_SUPPORTED"),
+    ("session_renegotiation", "is_vulnerable_to_client_renegotiation_dos", False),
+    ("tls_extended_master_secret", "supports_ems_extension", True),
+)
+
+
+def check_port(cluster, url, expected):
+    path = cluster.authority.path
+    output = subprocess.check_output([SSLYZE, "--json_out=-", f"--cert={path('client.pem')}", f"--key={path('client.key')}",
+                                      *SCANS, url.removeprefix("https://")])
+    server = json.loads(output)["server_scan_results"][0]
+    assert server["connectivity_error_trace"] is None
+
+    def result_of(name):
+        scan = server["scan_result"][name]
+        assert scan["status"] == "COMPLETED", f"{name}: {scan['error_trace']}"
+        return scan["result"]
+
+    for name, field, value in expected:
+        assert result_of(name)[field] == value, name
+    assert {each["cipher_suite"]["openssl_name"] for version in ("tls_1_2", "tls_1_3")
+            for each in result_of(f"{version}_cipher_suites")["accepted_cipher_suites"]} == SECURE_SUITES
+    assert ({curve["name"] for curve in result_of("elliptic_curves")["supported_curves"]}
+            == {"X25519", "secp256r1", "secp384r1", "secp521r1"})
+    cluster.wait_healthy()
+
+
+@pytest.mark.cluster(nodes=1)
+def test_the_client_port_has_no_known_weakness(cluster):
+    # The scan for early data needs HTTP, which the peer port does not speak.
+    check_port(cluster, cluster.members[0].client_url, (*EXPECTED, ("tls_1_3_early_data", "supports_early_data", False)))
+
+
+@pytest.mark.cluster(nodes=1)
+def test_the_peer_port_has_no_known_weakness(cluster):
+    check_port(cluster, cluster.members[0].peer_url, EXPECTED)

@@ -1,0 +1,218 @@
+"""Tests the web console: its files, its part of the server, and its pages in Chromium (scenarios.mjs
+and config_scenarios.mjs).
+
+    tests/system/console/console_test.py [--only CASE] [--scenario WORD]
+
+With CONSOLE_PAGES=$PWD/server/console/pages the browser takes the pages from there, so keeld needs no new build.
+"""
+
+import base64
+import json
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import types
+import urllib.error
+import urllib.request
+
+import pytest
+
+from tests.support.settings import ROOT
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.browser import browser_command
+from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.support.sandbox import Sandbox
+from tests.support.suite import equal, option
+from tests.support.tls_cluster import TlsCluster
+
+PAGES = ROOT / "server/console/pages"
+SCENARIO = option("--scenario", "")
+pytestmark = pytest.mark.usefixtures("three_client_threads")
+# Nearly every request counts as slow.
+FLAGS = ("--warning-unary-request-duration=1ms", STEADY_LEADER)
+
+
+class ArchivedCluster(Cluster):
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        (self.directory / "archive").mkdir()
+        self.extra.append(f"--archive={self.directory / 'archive'}")
+
+
+class BrowserTlsCluster(TlsCluster):
+    """Its clients need no certificates. Browsers speak HTTP/2 to it."""
+
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        self.extra = [flag for flag in self.extra if not flag.startswith(("--trusted-ca-file", "--client-cert-auth"))]
+
+
+def send(member, path, request=None, **headers):
+    """Returns the status, headers and body of the response."""
+    headers = {name.replace("_", "-"): value for name, value in headers.items()}
+    body = None if request is None else json.dumps(request).encode()
+    try:
+        response = urllib.request.urlopen(urllib.request.Request(member.client_url + path, body, headers), timeout=60)
+    except urllib.error.HTTPError as error:
+        response = error
+    with response:
+        return response.status, response.headers, response.read()
+
+
+def call(member, path, request=None, **headers):
+    status, _, body = send(member, f"/v3/{path}", request or {}, **headers)
+    assert status == 200, body.decode()
+    return json.loads(body)
+
+
+def keelctl(cluster, *words):
+    program = pathlib.Path(cluster.program).resolve().with_name("keelctl")
+    subprocess.run([program, f"--endpoints={cluster.members[0].client_url}", *words], cwd=cluster.directory, check=True, timeout=120,
+                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+
+
+def browse(cluster, script, *arguments, actions=None, environment=None):
+    """Runs a script on the first member's console, and does the `actions` for which it asks."""
+    command = browser_command(pathlib.Path(cluster.program).parents[1], HERE / script, HERE / "driver.mjs")
+    last = ""
+    with subprocess.Popen([*command, cluster.members[0].client_url, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          text=True, env={**os.environ, **(environment or {})}) as browser:
+        for line in browser.stdout:
+            if line.startswith("ask "):
+                action, *words = json.loads(line[4:])
+                actions[action](*words)
+                print("done", file=browser.stdin, flush=True)
+            else:
+                print(line, end="", flush=True)
+                last = line if line.startswith("FAILED") else last
+    assert browser.returncode == 0, last
+
+
+@pytest.mark.cluster(nodes=0)
+def test_every_text_exists_in_both_languages(_):
+    code = "".join(path.read_text(encoding="utf-8") for path in PAGES.glob("*.js") if path.name != "chinese.js")
+    literal = r"'((?:[^'\\]|\\.)*)'"
+    english = set(re.findall(rf"\bt\({literal}", code))
+    chinese = dict(re.findall(rf"{literal}:\s+{literal},", (PAGES / "chinese.js").read_text(encoding="utf-8")))
+    assert len(english) > 100, "the texts were found"
+    assert re.findall(r"(?<!function )\bt\([^'].*", code) == [], "calls of t without a literal"
+    assert english - set(chinese) == set(), "texts without a translation"
+    assert set(chinese) - english == set(), "unused translations"
+    for text, translation in chinese.items():
+        equal(*(sorted(re.findall(r"\{\w+\}|`[^`]*`|--[a-z-]+", each)) for each in (translation, text)), text)
+        assert text.isupper() or not translation.isascii(), f"{text!r} is translated"
+    assert re.findall(r"\bh\('[^']*', '[A-Z][a-z]+[^']*'", code) == ["h('strong', 'Keel'"], "texts without t"
+
+
+@pytest.mark.cluster(nodes=0)
+def test_the_pages_stay_small_and_readable(_):
+    lines = [line for path in PAGES.iterdir() for line in path.read_text(encoding="utf-8").splitlines()]
+    assert len(lines) <= 4450, f"{len(lines)} lines are at most 4450"
+    assert [line for line in lines if len(line) > 140] == [], "long lines"
+
+
+@pytest.mark.cluster(nodes=1, starts=False)
+def test_only_the_console_itself_may_call_the_gateway(cluster):
+    member, = cluster.members
+    cluster.start(advertise_client_urls="http://keel.example:2379")
+    for path in PAGES.iterdir():
+        status, headers, body = send(member, "/console" if path.name == "index.html" else f"/console/{path.name}")
+        assert (status, body == path.read_bytes()) == (200, True), path.name
+        assert "frame-ancestors 'none'" in headers["content-security-policy"]
+        assert not re.search(r"unsafe|\*|:", headers["content-security-policy"]), "the policy allows only this server"
+    for path in ("/", "/console/"):
+        assert "<title>Keel" in send(member, path)[2].decode()
+    assert "MIT license" in send(member, "/console/codemirror.js")[2].decode()
+
+    def status_from(origin, **headers):
+        return send(member, "/v3/console/cluster", {}, origin=origin, **headers)[0]
+    for origin in (member.client_url, "http://localhost:1", "http://[::1]:1", "http://keel.example:2379", "https://proxy.example"):
+        assert status_from(origin, keel_console="1") == 200, origin
+        # Any page can send this request, because it needs no preflight.
+        assert status_from(origin) == 403, origin
+    # These pages may have pointed their own names at the member.
+    for origin in ("http://evil.example:2379", "http://127.0.0.1.evil.example", "http://localhost.evil.example", "null"):
+        assert status_from(origin, keel_console="1", host=origin.split("/")[-1]) == 403, origin
+    member.kill()
+    cluster.start("--enable-console=false", "--cors=*")
+    assert "--enable-console" in member.fetch("/console")[1]
+    assert [send(member, path, body)[0] for path, body in (("/console/app.js", None), ("/v3/console/cluster", {}))] == [404, 404]
+    allowed = send(member, "/health", origin="http://evil.example")[1]["access-control-allow-headers"]
+    assert "keel-console" not in allowed and "*" not in allowed, "no preflight allows the console's header"
+
+
+@pytest.mark.cluster(make=ArchivedCluster, extra=FLAGS)
+def test_reports_respect_roles_and_survive_a_frozen_member(cluster):
+    leader = cluster.leader()
+    member, frozen = cluster.others(leader)
+    for name in ("root", "ann"):
+        call(member, "auth/user/add", {"name": name, "password": name})
+    call(member, "auth/user/grant", {"user": "root", "role": "root"})
+    call(member, "auth/enable")
+    root, ann = (call(member, "auth/authenticate", {"name": name, "password": name})["token"] for name in ("root", "ann"))
+    for path, statuses in (("cluster", [400, 200, 200]), ("slow", [400, 403, 200]), ("archive", [400, 403, 200])):
+        assert [send(member, f"/v3/console/{path}", {}, authorization=token)[0] for token in ("", ann, root)] == statuses, path
+
+    def slow_puts():
+        for each in (member, leader):
+            call(each, "kv/put", {"key": base64.b64encode(each.name.encode()).decode(), "value": "x" * 400_000}, authorization=root)
+        puts = [each for each in call(member, "console/slow", authorization=root)["requests"] if each["method"].endswith("/Put")]
+        return len({each["member"] for each in puts}) == 2 and puts
+    frozen.process.send_signal(signal.SIGSTOP)
+    puts = wait_for("slow puts of two members", slow_puts, pause_s=0.3)
+    assert {base64.b64decode(each.get("key", "")).decode() for each in puts} == {member.name, ""}, "only its own requests have keys"
+    for stage in puts[0]["stages"]:
+        assert f"  {stage['name']}: {{" in (PAGES / "slow.js").read_text(encoding="utf-8")
+
+    def state_with_lag():
+        state = call(member, "console/cluster", {"samples_max": 1}, authorization=ann)
+        named = {each["member"]["name"]: each for each in state["members"]}
+        lags = {link["peer"]: int(link.get("lag", 0)) for link in named[leader.name]["report"]["links"]}
+        return "error" in named[frozen.name] and "report" in named[member.name] and lags[named[frozen.name]["member"]["ID"]] > 0 and state
+    state = wait_for("the leader's report of the frozen member's lag", state_with_lag)
+    assert [len(each["report"]["samples"]) for each in state["members"] if "report" in each] == [1, 1]
+    assert re.findall("cluster_token|slow_requests|is_root", json.dumps(state)) == [], "fields that are only for root"
+
+
+@pytest.mark.cluster(make=ArchivedCluster, extra=FLAGS)
+def test_in_a_browser_without_a_login(cluster):
+    new = cluster.new_member("n4")
+    named = {member.name: member for member in cluster.members}
+
+    def run(command):
+        path = f"{pathlib.Path(cluster.program).resolve().parent}:{os.environ['PATH']}"
+        with open(new.log_path, "ab") as log:
+            new.process = subprocess.Popen(["sh", "-c", f"exec {command} {' '.join(cluster.extra)}"], cwd=cluster.directory,
+                                           env={**os.environ, "PATH": path}, stdout=log, stderr=log)
+    actions = {"run": run,
+               "kill": lambda *names: [named[name].kill() for name in names],
+               "start": lambda name: named[name].start(),
+               "put": lambda key: wait_for("a put", lambda: cluster.running()[0].put(key, "x"))}
+    browse(cluster, "scenarios.mjs", "withoutLogin", SCENARIO, actions=actions,
+           environment={"NEW_PEER_URL": new.peer_url, "NEW_CLIENT_URL": new.client_url})
+
+
+@pytest.mark.cluster(make=BrowserTlsCluster, nodes=1, extra=FLAGS)
+def test_in_a_browser_with_tls_and_logins(cluster):
+    browse(cluster, "scenarios.mjs", "withLogin", SCENARIO)
+
+
+@pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER])
+def test_in_a_browser_with_releases_and_services(cluster):
+    browse(cluster, "config_scenarios.mjs", "config", SCENARIO, actions={"keelctl": lambda *words: keelctl(cluster, *words)})
+
+
+@pytest.mark.cluster(make=Sandbox)
+def test_in_a_browser_during_partitions(sandbox):
+    members = {name: types.SimpleNamespace(client_url=f"http://{endpoint}") for name, endpoint in sandbox.endpoints.items()}
+
+    def lead(name):
+        target = call(members[name], "maintenance/status")["header"]["member_id"]
+        call(members[sandbox.run("leader")], "maintenance/transfer-leadership", {"targetID": target})
+    browse(types.SimpleNamespace(program=sandbox.program, members=[members["n1"]]), "scenarios.mjs", "withPartitions", SCENARIO,
+           actions={"sandbox": sandbox.run, "lead": lead})

@@ -1,0 +1,1 @@
+"""The files and instructions that operators use."""

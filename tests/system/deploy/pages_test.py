@@ -1,0 +1,102 @@
+"""Checks that the pages about flags and metrics list exactly those that exist.
+
+Usage: pages_test.py PATH/TO/keeld"""
+
+import contextlib
+import re
+import subprocess
+import sys
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
+from tests.support.settings import ROOT
+
+# Words of PromQL, and names that Prometheus itself adds.
+NOT_OURS = {"up", "by", "on", "and", "sum", "min", "max", "rate", "increase", "group_right",
+            "histogram_quantile", "job", "instance", "le", "alarm", "for", "time"}
+
+
+def rows(page):
+    """Yields the first cell of each row in the tables of a page."""
+    for line in (ROOT / page).read_text().splitlines():
+        if line.startswith("| `"):
+            yield line.split("|")[1]
+
+
+def compare(what, there, named, page):
+    """Compares two sets of names: those that exist and those that the page lists."""
+    problems = [f"{name} is not in {page}" for name in sorted(there - named)]
+    problems += [f"{page} lists {name}, which does not exist" for name in sorted(named - there)]
+    if problems:
+        raise AssertionError("; ".join(problems))
+    print(f"ok      {len(there)} {what} are in {page}", flush=True)
+
+
+def check_flags(keeld):
+    text = subprocess.run([keeld, "--help"], capture_output=True, text=True, timeout=10,
+                          check=True).stdout
+    there = set(re.findall(r"^  --([a-z-]+)", text, re.MULTILINE))
+    named = set()
+    for page in ("docs/reference/operations.md", "docs/reference/security.md"):
+        for cell in rows(page):
+            named |= set(re.findall(r"`--([a-z-]+)`", cell))
+    compare("flags", there, named, "docs/reference/operations.md and docs/reference/security.md")
+
+
+def metrics_on(page):
+    return set(re.findall(r"^# TYPE (\S+) \S+$", page, re.MULTILINE))
+
+
+def documented_metrics():
+    return {name for cell in rows("docs/reference/metrics.md") for name in re.findall(r"`([a-z_]+)(?:\{[^}]*\})?`", cell)}
+
+
+def exported(keeld):
+    """Returns the metrics page of a leader that has served a request."""
+    with Cluster(keeld, starts=False) as cluster:
+        cluster.start(metrics="extensive", auto_tls="true", election_timeout=5000, election_timeout_min=5000)
+        # Only the leader exports the clocks of all members.
+        member = cluster.leader()
+        wait_for("a put succeeds", lambda: member.put("a", "b"))
+        wait_for("the state has a size while all of it is in the write buffer",
+                 lambda: member.metric("etcd_mvcc_db_total_size_in_bytes"))
+        # Some metrics appear with their first sample. If one never does, check_metrics names it.
+        with contextlib.suppress(AssertionError):
+            wait_for("all metrics exist", lambda: documented_metrics() <= metrics_on(member.fetch("/metrics")[1]))
+        return member.fetch("/metrics", 30)[1]
+
+
+def check_metrics(page):
+    there = metrics_on(page)
+    compare("metrics", there, documented_metrics(), "docs/reference/metrics.md")
+    for name in there:
+        if not re.search(rf"^# HELP {name} \S", page, re.MULTILINE):
+            raise AssertionError(f"the metric {name} has no HELP line")
+
+
+def check_rules(page):
+    samples = set(re.findall(r"^([a-z_]+)[{ ]", page, re.MULTILINE))
+    rules = (ROOT / "deploy" / "alerts.yml").read_text()
+    used = set()
+    for expression in re.findall(r"expr: (.*?)\n +(?:for|labels):", rules, re.DOTALL):
+        expression = re.sub(r"\"[^\"]*\"", "", expression)
+        used |= set(re.findall(r"[a-z_]{2,}", expression)) - NOT_OURS
+    missing = used - samples
+    if missing:
+        raise AssertionError(f"the alerts use metrics that keeld does not export: {sorted(missing)}")
+    print(f"ok      {len(used)} metrics of the alerts are exported", flush=True)
+
+
+def main():
+    keeld = sys.argv[1]
+    try:
+        check_flags(keeld)
+        page = exported(keeld)
+        check_metrics(page)
+        check_rules(page)
+    except (AssertionError, subprocess.SubprocessError) as error:
+        sys.exit(f"FAILED  {error}")
+
+
+if __name__ == "__main__":
+    main()

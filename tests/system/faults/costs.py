@@ -1,0 +1,224 @@
+"""The table of costs: the most expensive requests for each method, and the store that makes them so.
+
+costs_suite.py limits what they cost, and tests/bench/costs_bench.py measures another user's latency beside them."""
+
+import dataclasses
+import functools
+import gzip
+import json
+import struct
+
+from google.protobuf import json_format, message_factory
+
+from tests.support import http2
+from tests.support.calls import rpc
+from tests.support.cluster import field
+from tests.system.faults.api_fuzz_test import parts
+from tests.system.faults.attacks_test import KV, call, log_in
+
+KEYS = 20_000
+LEASE = 1
+LONG = b"data/" + b"x" * 1_400_000
+LONG_FIELD = field(15, LONG)
+FRAME_BYTES = 16_384
+HTTP_PATH_OPTION = 50501  # of api/keel/http.proto
+JSON_MESSAGES_MAX = 1_000
+compress = functools.cache(gzip.compress)
+OK, DENIED, WAITS = "OK", "PERMISSION_DENIED", "DEADLINE_EXCEEDED"
+
+
+@dataclasses.dataclass
+class Attack:
+    about: str
+    request: object  # a message, or its bytes
+    calls: int = 200
+    messages: int = 1  # in each call
+    result: str = OK  # of the writer's call; it shows that the request gets as far as it should
+    in_session: bool = False
+    # Every lookup next to such a key copies it, once LevelDB has moved it to a table (docs/reference/operations.md). These attacks come last,
+    # so that the cost of the others does not depend on that moment.
+    leaves_long_key: bool = False
+
+    @property
+    def encoded(self):
+        return self.request if isinstance(self.request, bytes) else self.request.SerializeToString()
+
+
+def prefix(name):
+    return {"key": b"data/%s/" % name, "range_end": b"data/%s0" % name}
+
+
+def txn(*operations, **fields):
+    names = {rpc.RangeRequest: "request_range", rpc.PutRequest: "request_put", rpc.DeleteRangeRequest: "request_delete_range"}
+    return rpc.TxnRequest(success=[rpc.RequestOp(**{names[type(each)]: each}) if type(each) in names else each
+                                   for each in operations], **fields)
+
+
+# etcd's messages keep Keel's fields as unknown ones. Field 1000 has the tag c0 3e as a number, and c2 3e as a message.
+def add(key, placeholder=b""):
+    return rpc.RequestOp.FromString(b"\xc2\x3e" + field(1, field(1, key) + field(5, placeholder))[1:])
+
+
+def put_for_a_moment(key):
+    return rpc.PutRequest.FromString(field(1, key) + b"\xc0\x3e\x01")
+
+
+def with_placeholders(placeholders, put):
+    return txn(*(add(b"data/n%d" % number, each) for number, each in enumerate(placeholders)), put)
+
+
+def nest(operations, width=26):
+    """Returns a transaction with any number of operations, at several levels."""
+    parts = [txn(*operations[at:at + width]) for at in range(0, len(operations), width)]
+    while len(parts) > 1:
+        parts = [rpc.TxnRequest(success=[rpc.RequestOp(request_txn=part) for part in parts[at:at + width]])
+                 for at in range(0, len(parts), width)]
+    return parts[0]
+
+
+def puts_and_deletes(count):
+    return nest([kind(key=b"data/%s%d" % (name, number))
+                 for kind, name in ((rpc.DeleteRangeRequest, b"d"), (rpc.PutRequest, b"p")) for number in range(count)])
+
+
+def watch(**fields):
+    return rpc.WatchRequest(create_request=rpc.WatchCreateRequest(**fields))
+
+
+def plain(result=OK):
+    """Returns the row of a method whose work does not depend on the store."""
+    return [Attack("many calls", b"", result=result), Attack("a long unknown field", LONG_FIELD, 1, result=result)]
+
+
+MANY, GONE, LARGE = prefix(b"many"), prefix(b"gone"), prefix(b"large")
+GET_LARGE = rpc.RangeRequest(key=b"data/large/0")
+PUT = rpc.PutRequest(key=b"data/written")
+BY_VALUE = rpc.RangeRequest(**MANY, sort_target=rpc.RangeRequest.VALUE, sort_order=rpc.RangeRequest.DESCEND)
+NEAR_MISSES = [b"x" * 30 + bytes([letter]) + b"x" for letter in b"ABCDEFGH"]
+COUNT_MANY = rpc.Compare(**MANY, target=1001, result=rpc.Compare.NOT_EQUAL).SerializeToString() + b"\xc8\x3e\xff\xff\x7f"
+LEASE_ID = b"\x08\x01"
+ROOT_ONLY = {
+    "etcdserverpb.KV": "Compact",
+    "etcdserverpb.Cluster": "MemberAdd MemberRemove MemberUpdate MemberPromote",
+    "etcdserverpb.Maintenance": "Defragment Hash HashKV Snapshot MoveLeader Downgrade",
+    "etcdserverpb.Auth": "AuthEnable AuthDisable UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole "
+                         "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
+    "keel.api.Admin": "Upgrade GetClusterToken RevokeTokens",
+    "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
+    "keel.api.History": "Keep",
+    "keel.api.Console": "ListSlowRequests ListArchive",
+}
+TABLE = {
+    **{f"/{service}/{name}": plain(DENIED) for service, names in ROOT_ONLY.items() for name in names.split()},
+    **{path: plain() for path in (
+        "/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Alarm",
+        "/etcdserverpb.Auth/AuthStatus", "/keel.api.Session/Open", "/grpc.health.v1.Health/Check")},
+    **{f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo": [
+        Attack("a file with its imports", field(4, b"keel.api.Console"), calls=5, messages=200)] for version in ("v1", "v1alpha")},
+    "/grpc.health.v1.Health/Watch": [Attack("a long name", field(1, LONG), 3)],
+    "/keel.api.Metrics/Get": [Attack("all metrics", b"", 20)],
+    "/keel.api.Console/GetCluster": [Attack("all samples", b"\x08\xff\x7f", 20)],
+    "/keel.api.Session/Close": [Attack("an unknown session", b"\x08\x01")],
+    "/keel.api.History/Changes": [Attack("large values", field(1, LARGE["key"]) + field(2, LARGE["range_end"])),
+                                  Attack("many keys", field(1, GONE["key"]) + field(2, GONE["range_end"]), 3)],
+    "/keel.api.History/ListKept": [Attack("all prefixes", b"", 20)],
+    "/keel.api.History/RevisionAt": [Attack("a far time", b"\x08" + b"\xff" * 8 + b"\x7f")],
+    "/etcdserverpb.Auth/Authenticate": [Attack("a long password", field(1, b"other") + field(2, LONG), 1, result="INVALID_ARGUMENT")],
+    KV + "Range": [Attack("a large value", GET_LARGE, 1_000), Attack("large values", rpc.RangeRequest(**LARGE), 1_000),
+                   Attack("sorted by value", BY_VALUE, 3), Attack("deleted keys", rpc.RangeRequest(**GONE), 5)],
+    KV + "RangeStream": [Attack("large values", rpc.RangeRequest(**LARGE), 1_000)],
+    KV + "Put": [Attack("a lease with many keys", rpc.PutRequest(key=b"data/written", lease=LEASE), 1_000),
+                 Attack("copies a large value", rpc.PutRequest(key=b"data/large/1", ignore_value=True, prev_kv=True), 10)],
+    KV + "DeleteRange": [Attack("deleted keys", rpc.DeleteRangeRequest(**GONE), 3)],
+    KV + "Txn": [Attack("gets of a large value", txn(*[GET_LARGE] * 4), 1_000),
+                 Attack("a huge reply", txn(*[rpc.RangeRequest(**LARGE)] * 128), 1, result="RESOURCE_EXHAUSTED"),
+                 Attack("counts in a session", txn(*[rpc.RangeRequest(**MANY, count_only=True)] * 128), 5, in_session=True),
+                 Attack("a write with a huge reply", txn(PUT, *[rpc.RangeRequest(**LARGE)] * 127), 2, result="RESOURCE_EXHAUSTED"),
+                 Attack("many puts and deletes", puts_and_deletes(8_000), 1),
+                 Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
+                 Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
+    "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
+                                  Attack("a long key", watch(key=LONG), 3),
+                                  Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5),
+                                  Attack("a large event on many streams", watch(key=b"data/large/0", start_revision=1), 100)],
+    "/etcdserverpb.Lease/LeaseGrant": [Attack("many leases", rpc.LeaseGrantRequest(TTL=1_000_000), 1_000)],
+    "/etcdserverpb.Lease/LeaseRevoke": [Attack("an unknown lease", b"\x08\x02", result="NOT_FOUND")],
+    "/etcdserverpb.Lease/LeaseKeepAlive": [Attack("a lease with many keys", LEASE_ID, calls=5, messages=500)],
+    "/etcdserverpb.Lease/LeaseTimeToLive": [Attack("a lease with many keys", LEASE_ID + b"\x10\x01", 1_000)],
+    # Each lease costs a seek, which takes up to twenty times as long in some states of LevelDB. The calls must fit then too.
+    "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 2)],
+    "/v3lockpb.Lock/Lock": [Attack("a long queue", field(1, b"data/many"), 5, result=WAITS),
+                            Attack("a long name", field(1, LONG[:400_000]), 3, leaves_long_key=True)],
+    "/v3lockpb.Lock/Unlock": [Attack("a long key", field(1, LONG), 1)],
+    "/v3electionpb.Election/Campaign": [Attack("a long value", field(1, b"data/many") + field(3, LONG), 3, result=WAITS)],
+    "/v3electionpb.Election/Proclaim": [Attack("a long key", field(1, field(2, LONG[:700_000])), 1)],
+    "/v3electionpb.Election/Resign": [Attack("a long key", field(1, field(2, LONG[:700_000])), 1)],
+    "/v3electionpb.Election/Leader": [Attack("a long queue", field(1, b"data/many"), 5)],
+    "/v3electionpb.Election/Observe": [Attack("a long queue", field(1, b"data/many"), 5),
+                                       Attack("a long name", field(1, LONG), 10, result=WAITS)],
+    "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
+                         Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
+                         Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
+                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1,
+                                leaves_long_key=True),
+                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
+}
+ROWS = sorted(((path, attack) for path, attacks in TABLE.items() for attack in attacks), key=lambda row: row[1].leaves_long_key)
+
+
+def prepare(cluster):
+    """Fills the store and enables auth. Returns the metadata of each user. Only `other` may use the keys below other/."""
+    member = cluster.leader()
+    call(member, "/etcdserverpb.Lease/LeaseGrant", rpc.LeaseGrantRequest(ID=LEASE, TTL=1_000_000))
+    for first in range(0, KEYS, 125):
+        for name, lease in ((b"many", LEASE), (b"gone", 0)):
+            call(member, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/%s/%d" % (name, number), lease=lease)
+                                           for number in range(first, first + 125))))
+    call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**GONE))
+    for number in range(8):
+        call(member, KV + "Put", rpc.PutRequest(key=b"data/large/%d" % number, value=LONG))
+    commands = ["user add root:root", "user grant-role root root"]
+    for user, permission in (("reader", "read data/"), ("writer", "readwrite data/"), ("other", "readwrite other/")):
+        commands += [f"user add {user}:{user}", f"role add {user}", f"user grant-role {user} {user}",
+                     f"role grant-permission {user} {permission} --prefix"]
+    for command in (*commands, "auth enable"):
+        assert cluster.etcdctl(*command.split()).returncode == 0, command
+    return {"nobody": [], **{user: log_in(member, user) for user in ("reader", "writer", "other")}}
+
+
+def encode_calls(path, attack, metadata, calls, session=None):
+    """Returns the frames of so many calls on a new connection. Long requests are compressed."""
+    message = attack.encoded
+    is_packed = len(message) > FRAME_BYTES
+    message = compress(message) if is_packed else message
+    body = (bytes([is_packed]) + struct.pack(">I", len(message)) + message) * attack.messages
+    metadata = [*metadata, *[("grpc-encoding", "gzip")] * is_packed]
+    common = http2.request_head(path) + b"".join(http2.literal(name.encode(), text.encode()) for name, text in metadata)
+    frames = []
+    for number in range(calls):
+        head = common
+        if session:
+            head += http2.literal(b"keel-session", b"%d" % session) + http2.literal(b"keel-sequence", b"%d" % (number + 1))
+            head += http2.literal(b"keel-nonce", b"7")
+        frames.append(http2.frame(http2.HEADERS, http2.END_HEADERS, 2 * number + 1, head))
+        frames += [http2.frame(http2.DATA, 0, 2 * number + 1, body[at:at + FRAME_BYTES]) for at in range(0, len(body), FRAME_BYTES)]
+        if not path.endswith("Watch/Watch"):
+            frames.append(http2.frame(http2.DATA, http2.END_STREAM, 2 * number + 1))
+    return b"".join(frames)
+
+
+def to_json(method, attack):
+    """Returns the path and the body of the attack for the JSON gateway, or None if that does not serve the method."""
+    if not (paths := parts(method.GetOptions().SerializeToString(), HTTP_PATH_OPTION)):
+        return None
+    request = message_factory.MessageFactory().GetPrototype(method.input_type).FromString(attack.encoded)
+    fields = {"unknown": LONG.decode()} if attack.request is LONG_FIELD else json_format.MessageToDict(request)
+    return paths[0].decode(), json.dumps(fields).encode() * min(attack.messages, JSON_MESSAGES_MAX)
+
+
+def open_session(member, attack, metadata):
+    """Returns the id of a new session if the attack needs one, and the user can have one."""
+    if not attack.in_session or not metadata:
+        return None
+    return next(part.data for part in rpc.AuthEnableResponse.FromString(call(member, "/keel.api.Session/Open", b"", metadata))
+                .UnknownFields() if part.field_number == 2)

@@ -1,0 +1,108 @@
+"""Sends each request of the table of costs without a login, as a reader and as a writer, and reads no reply.
+It sends them with gRPC, and then through the JSON gateway.
+
+No member may use much CPU time or memory for that. The limits do not depend on how busy the machine is, and they are
+several times what the requests need. Usage: costs_suite.py [--server PATH/TO/keeld]"""
+
+import contextlib
+import itertools
+import pathlib
+import time
+
+import grpc
+import pytest
+
+from tests.support import http2
+from tests.support.adaptive_timeout import wait_for
+from tests.support.calls import rpc
+from tests.support.cluster import STEADY_LEADER
+from tests.system.faults.api_fuzz_test import read_methods
+from tests.system.faults.attacks_test import KV, MIB, TIMEOUT_S, peak_bytes
+from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare, to_json
+
+pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+CPU_S_MAX = 3
+MEMORY_BYTES_MAX = 400 * MIB
+JSON_BYTES_MAX = 8 * MIB  # for each row and user
+
+
+def wants_cpu(member):
+    for path in pathlib.Path(f"/proc/{member.process.pid}/task").glob("*/stat"):
+        with contextlib.suppress(OSError):  # the thread has ended
+            if path.read_text(encoding="utf-8").rpartition(") ")[2].startswith("R"):
+                return True
+    return False
+
+
+def await_quiet(cluster, channels, metadata):
+    """Waits until all members have applied the writes so far, and are idle. On a busy machine a thread may have work
+    and still get no CPU time for a while."""
+    put = rpc.PutRequest(key=b"other/").SerializeToString()
+
+    def has_applied():  # a put times out while its member is still busy with earlier writes
+        replies = [channel.unary_unary(KV + "Put").future(put, TIMEOUT_S, metadata=metadata) for channel in channels]
+        return not [reply for reply in replies if reply.exception() and ("timed out" in reply.details() or reply.result())]
+    wait_for("all members have applied a put", has_applied, 2 * TIMEOUT_S)
+    used_s = None
+    while used_s != (used_s := cluster.cpu_s()) or any(map(wants_cpu, cluster.members)):
+        time.sleep(0.02)
+
+
+def send(stack, member, frames):
+    """Returns when the member has read all frames."""
+    client = stack.enter_context(contextlib.closing(http2.Connection(member)))
+    client.socket.settimeout(TIMEOUT_S)
+    client.begin()
+    client.socket.sendall(frames + http2.frame(http2.PING, 0, 0, b"the end."))
+    while (frame := client.read_frame())[3] != b"the end.":
+        if frame[:2] == (http2.PING, 0):
+            client.socket.sendall(http2.frame(http2.PING, http2.ACK, 0, frame[3]))
+
+
+def encode_json_calls(path, body, calls, login):
+    """Parsing JSON takes time in proportion to its size, so the limits hold for a limited size."""
+    return http2.json_calls(path, body, min(calls, max(1, JSON_BYTES_MAX // len(body))), login)
+
+
+def result_of(channel, path, attack, metadata):
+    replies = channel.stream_stream(path)(iter([attack.encoded]), 0.2 if attack.result == WAITS else TIMEOUT_S, metadata=metadata)
+    try:
+        next(replies)
+        return OK
+    except grpc.RpcError as error:
+        return error.code().name
+    finally:
+        replies.cancel()
+
+
+@pytest.mark.cluster(extra=("--bcrypt-cost=4", "--auth-token-ttl=3600"))
+def test_no_request_costs_a_member_much(cluster):
+    users, member, failures = prepare(cluster), cluster.follower(), []
+    with contextlib.ExitStack() as opened:
+        channel, *others = (opened.enter_context(grpc.insecure_channel(each.endpoint, [("grpc.max_receive_message_length", -1)]))
+                            for each in (member, *cluster.others(member)))
+        methods = read_methods(channel)
+        assert sorted(set(methods) ^ set(TABLE)) == [], "methods without a row in costs.py, or rows without a method"
+        for (path, attack), door in itertools.product(ROWS, ("gRPC", "JSON")):
+            # Root's methods all refuse in the same way, so one of them is enough for the gateway.
+            if door == "JSON" and ((attack.result == DENIED and path != KV + "Compact") or not (request := to_json(methods[path], attack))):
+                continue
+            before_s = [each.cpu_s() for each in cluster.members]
+            if door == "gRPC" and (result := result_of(channel, path, attack, users["writer"])) != attack.result:
+                failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")
+            with contextlib.ExitStack() as stack:
+                for login in (users["nobody"], users["reader"], users["writer"]):
+                    send(stack, member, encode_json_calls(*request, attack.calls, login) if door == "JSON" else
+                         encode_calls(path, attack, login, attack.calls, open_session(member, attack, login)))
+                await_quiet(cluster, [channel, *others], users["other"])
+            await_quiet(cluster, [channel], users["other"])
+            used_s = max(each.cpu_s() - began_s for each, began_s in zip(cluster.members, before_s))
+            used_bytes = max(map(peak_bytes, cluster.members))
+            row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, {used_bytes // MIB} MiB"
+            print(row, flush=True)
+            if used_s > CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
+                failures.append(row)
+            for each in cluster.members:
+                with open(f"/proc/{each.process.pid}/clear_refs", "w", encoding="ascii") as file:
+                    file.write("5")  # resets the peak of the memory
+    assert failures == []

@@ -1,0 +1,298 @@
+"""Tests members whose disk is full. The test needs root to mount a small file system for them.
+
+Usage: disk_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+
+import os
+import random
+import shutil
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.calls import Client, describe, rpc
+from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.support.load import Load
+
+pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+
+DISK_BYTES = 192 << 20
+SHARED_DISK_BYTES = 512 << 20
+VALUE_BYTES = 16 << 10
+LARGE_VALUE_BYTES = 256 << 10
+PATIENCE_S = 60
+CHOOSE = random.Random(1)
+TEXT = CHOOSE.randbytes(8 << 20).hex()
+
+
+class SmallDiskCluster(Cluster):
+    """A cluster whose first member has its own small disk."""
+
+    disk_bytes = DISK_BYTES
+
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        self.small = self.members[0]
+        self.mount = self.directory / "disk"
+        self.mount.mkdir()
+        result = subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={self.disk_bytes}", "keel-faults", str(self.mount)],
+            capture_output=True, text=True, check=False,
+        )
+        if result.returncode != 0:
+            shutil.rmtree(self.directory)
+            raise AssertionError(f"cannot mount a small disk: {result.stderr.strip()}")
+        self.small.data_dir = self.mount / self.small.name
+        self.filler = self.mount / "filler"
+
+    def fill(self):
+        """Uses up all free space on the disk."""
+        with open(self.filler, "ab", buffering=0) as file:
+            for size in (1 << 20, 4096):
+                try:
+                    while True:
+                        file.write(b"\0" * size)
+                except OSError:
+                    pass  # the disk is full
+
+    def make_room(self):
+        self.filler.unlink(missing_ok=True)
+
+    def close(self):
+        for member in self.running():
+            member.kill()
+        subprocess.run(["umount", str(self.mount)], capture_output=True, check=False)
+        super().close()
+
+
+class SharedDiskCluster(SmallDiskCluster):
+    """A cluster whose members share one small disk."""
+
+    disk_bytes = SHARED_DISK_BYTES
+
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        for member in self.members:
+            member.data_dir = self.mount / member.name
+
+
+def hand_over(leader, successor):
+    """Moves the leadership with MoveLeader, as etcdctl does."""
+    with Client([leader]) as client, Client([successor]) as other:
+        target = other.status().header.member_id
+        client.maintenance.MoveLeader(rpc.MoveLeaderRequest(targetID=target), timeout=30)
+    wait_for("another member leads", lambda: not leader.leads())
+
+
+def serve_while_full(cluster, load):
+    """Writes through the other members until the full disk has stopped its member."""
+    big = "v" * VALUE_BYTES
+    with Client(cluster.others(cluster.small)) as client:
+        def has_stopped():
+            cluster.fill()  # the member frees space now and then
+            client.put("disk", big)
+            return not cluster.small.is_running()
+        wait_for("the member with the full disk exits", has_stopped, PATIENCE_S, pause_s=0)
+    load.wait_writes(20)
+
+
+def demand_clear_words(cluster, before):
+    said = cluster.small.log()[before:]
+    if "event=failed" not in said or "No space left on device" not in said:
+        raise AssertionError(f"the member did not log that its disk is full:\n{said[-2000:]}")
+
+
+@pytest.mark.cluster(make=SmallDiskCluster)
+def test_a_full_disk_stops_one_member_alone(cluster):
+    """The member with the full disk exits and logs the reason, and clients of the others see no
+    error. After space is free again, the member recovers.
+
+    In production a supervisor restarts a process that has exited. While the disk is full these
+    restarts fail, and they must not damage the data."""
+    small = cluster.small
+    rest = cluster.others(small)
+    with Load(rest, writers=2, readers=1, pause_s=0.01) as load:
+        load.wait_writes(20)
+        if small.leads():
+            hand_over(small, rest[0])
+        before = len(small.log())
+        serve_while_full(cluster, load)
+        demand_clear_words(cluster, before)
+        for _ in range(3):
+            before = len(small.log())
+            small.start()
+            serve_while_full(cluster, load)
+            demand_clear_words(cluster, before)
+        cluster.make_room()
+        small.start()
+        wait_for(f"{small.name} is healthy again", small.is_healthy, PATIENCE_S)
+        load.wait_writes(20)
+    print(f"  {load.summary()}")
+    load.demand_no_errors()
+    load.demand_nothing_lost(cluster.members)
+
+
+@pytest.mark.cluster(make=SmallDiskCluster)
+def test_a_member_whose_own_disk_is_low_frees_its_garbage(cluster):
+    """A third of the values is garbage, which the collector ordinarily leaves. The other members
+    have room, so the cluster neither raises an alarm nor shortens its history."""
+    small = cluster.small
+    with Client(cluster.members, timeout_s=30) as client:
+        for number in [*range(60), *range(0, 60, 2)]:
+            client.put(f"disk/{number}", large_value())
+    if cluster.etcdctl("compact", "--physical", "91", endpoints=[small]).returncode != 0:
+        raise AssertionError("the compaction has failed")
+    with open(cluster.filler, "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (30 << 20))
+
+    def size_bytes():
+        return small.metric("etcd_mvcc_db_total_size_in_bytes") or DISK_BYTES
+    wait_for("the garbage is gone", lambda: size_bytes() < 63 * LARGE_VALUE_BYTES, PATIENCE_S)
+    if "event=quota_reached" in small.log():
+        raise AssertionError("the member has shortened the history")
+
+
+def large_value():
+    """Returns text that can be compressed only by half."""
+    start = CHOOSE.randrange(len(TEXT) - LARGE_VALUE_BYTES)
+    return TEXT[start:start + LARGE_VALUE_BYTES]
+
+
+def put_until_refused(client):
+    """Puts keys until the cluster refuses one for lack of disk space. Returns the keys."""
+    keys = []
+    while True:
+        key = f"disk/{len(keys):06}"
+        try:
+            client.put(key, large_value())
+        except grpc.RpcError as error:
+            if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED:
+                raise
+            if error.details() != "etcdserver: mvcc: database space exceeded":
+                raise AssertionError(f"etcd refuses the write in other words: {describe(error)}") from error
+            return keys
+        keys.append(key)
+
+
+def delete(client, first, end):
+    request = rpc.DeleteRangeRequest(key=first.encode(), range_end=end.encode())
+    return client.kv.DeleteRange(request, timeout=30).deleted
+
+
+def wait_until_writable(cluster, client):
+    def is_writable():
+        for member in cluster.members:
+            if not member.is_running():
+                raise AssertionError(f"{member.name} has exited: {member.log().splitlines()[-1]}")
+        return client.tries("after", "v", 5)
+    wait_for("writes are accepted again", is_writable, PATIENCE_S)
+    wait_for("the alarm is lowered", lambda: not cluster.etcdctl("alarm", "list").stdout.strip(), PATIENCE_S)
+
+
+@pytest.mark.cluster(make=SharedDiskCluster)
+def test_writes_are_refused_before_the_disk_is_full(cluster):
+    """All members keep running and serve reads and deletes. They also start when other files have
+    taken the rest of the disk, and accept writes again when there is space."""
+    with Client(cluster.members, timeout_s=30) as client:
+        keys = put_until_refused(client)
+        print(f"  {len(keys)} puts of {LARGE_VALUE_BYTES} bytes")
+        if len(cluster.running()) < len(cluster.members):
+            raise AssertionError("a member exited before writes were refused")
+        if len(client.get(keys[0])) != LARGE_VALUE_BYTES:
+            raise AssertionError("a value is not complete")
+        wait_for("the alarm is raised", lambda: "NOSPACE" in cluster.etcdctl("alarm", "list").stdout, PATIENCE_S)
+        quarter = len(keys) // 4
+        if delete(client, keys[0], keys[quarter]) != quarter:
+            raise AssertionError("keys were not deleted")
+
+        cluster.fill()
+        for member in cluster.members:
+            member.kill()
+        # The first member needs new blocks to write its vote, as on a copy-on-write file system.
+        os.truncate(cluster.members[0].data_dir / "vote", 8192)
+        cluster.fill()
+        before = {member.name: len(member.log()) for member in cluster.members}
+        for member in cluster.members:
+            member.start()
+        for member in cluster.members:
+            wait_for(f"{member.name} serves reads", lambda m=member: m.fetch("/readyz")[0] == 200, PATIENCE_S)
+        if client.keys("disk/") != set(keys[quarter:]):
+            raise AssertionError("a restart on a full disk lost keys")
+        if not any("event=start_reserve_used" in one.log()[before[one.name]:] for one in cluster.members):
+            raise AssertionError("no member has logged that its disk is full")
+
+        cluster.make_room()
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
+
+
+@pytest.mark.cluster(make=SharedDiskCluster)
+def test_a_single_delete_ends_the_alarm(cluster):
+    with Client(cluster.members, timeout_s=30) as client:
+        put_until_refused(client)
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
+
+
+@pytest.mark.cluster(make=SharedDiskCluster, nodes=1)
+def test_the_alarm_ends_if_space_was_freed_while_the_member_was_down(cluster):
+    member = cluster.members[0]
+    with open(cluster.filler, "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (80 << 20))
+    wait_for("the alarm is raised", lambda: "NOSPACE" in cluster.etcdctl("alarm", "list").stdout, PATIENCE_S)
+    member.kill()
+    cluster.make_room()
+    member.start()
+    wait_for("the member serves reads", lambda: member.fetch("/readyz")[0] == 200, PATIENCE_S)
+    with Client([member]) as client:
+        wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
+
+
+@pytest.mark.cluster(make=SmallDiskCluster, nodes=1)
+def test_old_revisions_make_room_for_new_ones(cluster):
+    """The same keys are written until their history would not fit on the disk."""
+    with Client(cluster.members, timeout_s=30) as client:
+        for number in range(3 * DISK_BYTES // 2 // LARGE_VALUE_BYTES):
+            key, value = f"disk/{number % 20}", large_value()
+            wait_for("a write is accepted", lambda k=key, v=value: client.tries(k, v, 30), PATIENCE_S)
+        if len(client.keys("disk/")) != 20:
+            raise AssertionError("keys are missing")
+
+
+def flood(cluster):
+    """Sends twice as many bytes as the disk holds, as fast as possible and whatever the replies are.
+    Afterwards, a delete must make the cluster writable again."""
+    members, writers, value = cluster.members, 12, CHOOSE.randbytes(1 << 20)
+
+    def write(writer):
+        with Client([members[writer % len(members)]]) as client:
+            for number in range(2 * cluster.disk_bytes // len(value) // writers):
+                try:
+                    client.kv.Put(rpc.PutRequest(key=f"disk/{writer}/{number}".encode(), value=value), timeout=PATIENCE_S)
+                except grpc.RpcError as error:
+                    if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED:
+                        raise AssertionError(f"a put was neither accepted nor refused: {describe(error)}") from error
+    with ThreadPoolExecutor(writers) as pool:
+        list(pool.map(write, range(writers)))
+    with Client(members) as client:
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
+
+
+@pytest.mark.cluster(make=SmallDiskCluster, nodes=1)
+def test_a_flood_of_puts_does_not_fill_the_disk(cluster):
+    flood(cluster)
+
+
+@pytest.mark.cluster(make=SharedDiskCluster)
+def test_a_flood_through_all_members_does_not_fill_the_disk(cluster):
+    flood(cluster)
+
+
+if __name__ == "__main__":
+    if os.geteuid() != 0:
+        sys.exit("faults: mounting a small disk needs root: run sudo ctest -R faults_disk, or this program with sudo")
+    SUITE.main()

@@ -1,0 +1,1 @@
+"""Every build must open the files that each release has written."""

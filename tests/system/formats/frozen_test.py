@@ -1,0 +1,115 @@
+"""Opens the data directories, snapshots and archives that each release has written (make_samples.py). This build
+must show the same contents and the same hash, and go on writing.
+
+If a case fails, the build has broken a promise to users: mend the build, and leave the samples as they are.
+
+Usage: frozen_suite.py [--server PATH/TO/keeld] [--only NAME]
+keelctl, format-bytes and libkeel-chaos.so must be beside the server."""
+
+import functools
+import json
+import pathlib
+import struct
+import subprocess
+import time
+
+import pytest
+
+from tests.system.formats.samples import FOLDER, KINDS, PASSWORD, Sample, printed_bytes
+
+RELEASES = sorted(path.parent for path in FOLDER.glob("*/bytes.txt"))
+
+
+def expect_same(got, want, where):
+    """Compares two values from JSON. Objects may have more fields than they had."""
+    if isinstance(want, dict) and isinstance(got, dict):
+        for name, value in want.items():
+            expect_same(got.get(name), value, f"{where}/{name}")
+    elif isinstance(want, list) and isinstance(got, (list, tuple)) and len(got) == len(want):
+        for number, value in enumerate(want):
+            expect_same(got[number], value, f"{where}/{number}")
+    else:
+        assert got == want, where
+
+
+def expect_contents(sample, expected):
+    expect_same(sample.describe(expected["old revision"]), expected["contents"], "contents")
+
+
+def expect_writes(sample, **flags):
+    """Checks that the old users, schema and counter still work, and that old and new data survive a crash."""
+    ann = f"ann:{PASSWORD}"
+    sample.keelctl("put", "config/shop", '{"limit": 4}', user=ann)
+    assert "limit" in sample.run("put", "config/shop", "{}", user=ann).stderr
+    assert "permission denied" in sample.run("put", "stock/1", "0", user=ann).stderr
+    assert sample.keelctl("add", "stock/1", 1).strip() == "6"
+    sample.keelctl("put", "large/new", stdin="new" * 10_000)
+    keys = sample.keys()
+    sample.member.kill()
+    sample.start(**flags)
+    assert sample.keys() == keys
+
+
+def for_each_sample(function):
+    """Registers a case for each release and kind, which gets the unpacked sample and its description."""
+    def run(release, kind, cluster):
+        subprocess.run(["tar", "--extract", "--no-same-owner", f"--file={release / kind}.tar.gz",
+                        f"--directory={cluster.directory}"], check=True)
+        function(Sample(cluster, kind), json.loads((release / f"{kind}.json").read_text()))
+
+    for release in RELEASES:
+        for kind in KINDS:
+            case = functools.partial(run, release, kind)
+            case.__name__ = f"{function.__name__}/{release.name}/{kind}"
+            SUITE.case(case, nodes=1, starts=False)
+
+
+@for_each_sample
+def a_data_directory_opens_and_continues_its_archive(sample, expected):
+    sample.start()
+    expect_contents(sample, expected)
+    expect_same(sample.describe_members(), expected["membership"], "membership")
+    expect_writes(sample, archives=True)
+    keys = sample.keys()
+    sample.await_archive()
+    assert sample.member.stop() == 0
+    sample.restore("restore", f"--archive={sample.archive}", "--latest")
+    assert sample.keys() == keys
+
+
+@for_each_sample
+def a_session_remembers_its_reply(sample, expected):
+    # A session ends after an hour, so the member gets the clock of the sample (jepsen/shim/control.h).
+    control = sample.cluster.directory / "control"
+    control.write_bytes(struct.pack("16xq", int((expected["written at"] - time.time()) * 1e6)).ljust(4096, b"\0"))
+    library = pathlib.Path(sample.cluster.program).resolve().with_name("libkeel-chaos.so")
+    assert library.exists(), f"{library} is missing: build the target keel-chaos"
+    sample.member.runner = ["env", f"LD_PRELOAD={library}", f"CHAOS_CONTROL={control}", f"CHAOS_DATA={sample.member.data_dir}/"]
+    sample.start()
+    assert sample.put_in_session(expected["session"]) == "before"
+    assert sample.revision() == expected["contents"]["revision"]
+
+
+@for_each_sample
+def a_snapshot_is_restored(sample, expected):
+    sample.keelctl("snapshot", "verify", sample.snapshot, *sample.key_flags)
+    sample.restore("snapshot", "restore", sample.snapshot)
+    expect_contents(sample, expected)
+    expect_writes(sample)
+
+
+@for_each_sample
+def an_archive_is_restored(sample, expected):
+    sample.keelctl("archive", "verify", sample.archive, *sample.key_flags)
+    sample.restore("restore", f"--archive={sample.archive}", "--latest")
+    expect_contents(sample, expected)
+    expect_writes(sample)
+
+
+@pytest.mark.cluster(nodes=0, starts=False)
+def test_commands_and_messages_keep_their_bytes(cluster):
+    assert RELEASES, f"{FOLDER} has no samples"
+    printed = printed_bytes(cluster.program)
+    for release in RELEASES:
+        changed = [line for line in (release / "bytes.txt").read_text().splitlines() if line not in printed]
+        assert changed == [], f"the lines of {release.name}/bytes.txt that format-bytes no longer prints"

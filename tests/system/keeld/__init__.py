@@ -1,0 +1,1 @@
+"""The server as a program: flags, starts, logs, upgrades and limits."""

@@ -1,0 +1,154 @@
+"""Tests the value files with real keeld processes: repair, a log on another disk, and freeing space.
+
+Usage: values_test.py [--server PATH/TO/keeld] [--only NAME]"""
+
+import os
+import pathlib
+import random
+import shutil
+import tempfile
+
+import grpc
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import STEADY_LEADER, field
+
+pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+CHOOSE = random.Random(1)
+
+
+def write(member, count, size=2_000):
+    pairs = {f"key/{number}": CHOOSE.randbytes(size // 2).hex() for number in range(count)}
+    for key, value in pairs.items():
+        wait_for("a put succeeds", lambda: member.put(key, value))
+    return pairs
+
+
+def value_files(member):
+    return sorted(member.data_dir.glob("kv/*/*.values"))
+
+
+def test_values_that_the_kernel_has_not_cached_are_read_at_the_first_try(cluster):
+    member = cluster.leader()
+    pairs = write(member, 20, size=20_000)
+    for key, value in pairs.items():
+        for path in value_files(member):
+            with open(path, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert value.encode() in member.call("/etcdserverpb.KV/Range", field(1, key.encode()))
+
+
+@pytest.mark.cluster(extra=["--scrub-bytes-per-second=0"])
+def test_a_damaged_value_is_named_and_fetched_from_a_peer(cluster):
+    member = cluster.follower()
+    pairs = write(member, 20)
+    path = value_files(member)[0]
+    assert path.stat().st_nlink == 2, "names of a value file that is a segment of the log"
+    with open(path, "r+b") as file:
+        offset = file.read(1 << 20).index(pairs["key/7"].encode())
+        file.seek(offset + 100)
+        file.write(b"!")
+    try:
+        member.call("/etcdserverpb.KV/Range", field(1, b"key/7"), 30)
+        assert False, "the read of a damaged value fails"
+    except grpc.RpcError as error:
+        assert error.code() == grpc.StatusCode.UNAVAILABLE, "the code of the error"
+        assert f"{path.name} at offset {offset}" in error.details()
+    member.await_values(pairs)
+    wait_for("the log reports the repair", lambda: "event=value_repaired" in member.log())
+    # The next start finds the damage in the log too, and cuts the log there. The values behind it stay.
+    member.kill()
+    member.start()
+    member.await_values(pairs)
+
+
+FAST_SCRUB = ("--scrub-bytes-per-second=2000000000",)
+
+
+def flip_bit(path, offset):
+    with open(path, "r+b") as file:
+        byte = os.pread(file.fileno(), 1, offset)[0]
+        os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
+
+
+@pytest.mark.cluster(extra=FAST_SCRUB)
+def test_the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(cluster):
+    member, *others = cluster.members
+    for _ in range(2):
+        pairs = write(member, 20)
+    revision = int(wait_for("the revision is known", lambda: member.metric("etcd_debugging_mvcc_current_revision")))
+    for command in (("compact", str(revision)), ("defrag",)):
+        assert cluster.etcdctl(*command, endpoints=[member]).returncode == 0, f"exit code of {command}"
+    wait_for("the collector has moved the values", lambda: len(value_files(member)) == 1)
+    for other in others:
+        other.kill()
+    flip_bit(value_files(member)[0], 30_000)
+    wait_for("the member is not ready", lambda: member.fetch("/readyz/not_damaged")[0] == 503)
+    for other in others:
+        other.start()
+    cluster.wait_healthy(timeout_s=60)
+    wait_for("the log reports the repair", lambda: "event=value_repaired" in member.log())
+    assert member.metric("keel_scrub_findings_total", 30) >= 1, "the finding is counted"
+    member.await_values(pairs)
+
+
+@pytest.mark.cluster(extra=FAST_SCRUB)
+def test_a_member_with_a_damaged_table_is_unhealthy_until_its_advice_is_followed(cluster):
+    member = cluster.follower()
+    pairs = write(member, 20)
+    member.stop()  # writes a table
+    member.start()
+    member.await_values(pairs)
+    table = min(member.data_dir.glob("kv/*/*.ldb"))
+    flip_bit(table, table.stat().st_size - 1)  # no read needs the end of an open table again
+    wait_for("the log names the table", lambda: f'event=store_damaged reason="{table}' in member.log())
+    wait_for("the health check says why it fails", lambda: "DAMAGED" in member.fetch("/health")[1])
+    wait_for("the metric is set", lambda: member.metric("keel_store_damaged") == 1)
+    assert b"delete kv/" in member.call("/etcdserverpb.Maintenance/Status", b"", 30)
+    member.stop()
+    shutil.rmtree(member.data_dir / "kv")
+    member.start()
+    cluster.wait_healthy()
+    member.await_values(pairs)
+
+
+@pytest.mark.cluster(nodes=1)
+def test_a_member_keeps_its_values_when_the_log_moves_to_another_file_system(cluster):
+    member = cluster.members[0]
+    pairs = write(member, 5)
+    member.stop()
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other:
+        wal = member.data_dir / "wal"
+        shutil.move(wal, other)
+        wal.symlink_to(pathlib.Path(other) / "wal")
+        cluster.start()
+        pairs |= write(member, 3)
+        member.kill()
+        cluster.start()
+        member.await_values(pairs)
+        member.stop()
+
+
+@pytest.mark.cluster(nodes=1)
+def test_defrag_frees_the_space_of_compacted_values(cluster):
+    member = cluster.members[0]
+    for _ in range(4):
+        pairs = write(member, 10, 200_000)
+    assert cluster.etcdctl("compact", "41").returncode == 0, "exit code of compact"
+    assert cluster.etcdctl("defrag").returncode == 0, "exit code of defrag"
+    wait_for("only the live values are left", lambda: sum(path.stat().st_size for path in value_files(member)) == 2_000_000)
+    member.await_values(pairs)
+
+
+@pytest.mark.cluster(nodes=1)
+def test_a_start_reports_that_it_has_cut_the_log_of_the_store(cluster):
+    member = cluster.members[0]
+    pairs = write(member, 20)
+    member.kill()
+    path = max(member.data_dir.glob("kv/*/*.log"))
+    with open(path, "r+b") as file:
+        file.write(b"flaw")
+    cluster.start()
+    assert f"event=store_truncated path={path} offset=0 " in member.log()
+    member.await_values(pairs)

@@ -1,0 +1,1 @@
+"""Keel as the store of Kubernetes, and its Helm chart."""

@@ -1,0 +1,1 @@
+"""Moving data from and to etcd, and between clusters."""

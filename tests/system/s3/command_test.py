@@ -1,0 +1,190 @@
+"""Cases in which keelctl works with s3://, with pipes, and with copies of an archive in a directory."""
+
+import contextlib
+import datetime
+import json
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
+from tests.support.ports import free_ports
+from tests.system.backup.calls import wait_until_archived
+from tests.system.s3.s3_cluster import QUICK, await_more
+from tests.system.s3.s3_servers import TOOLS
+
+ETCD = shutil.which("etcd") or TOOLS / "usr/bin/etcd"
+
+
+@pytest.mark.cluster(nodes=1, archives=False)
+def test_a_snapshot_is_saved_checked_and_restored(cluster):
+    revision, address = cluster.load.write(20), f"{cluster.folder}/daily (1).keel"
+    faults = ["error in 200"]
+    cluster.proxy.choose_fault = lambda request: faults.pop() if faults and request.does("put") else None
+    assert address in cluster.succeeds("snapshot", "save", address)
+    assert (cluster.objects(), faults) == ([f"{cluster.prefix}/daily (1).keel"], []), "objects and unused faults"
+    assert "complete and consistent" in cluster.succeeds("snapshot", "verify", address)
+    assert json.loads(cluster.succeeds("snapshot", "status", address, "-w", "json"))["revision"] == revision, "the revision"
+    with cluster.restored_by_keelctl("snapshot", "restore", address) as member:
+        assert cluster.load.check_state(member) == 20, "restored writes"
+
+    cluster.load.write(1)
+    cluster.members[0].kill()
+    cluster.succeeds("snapshot", "save", f"--data-dir={cluster.members[0].data_dir}", f"{cluster.folder}/stopped.keel")
+    assert cluster.restore_beside(source=f"{cluster.folder}/stopped.keel") == 21, "writes in the snapshot of a stopped member"
+    whole = cluster.store.get(f"{cluster.prefix}/stopped.keel")
+    for name, content in (("cut", whole[:-1]), ("flipped", cluster.proxy.flip(whole)), ("empty", b"")):
+        cluster.store.put(f"{cluster.prefix}/{name}.keel", content)
+        assert f"{name}.keel" in cluster.fails("snapshot", "verify", f"{cluster.folder}/{name}.keel")
+
+
+@pytest.mark.cluster(nodes=1, archives=False, starts=False)
+def test_a_snapshot_of_etcd_is_saved_and_restored(cluster):
+    with Cluster(ETCD, nodes=1) as etcd:
+        cluster.load.cluster = etcd
+        cluster.load.write(20)
+        cluster.succeeds("snapshot", "save", f"{cluster.folder}/by-keelctl.db", f"--endpoints={etcd.members[0].endpoint}")
+        assert etcd.etcdctl("snapshot", "save", str(etcd.directory / "saved")).returncode == 0, "the exit code of etcdctl"
+        cluster.store.put(f"{cluster.prefix}/by-etcdctl.db", (etcd.directory / "saved").read_bytes())
+    for name in ("by-keelctl.db", "by-etcdctl.db"):
+        assert "complete and consistent" in cluster.succeeds("snapshot", "verify", f"{cluster.folder}/{name}")
+        with cluster.restored_by_keelctl("snapshot", "restore", f"{cluster.folder}/{name}") as member:
+            assert cluster.load.check_state(member) == 20, f"writes in {name}"
+
+
+@pytest.mark.cluster(nodes=1, extra=(*QUICK, "--archive-base-interval=300ms"))
+def test_an_archive_is_checked_restored_and_pruned(cluster):
+    load, archive = cluster.load, cluster.archive
+    cluster.proxy.page_size = 2
+    for name in ("-other", "0 other"):  # the archive's folder is on the second page
+        cluster.store.put(f"{cluster.prefix}/archive/{name}/file", b"x")
+    with load.running():
+        await_more(cluster, 3, kind="base")
+    revision = load.write(5)
+    wait_until_archived(cluster)
+    cluster.destroy()
+    status = json.loads(cluster.succeeds("archive", "status", archive, "-w", "json"))
+    assert (status["bases"], status["segments"], status["gaps"]) == (len(cluster.objects("base")), len(cluster.objects("segment")), 0), "status"
+    assert {"marker"} <= {name for one in cluster.proxy.done("list") for name in one.query}, (
+        "the listings of folders and of objects have several pages")
+    assert "complete and consistent" in cluster.succeeds("archive", "verify", archive)
+    with cluster.restored_by_keelctl("restore", f"--archive={archive}", f"--to-revision={revision - 3}") as member:
+        assert load.check_state(member) == load.acknowledged - 3, "restored writes"
+
+    before = cluster.objects()
+    planned = cluster.succeeds("archive", "prune", archive, "--keep=1ms", "--daily-bases=0", "--dry-run").splitlines()[:-1]
+    assert cluster.objects() == before, "objects after a dry run"
+    cluster.succeeds("archive", "prune", archive, "--keep=1ms", "--daily-bases=0")
+    assert {key.rpartition("/")[2] for key in set(before) - set(cluster.objects())} == set(planned), "removed objects"
+    assert len(cluster.objects("base")) == 1, "bases"
+    assert "complete and consistent" in cluster.succeeds("archive", "verify", archive)
+    assert cluster.restore_beside() == load.acknowledged, "restored writes after pruning"
+
+
+@pytest.mark.cluster(nodes=1, extra=QUICK)
+def test_history_and_undo_read_the_archive(cluster):
+    member = cluster.members[0]
+    wait_until_archived(cluster)
+    revisions = [json.loads(cluster.succeeds("put", "app/color", value, "-w", "json"))["header"]["revision"]
+                 for value in ("green", "yellow", "mistake")]
+    cluster.succeeds("compaction", str(revisions[-1]))
+    wait_until_archived(cluster)
+    undo = ("undo", "--prefix=app/", f"--to-revision={revisions[0]}", "--yes")
+    cluster.fails(*undo)
+    assert "yellow" in cluster.succeeds("history", "app/color", f"--from={revisions[0]}", f"--archive={cluster.archive}")
+    cluster.succeeds(*undo, f"--archive={cluster.archive}")
+    assert member.has("app/color", "green"), "the old value is back"
+
+
+@pytest.mark.cluster(nodes=1, extra=QUICK)
+def test_a_standby_follows_the_archive(cluster):
+    cluster.load.write(10)
+    wait_until_archived(cluster)
+    with cluster.beside() as standby:
+        follower = cluster.start_keelctl("standby", "follow", f"--archive={cluster.archive}", f"--to={standby.endpoint}")
+        for _ in range(2):
+            cluster.load.write(10)
+            count = str(cluster.load.acknowledged)
+            wait_for("the standby has all writes", lambda: follower.poll() is not None or standby.has("load/count", count), 60)
+            assert follower.poll() is None, follower.poll() is not None and cluster.finish(follower).stderr
+            cluster.load.check_state(standby)
+
+
+@pytest.mark.cluster(nodes=1, archives=False)
+def test_snapshots_go_through_pipes_and_fifos(cluster):
+    cluster.fill(1)  # more than a pipe holds
+    cluster.load.write(10)
+    os.mkfifo(cluster.directory / "fifo")
+    for address in ("-", "fifo"):
+        saving = cluster.start_keelctl("snapshot", "save", address)
+        with cluster.restored_by_keelctl("snapshot", "restore", address, stdin=saving.stdout) as member:
+            assert cluster.load.check_state(member) == 10, f"writes restored from {address}"
+        assert cluster.finish(saving).returncode == 0, "the exit code of the save"
+    assert not (cluster.directory / "-").exists() and (cluster.directory / "fifo").is_fifo(), "no file was made"
+
+    saving = cluster.start_keelctl("snapshot", "save", "-")
+    with subprocess.Popen(["head", "--bytes=100000"], stdin=saving.stdout, stdout=subprocess.PIPE) as head:
+        saving.stdout.close()
+        cluster.fails("snapshot", "restore", "-", "--data-dir=made", stdin=head.stdout)
+    assert saving.wait(60) != 0, "a save fails if its reader ends early"
+    assert [path.name for path in cluster.directory.iterdir() if path.name.startswith(("made", "keelctl-"))] == [], "remains"
+
+
+@pytest.mark.cluster(archives=False)
+def test_a_save_passes_over_a_member_that_is_cut_off(cluster):
+    cluster.load.write(5)
+    stale = cluster.follower()
+    stale.stop()
+    revision = cluster.load.write(5)
+    stale.start(listen_peer_urls=f"http://127.0.0.1:{free_ports(1)[0]}")
+    wait_for("the member answers", lambda: stale.metric("etcd_server_has_leader") == 0)
+    endpoints = ",".join(member.endpoint for member in (stale, *cluster.others(stale)))
+    for name, chosen in (("stale", stale.endpoint), ("current", endpoints)):
+        cluster.succeeds("snapshot", "save", name, variables={"KEELCTL_ENDPOINTS": chosen})
+        saved = json.loads(cluster.succeeds("snapshot", "status", name, "-w", "json"))["revision"]
+        assert (saved == revision) == (name == "current"), f"the {name} snapshot has the revision {saved} of {revision}"
+
+
+@pytest.mark.cluster(nodes=1, archives=False, starts=False, extra=QUICK)
+def test_a_copy_of_a_live_archive_verifies_and_a_lost_end_warns(cluster):
+    """Copies the directory as rsync does: it lists the files first, and reads them later."""
+    archive, copy = cluster.directory / "archive", cluster.directory / "copy"
+    archive.mkdir()
+    cluster.start(f"--archive={archive}", "--archive-interval=10ms")
+    member, load = cluster.members[0], cluster.load
+    wait_for("the archive has a tip", lambda: list(archive.glob("*/tip*")))
+    load.write(10)
+    wait_until_archived(cluster)
+    listed = list(archive.glob("*/*"))
+    with load.running(pause_s=0.005):
+        wait_for("segments are merged", lambda: member.metric("keel_archive_segments_total") > 70, 120)
+    load.write(1)
+    wait_until_archived(cluster)
+    kept, kept_count = set(archive.glob("*/segment*")), load.acknowledged
+    load.write(5)
+    wait_until_archived(cluster)
+    end = int(member.metric("keel_archive_index"))
+    wait_for("a tip names the end", lambda: list(archive.glob(f"*/tip-{end:016x}-*")), 60)
+    (copy / listed[0].parent.name).mkdir(parents=True)
+    for path in listed:
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copy(path, copy / path.parent.name)
+    assert "complete and consistent" in cluster.succeeds("archive", "verify", str(copy))
+    assert cluster.restore_beside(source=copy) == 10, "writes in the copy"
+
+    member.kill()
+    assert cluster.keelctl("archive", "status", str(archive)).stderr == "", "warnings about a whole archive"
+    for path in set(archive.glob("*/segment*")) - kept:
+        path.unlink()
+    restored = cluster.keelctl("restore", f"--archive={archive}", "--latest", "-w", "json")
+    point = json.loads(restored.stdout)
+    assert point["revision"] == load.revision_of(kept_count), "the restored revision"
+    moment = datetime.datetime.fromtimestamp(point["timeMs"] // 1000, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S")
+    with cluster.beside(f"--restore-from={archive}") as other:
+        for text in (restored.stderr, cluster.keelctl("archive", "status", str(archive)).stderr, other.log(),
+                     cluster.fails("archive", "verify", str(archive))):
+            assert "the newest segments were lost" in text
+            assert f"reaches only {moment}" in text

@@ -1,0 +1,125 @@
+"""Cases in which the leader rehearses a restore."""
+
+import pathlib
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.system.backup.archive_test import make_leader
+from tests.system.backup.calls import wait_until_archived
+from tests.system.s3.disaster_test import encrypt, files_with_plain_values
+from tests.system.s3.s3_cluster import QUICK, await_log, await_more
+
+OFTEN = (*QUICK, "--archive-rehearsal-interval=300ms")
+# The member gets a disk of 256 MiB, of which a rehearsal leaves three quarters free.
+SMALL_DISK = 'mount -t tmpfs -o size=256m keel-test "$0" && head -c 100M /dev/zero >"$0/filler" && exec "$@"'
+
+
+def passed_at(member):
+    return member.metric("keel_archive_rehearsal_seconds")
+
+
+@pytest.mark.cluster(extra=["--archive-interval=100ms"])
+def test_the_next_leader_keeps_the_schedule_of_rehearsals(cluster):
+    first = cluster.leader()
+    passed_s = wait_for("the first rehearsal passes", lambda: passed_at(first), 60)
+    assert not (first.data_dir / "rehearsal").exists(), "the scratch directory is removed"
+    assert "the last rehearsal passed" in cluster.succeeds("archive", "status", cluster.archive)
+    second = cluster.follower()
+    make_leader(cluster, second)
+    with cluster.load.running():
+        await_more(cluster, 10)
+    assert (passed_at(second), passed_at(first)) == (passed_s, 0), "the last rehearsal on the new and on the old leader"
+    assert [one.key for one in cluster.proxy.done("put", "passed")] == cluster.objects("passed")[:1], "notes of rehearsals"
+
+
+def damage_is_found_and_healed(cluster, kind):
+    member, proxy = cluster.members[0], cluster.proxy
+    wait_until_archived(cluster)
+    await_more(cluster, 2, kind="passed")
+    proxy.choose_fault = lambda request: "hang" if request.does("put", "base") else None
+    damaged = cluster.objects(kind)[-1]
+    content = bytearray(cluster.store.get(damaged))
+    content[len(content) // 2] ^= 1
+    cluster.store.put(damaged, bytes(content))
+    assert damaged.rpartition("/")[2] in await_log(member, "rehearsal_failed")
+    wait_for("the metric shows the failure", lambda: member.metric("keel_archive_rehearsal_failed") == 1)
+    assert cluster.objects("failed"), "the archive has a note of the failure"
+    assert "is damaged" in cluster.fails("archive", "verify", cluster.archive)
+    proxy.release()
+    wait_for("a rehearsal passes with the new base", lambda: member.metric("keel_archive_rehearsal_failed") == 0, 60)
+    assert cluster.restore_beside() == 20, "restored writes"
+
+
+@pytest.mark.cluster(nodes=1, extra=OFTEN)
+def test_a_rehearsal_finds_a_damaged_segment_and_a_new_base_heals(cluster):
+    wait_until_archived(cluster)
+    cluster.load.write(20)
+    damage_is_found_and_healed(cluster, "segment")
+
+
+@pytest.mark.cluster(nodes=1, archives=False, extra=OFTEN)
+def test_a_rehearsal_finds_a_damaged_base_and_a_new_one_heals(cluster):
+    """Nothing is written after the base, so the new one has the same index."""
+    cluster.load.write(20)
+    cluster.members[0].stop()
+    cluster.start(f"--archive={cluster.archive}")
+    damage_is_found_and_healed(cluster, "base")
+
+
+@pytest.mark.cluster(nodes=1, starts=False, extra=OFTEN)
+def test_a_rehearsal_is_skipped_while_space_is_short(cluster):
+    member, disk = cluster.members[0], cluster.directory / "disk"
+    disk.mkdir()
+    member.data_dir = disk / "data"
+    member.runner = ["unshare", "--map-root-user", "--mount", "sh", "-c", SMALL_DISK, disk]
+    cluster.start()
+    assert "disk space is short" in await_log(member, "rehearsal_skipped")
+    wait_for("the metric counts that", lambda: member.metric("keel_archive_rehearsals_skipped_total") > 0)
+    cluster.load.write(5)
+    assert (passed_at(member), member.metric("keel_archive_rehearsal_failed")) == (0, 0), "rehearsals that have passed or failed"
+    pathlib.Path(f"/proc/{member.process.pid}/root{disk}/filler").unlink()
+    await_log(member, "rehearsal_passed")
+
+
+@pytest.mark.cluster(nodes=1, starts=False, extra=QUICK)
+def test_the_scratch_copy_is_encrypted_and_removed_after_a_crash(cluster):
+    member = cluster.members[0]
+    scratch = member.data_dir / "rehearsal"
+    encrypt(cluster)
+    # The first base comes after these writes, so it has values.
+    cluster.proxy.choose_fault = lambda request: "hang"
+    cluster.start()
+    cluster.load.write(20)
+    cluster.proxy.release()
+    wait_until_archived(cluster)
+    cluster.load.write(5)
+    wait_until_archived(cluster)
+    member.kill()
+    # A rehearsal reads the segments when it has unpacked the base.
+    cluster.proxy.choose_fault = lambda request: "hang" if request.does("get", "segment") and scratch.exists() else None
+    cluster.start("--archive-rehearsal-interval=1h")
+    wait_for("the rehearsal waits for a segment", lambda: any(one.does("get") for one in cluster.proxy.injected()), 60)
+    member.kill()
+    assert any(path.is_file() for path in scratch.rglob("*")), "the crash has left a scratch copy"
+    assert files_with_plain_values(scratch) == [], "files with readable values"
+    cluster.proxy.release()
+    cluster.start()
+    wait_for("the scratch copy is removed", lambda: not scratch.exists())
+
+
+@pytest.mark.cluster(nodes=1, extra=QUICK)
+def test_a_rehearsal_finds_damage_before_the_newest_base(cluster):
+    member = cluster.members[0]
+    wait_until_archived(cluster)
+    cluster.load.write(10)
+    wait_until_archived(cluster)
+    damaged = cluster.objects("segment")[0]
+    member.kill()
+    cluster.start("--archive-base-interval=100ms")
+    with cluster.load.running():
+        await_more(cluster, 3, kind="base")
+    member.kill()
+    cluster.store.put(damaged, cluster.store.get(damaged)[:-1])
+    cluster.start("--archive-rehearsal-interval=1h")
+    assert damaged.rpartition("/")[2] in await_log(member, "rehearsal_failed")

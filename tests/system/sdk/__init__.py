@@ -1,0 +1,1 @@
+"""libkeel with real members."""

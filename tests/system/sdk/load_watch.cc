@@ -1,0 +1,85 @@
+#include <atomic>
+#include <chrono>
+#include <iostream>
+#include <thread>
+
+#include "keel/kv.h"
+#include "keel/pipeline.h"
+#include "keel/watch.h"
+#include "tests/system/sdk/load.h"
+
+namespace keel::client {
+
+namespace {
+
+constexpr uint64_t kKeys = 100;
+// After how many events the history is compacted, and how many revisions it keeps.
+constexpr uint64_t kCompactEvery = 5'000;
+constexpr uint64_t kCompactBehind = 100;
+
+std::string KeyOf(uint64_t change) { return "key" + std::to_string(change % kKeys); }
+
+// Checks the order and completeness of the events.
+struct WatchChecker {
+  uint64_t events = 0;
+  uint64_t wrong = 0;
+  Revision last;
+  std::vector<uint64_t> versions = std::vector<uint64_t>(kKeys);
+
+  void Take(const Event& event) {
+    ++events;
+    // Each put has a revision of its own, so revisions must increase.
+    if (event.kv.mod_revision <= last) ++wrong;
+    last = event.kv.mod_revision;
+    // The versions of each key must increase by one, without gaps or duplicates.
+    const uint64_t key = std::stoull(event.kv.key.substr(3));
+    if (event.kv.version != ++versions.at(key)) ++wrong;
+  }
+};
+
+}  // namespace
+
+bool LoadWatch(const LoadOptions& options) {
+  const Options client_options{.endpoints = options.endpoints, .timeout = std::chrono::minutes(10)};
+  const Client writing(client_options);
+  const Client watching(client_options);
+  const Kv kv(&writing, {.prefix = "watch/"});
+  const Result<PutResult> begin = Kv(&writing).Put("begin", "");
+  if (!begin.ok()) return false;
+  Watcher watcher(&watching, {.range = KeyRange::All(), .start = begin->header.revision.Next()},
+                  {.prefix = "watch/"});
+  Status written;
+  std::thread writer([&] {
+    Pipeline pipeline(kv, {.in_flight_max = options.in_flight});
+    for (uint64_t i = 0; i < options.count; ++i) {
+      if (!pipeline.Put({.key = KeyOf(i), .value = std::to_string(i)})) break;
+    }
+    written = pipeline.Flush();
+  });
+  WatchChecker checker;
+  Status failure;
+  uint64_t compactions = 0;
+  while (checker.events < options.count) {
+    Result<std::optional<WatchBatch>> batch = watcher.NextFor(std::chrono::minutes(10));
+    if (!batch.ok() || !batch->has_value()) {
+      failure = batch.ok() ? DeadlineExceeded("no event for ten minutes") : batch.status();
+      break;
+    }
+    const uint64_t before = checker.events / kCompactEvery;
+    for (const Event& event : (*batch)->events) checker.Take(event);
+    if (checker.events / kCompactEvery == before) continue;
+    const Revision upto(checker.last.value() - std::min(checker.last.value() - 1, kCompactBehind));
+    ++compactions;
+    kv.StartCompact({.revision = upto}, [](const Result<CompactResult>& /*answer*/) {});
+  }
+  writer.join();
+  // After the last change, no further event may arrive.
+  Result<std::optional<WatchBatch>> extra = watcher.NextFor(Milliseconds(200));
+  if (extra.ok() && extra->has_value()) checker.wrong += (*extra)->events.size();
+  std::cout << "watch: events=" << checker.events << " wrong=" << checker.wrong
+            << " reconnects=" << watcher.reconnects() << " compactions=" << compactions
+            << " written=" << written << " failure=" << failure << std::endl;
+  return checker.events == options.count && checker.wrong == 0 && written.ok() && failure.ok();
+}
+
+}  // namespace keel::client

@@ -1,0 +1,221 @@
+"""Tests libkeel with three real members, also while they are killed and paused.
+
+    tests/system/sdk/sdk_test.py --server build/bin/keeld --programs build/bin [--slow] [--only WORD]
+
+The suite starts the members, kills and pauses them, and runs programs that use the library and check the results
+(tests/system/sdk/load.h). --slow runs more operations.
+"""
+
+import itertools
+import pathlib
+import random
+import re
+import signal
+import subprocess
+import threading
+import time
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for, wait_for_end
+from tests.support.cluster import Cluster
+from tests.support.settings import program_path
+from tests.support.suite import option
+from tests.support.tls_cluster import TlsCluster
+
+pytestmark = pytest.mark.usefixtures("three_client_threads")
+PROGRAMS = pathlib.Path(option("--programs", "build/bin"))
+ETCD = program_path("etcd")
+# The programs take seconds. If an operation hangs, they report it after ten minutes, so wait longer than that.
+TIMEOUT_S = 700
+
+
+def endpoints(cluster):
+    return ",".join(member.endpoint for member in cluster.members)
+
+
+def summary_of(output):
+    """Returns the first failure of a test program, or the last lines of another program."""
+    failed = re.findall(r"^(\S+: Failure\n.*(?:\n.*){0,2})", output, re.MULTILINE)
+    return " / ".join((failed[:1] or output.strip().splitlines()[-2:] or ["(nothing)"])[0:2]).replace("\n", " ")
+
+
+class Program:
+    """A running program of the build. Its output is printed when it ends."""
+
+    def __init__(self, name, *arguments, env=None):
+        self.name = name
+        command = [str(PROGRAMS / name), *arguments]
+        self.process = subprocess.Popen(  # pylint: disable=consider-using-with
+            command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=env
+        )
+        self.output = ""
+        self.reader = threading.Thread(target=self.read)
+        self.reader.start()
+
+    def read(self):
+        self.output = self.process.stdout.read()
+
+    def runs(self):
+        return self.process.poll() is None
+
+    def expect_success(self, timeout_s=TIMEOUT_S):
+        code = wait_for_end(self.process, timeout_s)
+        if code is None:
+            self.process.kill()
+        self.reader.join()
+        print(self.output.strip()[-3000:], flush=True)
+        if code != 0:
+            ended = "was still running" if code is None else f"ended with {code}"
+            raise AssertionError(f"{self.name} {ended}: {summary_of(self.output)}")
+
+
+def kill_in_turn(cluster, program, period_s):
+    """Kills and restarts one member after another while the program runs, the leader every second time."""
+    kills = 0
+    for turn in itertools.count():
+        if not program.runs():
+            break
+        member = cluster.leader() if turn % 2 == 0 else cluster.members[turn % len(cluster.members)]
+        member.kill()
+        kills += 1
+        time.sleep(period_s / 2)
+        member.start()
+        until = time.monotonic() + period_s
+        while time.monotonic() < until and program.runs():
+            time.sleep(0.05)
+        try:
+            cluster.wait_healthy()
+        except AssertionError:
+            if program.runs():
+                raise
+    print(f"kills={kills}", flush=True)
+    assert kills > 0, "the program ended before a member was killed"
+
+
+def cause_faults(cluster, program, seed):
+    """Kills or pauses random members while the program runs. To the other members, a pause looks like a partition."""
+    prng = random.Random(seed)
+    faults = 0
+    while program.runs():
+        member = prng.choice(cluster.members)
+        faults += 1
+        if prng.random() < 0.5:
+            member.kill()
+            time.sleep(prng.uniform(0.2, 1.5))
+            member.start()
+        else:
+            member.process.send_signal(signal.SIGSTOP)
+            time.sleep(prng.uniform(0.5, 3.0))
+            member.process.send_signal(signal.SIGCONT)
+        until = time.monotonic() + prng.uniform(1.0, 3.0)
+        while time.monotonic() < until and program.runs():
+            time.sleep(0.05)
+        cluster.wait_healthy()
+    print(f"faults={faults}", flush=True)
+    assert faults > 0, "the program ended before the first fault"
+
+
+def load(cluster, mode, *arguments):
+    return Program("client_load", f"--mode={mode}", f"--endpoints={endpoints(cluster)}", *arguments)
+
+
+def load_through_one_endpoint(cluster, *arguments):
+    """Returns once the load writes, because a new client gives up soon if its only endpoint is down."""
+    first = cluster.members[0]
+    idle = cluster.leader().last_index()
+    program = load(cluster, "coroutines", *arguments)
+    wait_for("the load writes", lambda: first.last_index() > idle + 10 or not program.runs(), TIMEOUT_S)
+    return program
+
+
+# Some checks ask who leads, so a busy machine must not cause an election.
+@pytest.mark.cluster(extra=["--election-timeout=5000"])
+def test_the_whole_api_works_with_healthy_members(cluster):
+    env = {"KEEL_ENDPOINTS": endpoints(cluster)}
+    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*:RefusedCertificate.*", env=env).expect_success()
+
+
+def run_tests(cluster, pattern, **env):
+    program = Program("client_live_test", "--gtest_brief=1", f"--gtest_filter={pattern}", env={"KEEL_ENDPOINTS": endpoints(cluster), **env})
+    program.expect_success()
+    assert "] 0 tests" not in program.output
+
+
+@pytest.mark.cluster(make=lambda _: Cluster(ETCD, nodes=1))
+def test_transactions_and_tables_work_with_etcd(cluster):
+    run_tests(cluster, "Transactions.*", KEEL_SERVER_IS_ETCD="1")
+
+
+@pytest.mark.cluster(make=lambda program: TlsCluster(program, nodes=1))
+def test_a_refused_certificate_fails_at_once(cluster):
+    run_tests(cluster, "RefusedCertificate.*", KEEL_CA=cluster.authority.path("ca.pem"))
+
+
+def check_undos(cluster, rounds):
+    run_tests(cluster, "UndoModel.*", KEEL_UNDO_ROUNDS=str(rounds))
+
+
+@pytest.mark.cluster(nodes=1)
+def test_undos_lose_no_write_that_they_did_not_announce(cluster):
+    check_undos(cluster, 300)
+
+
+@pytest.mark.slow
+@pytest.mark.cluster(nodes=1)
+def test_a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
+    check_undos(cluster, 1000)
+
+
+def test_keys_move_between_clusters_while_members_are_killed(cluster):
+    with Cluster(cluster.program, nodes=1) as second, Cluster(cluster.program, nodes=1) as third:
+        env = {"KEEL_CLUSTERS": " ".join(map(endpoints, (cluster, second, third)))}
+        program = Program("client_live_test", "--gtest_brief=1", "--gtest_filter=Sharding.*", env=env)
+        kill_in_turn(cluster, program, 2.0)
+        program.expect_success()
+        assert "] 0 tests" not in program.output
+
+
+def test_clients_see_no_error_while_members_are_killed(cluster):
+    program = load_through_one_endpoint(cluster, "--seconds=3")
+    kill_in_turn(cluster, program, 0.6)
+    program.expect_success()
+
+
+def test_a_put_takes_effect_once(cluster):
+    program = load(cluster, "once", "--count=4000", "--in_flight=64")
+    kill_in_turn(cluster, program, 0.6)
+    program.expect_success()
+
+
+def test_a_lock_has_one_holder_while_members_are_killed(cluster):
+    program = load(cluster, "locks", "--seconds=3")
+    kill_in_turn(cluster, program, 0.6)
+    program.expect_success()
+
+
+def test_a_watch_receives_each_event_once(cluster):
+    program = load(cluster, "watch", "--count=15000", "--in_flight=64")
+    cause_faults(cluster, program, seed=1)
+    program.expect_success()
+
+
+@pytest.mark.slow
+def test_clients_see_no_error_in_a_million_operations(cluster):
+    program = load_through_one_endpoint(cluster, "--seconds=0", "--count=1000000", "--in_flight=64")
+    kill_in_turn(cluster, program, 5.0)
+    program.expect_success()
+
+
+@pytest.mark.slow
+def test_a_hundred_thousand_puts_take_effect_once(cluster):
+    program = load(cluster, "once", "--count=100000", "--in_flight=64")
+    kill_in_turn(cluster, program, 4.0)
+    program.expect_success(900)
+
+
+@pytest.mark.slow
+def test_a_watch_receives_a_million_events_once(cluster):
+    program = load(cluster, "watch", "--count=1000000", "--in_flight=512")
+    cause_faults(cluster, program, seed=2)
+    program.expect_success(900)

@@ -1,0 +1,472 @@
+// Tests of counters, TTLs, transactions, tables and the cache with real members. The suite runs
+// the tests named Transactions also against etcd, and those named KeelOnly only against Keel.
+#include <gtest/gtest.h>
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <cstdlib>
+#include <future>
+#include <map>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "api/mvccpb/kv.pb.h"
+#include "keel/async_transact.h"
+#include "keel/json.h"
+#include "keel/keel.h"
+#include "tests/system/sdk/live_options.h"
+
+namespace keel::client {
+
+struct Person {
+  std::string email;
+  std::string town;
+};
+
+template <>
+struct Codec<Person> {
+  static Result<std::string> Encode(const Person& person) {
+    return person.email + "," + person.town;
+  }
+  static Result<Person> Decode(std::string_view bytes) {
+    const size_t comma = bytes.find(',');
+    if (comma == std::string_view::npos) return FailedPrecondition("no comma");
+    return Person{std::string(bytes.substr(0, comma)), std::string(bytes.substr(comma + 1))};
+  }
+};
+
+namespace {
+
+constexpr std::chrono::hours kFarTtl{10};
+
+template <class T>
+std::string IdsOf(const Result<std::vector<Row<T>>>& rows) {
+  if (!rows.ok()) return rows.status().ToString();
+  std::string ids;
+  for (const Row<T>& row : *rows) ids += row.number() != 0 ? std::to_string(row.number()) : row.id;
+  return ids;
+}
+
+class Transactions : public testing::Test {
+ protected:
+  void Fill(std::string_view letters) const {
+    for (const char letter : letters) ASSERT_TRUE(kv_.Put(std::string("k/") + letter, "1").ok());
+  }
+  [[nodiscard]] std::map<std::string, KeyValue> Stored() const {
+    std::map<std::string, KeyValue> all;
+    for (const KeyValue& kv : kv_.List(KeyRange::All())) all[kv.key] = kv;
+    return all;
+  }
+  [[nodiscard]] std::string StoredKeys() const {
+    std::string keys;
+    for (const auto& [key, kv] : Stored()) keys += key + " ";
+    return keys;
+  }
+  // Returns whether `other`, which runs between a list and the commit, is a conflict.
+  [[nodiscard]] bool Disturbs(const ListOptions& options, const Txn::Step& other) const {
+    Transaction txn(kv_);
+    EXPECT_TRUE(txn.List("k/", options).ok());
+    EXPECT_TRUE(kv_.Commit(Txn().Then(other)).ok());
+    txn.Put("result", "x");
+    const Status status = txn.Commit();
+    EXPECT_EQ(status.code(), txn.has_conflict() ? Code::kAborted : Code::kOk) << status;
+    return txn.has_conflict();
+  }
+  [[nodiscard]] Status Save(const KeyPart& id, const Person& person, Expiry expiry = {}) const {
+    return Transact(kv_, [&](Transaction& txn) { people_.Put(txn, id, person, expiry); });
+  }
+
+  const std::string prefix_ =
+      std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/";
+  Client client_{LiveOptions()};
+  const Kv kv_{&client_, {.prefix = prefix_}};
+  const Table<Person> people_{"p", {{"email", &Person::email, kUnique}, {"town", &Person::town}}};
+};
+class KeelOnly : public Transactions {};
+
+TEST_F(Transactions, ListsGoInBothDirectionsAndRefuseOtherOrders) {
+  Fill("abcde");
+  GetRequest request{.range = KeyRange::All(), .order = GetRequest::Order::kDescend};
+  std::string keys;
+  for (const KeyValue& kv : kv_.List(request, 2)) keys += kv.key.back();
+  EXPECT_EQ(keys, "edcba");
+  EXPECT_EQ(kv_.List(request, 0).Next().status().code(), Code::kInvalidArgument);
+  request.order_by = GetRequest::Target::kMod;
+  Pages refused = kv_.List(request, 2);
+  EXPECT_TRUE(refused.begin() == Pages::end());
+  EXPECT_EQ(refused.status().code(), Code::kInvalidArgument);
+}
+
+TEST_F(Transactions, MistakesOfTheCallerAreErrors) {
+  EXPECT_TRUE(TxnResult().Get(3).kvs.empty());
+  EXPECT_TRUE(kv_.WithTimeout(Milliseconds::max()).Put("k", "no number").ok());
+  EXPECT_EQ(kv_.WithTimeout(Milliseconds(-1)).Get("k").status().code(), Code::kDeadlineExceeded);
+  EXPECT_EQ(Maintenance(&client_).Snapshot({}).code(), Code::kInvalidArgument);
+  EXPECT_EQ(Elections(&client_).Observe("e", {}).code(), Code::kInvalidArgument);
+  EXPECT_EQ(History(&client_).VisitChanges({}, {}).status().code(), Code::kInvalidArgument);
+  std::promise<Status> inner;
+  kv_.Get("k", [&](const auto& /*found*/) { inner.set_value(kv_.Get("k").status()); });
+  EXPECT_EQ(inner.get_future().get().code(), Code::kFailedPrecondition);
+  Transaction txn(kv_);
+  EXPECT_EQ(txn.Get<int>("k").status().code(), Code::kFailedPrecondition);
+  EXPECT_EQ(people_.FindBy(txn, "typo", 1).status().code(), Code::kInvalidArgument);
+  EXPECT_TRUE(txn.Commit().ok());
+  txn.Put("late", 1);
+  EXPECT_EQ(txn.Commit().code(), Code::kFailedPrecondition);
+}
+
+TEST_F(Transactions, ReadsSeeOneRevisionAndOwnWrites) {
+  Fill("abcd");
+  Transaction txn(kv_);
+  ASSERT_TRUE(txn.Get("k/a").ok());
+  Fill("z");
+  txn.Delete("k/a");
+  txn.Delete("k/d");
+  txn.Put("k/e", 5);
+  txn.Add("k/b", 2);
+  EXPECT_EQ(IdsOf(txn.List("k/")), "bce");
+  EXPECT_EQ(IdsOf(txn.List("k/", {.limit = 2})), "bc");
+  EXPECT_EQ(IdsOf(txn.List("k/", {.descending = true, .limit = 2})), "ec");
+  EXPECT_EQ(IdsOf(txn.List("k/", {.descending = true, .limit = 1, .after = "e"})), "c");
+  EXPECT_EQ(txn.Get<int>("k/b").value(), 3);
+  EXPECT_EQ(txn.Get<int>("k/a").value(), std::nullopt);
+  EXPECT_EQ(txn.Commit().code(), Code::kAborted);
+}
+
+TEST_F(Transactions, OnlyChangesInTheListedPartOfARangeAreConflicts) {
+  const auto remove = [](const char* key) { return DeleteRequest{.range = KeyRange::One(key)}; };
+  EXPECT_TRUE(Disturbs({}, PutRequest{.key = "k/a"}));
+  Fill("cegik");
+  EXPECT_TRUE(Disturbs({}, remove("k/k")));
+  EXPECT_FALSE(Disturbs({.limit = 2}, PutRequest{.key = "k/d"}));
+  EXPECT_TRUE(Disturbs({.limit = 2}, remove("k/c")));
+  EXPECT_FALSE(Disturbs({.descending = true, .limit = 2}, remove("k/e")));
+  EXPECT_TRUE(Disturbs({.descending = true, .limit = 2}, remove("k/g")));
+  EXPECT_TRUE(Disturbs({.descending = true, .limit = 2}, PutRequest{.key = "k/z"}));
+}
+
+TEST_F(Transactions, TheFunctionRunsAgainAfterAConflictOrACompaction) {
+  Fill("a");
+  int runs = 0;
+  const Result<int> sum = Transact(kv_, [&](Transaction& txn) -> Result<int> {
+    KEEL_ASSIGN_OR_RETURN(const std::optional<int> a, txn.Get<int>("k/a"));
+    if (++runs <= 2) {
+      KEEL_ASSIGN_OR_RETURN(const PutResult put, kv_.Put("k/a", std::to_string(10 * runs)));
+      if (runs == 2) {
+        KEEL_RETURN_IF_ERROR(kv_.Compact({put.header.revision}).status());
+        KEEL_RETURN_IF_ERROR(txn.Get("k/other").status());
+      }
+    }
+    txn.Put("k/a", *a + 1);
+    return *a + 1;
+  });
+  EXPECT_EQ(sum.value_or(0), 21) << sum.status();
+  EXPECT_EQ(runs, 3);
+}
+
+TEST_F(Transactions, EndlessConflictsEndAtTheTimeoutAndAnErrorWritesNothing) {
+  const Status endless = Transact(kv_.WithTimeout(Milliseconds(100)), [&](Transaction& txn) {
+    (void)txn.Get("k/a");
+    Fill("a");
+    txn.Put("never", 1);
+  });
+  EXPECT_EQ(endless.code(), Code::kDeadlineExceeded) << endless;
+  const Status refused = Transact(kv_, [](Transaction& txn) {
+    txn.Put("never", 1);
+    return Aborted("the function's own error");
+  });
+  EXPECT_EQ(refused, Aborted("the function's own error"));
+  EXPECT_EQ(StoredKeys(), "k/a ");
+}
+
+TEST_F(Transactions, ConcurrentOrdersSellTheStockWithoutGaps) {
+  ASSERT_TRUE(kv_.Put("stock", "9").ok());
+  const auto buy = [&] {
+    while (true) {
+      const Result<Number> placed = Transact(kv_, [&](Transaction& txn) {
+        txn.Add("stock", -1, {.min = 0});
+        return people_.Append(txn, {.town = "Oslo"});
+      });
+      if (IsOutOfBounds(placed.status(), "stock")) return;
+      ASSERT_TRUE(placed.ok()) << placed.status();
+      EXPECT_GT(placed->value(), 0);
+    }
+  };
+  std::thread other(buy);
+  buy();
+  other.join();
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(people_.ListBy(txn, "town", "Oslo", {.descending = true})), "987654321");
+  EXPECT_EQ(txn.Get<int>("stock").value(), 0);
+}
+
+TEST_F(Transactions, NumberedRowsCanBeReadBeforeTheCommit) {
+  Transaction txn(kv_);
+  const Number first = people_.Append(txn, {"a", "Oslo"});
+  txn.Put("last", first.text());
+  EXPECT_EQ(txn.Get<int>("last").value(), 1);
+  const Number second = people_.Append(txn, {"b", "Oslo"});
+  EXPECT_EQ(people_.Get(txn, second.text()).value().value().email, "b");
+  EXPECT_EQ(IdsOf(people_.ListBy(txn, "town", "Oslo")), "12");
+  ASSERT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(second.value(), 2);
+  EXPECT_EQ(Stored()["p.email/b"].value, PadNumber(2));
+  EXPECT_EQ(Stored()["p.counter"].value, "2");
+}
+
+TEST_F(Transactions, AppendNeverReplacesARow) {
+  ASSERT_EQ(Save(1, {"old", "x"}), Status());
+  const std::string before = StoredKeys();
+  for (const bool reads_counter : {false, true}) {
+    const Status refused = Transact(kv_, [&](Transaction& txn) {
+      people_.Append(txn, {"new", "y"});
+      if (reads_counter) (void)txn.Get("p.counter");
+    });
+    EXPECT_EQ(refused.code(), Code::kAlreadyExists) << refused;
+    EXPECT_NE(refused.message().find("table's counter"), std::string_view::npos) << refused;
+    EXPECT_EQ(StoredKeys(), before);
+  }
+  ASSERT_TRUE(kv_.Put("p.counter", "1").ok());
+  EXPECT_EQ(Transact(kv_,
+                     [&](Transaction& txn) {
+                       people_.Put(txn, 1, {"old", "z"});
+                       people_.Append(txn, {"new", "y"});
+                       EXPECT_EQ(IdsOf(people_.List(txn)), "12");
+                     }),
+            Status());
+}
+
+TEST_F(Transactions, ANumberThatIsReadBeforeTheCommitFailsIt) {
+  const Status refused =
+      Transact(kv_, [](Transaction& txn) { txn.Put("copy", txn.Add("n", 1).value()); });
+  EXPECT_EQ(refused.code(), Code::kFailedPrecondition) << refused;
+  EXPECT_EQ(StoredKeys(), "");
+}
+
+TEST_F(Transactions, JsonThatIsNestedTooDeeplyIsAnError) {
+  ASSERT_TRUE(kv_.Put("deep", std::string(500'000, '[') + std::string(500'000, ']')).ok());
+  Transaction txn(kv_);
+  EXPECT_EQ(txn.Get<nlohmann::json>("deep").status().code(), Code::kFailedPrecondition);
+  txn.Put("copy", nlohmann::json::parse(txn.Get("deep").value().value()));
+  EXPECT_EQ(txn.Commit().code(), Code::kInvalidArgument);
+}
+
+TEST_F(Transactions, AnAppendedRowCanAlsoBeNamedByItsNumber) {
+  const Status replaced = Transact(kv_, [&](Transaction& txn) {
+    people_.Append(txn, {"first", "x"});
+    people_.Put(txn, 1, {"second", "x"});
+  });
+  ASSERT_EQ(replaced, Status());
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(people_.ListBy(txn, "email", "first")), "");
+  EXPECT_EQ(IdsOf(people_.ListBy(txn, "email", "second")), "1");
+}
+
+TEST_F(Transactions, NegativeIdsSortFirstAndKeepTheirValue) {
+  for (const int id : {3, -1, -20}) ASSERT_EQ(Save(id, {}), Status());
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(people_.List(txn)), "-20-13");
+}
+
+TEST_F(Transactions, IndexesFollowTheirRows) {
+  ASSERT_EQ(Save("a", {"1", "x"}), Status());
+  ASSERT_EQ(Save("b", {"2", "x/y"}), Status());
+  EXPECT_EQ(Save("c", {"1", "x"}).code(), Code::kAlreadyExists);
+  Transaction reader(kv_);
+  EXPECT_EQ(IdsOf(people_.ListBy(reader, "town", "x")), "a");
+  const Status twins = Transact(kv_, [&](Transaction& txn) {
+    people_.Put(txn, "c", {"3", ""});
+    people_.Put(txn, "d", {"3", ""});
+  });
+  EXPECT_EQ(twins.code(), Code::kAlreadyExists);
+  const Status exchanged = Transact(kv_, [&](Transaction& txn) {
+    people_.Put(txn, "a", {"2", "z"});
+    people_.Put(txn, "b", {"1", ""});
+    EXPECT_EQ(people_.FindBy(txn, "email", "1").value().value().id, "b");
+  });
+  ASSERT_EQ(exchanged, Status());
+  EXPECT_EQ(StoredKeys(), "p.email/1 p.email/2 p.town/z/a p/a p/b ");
+  ASSERT_EQ(Transact(kv_, [&](Transaction& txn) { people_.Delete(txn, "a"); }), Status());
+  EXPECT_EQ(StoredKeys(), "p.email/1 p/b ");
+}
+
+TEST_F(Transactions, AnIndexOverANumberSeesItsDigits) {
+  const Table<std::string> codes(
+      "codes", {{"end", [](const std::string& code) { return code.substr(18); }, kUnique}});
+  const auto store = [&](const char* id) {
+    return Transact(kv_, [&](Transaction& txn) { codes.Put(txn, id, txn.Add("n", 1).text()); });
+  };
+  ASSERT_TRUE(store("a").ok());
+  EXPECT_EQ(StoredKeys(), "codes.end/01 codes/a n ");
+  ASSERT_TRUE(kv_.Delete("n").ok());
+  EXPECT_EQ(store("b").code(), Code::kAlreadyExists);
+
+  Transaction txn(kv_);
+  EXPECT_EQ(IdsOf(codes.ListBy(txn, "end", "01")), "a");
+  EXPECT_EQ(IdsOf(codes.ListBy(txn, "end", "01", {.after = "a"})), "");
+  codes.Put(txn, "c", "too short");
+  EXPECT_EQ(txn.Commit().code(), Code::kInvalidArgument) << "the index throws";
+}
+
+TEST_F(Transactions, ANumberedRowCanHaveNumberedChildren) {
+  ASSERT_TRUE(Transact(kv_, [&](Transaction& txn) {
+                const Number order = Table<std::string>("orders").Append(txn, "o");
+                Table<std::string>("lines/" + order.text()).Append(txn, "l");
+              }).ok());
+  EXPECT_TRUE(Stored().contains("lines/" + PadNumber(1) + "/" + PadNumber(1))) << StoredKeys();
+}
+
+TEST_F(Transactions, CountersMayHaveANumberInTheirKeyOrValue) {
+  ASSERT_TRUE(kv_.Put("k/" + PadNumber(1), "5").ok());
+  const auto add_twice = [](Transaction& txn) {
+    const std::string key = "k/" + txn.Add("n", 1).text();
+    txn.Add(key, 1);
+    return txn.Add(key, 1);
+  };
+  EXPECT_EQ(Transact(kv_, add_twice).value().value(), 7);
+  const auto add_to_number = [](Transaction& txn) {
+    txn.Put("copy", txn.Add("n", 1).text());
+    return txn.Add("copy", 10);
+  };
+  EXPECT_EQ(Transact(kv_, add_to_number).value().value(), 12);
+}
+
+TEST_F(Transactions, UpdatesKeepTheLease) {
+  const LeaseId lease = Leases(&client_).Grant({.ttl = kFarTtl}).value().id;
+  for (const char* key : {"blind", "read", "typed"}) {
+    ASSERT_TRUE(kv_.Put({.key = key, .value = "1", .lease = lease}).ok());
+  }
+  const auto add_one = [](std::optional<int> now) -> Result<int> { return *now + 1; };
+  ASSERT_TRUE(TypedKv<int>(kv_).Update("typed", add_one).ok());
+  const Status status = Transact(kv_, [](Transaction& txn) {
+    txn.Put("blind", 2);
+    txn.Put("read", txn.Get<int>("read").value().value() + 1);
+  });
+  ASSERT_EQ(status, Status());
+  for (const auto& [key, kv] : Stored()) EXPECT_TRUE(kv.value == "2" && kv.lease == lease) << key;
+}
+
+boost::asio::awaitable<Result<int64_t>> RaiseVersion(Transaction& txn) {
+  auto found = co_await txn.Get<mvccpb::KeyValue>("message", boost::asio::use_awaitable);
+  if (!found.ok()) co_return found.status();
+  mvccpb::KeyValue message = found->value_or(mvccpb::KeyValue());
+  message.set_version(message.version() + 1);
+  txn.Put("message", message);
+  co_return message.version();
+}
+
+TEST_F(Transactions, CoroutinesLoseNoUpdateOfAProtobufMessage) {
+  boost::asio::io_context context;
+  int64_t sum = 0;
+  const auto raise = [&]() -> boost::asio::awaitable<void> {
+    const Result<int64_t> version = co_await AsyncTransact(kv_, RaiseVersion);
+    sum += version.value_or(100);
+  };
+  for (int i = 0; i < 4; ++i) co_spawn(context, raise(), [](const std::exception_ptr&) {});
+  context.run();
+  EXPECT_EQ(sum, 1 + 2 + 3 + 4);
+}
+
+TEST_F(Transactions, TheCacheForgetsChangedValues) {
+  const Cache cache(&client_, {.prefix = prefix_ + "k/"});
+  EXPECT_EQ(cache.Get<int>("a").value(), std::nullopt);
+  Fill("a");
+  EXPECT_EQ(cache.Get<int>("a").value(), 1);
+  EXPECT_EQ(cache.Get<int>("a").value(), 1);
+  EXPECT_EQ(cache.hits(), 1U);
+  ASSERT_TRUE(kv_.Put("k/a", "2").ok());
+  while (cache.Get<int>("a").value() != 2) std::this_thread::sleep_for(Milliseconds(5));
+}
+
+TEST_F(KeelOnly, AnOrderIsOneCallWithoutARead) {
+  Transaction txn(kv_);
+  txn.Add("sold", 1);
+  const Number number = people_.Append(txn, {.town = "Oslo"});
+  EXPECT_EQ(IdsOf(txn.List("k/")), "");
+  ASSERT_TRUE(kv_.Add({.key = "sold"}).ok());
+  ASSERT_EQ(kv_.Add({.key = "p.counter", .delta = 41}).value().value, 41);
+  ASSERT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(number.value(), 42);
+  EXPECT_TRUE(Stored().contains("p.town/Oslo/" + PadNumber(42)));
+  EXPECT_TRUE(kv_.Commit(Txn().If(NumberOf("sold") > -1, NumberOf("sold") == 2))->succeeded);
+  const Status full = kv_.Add({.key = "sold", .max = 2}).status();
+  EXPECT_TRUE(IsOutOfBounds(full, "sold")) << full;
+  EXPECT_FALSE(IsOutOfBounds(full, "old"));
+}
+
+TEST_F(KeelOnly, ATtlOfZeroDoesNotMakeAKeyPermanent) {
+  ASSERT_TRUE(kv_.Put({.key = "login", .ttl = Milliseconds(0)}).ok());
+  while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
+}
+
+TEST_F(KeelOnly, ARowAndItsEntriesShareOneDeadline) {
+  const auto deadline = [&] {
+    std::map<std::string, KeyValue> all = Stored();
+    EXPECT_EQ(all.size(), 3U);
+    for (const auto& [key, kv] : all) EXPECT_EQ(kv.expires_at_ms, all["p/a"].expires_at_ms) << key;
+    return all["p/a"].expires_at_ms;
+  };
+  ASSERT_EQ(Save("a", {"1", "x"}, {.ttl = kFarTtl}), Status());
+  const uint64_t first = deadline();
+  EXPECT_NE(first, 0U);
+  ASSERT_EQ(Save("a", {"2", "y"}), Status());
+  EXPECT_EQ(deadline(), first);
+  ASSERT_EQ(Save("a", {"2", "y"}, {.ttl = 2 * kFarTtl}), Status());
+  EXPECT_GT(deadline(), first);
+  ASSERT_EQ(Save("a", {"2", "y"}, {.never = true}), Status());
+  EXPECT_EQ(deadline(), 0U);
+  ASSERT_EQ(Save("a", {"2", "y"}, {.ttl = Milliseconds(0)}), Status());
+  while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
+}
+
+TEST_F(KeelOnly, DeadlinesCanBeReadAndRenewedAndSurviveSwapAndUndo) {
+  const Result<PutResult> put = kv_.Put({.key = "k", .value = "1", .ttl = kFarTtl});
+  ASSERT_TRUE(put.ok()) << put.status();
+  const uint64_t deadline_ms = Stored()["k"].expires_at_ms;
+  ASSERT_TRUE(kv_.Swap({.key = "k", .expected = put->header.revision, .value = "2"})->swapped);
+  EXPECT_EQ(Stored()["k"].expires_at_ms, deadline_ms);
+  ASSERT_TRUE(kv_.Put("k", "3").ok());
+  EXPECT_FALSE(kv_.TimeToLive("k")->left.has_value());
+  const History history(&client_, {.view = {.prefix = prefix_}});
+  const UndoRequest undo{.range = KeyRange::All(), .to = Moment::AtRevision(put->header.revision)};
+  ASSERT_EQ(history.Undo(history.PlanUndo(undo).value()).status, Status());
+  EXPECT_EQ(Stored()["k"].expires_at_ms, deadline_ms);
+  ASSERT_TRUE(kv_.Renew({.key = "k", .ttl = 2 * kFarTtl}).ok());
+  EXPECT_TRUE(kv_.TimeToLive("k")->left > kFarTtl);
+  EXPECT_EQ(kv_.Renew({.key = "k"}).status().code(), Code::kInvalidArgument);
+  EXPECT_EQ(kv_.Renew({.key = "gone", .ttl = kFarTtl}).status().code(), Code::kNotFound);
+}
+
+TEST_F(Transactions, OnlyEtcdLimitsTheLengthOfAListAndRefusesTtls) {
+  const bool is_etcd = std::getenv("KEEL_SERVER_IS_ETCD") != nullptr;
+  for (int half = 0; half < 2; ++half) {
+    const Status filled = Transact(kv_, [&](Transaction& txn) {
+      for (int i = 0; i < 70; ++i) people_.Put(txn, 1 + 70 * half + i, {});
+    });
+    ASSERT_EQ(filled, Status());
+  }
+  const Status listed =
+      Transact(kv_, [&](Transaction& txn) { txn.Put("count", people_.List(txn).value().size()); });
+  EXPECT_TRUE(is_etcd ? IsTooLarge(listed) : listed.ok()) << listed;
+  EXPECT_EQ(Save("a", {}, {.ttl = kFarTtl}).code(), is_etcd ? Code::kUnimplemented : Code::kOk);
+}
+
+// The suite passes members that require a certificate, and their CA.
+TEST(RefusedCertificate, FailsACallAndAWatchWithoutATimeout) {
+  Options options = LiveOptions();
+  options.timeout = Milliseconds(0);
+  const char* const ca = std::getenv("KEEL_CA");
+  options.tls = TlsOptions{.trusted_ca_file = ca == nullptr ? "KEEL_CA is not set" : ca};
+  const Client client(std::move(options));
+  Watcher watcher(&client, {.range = KeyRange::All()});
+  for (const Status& status : {Kv(&client).Put("k", "v").status(), Kv(&client).Get("k").status(),
+                               watcher.Next().status()}) {
+    EXPECT_NE(status.message().find("requires a certificate"), std::string_view::npos) << status;
+    EXPECT_FALSE(IsOutcomeUnknown(status));
+  }
+}
+
+}  // namespace
+}  // namespace keel::client

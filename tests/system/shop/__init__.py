@@ -1,0 +1,1 @@
+"""The example shop, with real balancers, Prometheus and a browser."""

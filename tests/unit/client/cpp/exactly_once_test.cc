@@ -1,0 +1,35 @@
+// Tests a client whose process was cloned.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "keel/kv.h"
+#include "tests/unit/client/cpp/fake_members.h"
+
+namespace keel::client {
+namespace {
+
+using Answer = FakeMembers::Answer;
+
+TEST(Clones, AWriteLeavesASessionThatACloneUses) {
+  for (const char* refusal : {"etcdserver: another call has used this sequence number",
+                              "etcdserver: the answer was acknowledged and is gone"}) {
+    FakeMembers members(1);
+    members.Serve("/etcdserverpb.KV/Put", [refusal](const ReceivedRequest& received) {
+      return received.session == "1" ? Answer{.status = FailedPrecondition(refusal)} : Answer();
+    });
+    const Client client(members.ClientOptions());
+    EXPECT_TRUE(Kv(&client).Put("k", "v").ok());
+  }
+}
+
+TEST(Clones, AForkedChildMustNotUseTheClientOfItsParent) {
+  GTEST_FLAG_SET(death_test_style, "fast");  // The other style does not fork this client.
+  Options options;
+  options.own_thread = false;
+  const Client client(options);
+  EXPECT_DEATH((void)Kv(&client).Put("k", "v"), "make a new one after fork");
+}
+
+}  // namespace
+}  // namespace keel::client

@@ -1,0 +1,232 @@
+// Tests that a command reads no more than its budget, and that all members decide alike.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "base/prng.h"
+#include "kv/auth/key_set.h"
+#include "kv/store/compactor.h"
+#include "tests/support/kv/store_world.h"
+
+namespace keel::kv {
+namespace {
+
+class BudgetTest : public testing::Test {
+ protected:
+  static constexpr uint64_t kBudgetBytes = 25'000;
+
+  // Reading all keys with their values costs about 11,000 bytes, and passing them 320.
+  BudgetTest() {
+    other_.is_awaited = false;
+    for (char last = '0'; last <= '9'; ++last) {
+      Apply(PutOp{.key = std::string("k") + last, .value = std::string(1'000, last)});
+    }
+  }
+
+  // Applies the command on the member whose client waits, and on another one.
+  Outcome Apply(const Operation& operation, uint64_t budget_bytes = kBudgetBytes,
+                const Origin& origin = {}) {
+    const std::string bytes =
+        EncodeCommand({.origin = origin, .operation = operation, .budget_bytes = budget_bytes});
+    const Outcome outcome = world_.ApplyBytes(bytes);
+    unawaited_ = other_.ApplyBytes(bytes);
+    EXPECT_FALSE(outcome.is_partial);
+    EXPECT_EQ(world_.store().state().chain_hash, other_.store().state().chain_hash);
+    return outcome;
+  }
+  // Returns a transaction that puts a key, and then repeats `op`.
+  static TxnOp Repeat(const RequestOp& op, size_t times) {
+    TxnOp txn{.success = {PutOp{.key = "a", .value = "written"}}};
+    txn.success.insert(txn.success.end(), times, op);
+    return txn;
+  }
+  void ExpectRefused(const Operation& operation, uint64_t budget_bytes = kBudgetBytes) {
+    const Revision before = world_.store().state().revision;
+    EXPECT_EQ(Apply(operation, budget_bytes).error, KvError::kOverBudget);
+    EXPECT_EQ(world_.store().state().revision, before);
+  }
+
+  const KeyRange all_ = PrefixRange("k");
+  StoreWorld world_;
+  StoreWorld other_;
+  Outcome unawaited_;
+};
+
+TEST_F(BudgetTest, AllRangesOfATransactionShareIt) {
+  ExpectRefused(Repeat(RangeRequest{.keys = all_}, 3));
+  ExpectRefused(Repeat(RangeRequest{.keys = all_, .revision = Revision(11)}, 3));
+  ExpectRefused(Repeat(RangeRequest{.keys = {.begin = "k1"}}, 30));
+  EXPECT_EQ(world_.Get("a"), "(none)");
+  EXPECT_EQ(Apply(Repeat(RangeRequest{.keys = all_}, 2)).error, KvError::kNone);
+}
+
+TEST_F(BudgetTest, ReadsCountEvenIfTheyAreNotInTheReply) {
+  ExpectRefused(Repeat(RangeRequest{.keys = all_, .count_only = true}, 100));
+  ExpectRefused(Repeat(RangeRequest{.keys = all_, .limit = 1, .keys_only = true}, 100));
+  ExpectRefused(Repeat(RangeRequest{.keys = all_,
+                                    .limit = 1,
+                                    .sort_order = SortOrder::kAscend,
+                                    .sort_target = SortTarget::kValue,
+                                    .keys_only = true},
+                       3));
+  TxnOp compares = Repeat({}, 0);
+  compares.compares.assign(
+      3, {.keys = all_, .result = CompareResult::kNotEqual, .target = CompareTarget::kValue});
+  ExpectRefused(compares);
+}
+
+TEST_F(BudgetTest, CountersAndTheirConditionsCountToo) {
+  TxnOp counts = Repeat({}, 0);
+  counts.compares.assign(30, {.keys = all_, .target = CompareTarget::kCount, .number = 10});
+  ExpectRefused(counts);
+  TxnOp adds;
+  for (int i = 0; i < 300; ++i) adds.success.emplace_back(AddOp{.key = "n" + std::to_string(i)});
+  ExpectRefused(adds);
+  TxnOp numbered = Repeat(RangeRequest{.keys = {.begin = "k#"}}, 30);
+  numbered.success.front() = AddOp{.key = "n", .delta = 1, .placeholder = "#"};
+  ExpectRefused(numbered);
+  // The size of a value shows that it is no number.
+  EXPECT_EQ(Apply(Repeat(AddOp{.key = "k1"}, 1), 500).error, KvError::kNotANumber);
+}
+
+TEST_F(BudgetTest, KeysThatAreSkippedCountUntilTheyAreCompacted) {
+  ExpectRefused(Repeat(RangeRequest{.keys = all_, .revision = Revision(1)}, 100));
+  const Revision deleted = Apply(DeleteRangeOp{.keys = all_}).revision;
+  const TxnOp txn = Repeat(RangeRequest{.keys = all_}, 100);
+  ExpectRefused(txn);
+  Apply(PutOp{.key = "later"});
+  Apply(CompactOp{deleted.Next()});
+  // Only one of the members has removed the records yet.
+  ASSERT_TRUE(Compactor(&other_.engine()).Step(deleted.Next(), SIZE_MAX).value());
+  EXPECT_EQ(Apply(txn, 1).error, KvError::kNone);
+}
+
+TEST_F(BudgetTest, TheRepliesOfOneBatchAreLimitedTogether) {
+  Apply(PutOp{.key = "large", .value = std::string(1 << 20, 'v')});
+  const std::string command =
+      EncodeCommand({.operation = Repeat(RangeRequest{.keys = {.begin = "large"}}, 50)});
+  const Revision before = world_.store().state().revision;
+  std::vector<LogEntry> entries;
+  for (Index at = world_.store().state().applied; entries.size() < 4;) {
+    at = at.Next();
+    entries.push_back({.index = at, .term = world_.term, .payload = command});
+  }
+  std::vector<Outcome> outcomes;
+  ASSERT_TRUE(world_.store().Apply(entries, &outcomes).ok());
+  EXPECT_FALSE(outcomes[2].is_partial);
+  EXPECT_TRUE(outcomes[3].is_partial);
+  EXPECT_EQ(outcomes[3].revision.value(), before.value() + 4);
+}
+
+TEST_F(BudgetTest, CopiedValuesAndTheTransactionsOwnPutsCount) {
+  TxnOp copies;
+  for (const char* key : {"k1", "k2", "k3"}) {
+    copies.success.emplace_back(PutOp{.key = key, .ignore_value = true});
+  }
+  ExpectRefused(copies, 2'500);
+  TxnOp echoes = Repeat(RangeRequest{.keys = PrefixRange("a")}, 3);
+  std::get<PutOp>(echoes.success.front()).value.assign(10'000, 'v');
+  ExpectRefused(echoes);
+}
+
+TEST_F(BudgetTest, OnlyThePreviousValuesOfADeleteCount) {
+  ExpectRefused(DeleteRangeOp{.keys = all_, .prev_kv = true}, 5'000);
+  ExpectRefused(Repeat(DeleteRangeOp{.keys = all_, .prev_kv = true}, 1), 5'000);
+  // Each further delete would walk over the same keys again.
+  ExpectRefused(Repeat(DeleteRangeOp{.keys = all_}, 100));
+  EXPECT_EQ(Apply(Repeat(DeleteRangeOp{.keys = {"k0", "k5"}}, 1), 1).error, KvError::kNone);
+  EXPECT_EQ(std::get<DeleteRangeResult>(Apply(DeleteRangeOp{.keys = all_}, 1).answer).deleted, 5u);
+}
+
+TEST_F(BudgetTest, ATrialCountsDeletedKeysAndLeavesNoRefusalInItsSession) {
+  Apply(SessionOpenOp{.id = SessionId(7)});
+  Command remove{.origin = {.session = SessionId(7), .sequence = 1},
+                 .operation = DeleteRangeOp{.keys = all_},
+                 .budget_bytes = 100,
+                 .is_trial = true};
+  const std::string trial = EncodeCommand(remove);
+  EXPECT_EQ(world_.ApplyBytes(trial).error, KvError::kOverBudget);
+  remove.is_trial = false;
+  const Outcome outcome = world_.ApplyBytes(EncodeCommand(remove));
+  EXPECT_EQ(std::get<DeleteRangeResult>(outcome.answer).deleted, 10u);
+  EXPECT_EQ(world_.ApplyBytes(trial), outcome);
+}
+
+TEST_F(BudgetTest, ATrialPaysForSearchesThatFindNothing) {
+  Command txn{.operation = Repeat(RangeRequest{.keys = PrefixRange("none")}, 100),
+              .budget_bytes = kBudgetBytes,
+              .is_trial = true};
+  EXPECT_EQ(world_.ApplyBytes(EncodeCommand(txn)).error, KvError::kOverBudget);
+  txn.is_trial = false;
+  EXPECT_EQ(world_.ApplyBytes(EncodeCommand(txn)).error, KvError::kNone);
+}
+
+TEST_F(BudgetTest, AMemberWithoutTheClientBuildsNoReply) {
+  const Outcome outcome = Apply(DeleteRangeOp{.keys = all_, .prev_kv = true});
+  EXPECT_EQ(std::get<DeleteRangeResult>(outcome.answer).previous.size(), 10u);
+  EXPECT_TRUE(unawaited_.is_partial);
+  EXPECT_TRUE(std::get<DeleteRangeResult>(unawaited_.answer).previous.empty());
+}
+
+TEST_F(BudgetTest, AllMembersStoreTheSameReplyInASession) {
+  Apply(SessionOpenOp{.id = SessionId(7)});
+  // The sizes of these replies lie on both sides of the limit for stored ones.
+  for (uint64_t times = 5; times <= 8; ++times) {
+    const TxnOp txn = Repeat(RangeRequest{.keys = all_}, times);
+    const Origin origin{.session = SessionId(7), .sequence = times};
+    const Outcome first = Apply(txn, 0, origin);
+    ASSERT_EQ(first.error, KvError::kNone);
+    const Outcome retried = Apply(txn, 0, origin);
+    EXPECT_EQ(retried, unawaited_);
+    EXPECT_EQ(retried.error, times <= 6 ? KvError::kNone : KvError::kSessionAnswerDropped);
+    EXPECT_EQ(retried == first, times <= 6);
+  }
+}
+
+// Members apply the same entries in batches of different sizes.
+TEST_F(BudgetTest, TheCostDoesNotDependOnTheBatch) {
+  std::vector<std::string> commands = {
+      EncodeCommand({.operation = DeleteRangeOp{.keys = {"k2", "k6"}}}),
+      EncodeCommand({.operation = PutOp{.key = "k3", .value = "again"}})};
+  for (uint64_t budget_bytes = 6'800; budget_bytes < 7'400; budget_bytes += 10) {
+    commands.push_back(EncodeCommand(
+        {.operation = Repeat(RangeRequest{.keys = all_}, 1), .budget_bytes = budget_bytes}));
+  }
+  std::vector<LogEntry> entries;
+  std::vector<Outcome> one_by_one;
+  for (const std::string& command : commands) {
+    one_by_one.push_back(world_.ApplyBytes(command));
+    entries.push_back(
+        {.index = world_.store().state().applied, .term = world_.term, .payload = command});
+  }
+  std::vector<Outcome> together;
+  ASSERT_TRUE(other_.store().Apply(entries, &together).ok());
+  EXPECT_EQ(together, one_by_one);
+  EXPECT_EQ(together[2].error, KvError::kOverBudget);
+  EXPECT_EQ(together.back().error, KvError::kNone);
+}
+
+TEST(KeySet, HasExactlyTheKeysThatWereAdded) {
+  Prng prng(1);
+  const auto pick = [&] {
+    return std::string(prng.Between(1, 2), static_cast<char>('a' + prng.Below(12)));
+  };
+  for (int round = 0; round < 300; ++round) {
+    KeySet set;
+    std::vector<KeyRange> added;
+    for (int i = 0; i < 6; ++i) {
+      const std::string open(prng.OneIn(4) ? 1 : 0, '\0');
+      set.Add(added.emplace_back(KeyRange{pick(), prng.OneIn(3) ? open : pick()}));
+      const std::string key = pick();
+      EXPECT_EQ(set.Covers({.begin = key}), std::ranges::any_of(added, [&](const KeyRange& keys) {
+                  return keys.Contains(key);
+                }));
+    }
+    EXPECT_EQ(set, KeySet(added));
+  }
+}
+
+}  // namespace
+}  // namespace keel::kv

@@ -1,0 +1,123 @@
+// Tests that counts are cheap for many keys. The model test checks that they are right.
+#include "kv/read/key_blocks.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "kv/store/compactor.h"
+#include "tests/support/kv/store_world.h"
+
+namespace keel::kv {
+namespace {
+
+class KeyBlocksTest : public testing::Test {
+ protected:
+  static constexpr uint64_t kKeys = 20'000;
+
+  KeyBlocksTest() {
+    for (uint64_t i = 0; i < kKeys; ++i) {
+      world_.Put(KeyOf(i * 7919 % kKeys), "v");
+      if (i % 500 == 0) Rebuild();
+    }
+    Rebuild();
+  }
+  static std::string KeyOf(uint64_t number) { return "k" + std::to_string(100'000 + number); }
+  uint64_t Count(const KeyRange& keys, Revision at) {
+    return world_.store().view()->Range({.keys = keys, .revision = at, .count_only = true})->count;
+  }
+  KeyBlocks& blocks() { return world_.store().blocks(); }
+  void Rebuild() {
+    while (blocks().needs_rebuild()) ASSERT_TRUE(blocks().Rebuild(&world_.engine()).ok());
+  }
+
+  StoreWorld world_;
+};
+
+TEST_F(KeyBlocksTest, ACountWalksOnlyTheEndsOfItsRangeAtEveryRevision) {
+  const Revision loaded = world_.store().state().revision;
+  for (uint64_t i = 0; i < kKeys; i += 4) world_.Apply(DeleteRangeOp{{KeyOf(i)}});
+  const Revision now = world_.store().state().revision;
+  const KeyRange keys{KeyOf(1'000), KeyOf(19'000)};
+  for (int start = 0; start < 2; ++start) {
+    // The first count has the large blocks at its ends split.
+    EXPECT_EQ(Count(keys, now), 13'500u);
+    Rebuild();
+    for (const auto& [at, count] : {std::pair(loaded, 18'000u), std::pair(now, 13'500u)}) {
+      EXPECT_EQ(Count(keys, at), count);
+      EXPECT_GE(blocks().Count(keys, at).count, count - 4 * 256);
+    }
+    world_.Restart();
+  }
+}
+
+TEST_F(KeyBlocksTest, FiltersKnowMostMissingKeys) {
+  size_t wrong = 0;
+  for (uint64_t i = 0; i < kKeys; ++i) {
+    ASSERT_TRUE(blocks().MayExist(KeyOf(i)));
+    wrong += blocks().MayExist(KeyOf(i) + "x");
+  }
+  EXPECT_LT(wrong, kKeys / 50);
+}
+
+TEST_F(KeyBlocksTest, BlocksOfCompactedKeysAreMerged) {
+  EXPECT_GT(blocks().block_count(), kKeys / (8 * 256));
+  world_.Apply(DeleteRangeOp{.keys = {KeyOf(10), KeyOf(kKeys)}});
+  world_.Put("other", "v");
+  world_.Apply(CompactOp{world_.store().state().revision});
+  ASSERT_TRUE(Compactor(&world_.engine()).Step(world_.store().state().compacted, SIZE_MAX).ok());
+  Rebuild();
+  EXPECT_EQ(blocks().block_count(), 1u);
+  EXPECT_EQ(Count({"a", "z"}, Revision()), 11u);
+}
+
+TEST(Compaction, GetsPastLargeRevisionsThatShareARecordOfTheIndex) {
+  StoreWorld world;
+  TxnOp txn;
+  for (int i = 0; i < 120; ++i) txn.success.emplace_back(PutOp{.key = std::to_string(i)});
+  const std::string payload = EncodeCommand({.operation = txn});
+  std::vector<LogEntry> entries;
+  for (uint64_t i = 1; i <= 4; ++i) {
+    entries.push_back({.index = Index(i), .term = Term(1), .payload = payload});
+  }
+  std::vector<Outcome> outcomes;
+  ASSERT_TRUE(world.store().Apply(entries, &outcomes).ok());
+  Compactor compactor(&world.engine());
+  for (int step = 0; !compactor.Step(Revision(5), 100).value(); ++step) ASSERT_LT(step, 5);
+}
+
+TEST(RevisionTimes, EachRevisionKnowsItsTimeAndUserUntilItIsCompacted) {
+  StoreWorld world;
+  std::vector<std::string> payloads;
+  for (const char* user : {"ann", "ann", "bob", ""}) {
+    payloads.push_back(EncodeCommand({{.user = user}, PutOp{.key = "k"}}));
+  }
+  std::vector<LogEntry> entries;
+  for (const uint64_t time_ms : {500, 500, 500, 900}) {
+    entries.push_back({.index = Index(entries.size() + 1),
+                       .term = Term(1),
+                       .stamped_ms = time_ms,
+                       .payload = payloads[entries.size()]});
+  }
+  std::vector<Outcome> outcomes;
+  ASSERT_TRUE(world.store().Apply(entries, &outcomes).ok());
+  world.Put("k", "later");
+  const auto origin_of = [&](uint64_t revision) {
+    return world.store().view()->OriginOf(Revision(revision)).value();
+  };
+  EXPECT_EQ(origin_of(1), std::nullopt);
+  EXPECT_EQ(origin_of(2), (RevisionOrigin{500, "ann"}));
+  EXPECT_EQ(origin_of(3), (RevisionOrigin{500, "ann"}));
+  EXPECT_EQ(origin_of(4), (RevisionOrigin{500, "bob"}));
+  EXPECT_EQ(origin_of(5), (RevisionOrigin{900, ""}));
+  EXPECT_EQ(origin_of(7), std::nullopt);
+  ASSERT_TRUE(Compactor(&world.engine()).Step(Revision(6), 100).value());
+  world.Restart();
+  EXPECT_EQ(origin_of(5), std::nullopt);
+  EXPECT_EQ(origin_of(6), (RevisionOrigin{.time_ms = world.now_ms, .elapsed_ms = world.now_ms}));
+}
+
+}  // namespace
+}  // namespace keel::kv

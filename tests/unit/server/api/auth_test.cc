@@ -1,0 +1,473 @@
+// Logins and permissions at the client API: who may call each method, and what becomes of open
+// streams when permissions change.
+#include <google/protobuf/util/json_util.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "api/etcdserverpb/auth.pb.h"
+#include "api/etcdserverpb/cluster.pb.h"
+#include "api/etcdserverpb/kv.pb.h"
+#include "api/etcdserverpb/lease.pb.h"
+#include "api/etcdserverpb/maintenance.pb.h"
+#include "api/etcdserverpb/watch.pb.h"
+#include "api/keel/http.pb.h"
+#include "api/keel/session.pb.h"
+#include "api/v3electionpb/v3election.pb.h"
+#include "api/v3lockpb/v3lock.pb.h"
+#include "tests/unit/server/api/auth_fixture.h"
+
+namespace keel::api_test {
+namespace {
+
+namespace pb = etcdserverpb;
+
+// ---- every method ----
+
+// Says who may call a method. Methods on keys are called with the key "a1", which only ann may use.
+enum class Who : uint8_t { kAnyone, kEveryUser, kAnn, kRoot };
+
+template <class Request>
+Payload Encode(const Request& request) {
+  return net::SerializeMessage(request);
+}
+
+struct MethodRow {
+  Who who = Who::kRoot;
+  Payload request;
+};
+
+std::map<std::string, MethodRow> KeyMethods() {
+  pb::RangeRequest range;
+  range.set_key("a1");
+  pb::PutRequest put;
+  put.set_key("a1");
+  pb::DeleteRangeRequest remove;
+  remove.set_key("a1");
+  pb::TxnRequest txn;
+  *txn.add_success()->mutable_request_put() = put;
+  v3lockpb::LockRequest lock;
+  lock.set_name("a1");
+  v3lockpb::UnlockRequest unlock;
+  unlock.set_key("a1/1");
+  v3electionpb::CampaignRequest campaign;
+  campaign.set_name("a2");
+  v3electionpb::LeaderRequest leader;
+  leader.set_name("a1");
+  v3electionpb::ProclaimRequest proclaim;
+  proclaim.mutable_leader()->set_key("a1/1");
+  v3electionpb::ResignRequest resign;
+  resign.mutable_leader()->set_key("a1/1");
+  return {{"/etcdserverpb.KV/Range", {Who::kAnn, Encode(range)}},
+          {"/etcdserverpb.KV/RangeStream", {Who::kAnn, Encode(range)}},
+          {"/keel.api.History/Changes", {Who::kAnn, Encode(range)}},  // the same field has the key
+          {"/etcdserverpb.KV/Put", {Who::kAnn, Encode(put)}},
+          {"/etcdserverpb.KV/DeleteRange", {Who::kAnn, Encode(remove)}},
+          {"/etcdserverpb.KV/Txn", {Who::kAnn, Encode(txn)}},
+          {"/keel.api.KV/Txn", {Who::kAnn, Encode(txn)}},
+          {"/v3lockpb.Lock/Lock", {Who::kAnn, Encode(lock)}},
+          {"/v3lockpb.Lock/Unlock", {Who::kAnn, Encode(unlock)}},
+          {"/v3electionpb.Election/Campaign", {Who::kAnn, Encode(campaign)}},
+          {"/v3electionpb.Election/Leader", {Who::kAnn, Encode(leader)}},
+          {"/v3electionpb.Election/Observe", {Who::kAnn, Encode(leader)}},
+          {"/v3electionpb.Election/Proclaim", {Who::kAnn, Encode(proclaim)}},
+          {"/v3electionpb.Election/Resign", {Who::kAnn, Encode(resign)}}};
+}
+
+// Methods that are not in the table are only for root.
+std::map<std::string, MethodRow> AllMethods() {
+  std::map<std::string, MethodRow> methods = KeyMethods();
+  pb::AlarmRequest alarm;
+  alarm.set_action(pb::AlarmRequest::DEACTIVATE);
+  alarm.set_alarm(pb::NOSPACE);
+  methods["/etcdserverpb.Maintenance/Alarm"] = {Who::kRoot, Encode(alarm)};
+  pb::AuthUserAddRequest user;
+  user.set_name("eve");
+  methods["/etcdserverpb.Auth/UserAdd"] = {Who::kRoot, Encode(user)};
+  for (const char* path :
+       {"/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke",
+        "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
+        "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Cluster/MemberList",
+        "/etcdserverpb.Maintenance/Status", "/keel.api.Session/Open", "/keel.api.Session/Close",
+        "/keel.api.History/RevisionAt", "/keel.api.History/ListKept"}) {
+    methods[path] = {Who::kEveryUser, {}};
+  }
+  for (const char* path :
+       {"/etcdserverpb.Auth/Authenticate", "/etcdserverpb.Auth/AuthStatus",
+        "/etcdserverpb.Watch/Watch",  // see WatchesNeedPermission
+        "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/List",
+        "/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+        "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"}) {
+    methods[path] = {Who::kAnyone, {}};
+  }
+  // These would change what the other rows rely on.
+  for (const char* path : {"/etcdserverpb.Auth/AuthDisable", "/etcdserverpb.Auth/AuthEnable"}) {
+    methods[path] = {Who::kRoot, {}};
+  }
+  return methods;
+}
+
+// Returns the error about the caller's identity that `text` contains, if there is one. It looks for
+// the message, because the services of locks and elections lose the code, as in etcd.
+std::string_view RefusalIn(std::string_view text) {
+  for (const Status* refusal : {&kNoUser, &kBadToken, &kDenied}) {
+    if (text.find(refusal->message()) != std::string_view::npos) return refusal->message();
+  }
+  return {};
+}
+
+// Calls any method, and returns how it ended; OK if the stream stays open.
+Status CallAny(ApiCluster* cluster, const std::string& path, const MethodRow& row,
+               const net::Metadata& metadata) {
+  const net::MethodTable::Method* const method = cluster->server(0).methods().Find(path);
+  if (std::holds_alternative<net::UnaryMethod>(*method)) {
+    return cluster->CallBytes(path, row.request, 0, metadata).status;
+  }
+  Stream stream(cluster, path, 0, metadata);
+  stream.SendBytes(row.request);
+  (void)cluster->RunUntil([&] { return stream.log().done || !stream.log().messages.empty(); },
+                          2'000'000);
+  const Status status = stream.log().done ? stream.log().status : Status();
+  stream.Cancel();
+  return status;
+}
+
+// Returns the methods of all services that the member has, from their descriptors.
+std::map<std::string, const google::protobuf::MethodDescriptor*> DescribeAll(ApiCluster* cluster) {
+  std::map<std::string, const google::protobuf::MethodDescriptor*> methods;
+  for (const std::string& name : cluster->server(0).methods().Services()) {
+    const auto* service =
+        google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
+    for (int i = 0; i < service->method_count(); ++i) {
+      methods["/" + name + "/" + service->method(i)->name()] = service->method(i);
+    }
+  }
+  return methods;
+}
+
+class EveryMethod : public AuthTest {
+ protected:
+  struct Client {
+    std::string name;
+    Who may = Who::kAnyone;
+    Status refusal;
+    std::string token;
+    std::string certificate;
+  };
+
+  EveryMethod()
+      : AuthTest({.token_ttl_ms = 100'000,
+                  .audit_rules = {*server_api::AuditRule::Parse("denied")},
+                  .audit = [this](const std::string& line) { denial_ = line; }}) {
+    const auto token = [&](const std::string& user) {
+      return std::string(*As(user).Find("token"));
+    };
+    const std::string expired = token("root");
+    cluster_.RunFor(101'000'000);
+    clients_ = {{"no token", Who::kAnyone, kNoUser},
+                {"a forged token", Who::kAnyone, kBadToken, "1.1.99.AA.AA"},
+                {"an expired token", Who::kAnyone, kBadToken, expired},
+                {"bob", Who::kEveryUser, kDenied, token("bob")},
+                {"ann", Who::kAnn, kDenied, token("ann")},
+                {"bob's certificate", Who::kEveryUser, kDenied, "", "bob"},
+                {"ann's certificate", Who::kAnn, kDenied, "", "ann"},
+                {"root's certificate", Who::kRoot, {}, "", "root"},
+                {"root", Who::kRoot, {}, token("root")}};
+  }
+
+  // `call` returns the text of the error. A refusal must be in the audit log too.
+  void Expect(const std::string& path, const Client& client,
+              const std::function<std::string()>& call) {
+    const bool may = rows_[path].who <= client.may;
+    if (may && path.ends_with("/AuthDisable")) return;   // the other rows need auth
+    if (may && path.ends_with("/RevokeTokens")) return;  // and their tokens
+    SCOPED_TRACE(path + " with " + client.name);
+    denial_.clear();
+    EXPECT_EQ(RefusalIn(call()), may ? "" : client.refusal.message());
+    EXPECT_TRUE(may || denial_.find(path) != std::string::npos) << denial_;
+  }
+
+  std::map<std::string, MethodRow> rows_ = AllMethods();
+  std::vector<Client> clients_;
+  std::string denial_;
+};
+
+TEST_F(EveryMethod, IsOpenOnlyToThoseWhoMayCallIt) {
+  for (const auto& method : DescribeAll(&cluster_)) {
+    const std::string& path = method.first;
+    ASSERT_NE(cluster_.server(0).methods().Find(path), nullptr) << path;
+    for (const Client& client : clients_) {
+      cluster_.RunFor(100'000);  // lets the last call end before its channel goes
+      cluster_.server(0).Reconnect(client.certificate);
+      Expect(path, client, [&] {
+        return CallAny(&cluster_, path, rows_[path], WithToken(client.token)).ToString();
+      });
+    }
+  }
+}
+
+TEST_F(EveryMethod, HasTheSameRulesInTheGateway) {
+  Gateway gateway = cluster_.server(0).MakeGateway();
+  for (const auto& [path, method] : DescribeAll(&cluster_)) {
+    const auto& urls = method->options().GetRepeatedExtension(api::http_path);
+    EXPECT_TRUE(!urls.empty() || path.starts_with("/grpc.") || path.starts_with("/keel.") ||
+                path.ends_with("/RangeStream"))
+        << path << " is missing in the gateway";
+    const std::unique_ptr<google::protobuf::Message> request(
+        google::protobuf::MessageFactory::generated_factory()
+            ->GetPrototype(method->input_type())
+            ->New());
+    ASSERT_TRUE(net::ParseInto(rows_[path].request.view(), request.get()).ok());
+    std::string json;
+    ASSERT_TRUE(google::protobuf::util::MessageToJsonString(*request, &json).ok());
+    for (const std::string& url : urls) {
+      for (const Client& client : clients_) {
+        if (!client.certificate.empty()) continue;
+        Expect(path, client, [&] {
+          RecordingSink sink;
+          gateway.Post(url, json, &sink, client.token);
+          if (!cluster_.RunUntil([&] { return sink.is_done; }, 2'000'000)) sink.events.on_gone();
+          cluster_.RunFor(1'000);
+          return sink.body;
+        });
+      }
+    }
+  }
+}
+
+// ---- logins ----
+
+TEST_F(AuthTest, ALoginIsGoodAtEveryMember) {
+  for (size_t at = 0; at < cluster_.size(); ++at) {
+    const auto login = LogIn("ann", "ann's password", at);
+    ASSERT_TRUE(login.status.ok()) << login.status;
+    for (size_t to = 0; to < cluster_.size(); ++to) {
+      EXPECT_EQ(Put("a1", WithToken(login.response.token()), to), Status());
+      EXPECT_EQ(Put("b1", WithToken(login.response.token()), to), kDenied);
+    }
+  }
+  EXPECT_EQ(LogIn("ann", "wrong").status.message(),
+            "etcdserver: authentication failed, invalid user ID or password");
+  EXPECT_EQ(LogIn("nobody", "wrong").status.message(),
+            "etcdserver: authentication failed, invalid user ID or password");
+}
+
+TEST_F(AuthTest, ANewPasswordEndsTheLogin) {
+  const net::Metadata before = As("ann");
+  ASSERT_EQ(Put("a1", before), Status());
+  pb::AuthUserChangePasswordRequest change;
+  change.set_name("ann");
+  change.set_password("new");
+  Do<pb::AuthUserChangePasswordResponse>("UserChangePassword", change, "root");
+  EXPECT_EQ(Put("a1", before), kBadToken);
+  EXPECT_FALSE(LogIn("ann", "ann's password").status.ok());
+  EXPECT_EQ(Put("a1", WithToken(LogIn("ann", "new").response.token())), Status());
+}
+
+TEST_F(AuthTest, AWaiterWhoseLoginHasEndedLeavesTheQueueOfALock) {
+  const std::string path = "/v3lockpb.Lock/Lock";
+  v3lockpb::LockRequest lock;
+  lock.set_name("a");
+  v3lockpb::UnlockRequest unlock;
+  unlock.set_key(cluster_.Call<v3lockpb::LockResponse>(path, lock, 0, As("root")).response.key());
+  Stream waiter(&cluster_, path, 0, As("ann"));
+  waiter.Send(lock);
+  waiter.CloseWrites();
+  cluster_.RunFor(200'000);
+  pb::AuthUserChangePasswordRequest change;
+  change.set_name("ann");
+  change.set_password("new");
+  Do<pb::AuthUserChangePasswordResponse>("UserChangePassword", change, "root");
+  (void)cluster_.Call<v3lockpb::UnlockResponse>("/v3lockpb.Lock/Unlock", unlock, 0, As("root"));
+  ASSERT_TRUE(waiter.WaitDone());
+  cluster_.RunFor(200'000);
+  pb::RangeRequest queue;
+  queue.set_key("a/");
+  queue.set_range_end("a0");
+  const auto left =
+      cluster_.Call<pb::RangeResponse>("/etcdserverpb.KV/Range", queue, 0, As("root"));
+  ASSERT_EQ(left.status, Status());
+  EXPECT_EQ(left.response.count(), 0);
+}
+
+TEST_F(AuthTest, OnlyItsUserMayCloseASession) {
+  const std::string path = "/keel.api.Session/";
+  api::CloseRequest close;
+  close.set_session(
+      cluster_.Call<api::OpenResponse>(path + "Open", api::OpenRequest(), 0, As("ann"))
+          .response.session());
+  EXPECT_FALSE(cluster_.Call<api::CloseResponse>(path + "Close", close, 0, As("bob")).status.ok());
+  EXPECT_TRUE(cluster_.Call<api::CloseResponse>(path + "Close", close, 0, As("ann")).status.ok());
+}
+
+TEST_F(AuthTest, ALargeRequestWithoutALoginIsNotParsed) {
+  pb::PutRequest no_txn;
+  no_txn.set_key(std::string(100'000, '\xff'));
+  const std::string path = "/etcdserverpb.KV/Txn";
+  EXPECT_EQ(cluster_.Call<pb::TxnResponse>(path, no_txn, 0, As("ann")).status.code(),
+            Code::kInternal);
+  EXPECT_EQ(cluster_.Call<pb::TxnResponse>(path, no_txn).status, kNoUser);
+}
+
+TEST_F(AuthTest, GuessingIsSlowedDown) {
+  int checked = 0;
+  for (int i = 0; i < 20; ++i) {
+    checked += LogIn("ann", "guess").status.code() == Code::kResourceExhausted ? 0 : 1;
+  }
+  EXPECT_LT(checked, 20);
+  EXPECT_TRUE(LogIn("bob", "bob's password").status.ok());
+}
+
+class JwtLogins : public AuthTest {
+ protected:
+  JwtLogins()
+      : AuthTest({.jwt = std::move(*auth::Jwt::Make({.method = "HS256", .private_key = "k"}))}) {}
+};
+
+TEST_F(JwtLogins, AMemberThatDoesNotKnowTheUserYetCatchesUp) {
+  const size_t behind = cluster_.LeaderAt() == 1 ? 2 : 1;
+  ASSERT_TRUE(cluster_.sim().RunUntilEqual());
+  cluster_.sim().at(behind).SetApplyStalled(true);
+  pb::AuthUserAddRequest add;
+  add.set_name("eve");
+  add.set_password("eve's password");
+  Do<pb::AuthUserAddResponse>("UserAdd", add, "root");
+  Stream call(&cluster_, "/etcdserverpb.Lease/LeaseLeases", behind, As("eve"));
+  call.SendBytes({});
+  call.CloseWrites();
+  cluster_.RunFor(10'000);
+  cluster_.sim().at(behind).SetApplyStalled(false);
+  ASSERT_TRUE(call.WaitDone());
+  EXPECT_EQ(call.log().status, Status());
+}
+
+class ConcurrentLogins : public AuthTest {
+ protected:
+  void Start(const std::string& user, const std::string& password, const std::string& address) {
+    pb::AuthenticateRequest request;
+    request.set_name(user);
+    request.set_password(password);
+    net::CallUnary(&cluster_.server(0).channel(), {.path = kAuth + "Authenticate", .peer = address},
+                   Encode(request),
+                   [this](const net::UnaryResult& end) { ends_.push_back(end.status.code()); });
+  }
+  void Await(size_t count) {
+    ASSERT_TRUE(cluster_.RunUntil([&] { return ends_.size() == count; }));
+  }
+
+  std::vector<Code> ends_;
+};
+
+TEST_F(ConcurrentLogins, OnlyWrongPasswordsCountAsGuesses) {
+  for (int i = 0; i < 50; ++i) Start("ann", "ann's password", "host:1");
+  for (int i = 0; i < 50; ++i) Start("bob", "guess", "host:1");
+  Await(100);
+  EXPECT_EQ(std::count(ends_.begin(), ends_.end(), Code::kOk), 50);
+  EXPECT_EQ(std::count(ends_.begin(), ends_.end(), Code::kResourceExhausted), 40);
+}
+
+TEST_F(ConcurrentLogins, AHostThatGuessesNamesDoesNotDelayOthers) {
+  // The first login at a member also waits until its key is in the log.
+  Start("bob", "bob's password", "good:1");
+  Await(1);
+  ends_.clear();
+  for (int i = 0; i < 5; ++i) Start(std::to_string(i), "guess", "evil:" + std::to_string(i));
+  Start("ann", "ann's password", "good:1");
+  Await(6);
+  EXPECT_EQ(ends_[1], Code::kOk);
+}
+
+TEST(AuthOff, ClientsWithAUserNameLearnThatTheyNeedNone) {
+  ApiCluster cluster;
+  pb::AuthenticateRequest request;
+  request.set_name("ann");
+  EXPECT_EQ(cluster.Call<pb::AuthenticateResponse>(kAuth + "Authenticate", request).status,
+            FailedPrecondition("etcdserver: authentication is not enabled"));
+}
+
+// ---- watches ----
+
+pb::WatchRequest Watch(const std::string& key) {
+  pb::WatchRequest request;
+  request.mutable_create_request()->set_key(key);
+  return request;
+}
+
+TEST_F(AuthTest, WatchesNeedPermission) {
+  const std::string denied =
+      "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+  Stream stream(&cluster_, "/etcdserverpb.Watch/Watch", 0, As("ann"));
+  pb::WatchResponse response;
+  stream.Send(Watch("b1"));
+  ASSERT_TRUE(stream.Next(&response));
+  EXPECT_TRUE(response.canceled());
+  EXPECT_EQ(response.cancel_reason(), denied);
+  stream.Send(Watch("a1"));
+  ASSERT_TRUE(stream.Next(&response));
+  EXPECT_FALSE(response.canceled());
+  ASSERT_EQ(Put("a1", As("ann")), Status());
+  ASSERT_TRUE(stream.Next(&response));
+  EXPECT_EQ(response.events_size(), 1);
+  pb::AuthRoleRevokePermissionRequest revoke;
+  revoke.set_role("a");
+  revoke.set_key("a");
+  revoke.set_range_end("b");
+  Do<pb::AuthRoleRevokePermissionResponse>("RoleRevokePermission", revoke, "root");
+  ASSERT_EQ(Put("a1", As("root")), Status());
+  ASSERT_TRUE(stream.Next(&response));
+  EXPECT_EQ(response.events_size(), 0) << "the event came after the permission was withdrawn";
+  EXPECT_TRUE(response.canceled());
+  EXPECT_EQ(response.cancel_reason(), denied);
+}
+
+TEST_F(AuthTest, WatchesWithAForgedTokenSaySo) {
+  Stream stream(&cluster_, "/etcdserverpb.Watch/Watch", 0, WithToken("x"));
+  pb::WatchResponse response;
+  stream.Send(Watch("a1"));
+  ASSERT_TRUE(stream.Next(&response));
+  EXPECT_EQ(response.cancel_reason(),
+            "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
+}
+
+// ---- leases ----
+
+TEST_F(AuthTest, LeasesFollowThePermissionsOfTheirKeys) {
+  const net::Metadata root = As("root");
+  const net::Metadata ann = As("ann");
+  pb::LeaseGrantRequest grant;
+  grant.set_id(7);
+  grant.set_ttl(600);
+  ASSERT_TRUE(cluster_.Call<pb::LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant", grant, 0, ann)
+                  .status.ok());
+  const auto time_to_live = [&](const net::Metadata& metadata, bool with_keys = true) {
+    pb::LeaseTimeToLiveRequest request;
+    request.set_keys(with_keys);
+    request.set_id(7);
+    return cluster_
+        .Call<pb::LeaseTimeToLiveResponse>("/etcdserverpb.Lease/LeaseTimeToLive", request, 0,
+                                           metadata)
+        .status;
+  };
+  const auto keep_alive = [&](const net::Metadata& metadata) {
+    pb::LeaseKeepAliveRequest request;
+    request.set_id(7);
+    return CallAny(&cluster_, "/etcdserverpb.Lease/LeaseKeepAlive", {.request = Encode(request)},
+                   metadata);
+  };
+  EXPECT_EQ(time_to_live(ann), Status());
+  EXPECT_EQ(keep_alive(ann), Status());
+  pb::PutRequest put;
+  put.set_key("b1");
+  put.set_lease(7);
+  ASSERT_TRUE(cluster_.Call<pb::PutResponse>("/etcdserverpb.KV/Put", put, 0, root).status.ok());
+  EXPECT_EQ(time_to_live(ann), kDenied);
+  EXPECT_EQ(time_to_live(ann, /*with_keys=*/false), Status());
+  EXPECT_EQ(keep_alive(ann), kDenied);
+  EXPECT_EQ(keep_alive(root), Status());
+}
+
+}  // namespace
+}  // namespace keel::api_test

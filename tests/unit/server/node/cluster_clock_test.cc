@@ -1,0 +1,140 @@
+// Tests how a member computes the cluster's time from the voters' clocks when some are wrong, late
+// or unknown.
+#include "server/node/cluster_clock.h"
+
+#include <gtest/gtest.h>
+
+#include <optional>
+#include <vector>
+
+#include "tests/support/node/world.h"
+
+namespace keel::node {
+namespace {
+
+constexpr int64_t kAhead = int64_t{7} * 86'400'000;
+constexpr int64_t kBehind = -kAhead;
+constexpr uint64_t kSilenceMs = 3'000;
+constexpr int64_t kDowntimeMs = 60'000;
+constexpr std::nullopt_t kSilent = std::nullopt;
+
+// All clocks and results are given as their distance from the true time.
+class ClusterClockTest : public testing::Test {
+ protected:
+  using Clocks = std::vector<std::optional<int64_t>>;
+
+  ClusterClockTest() {
+    Wait(1'000);
+    Restart();
+  }
+  void Wait(uint64_t time_ms) { world_.RunFor(time_ms * 1'000); }
+  void Restart() {
+    clock_.emplace(ClusterClock::Options{.self = NodeId(1),
+                                         .clock = &own_,
+                                         .silence_ms_max = kSilenceMs,
+                                         .log_time_ms = true_.WallMs() - kDowntimeMs});
+  }
+  // Returns the time that member 1 computes if the members 1, 2, … have these wall clocks, and
+  // their replies were under way for `delay_ms`.
+  int64_t TimeOf(const Clocks& clocks, uint64_t delay_ms = 0) {
+    own_.SetWallAheadUs(clocks.front().value_or(0) * 1'000);
+    const uint64_t request_ms = own_.MonotonicMs();
+    const uint64_t sent_ms = true_.WallMs();
+    Wait(delay_ms);
+    std::vector<NodeId> voters;
+    for (const std::optional<int64_t>& ahead_ms : clocks) {
+      voters.emplace_back(voters.size() + 1);
+      if (voters.size() == 1 || !ahead_ms.has_value()) continue;
+      clock_->OnReport(voters.back(), {.wall_ms = sent_ms + *ahead_ms, .echo_ms = request_ms});
+    }
+    return Read(raft::Config::OfVoters(voters));
+  }
+  int64_t Read(const raft::Config& config) {
+    return static_cast<int64_t>(clock_->Read(config, leader_).cluster_ms - true_.WallMs());
+  }
+  int64_t TimeAfterStart(const Clocks& clocks) {
+    Restart();
+    return TimeOf(clocks);
+  }
+  void HearAgreedTime(NodeId from, int64_t ahead_ms) {
+    clock_->OnReport(from, {.wall_ms = true_.WallMs(),
+                            .agreed_ms = true_.WallMs() + ahead_ms,
+                            .echo_ms = own_.MonotonicMs()});
+  }
+
+  node_test::World world_{1};
+  node_test::SimClock true_{&world_, 0};
+  node_test::SimClock own_{&world_, 0};
+  NodeId leader_{1};
+  std::optional<ClusterClock> clock_;
+};
+
+TEST_F(ClusterClockTest, FollowsAMajorityInBothDirections) {
+  for (const int64_t time : {kAhead, kBehind, int64_t{0}}) EXPECT_EQ(TimeOf({time}), time);
+  for (const int64_t time : {kAhead, kBehind, int64_t{0}})
+    EXPECT_EQ(TimeOf({kAhead, time, time}), time);
+}
+
+TEST_F(ClusterClockTest, AMinorityOfWrongClocksHasNoEffect) {
+  for (const int64_t wrong : {kAhead, kBehind}) {
+    EXPECT_EQ(TimeAfterStart({wrong, 0, 0}), 0);
+    EXPECT_EQ(TimeAfterStart({0, wrong, 0}), 0);
+    EXPECT_EQ(TimeAfterStart({0, 0, wrong, 0}), 0);
+    EXPECT_EQ(TimeAfterStart({wrong, 0, wrong, 0, 0}), 0);
+    EXPECT_EQ(TimeAfterStart({wrong, 0, kSilent, 0, 0}), 0);
+  }
+}
+
+TEST_F(ClusterClockTest, TheAgreedTimeGoesOnWhileVotersAreSilent) {
+  for (const int64_t wrong : {kAhead, kBehind}) {
+    EXPECT_EQ(TimeOf({wrong, 0, 0}), 0);
+    Wait(kSilenceMs + 1);
+    EXPECT_EQ(clock_->WallMsOf(NodeId(2)), std::nullopt);
+    EXPECT_EQ(TimeOf({wrong, kSilent, kSilent}), 0);
+    EXPECT_EQ(TimeOf({wrong, 0, kSilent}), 0);
+    EXPECT_EQ(TimeOf({0, wrong, kSilent}), 0);
+  }
+}
+
+TEST_F(ClusterClockTest, LateMessagesDoNotMakeTheTimeEarly) {
+  EXPECT_EQ(TimeOf({0, 0, 0}, 30), 0);
+  EXPECT_EQ(TimeOf({0, 0, 0}), 0);
+  for (const int64_t own : {kAhead, kBehind, int64_t{0}, int64_t{-20'000}}) {
+    EXPECT_EQ(TimeOf({own, 0, 0}, 20'000), 0);
+  }
+}
+
+// A new leader has received the clocks of the voters that elected it, and all wrong ones may be
+// among them.
+TEST_F(ClusterClockTest, AfterAStartOfAllMembersTheTimeIsNeitherAheadNorBeforeTheLog) {
+  EXPECT_EQ(TimeAfterStart({kAhead, 0}), 0);
+  EXPECT_EQ(TimeAfterStart({0, kAhead, kSilent}), 0);
+  EXPECT_EQ(TimeAfterStart({kAhead, kAhead, 0, kSilent, kSilent}), 0);
+  EXPECT_EQ(TimeAfterStart({0, kBehind, kSilent}), 0);
+  EXPECT_EQ(TimeAfterStart({kAhead, kBehind, 0, kSilent, kSilent}), 0);
+  EXPECT_EQ(TimeAfterStart({0, -2 * kDowntimeMs, kSilent}), -kDowntimeMs);
+}
+
+TEST_F(ClusterClockTest, AMemberThatHasRestartedTakesTheAgreedTimeFromAnother) {
+  HearAgreedTime(NodeId(2), 0);
+  EXPECT_EQ(TimeOf({kBehind, 0, kSilent}), 0);
+}
+
+TEST_F(ClusterClockTest, AFollowerTakesTheTimeOfItsLeader) {
+  leader_ = NodeId(2);
+  for (const int64_t time : {kAhead, int64_t{0}}) {
+    HearAgreedTime(leader_, time);
+    EXPECT_EQ(TimeOf({kBehind, kSilent, kSilent, kSilent, kSilent}), time);
+  }
+}
+
+TEST_F(ClusterClockTest, IgnoresTheClocksOfLearners) {
+  EXPECT_EQ(TimeOf({0, kBehind, kBehind}), kBehind);
+  EXPECT_EQ(Read(raft::Config::OfMembers({{.id = NodeId(1), .votes = true},
+                                          {.id = NodeId(2), .learns = true},
+                                          {.id = NodeId(3), .learns = true}})),
+            0);
+}
+
+}  // namespace
+}  // namespace keel::node

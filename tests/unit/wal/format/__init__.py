@@ -1,0 +1,1 @@
+"""A reader of the log that was written from its documentation alone."""

@@ -16,6 +16,7 @@ import pytest
 pytest.register_assert_rewrite("tests.support", "tests.system")
 
 from tests.support.cluster import Cluster
+from tests.support.proxy import Proxy
 from tests.support.settings import OPTIONS, ROOT, program_path
 
 
@@ -103,6 +104,8 @@ def cluster(request, keeld, shared_clusters):
     options = cluster_options(request.node)
     key = repr(options)
     make = options.pop("make", Cluster)
+    if getattr(make, "needs_root", False):
+        request.getfixturevalue("root")
     if options.pop("shared", False):
         stack, running = shared_clusters
         if key not in running:
@@ -114,6 +117,20 @@ def cluster(request, keeld, shared_clusters):
 
 
 @pytest.fixture
+def start_proxy():
+    """A function that starts a Proxy (tests/support/proxy.py), which is closed after the test."""
+    with contextlib.ExitStack() as stack:
+        yield lambda *arguments, **options: stack.enter_context(Proxy(*arguments, **options))
+
+
+@pytest.fixture
 def three_client_threads(monkeypatch):
     """On two cores keeld has only one client thread, which would hide the races between several."""
     monkeypatch.setenv("KEEL_CLIENT_THREADS", "3")
+
+
+@pytest.fixture(scope="session")
+def root():
+    """Fails a test that needs root, with a clear message, if another user runs it."""
+    if os.geteuid() != 0:
+        pytest.fail("this test needs root, to make namespaces or mounts: run it with sudo", pytrace=False)

@@ -9,6 +9,7 @@ process ids, and prints the end of their logs if the test fails. A sanitizer's r
 fails the test."""
 
 import atexit
+import contextlib
 import http.client
 import json
 import os
@@ -151,6 +152,11 @@ class Member:
         user, system = text.rsplit(") ", 1)[1].split()[11:13]
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
+    def memory_bytes(self, kind="VmRSS"):
+        """Returns a figure of /proc/PID/status: VmRSS is the memory in use, VmHWM its peak, and RssAnon leaves out mapped files."""
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text(encoding="utf-8")
+        return int(re.search(rf"{kind}:\s*(\d+)", status)[1]) << 10
+
     def log(self):
         return self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""
 
@@ -222,12 +228,14 @@ class Cluster:
     open_channel = staticmethod(grpc.insecure_channel)
 
     environment = None  # of the servers; None: that of the test
+    needs_root = False
 
     def __init__(self, program, nodes=3, extra=(), starts=True):
         self.program = str(program)
         self.extra = list(extra)
         self.starts = starts
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="keel-test-"))
+        self.cleanup = contextlib.ExitStack()  # closes after the members have ended
         self.members = []
         for number in range(nodes):
             self.new_member(f"n{number + 1}")
@@ -323,6 +331,7 @@ class Cluster:
         for member in self.running():
             member.kill()
         logs = {member.name: member.log() for member in self.members}
+        self.cleanup.close()
         shutil.rmtree(self.directory, ignore_errors=True)
         for name, log in logs.items():
             if report := SANITIZER_REPORT.search(log):

@@ -7,10 +7,8 @@ the test, and the kernel removes everything when the test ends. Use a cluster on
 and only over HTTP, because the threads of gRPC's library stay in the old namespace."""
 
 import base64
-import ctypes
 import http.client
 import json
-import os
 import pathlib
 import select
 import socket
@@ -18,11 +16,9 @@ import struct
 import subprocess
 import threading
 
-from tests.support.cluster import Cluster
-from tests.support.network import CLONE_NEWNET, command
+from tests.support.cluster import CALL_TIMEOUT_S, Cluster
+from tests.support.network import command, own_network
 
-CLONE_FS, CLONE_NEWNS = 0x200, 0x20000
-LIBC = ctypes.CDLL(None, use_errno=True)
 NAME_SERVERS = ("10.77.0.253", "10.77.0.254")
 RECORD_TYPES = {1: socket.AF_INET, 28: socket.AF_INET6}  # A and AAAA
 # The bridge drops the packets, so their sender gets no error. ARP always passes, for the same reason.
@@ -111,45 +107,36 @@ class HostsCluster(Cluster):
     """The hosts also have IPv6 addresses, at which all TCP packets are lost. DNS does not list them
     unless a test adds them."""
 
+    needs_root = True
+
     def __init__(self, program, **options):
         super().__init__(program, **options)
         if "keeld" in pathlib.Path(self.program).name:
             self.extra.append("--insecure")
         self.host_count = 0
-        self._enter_namespaces()
-        self.dns = NameServers()
-        for member in self.members:
-            member.host_name = f"{member.name}.keel.test"
-            member.peer_url = f"http://{member.host_name}:2380"
-            member.listen_peer_url = "http://0.0.0.0:2380"
-            self.move_to_new_host(member)
+        try:
+            self._build_network()
+        except BaseException:
+            self.close()
+            raise
 
-    def _enter_namespaces(self):
-        self.old_namespaces = [os.open(f"/proc/thread-self/ns/{kind}", os.O_RDONLY) for kind in ("net", "mnt")]
-        if LIBC.unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
-            raise AssertionError(f"cannot create namespaces ({os.strerror(ctypes.get_errno())}): run this with sudo")
-        command("mount", "--make-rprivate", "/")
-        command("mount", "--mkdir", "-t", "tmpfs", "hosts", "/run/netns")
+    def _build_network(self):
+        self.cleanup.enter_context(own_network())
         files = {"resolv.conf": "".join(f"nameserver {address}\n" for address in NAME_SERVERS),
                  "nsswitch.conf": "hosts: files dns\n"}
         for name, text in files.items():
             (self.directory / name).write_text(text)
             command("mount", "--bind", str(self.directory / name), f"/etc/{name}")
-        batch(["ip", "-batch", "-"], "link set lo up\nlink add hub up type bridge\n" +
-              "".join(f"address add {address}/24 dev hub\n" for address in NAME_SERVERS))
+        for address in NAME_SERVERS:
+            command("ip", "address", "replace", f"{address}/24", "dev", "hub")
         nft(FIREWALL)
-
-    def _leave_namespaces(self):
-        directory = os.getcwd()
-        # The kernel refuses a mount namespace to a thread that shares its root directory with other
-        # threads. Those that this thread has started do, and they still run briefly after join().
-        if LIBC.unshare(CLONE_FS) != 0:
-            raise AssertionError(f"cannot stop sharing the root directory: {os.strerror(ctypes.get_errno())}")
-        for descriptor in self.old_namespaces:
-            if LIBC.setns(descriptor, 0) != 0:
-                raise AssertionError(f"cannot leave a namespace: {os.strerror(ctypes.get_errno())}")
-            os.close(descriptor)
-        os.chdir(directory)  # entering a mount namespace resets it
+        self.dns = NameServers()
+        self.cleanup.callback(self.dns.close)
+        for member in self.members:
+            member.host_name = f"{member.name}.keel.test"
+            member.peer_url = f"http://{member.host_name}:2380"
+            member.listen_peer_url = "http://0.0.0.0:2380"
+            self.move_to_new_host(member)
 
     def move_to_new_host(self, member):
         """Gives a member that is not running a host with a new address, and updates its name."""
@@ -212,11 +199,6 @@ class HostsCluster(Cluster):
         """Ends the faults of the three methods above."""
         nft("flush chain bridge firewall faults")
 
-    def close(self):
-        self.dns.close()
-        self._leave_namespaces()
-        super().close()
-
 
 def call(member, path, request, timeout_s):
     """Calls the JSON gateway. Returns the HTTP status and the reply, or (None, None) if there is no reply."""
@@ -237,8 +219,15 @@ def post(member, path, request, timeout_s=1.0):
     return reply if status == 200 else None
 
 
-def writes(member, key="key", value="value"):
-    return post(member, "/v3/kv/put", {"key": encode(key), "value": encode(value)}) is not None
+def writes(member, key="key", value="value", timeout_s=1.0):
+    return post(member, "/v3/kv/put", {"key": encode(key), "value": encode(value)}, timeout_s) is not None
+
+
+def has_value(member, key, value):
+    """Returns whether a linearizable read finds this value. The member must answer."""
+    status, reply = call(member, "/v3/kv/range", {"key": encode(key)}, CALL_TIMEOUT_S)
+    assert status == 200, f"{member.name} has not answered a read: {reply}"
+    return [pair["value"] for pair in reply.get("kvs", ())] == [encode(value)]
 
 
 def serves(member):

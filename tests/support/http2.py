@@ -4,6 +4,7 @@ does.
 It reads only when the test calls a read method, and it grants only the flow-control window that
 the test requests. It has one connection and must stay on one thread."""
 
+import functools
 import socket
 import struct
 import time
@@ -26,6 +27,7 @@ def literal(name, value):
     return b"\0" + bytes([len(name)]) + name + bytes(size) + value
 
 
+@functools.cache
 def request_head(path):
     pairs = ((b":method", b"POST"), (b":scheme", b"http"), (b":path", path.encode()), (b":authority", b"keel"),
              (b"te", b"trailers"), (b"content-type", b"application/grpc"))
@@ -56,8 +58,8 @@ class Connection:
             self.socket.bind((source, 0))
         self.socket.connect((host, int(port)))
         self.socket.settimeout(30)
-        self.buffer = b""
-        self.messages = b""
+        self.buffer = bytearray()
+        self.messages = bytearray()
         self.room = {0: 65535}
         self.stream_room = None
 
@@ -101,7 +103,7 @@ class Connection:
         """Announces a message of `announced` bytes but sends only `sent` of them, within the
         flow-control windows. Returns False if the server ends the call first."""
         self.socket.sendall(frame(HEADERS, END_HEADERS, stream, request_head(path)))
-        rest = b"\0" + struct.pack(">I", announced) + b"x" * sent
+        rest = memoryview(b"\0" + struct.pack(">I", announced) + b"x" * sent)
         while self.stream_room is None:
             self._take_update()
         self.room[stream] = self.room.get(stream, 0) + self.stream_room
@@ -119,11 +121,12 @@ class Connection:
 
     def _take(self, count):
         while len(self.buffer) < count:
-            data = self.socket.recv(1 << 20)
+            data = self.socket.recv(1 << 16)
             if not data:
                 raise EOFError("the server has closed the connection")
             self.buffer += data
-        taken, self.buffer = self.buffer[:count], self.buffer[count:]
+        taken = bytes(self.buffer[:count])
+        del self.buffer[:count]
         return taken
 
     def read_frame(self):
@@ -138,7 +141,8 @@ class Connection:
             if len(self.messages) >= 5:
                 size = int.from_bytes(self.messages[1:5], "big")
                 if len(self.messages) >= 5 + size:
-                    message, self.messages = self.messages[5:5 + size], self.messages[5 + size:]
+                    message = bytes(self.messages[5:5 + size])
+                    del self.messages[:5 + size]
                     return message
             kind, flags, which, payload = self.read_frame()
             if kind == DATA and which == stream:

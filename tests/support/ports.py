@@ -11,16 +11,18 @@ import threading
 # before a server does.
 FIRST, END = 10_000, 22_000
 OF_ONE_BLOCK = 100
+# A process that runs hundreds of tests gives its oldest block back, or the ports would run out.
+BLOCKS_MAX = 6
 
 _HELD = []  # locks on the port blocks of this process; the kernel releases them when it ends
-_LOCK = threading.Lock()  # some suites start clusters in several threads
+_LOCK = threading.Lock()  # some tests start clusters in several threads
 _next = _end = 0
 
 
 def free_ports(count):
-    """Returns `count` consecutive free ports. It returns no port twice, and each block of ports
-    belongs to one process at a time. So tests that run side by side do not take each other's
-    ports, even while a server is down."""
+    """Returns `count` consecutive free ports. Each block of ports belongs to one process at a time, until that
+    has taken BLOCKS_MAX further blocks. So tests that run side by side do not take each other's ports, even while a
+    server is down."""
     global _next
     if count > OF_ONE_BLOCK:
         raise ValueError(f"cannot reserve {count} consecutive ports: the maximum is {OF_ONE_BLOCK}")
@@ -41,7 +43,7 @@ def _take_block():
     held = {lock.name for lock in _HELD}
     blocks = range(FIRST, END, OF_ONE_BLOCK)
     # start at a different block than the last process, whose connections may still be closing
-    begin = os.getpid() % len(blocks)
+    begin = ((_end - FIRST) // OF_ONE_BLOCK if _HELD else os.getpid()) % len(blocks)
     for first in (*blocks[begin:], *blocks[:begin]):
         path = str(directory / str(first))
         if path in held:
@@ -53,6 +55,8 @@ def _take_block():
             lock.close()
             continue
         _HELD.append(lock)
+        if len(_HELD) > BLOCKS_MAX:
+            _HELD.pop(0).close()
         _next, _end = first, first + OF_ONE_BLOCK
         return
     raise OSError(f"other tests use all ports between {FIRST} and {END}: stop them, or see their locks in {directory}")

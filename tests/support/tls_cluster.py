@@ -22,7 +22,8 @@ class Authority:
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(exist_ok=True)
         self.name = name
-        self._openssl("-subj", f"/CN={name}", name=name)
+        # Python 3.13 refuses a CA without a key usage.
+        self._openssl("-subj", f"/CN={name}", "-addext", "keyUsage=critical,keyCertSign,cRLSign", name=name)
 
     def _openssl(self, *arguments, name):
         subprocess.run(

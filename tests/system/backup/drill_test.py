@@ -10,13 +10,11 @@ import pathlib
 import shutil
 import subprocess
 import threading
-import types
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import PATIENT_CLIENT, STEADY_LEADER
-from tests.support.proxy import Proxy
 from tests.system.backup.calls import KEELCTL, keelctl, succeeds
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
@@ -242,7 +240,7 @@ def write_export(path, sample, count):
         file.write(json.dumps(end) + "\n")
 
 
-def test_an_import_continues_after_a_member_dies(cluster):
+def test_an_import_continues_after_a_member_dies(cluster, start_proxy):
     """Kills the member through which keys are imported. The import continues with the others and puts each key once."""
     first = cluster.leader()
     path = os.path.join(cluster.directory, "many.jsonl")
@@ -258,14 +256,14 @@ def test_an_import_continues_after_a_member_dies(cluster):
         if sum(sizes) > 10 * count:
             is_killed.wait()
 
-    proxy = Proxy(types.SimpleNamespace(members=[first]), hold_the_rest)
+    proxy = start_proxy(first.endpoint, hold_the_rest)
     command = cluster.client_command(KEELCTL, *PATIENT_CLIENT, "import", path, endpoints=[proxy, *others])
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                           text=True) as run:
         try:
             wait_for("the import has begun", lambda: others[0].has("many000000", "value 0"), pause_s=0)
             assert sizes and run.poll() is None, "the import runs through the member"
-            Proxy.shut(proxy.listener)
+            proxy.stop_listening()
             first.kill()
         finally:
             is_killed.set()

@@ -14,12 +14,13 @@ import shutil
 
 import grpc
 import pytest
-from google.protobuf import descriptor_pb2, descriptor_pool, empty_pb2, message_factory
+from google.protobuf import message_factory
 from google.protobuf.descriptor import FieldDescriptor as Field
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster, end_client, field
+from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster, end_client
 from tests.support.settings import OPTIONS
+from tests.system.faults.calls import read_methods
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, CHEAP_PASSWORDS, "--log-kept-bytes=1048576", "--log-level=debug"])
 SEED = OPTIONS.seed
@@ -33,34 +34,6 @@ NUMBER_BITS = {Field.CPPTYPE_INT32: -32, Field.CPPTYPE_INT64: -64, Field.CPPTYPE
 STANDBY = "/keel.api.Standby/"
 KEEL_TXN = "/keel.api.KV/Txn"
 STATES = ("plain", "no_space", "corrupt", "fenced", "auth")
-
-
-def parts(encoded, number):
-    """Returns the values of one field of an encoded message whose type is not known yet."""
-    return [part.data for part in empty_pb2.Empty.FromString(encoded).UnknownFields() if part.field_number == number]
-
-
-def read_methods(channel):
-    """Returns the descriptors of all methods by their paths."""
-    reflect = channel.stream_stream("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")
-    (listing,) = reflect(iter([field(7, b"*")]), TIMEOUT_S)
-    names = [parts(service, 1)[0] for service in parts(parts(listing, 6)[0], 1)]
-    files = {}
-    for reply in reflect(iter([field(4, name) for name in names]), TIMEOUT_S):
-        for file in map(descriptor_pb2.FileDescriptorProto.FromString, parts(parts(reply, 4)[0], 1)):
-            files[file.name] = file
-    pool = descriptor_pool.DescriptorPool()
-
-    def add(name):
-        if (file := files.pop(name, None)) is not None:
-            for needed in file.dependency:
-                add(needed)
-            pool.Add(file)
-
-    while files:
-        add(next(iter(files)))
-    return {f"/{name.decode()}/{method.name}": method
-            for name in names for method in pool.FindServiceByName(name.decode()).methods}
 
 
 class Fuzzer:

@@ -9,9 +9,7 @@ import contextlib
 import gzip
 import http.client
 import itertools
-import pathlib
 import queue
-import re
 import signal
 import socket
 import struct
@@ -25,35 +23,19 @@ from tests.support.calls import rpc
 from tests.support.cluster import STEADY_LEADER, Cluster, field
 from tests.support.ports import free_ports
 from tests.support.tls_cluster import TlsCluster
+from tests.system.faults.calls import AUTH, KV, MIB, TIMEOUT_S, WATCH, call, log_in
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
-MIB = 1 << 20
-TIMEOUT_S = 60
-KV, AUTH, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Auth/", "/etcdserverpb.Watch/Watch"
-
-
-def peak_bytes(member):
-    status = pathlib.Path(f"/proc/{member.process.pid}/status").read_text(encoding="utf-8")
-    return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) << 10
 
 
 @contextlib.contextmanager
 def costs_at_most(member, cpu_s, memory_bytes):
-    cpu_before_s, before_bytes = member.cpu_s(), peak_bytes(member)
+    cpu_before_s, before_bytes = member.cpu_s(), member.memory_bytes("VmHWM")
     yield
     assert member.is_running(), f"{member.name} runs"
-    used_s, used_bytes = member.cpu_s() - cpu_before_s, peak_bytes(member) - before_bytes
+    used_s, used_bytes = member.cpu_s() - cpu_before_s, member.memory_bytes("VmHWM") - before_bytes
     assert used_s <= cpu_s, f"{member.name} has used {used_s:.1f} s of CPU time, want at most {cpu_s}"
     assert used_bytes <= memory_bytes, f"{member.name} has grown by {used_bytes // MIB} MiB"
-
-
-def call(member, path, request, metadata=(), timeout_s=TIMEOUT_S):
-    """Returns the encoded reply. The request is a message or its bytes."""
-    request = request if isinstance(request, bytes) else request.SerializeToString()
-    with grpc.insecure_channel(member.endpoint, [("grpc.max_receive_message_length", -1)]) as channel:
-        if path.endswith("/Snapshot"):
-            return next(channel.unary_stream(path)(request, metadata=metadata, timeout=timeout_s))
-        return channel.unary_unary(path)(request, metadata=metadata, timeout=timeout_s)
 
 
 def error_of(function, *arguments, **options):
@@ -74,11 +56,6 @@ def enable_auth(cluster, *users):
     for command in ("role add root", *(text for user in ("root", *users) for text in
                                        (f"user add {user}:{user}", f"user grant-role {user} root")), "auth enable"):
         assert cluster.etcdctl(*command.split()).returncode == 0, command
-
-
-def log_in(member, user):
-    reply = call(member, AUTH + "Authenticate", rpc.AuthenticateRequest(name=user, password=user))
-    return [("token", rpc.AuthenticateResponse.FromString(reply).token)]
 
 
 def test_a_small_transaction_cannot_exhaust_the_memory_of_all_members(cluster):

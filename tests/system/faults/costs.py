@@ -13,8 +13,7 @@ from google.protobuf import json_format, message_factory
 from tests.support import http2
 from tests.support.calls import rpc
 from tests.support.cluster import field
-from tests.system.faults.api_fuzz_test import parts
-from tests.system.faults.attacks_test import KV, call, log_in
+from tests.system.faults.calls import KV, call, log_in, parts
 
 KEYS = 20_000
 LEASE = 1

@@ -16,8 +16,7 @@ from tests.support import http2
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import STEADY_LEADER
-from tests.system.faults.api_fuzz_test import read_methods
-from tests.system.faults.attacks_test import KV, MIB, TIMEOUT_S, peak_bytes
+from tests.system.faults.calls import KV, MIB, TIMEOUT_S, read_methods
 from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare, to_json
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
@@ -97,7 +96,7 @@ def test_no_request_costs_a_member_much(cluster):
                 await_quiet(cluster, [channel, *others], users["other"])
             await_quiet(cluster, [channel], users["other"])
             used_s = max(each.cpu_s() - began_s for each, began_s in zip(cluster.members, before_s))
-            used_bytes = max(map(peak_bytes, cluster.members))
+            used_bytes = max(each.memory_bytes("VmHWM") for each in cluster.members)
             row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, {used_bytes // MIB} MiB"
             print(row, flush=True)
             if used_s > CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:

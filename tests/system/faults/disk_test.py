@@ -290,9 +290,3 @@ def test_a_flood_of_puts_does_not_fill_the_disk(cluster):
 @pytest.mark.cluster(make=SharedDiskCluster)
 def test_a_flood_through_all_members_does_not_fill_the_disk(cluster):
     flood(cluster)
-
-
-if __name__ == "__main__":
-    if os.geteuid() != 0:
-        sys.exit("faults: mounting a small disk needs root: run sudo ctest -R faults_disk, or this program with sudo")
-    SUITE.main()

@@ -7,7 +7,7 @@ clients ever reads a reply.
 Each connection sends the data of its kind as long as the server accepts it, and then stays open.
 The program can also attack a running server until it is interrupted:
 
-    hostile.py --connections 1000 127.0.0.1:2379"""
+    python3 -m tests.system.faults.hostile --connections 1000 127.0.0.1:2379"""
 
 import argparse
 import collections
@@ -128,7 +128,7 @@ def repeats(piece):
         yield begin()
         yield frame(HEADERS, END_HEADERS, 1, request_head(WATCH))
         while True:
-            yield piece
+            yield piece * 100
 
     return pieces
 
@@ -201,6 +201,7 @@ class Hostile:
     def __exit__(self, kind, error, trace):
         self.ends.set()
         self.thread.join()
+        self.selector.close()
         for client in self.clients:
             client.socket.close()
 

@@ -2,15 +2,17 @@
 
 Usage: network_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
 
+import itertools
 import time
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.calls import Client
-from tests.support.cluster import STEADY_LEADER
-from tests.support.load import Load, time_next_write
-from tests.support.network import NamespacedCluster, ProxiedCluster, enter_own_network
+from tests.support.cluster import CALL_TIMEOUT_S, STEADY_LEADER
+from tests.support.hosts import HostsCluster, has_value, writes
+from tests.support.load import Load
+from tests.support.proxy import ProxiedCluster
+from tests.support.repeating import repeating
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 
@@ -25,49 +27,59 @@ def count_lost_leaders(member):
     return member.log().count(" lost leader ")
 
 
-@pytest.mark.cluster(make=NamespacedCluster)
+def isolate(cluster, member):
+    cluster.drop_packets(link for link in itertools.permutations(cluster.members, 2) if member in link)
+
+
+@pytest.mark.cluster(make=HostsCluster)
 def test_a_leader_whose_packets_are_dropped_is_replaced(cluster):
     """The leader neither sends nor receives packets. Another member soon leads, and the old leader
     follows it after the link is repaired."""
     old = cluster.leader()
     rest = cluster.others(old)
     losses = count_lost_leaders(old)
-    with Client(rest) as client:
-        client.put("value", "before")
-        cluster.cut(old)
-        gap = time_next_write(client, "value", "after", 10, GAP_MAX_S)
-        new = cluster.leader(among=rest)
-        wait_for("the old leader steps down", lambda: count_lost_leaders(old) > losses)
-        cluster.heal(old)
-        wait_for("the old leader follows", lambda: old.is_healthy() and not old.leads())
-        with Client([old]) as back:
-            if back.get("value") != "after":
-                raise AssertionError("the old leader returned an old value")
-        if not new.leads():
-            raise AssertionError("the new leader lost its leadership when the old one came back")
-    print(f"  leader cut off: the next write after {1000 * gap:.0f} ms")
+    assert writes(rest[0], "value", "before", CALL_TIMEOUT_S)
+    isolate(cluster, old)
+    with repeating(lambda: writes(rest[0], "value", "after", 10), 0.02) as results:
+        wait_for("a write succeeds", lambda: any(results), GAP_MAX_S)
+    new = cluster.leader(among=rest)
+    wait_for("the old leader steps down", lambda: count_lost_leaders(old) > losses)
+    cluster.heal()
+    wait_for("the old leader follows", lambda: old.is_healthy() and not old.leads())
+    assert has_value(old, "value", "after"), "the old leader returned an old value"
+    assert new.leads(), "the new leader lost its leadership when the old one came back"
 
 
-@pytest.mark.cluster(make=NamespacedCluster)
+@pytest.mark.cluster(make=HostsCluster)
 def test_a_follower_that_was_cut_off_does_not_disturb(cluster):
     """The isolated follower cannot win an election, and it comes back without causing one."""
     leader = cluster.leader()
     cut = cluster.others(leader)[0]
-    reached = [one for one in cluster.members if one is not cut]
     before = leader.metric("etcd_server_leader_changes_seen_total")
-    with Load(reached, writers=2, readers=1, pause_s=0.01) as load:
-        load.wait_writes(10)
+    turns = enumerate(itertools.cycle(itertools.permutations(cluster.others(cut))))
+
+    def write_and_read():
+        number, (writer, reader) = next(turns)
+        key = f"load/{number}"
+        assert writes(writer, key, "value", CALL_TIMEOUT_S) and has_value(reader, key, "value")
+        return key
+
+    def await_writes():
+        count = len(keys) + 10
+        wait_for("ten more writes", lambda: len(keys) >= count)
+
+    with repeating(write_and_read, 0.05) as keys:
+        await_writes()
         losses = count_lost_leaders(cut)
-        cluster.cut(cut)
+        isolate(cluster, cut)
         wait_for("the follower campaigns", lambda: count_lost_leaders(cut) > losses)
-        load.wait_writes(10)
-        cluster.heal(cut)
+        await_writes()
+        cluster.heal()
         wait_for(f"{cut.name} is healthy", cut.is_healthy)
-        load.wait_writes(10)
-        if not leader.leads() or leader.metric("etcd_server_leader_changes_seen_total") != before:
-            raise AssertionError("the leader changed")
-    load.demand_no_errors()
-    load.demand_nothing_lost(cluster.members)
+        await_writes()
+        assert leader.leads() and leader.metric("etcd_server_leader_changes_seen_total") == before, "the leader changed"
+    for member in cluster.members:
+        assert [key for key in keys if not has_value(member, key, "value")] == [], f"keys that {member.name} has lost"
 
 
 def leader_changes(cluster):
@@ -77,19 +89,19 @@ def leader_changes(cluster):
 
 def keep_resetting(cluster, seconds):
     leader = cluster.leader()
-    before = leader_changes(cluster)
+    before, resets = leader_changes(cluster), 0
     # All clients use the leader. If a follower had forwarded a write when its connection was reset,
     # the outcome of that write would be unknown.
     with Load([leader], writers=2, readers=1, pause_s=0.005) as load:
         for _ in range(seconds):
             time.sleep(1.0)
-            cluster.reset_all()
+            resets += sum(proxy.disconnect(resets=True) for proxy in cluster.proxies.values())
             load.wait_writes(10)
-    print(f"  {cluster.resets} resets; {load.summary()}")
+    print(f"  {resets} resets; {load.summary()}")
     if leader_changes(cluster) != before or not leader.leads():
         raise AssertionError("the leader changed after connections were reset")
-    if cluster.resets < seconds:
-        raise AssertionError(f"only {cluster.resets} connections were reset")
+    if resets < seconds:
+        raise AssertionError(f"only {resets} connections were reset")
     load.demand_no_errors()
     load.demand_nothing_lost(cluster.members)
 
@@ -101,14 +113,14 @@ def test_resets_do_not_unseat_the_leader(cluster):
     keep_resetting(cluster, SHORT_S)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.cluster(make=ProxiedCluster, extra=DEFAULT_TIMEOUT)
 def test_resets_do_not_unseat_the_leader_for_long(cluster):
     """The same test for ten minutes, with the default timeouts."""
     keep_resetting(cluster, LONG_S)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.cluster(extra=DEFAULT_TIMEOUT)
 def test_quiet_minutes_have_no_elections(cluster):
     """The cluster is under load, but there are no faults. The machine must not stand still for a second."""
@@ -120,8 +132,3 @@ def test_quiet_minutes_have_no_elections(cluster):
     if leader_changes(cluster) != before:
         raise AssertionError("there was an election without any fault")
     load.demand_no_errors()
-
-
-if __name__ == "__main__":
-    enter_own_network()
-    SUITE.main()

@@ -1,15 +1,11 @@
 """Tests that members find each other again after faults that close no connection and return no
 error: lost packets, a host that loses power, and silent name servers. Further cases do the same to
-the connections of clients, with the keelctl beside the server. The suite needs root.
-
-Each case about members returns the figure that `./run bench --reconnect` shows beside etcd's. The
-cases mostly wait, so all of them run at once."""
+the connections of clients. The namespaces need root."""
 
 import contextlib
 import http.client
 import itertools
 import json
-import pathlib
 import subprocess
 import time
 
@@ -18,10 +14,11 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT
 from tests.support.hosts import NAME_SERVERS, HostsCluster, encode, post, serves, writes
-from tests.support.network import ProxiedCluster
+from tests.support.proxy import ProxiedCluster
+from tests.support.settings import program_path
 
 pytestmark = pytest.mark.cluster(make=HostsCluster)
-# The limits of ./run chaos. The benchmark raises them.
+# The limits of ./run chaos.
 TIMEOUTS_S = {"write": 15, "serve": 20}
 PROXY_RESTARTS = 3
 
@@ -33,9 +30,8 @@ def settle(cluster):
     time.sleep(1)
 
 
-def measure_recovery(members):
-    """Returns the time from now until a write has succeeded and each member has served a read."""
-    began = time.monotonic()
+def await_recovery(members):
+    """Waits until a write has succeeded and each member has served a read."""
     wait_for("a write succeeds", lambda: writes(members[0]), TIMEOUTS_S["write"])
     waiting = list(members)
 
@@ -45,19 +41,18 @@ def measure_recovery(members):
         return not waiting
 
     wait_for("each member serves", all_serve, TIMEOUTS_S["serve"])
-    return f"{time.monotonic() - began:.1f} s"
 
 
 def restart(cluster, member):
     member.kill()
     member.start()
-    return measure_recovery(cluster.running())
+    await_recovery(cluster.running())
 
 
 def test_a_firewall_forgets_its_connections(cluster):
     settle(cluster)
     cluster.forget_connections(2380)
-    return measure_recovery(cluster.members)
+    await_recovery(cluster.members)
 
 
 def test_a_follower_returns_at_a_new_address(cluster):
@@ -67,33 +62,33 @@ def test_a_follower_returns_at_a_new_address(cluster):
     wait_for("the others accept a write", lambda: writes(cluster.running()[0]))
     cluster.move_to_new_host(follower)
     follower.start()
-    return measure_recovery(cluster.others(follower) + [follower])
+    await_recovery(cluster.others(follower) + [follower])
 
 
 def black_out(cluster, seconds):
     settle(cluster)
     cluster.drop_packets(itertools.permutations(cluster.members, 2))
-    assert writes(cluster.members[0]) == False, "a write during the blackout"
+    assert not writes(cluster.members[0]), "a write during the blackout"
     time.sleep(seconds - 1)
     cluster.heal()
-    return measure_recovery(cluster.members)
+    await_recovery(cluster.members)
 
 
 # TCP retransmits after about 55, 110 and 220 s. A member that waits for that misses the limits.
 @pytest.mark.slow
 def test_the_network_returns_after_70_s(cluster):
-    return black_out(cluster, 70)
+    black_out(cluster, 70)
 
 
 @pytest.mark.slow
 def test_the_network_returns_after_130_s(cluster):
-    return black_out(cluster, 130)
+    black_out(cluster, 130)
 
 
 def test_a_follower_restarts_while_the_first_name_server_is_down(cluster):
     settle(cluster)
     cluster.dns.silent.add(NAME_SERVERS[0])
-    return restart(cluster, cluster.follower())
+    restart(cluster, cluster.follower())
 
 
 def test_a_follower_restarts_while_a_dead_members_name_gets_no_answer(cluster):
@@ -102,39 +97,33 @@ def test_a_follower_restarts_while_a_dead_members_name_gets_no_answer(cluster):
     cluster.dns.silent.add(dead.host_name)
     dead.kill()
     time.sleep(3)  # the others now wait for the name servers
-    return restart(cluster, follower)
+    restart(cluster, follower)
 
 
 def test_a_follower_restarts_while_ipv6_drops_packets(cluster):
     settle(cluster)
     for member in cluster.members:
         cluster.dns.addresses[member.host_name] = [member.ipv6_address, member.address]
-    return restart(cluster, cluster.follower())
-
-
-def count_elections_after_proxy_restarts(cluster):
-    def term():
-        return int(wait_for("the status", lambda: post(cluster.leader(), "/v3/maintenance/status", {}))["raftTerm"])
-
-    elections = 0
-    for _ in range(PROXY_RESTARTS):
-        settle(cluster)
-        before = term()
-        cluster.restart_proxy(cluster.leader(), down_s=0.3)
-        measure_recovery(cluster.members)
-        elections += term() != before
-    return elections
+    restart(cluster, cluster.follower())
 
 
 # The long election timeout keeps a slow machine from causing an election.
 @pytest.mark.cluster(make=ProxiedCluster, extra=["--election-timeout=3000", "--election-timeout-min=3000"])
 def test_the_proxy_before_the_leader_restarts(cluster):
-    elections = count_elections_after_proxy_restarts(cluster)
-    assert elections == 0, f"elections after {PROXY_RESTARTS} restarts"
-    return "no election"
+    def term():
+        return int(wait_for("the status", lambda: post(cluster.leader(), "/v3/maintenance/status", {}))["raftTerm"])
+
+    for _ in range(PROXY_RESTARTS):
+        settle(cluster)
+        before, proxy = term(), cluster.proxies[cluster.leader()]
+        proxy.stop_listening()
+        proxy.disconnect(resets=True)  # the connections that the leader has opened stay
+        time.sleep(0.3)
+        proxy.listen()
+        await_recovery(cluster.members)
+        assert term() == before, "there was an election"
 
 
-MEMBER_CASES = list(SUITE.cases)
 # keelctl pings after 10 s of silence.
 CLIENT_TIMEOUT_S = 30
 
@@ -142,7 +131,7 @@ CLIENT_TIMEOUT_S = 30
 @contextlib.contextmanager
 def run_keelctl(cluster, *arguments):
     """Keeps keelctl running, and yields the path of its output."""
-    program = pathlib.Path(cluster.program).resolve().with_name("keelctl")
+    program = program_path("keelctl")
     path = cluster.directory / "keelctl.log"
     with open(path, "wb") as log, subprocess.Popen(
             ["setpriv", "--pdeathsig=KILL", program, "--keepalive-timeout=2s", *arguments], cwd=cluster.directory,

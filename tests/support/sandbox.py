@@ -11,6 +11,7 @@ import tempfile
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.ports import free_ports
+from tests.support.settings import program_path
 
 TIMEOUT_S = 120
 
@@ -18,7 +19,7 @@ TIMEOUT_S = 120
 class Sandbox:
     def __init__(self, program, nodes=3, starts=True):
         self.program = pathlib.Path(program).resolve()
-        self.tool = self.program.with_name("keel-sandbox")
+        self.tool = pathlib.Path(program_path("keel-sandbox"))
         self.starts = starts
         self.port = free_ports(nodes)[0]
         self.endpoints = {f"n{at + 1}": f"127.0.0.1:{self.port + at}" for at in range(nodes)}
@@ -53,12 +54,15 @@ class Sandbox:
 
     def start(self):
         with open(self.directory / "output", "wb") as log:
-            self.process = self.spawn("start", f"--nodes={len(self.endpoints)}", stdout=log, stderr=log)
+            self.process = self.spawn("start", f"--nodes={len(self.endpoints)}", f"--server={self.program}", stdout=log, stderr=log)
         wait_for("the sandbox starts", lambda: self.process.poll() is not None or "Ctrl-C" in self.output(), TIMEOUT_S)
         assert self.process.poll() is None, self.output()
 
     def output(self):
         return (self.directory / "output").read_text()
+
+    def log_ends(self):
+        return self.output() if self.process else ""
 
     def _finish(self, code, arguments):
         with self.spawn(*arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as command:

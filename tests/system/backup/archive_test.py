@@ -1,8 +1,4 @@
-"""Tests the continuous archive of real clusters: any moment can be restored, although members fail.
-
-Usage: archive_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--probe PATH/TO/keel-archive-probe]
-                        [--only NAME]
-"""
+"""Tests the continuous archive of real clusters: any moment can be restored, although members fail."""
 
 import base64
 import bisect
@@ -24,14 +20,10 @@ from etcd3 import etcdrpc as rpc
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, field
 from tests.support.settings import program_path
-from tests.system.backup.calls import KEELCTL, keelctl, succeeds, wait_until_archived
+from tests.system.backup.calls import KEELCTL, keelctl, make_leader, now_ms, succeeds, wait_until_archived
 
 PROBE = program_path("keel-archive-probe")
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
-
-
-def now_ms():
-    return time.time_ns() // 1_000_000
 
 
 def start(cluster, *more):
@@ -65,6 +57,7 @@ class Model:
     def close(self):
         self.process.kill()
         self.process.wait()
+        self.thread.join()
 
     def at(self, revision):
         keys = {}
@@ -130,17 +123,6 @@ class Probe:
         self.process.stdin.close()
         self.process.wait()
         shutil.rmtree(self.scratch, ignore_errors=True)
-
-
-def make_leader(cluster, target):
-    def moved():
-        leader = cluster.leader()
-        if leader is target:
-            return True
-        status = json.loads(succeeds("endpoint", "status", "-w", "json", member=target))
-        keelctl("move-leader", f"{status[0]['Status']['header']['member_id']:x}", member=leader)
-        return False
-    wait_for(f"{target.name} leads", moved, pause_s=0.2)
 
 
 def kill_all(cluster):

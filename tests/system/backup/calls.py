@@ -1,7 +1,8 @@
-"""Runs keelctl and waits for archives. This module removes the option --keelctl PROGRAM from the command
-line, so that the suites do not see it."""
+"""Runs keelctl and waits for archives."""
 
+import json
 import subprocess
+import time
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import PATIENT_CLIENT
@@ -36,3 +37,18 @@ def wait_until_archived(cluster):
         return ((leader.metric("etcd_server_proposals_applied_total") or 0) >= end
                 and leader.metric("keel_archive_exposure_seconds") == leader.metric("keel_archive_alarm") == 0 and leader.leads())
     wait_for("the archive has received all entries", has_all)
+
+
+def now_ms():
+    return time.time_ns() // 1_000_000
+
+
+def make_leader(cluster, target):
+    def moved():
+        leader = cluster.leader()
+        if leader is target:
+            return True
+        status = json.loads(succeeds("endpoint", "status", "-w", "json", member=target))
+        keelctl("move-leader", f"{status[0]['Status']['header']['member_id']:x}", member=leader)
+        return False
+    wait_for(f"{target.name} leads", moved, pause_s=0.2)

@@ -1,7 +1,4 @@
-"""Saves snapshots of a cluster under load, and restores the cluster after the loss of all data directories.
-
-Usage: drill_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
-"""
+"""Saves snapshots of a cluster under load, and restores the cluster after the loss of all data directories."""
 
 import fcntl
 import json

@@ -1,20 +1,17 @@
-"""Runs the commands of the pages on backups and recovery exactly as they are written there.
-
-Usage: pages_test.py PATH/TO/keeld PATH/TO/keelctl
-"""
+"""Runs the commands of the pages on backups and recovery exactly as they are written there."""
 
 import os
 import re
 import shutil
 import subprocess
-import sys
-import tempfile
 import time
 
+import pytest
+
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.support.cluster import ENVIRONMENT, STEADY_LEADER
 from tests.support.pages import shell_blocks
-from tests.system.backup.calls import wait_until_archived
+from tests.system.backup.calls import KEELCTL, wait_until_archived
 
 STEP = re.compile(r"# step: (\w+)\n(.*)", re.DOTALL)
 
@@ -22,68 +19,58 @@ STEP = re.compile(r"# step: (\w+)\n(.*)", re.DOTALL)
 def run_blocks(page, expected, environment, between):
     """Runs the blocks of the page in order. `between` maps the name of a block to a function that runs before it."""
     found = [STEP.fullmatch(block.script).groups() for block in shell_blocks(page, __file__)]
-    if [name for name, _ in found] != expected:
-        raise AssertionError(f"{page} has the blocks {[name for name, _ in found]}, not {expected}")
+    assert [name for name, _ in found] == expected, f"the blocks of {page}"
     for name, text in found:
         between.get(name, lambda: None)()
         result = subprocess.run(["bash", "-euo", "pipefail", "-c", text], env=environment, capture_output=True,
                                 cwd=environment["BACKUPS"], text=True, timeout=60, check=False)
-        if result.returncode != 0:
-            raise AssertionError(f"{page}, {name}: exit code {result.returncode}\n{result.stdout}{result.stderr}")
-        print(f"{page}, {name}: ok", flush=True)
+        assert result.returncode == 0, f"{page}, {name}: exit code {result.returncode}\n{result.stdout}{result.stderr}"
 
 
-def main():
-    keeld, keelctl = sys.argv[1:]
-    with Cluster(keeld, extra=[STEADY_LEADER], starts=False) as cluster, tempfile.TemporaryDirectory(prefix="keel_backups_") as backups:
-        environment = dict(os.environ, BACKUPS=backups, DATA=cluster.directory, NEW_TOKEN="after-the-fire",
-                           INITIAL_CLUSTER=cluster.initial, MEMBER=cluster.members[0].endpoint,
-                           MEMBERS=",".join(member.endpoint for member in cluster.members),
-                           PATH=f"{os.path.dirname(os.path.abspath(keelctl))}:{os.environ['PATH']}")
-        archives = [os.path.join(backups, name) for name in ("archive", "later")]
-        for archive in archives:
-            os.mkdir(archive)
-        key_file = os.path.join(cluster.directory, "backup.key")
-        environment.update(ARCHIVE=archives[0], NEWER_TOKEN="after-the-mistake", KEY_FILE=key_file)
+@pytest.mark.cluster(starts=False, extra=[STEADY_LEADER])
+def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path):
+    environment = dict(ENVIRONMENT, BACKUPS=tmp_path, DATA=cluster.directory, NEW_TOKEN="after-the-fire",
+                       INITIAL_CLUSTER=cluster.initial, MEMBER=cluster.members[0].endpoint,
+                       MEMBERS=",".join(member.endpoint for member in cluster.members),
+                       PATH=f"{os.path.dirname(KEELCTL)}:{os.environ['PATH']}")
+    archives = [os.path.join(tmp_path, name) for name in ("archive", "later")]
+    for archive in archives:
+        os.mkdir(archive)
+    key_file = os.path.join(cluster.directory, "backup.key")
+    environment.update(ARCHIVE=archives[0], NEWER_TOKEN="after-the-mistake", KEY_FILE=key_file)
 
-        def fill():
-            cluster.start(f"--archive={archives[0]}", f"--archive-key-file={key_file}")
-            for number in range(100):
-                wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
-            wait_until_archived(cluster)
-
-        run_blocks("docs/guides/backup.md", ["key", "archive", "save"], environment, {"archive": fill})
-        run_blocks("docs/reference/archive.md", ["export"], environment, {})
-
-        def stop():
-            for member in cluster.members:
-                member.stop()
-
-        def lose_all_data():
-            for member in cluster.members:
-                member.kill()
-                shutil.rmtree(member.data_dir)
-
-        def start():
-            cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-fire")
-
-        def mistake():
-            start()
-            wait_until_archived(cluster)
-            environment.update(ARCHIVE=archives[1], MOMENT=str(time.time_ns() // 1_000_000))
-            time.sleep(0.01)  # so that the next write has a later time stamp
-            wait_for("the wrong put succeeds", lambda: cluster.members[0].put("k7", "mistaken"))
-            wait_until_archived(cluster)
-            lose_all_data()
-
-        run_blocks("docs/reference/recovery.md", ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
-                   environment, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
-        cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
+    def fill():
+        cluster.start(f"--archive={archives[0]}", f"--archive-key-file={key_file}")
         for number in range(100):
-            if not cluster.members[number % 3].has(f"k{number}", f"v{number}"):
-                raise AssertionError(f"k{number} does not have its old value")
-    print("all passed")
+            wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
+        wait_until_archived(cluster)
 
+    run_blocks("docs/guides/backup.md", ["key", "archive", "save"], environment, {"archive": fill})
+    run_blocks("docs/reference/archive.md", ["export"], environment, {})
 
-if __name__ == "__main__":
-    main()
+    def stop():
+        for member in cluster.members:
+            member.stop()
+
+    def lose_all_data():
+        for member in cluster.members:
+            member.kill()
+            shutil.rmtree(member.data_dir)
+
+    def start():
+        cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-fire")
+
+    def mistake():
+        start()
+        wait_until_archived(cluster)
+        environment.update(ARCHIVE=archives[1], MOMENT=str(time.time_ns() // 1_000_000))
+        time.sleep(0.01)  # so that the next write has a later time stamp
+        wait_for("the wrong put succeeds", lambda: cluster.members[0].put("k7", "mistaken"))
+        wait_until_archived(cluster)
+        lose_all_data()
+
+    run_blocks("docs/reference/recovery.md", ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
+               environment, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
+    cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
+    for number in range(100):
+        assert cluster.members[number % 3].has(f"k{number}", f"v{number}"), f"k{number} does not have its old value"

@@ -1,7 +1,4 @@
-"""Measures the most disk space that each way of replaying an archive takes.
-
-Usage: space_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
-"""
+"""Measures the most disk space that each way of replaying an archive takes."""
 
 import concurrent.futures
 import contextlib

@@ -1,7 +1,4 @@
-"""Loses the majority of real clusters, and recovers them with the commands that `keelctl survivor` prints.
-
-Usage: survivor_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
-"""
+"""Loses the majority of real clusters, and recovers them with the commands that `keelctl survivor` prints."""
 
 import concurrent.futures
 import hashlib

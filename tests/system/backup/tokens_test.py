@@ -1,7 +1,4 @@
-"""Checks where and for how long login tokens are valid: at copies of a cluster, after restarts, and after a revocation.
-
-Usage: tokens_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
-"""
+"""Checks where and for how long login tokens are valid: at copies of a cluster, after restarts, and after a revocation."""
 
 import concurrent.futures
 import contextlib

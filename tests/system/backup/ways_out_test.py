@@ -1,7 +1,4 @@
-"""Follows docs/reference/recovery.md on real members after a damaged log, an entry that stops them, or a refused restore.
-
-Usage: ways_out_suite.py [--server PATH/TO/keeld] [--keelctl PATH/TO/keelctl] [--only NAME]
-"""
+"""Follows docs/reference/recovery.md on real members after a damaged log, an entry that stops them, or a refused restore."""
 
 import re
 import secrets

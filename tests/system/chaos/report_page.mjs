@@ -1,4 +1,4 @@
-// Checks the two reports of page_suite.py. The arguments are Chromium's path and the URL of their folder.
+// Checks the two reports of page_test.py. The arguments are Chromium's path and the URL of their folder.
 import assert from 'node:assert/strict';
 import { chromium } from 'playwright-core';
 

@@ -1,4 +1,4 @@
-"""Tests keel-sandbox, which must be beside the server. The cases see each fault as a client does."""
+"""Tests keel-sandbox. The cases see each fault as a client does."""
 
 import base64
 import json
@@ -17,9 +17,16 @@ import pytest
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.sandbox import TIMEOUT_S, Sandbox
 
-pytestmark = pytest.mark.cluster(make=Sandbox)
 SILENCE_S = 0.3  # a slow machine can only make a reply later
 NOBODY = 65534
+
+
+@pytest.fixture
+def sandbox(request, keeld):
+    """A sandbox with the options of the test's mark `cluster`."""
+    mark = request.node.get_closest_marker("cluster")
+    with Sandbox(keeld, **(mark.kwargs if mark else {})) as running:
+        yield running
 
 
 def call(endpoint, path, request=None, timeout_s=TIMEOUT_S):
@@ -238,7 +245,7 @@ def test_nothing_is_left_after_a_signal(sandbox):
 @pytest.mark.cluster(starts=False)
 def test_a_script_without_root_starts_and_stops_a_sandbox(sandbox):
     # The copies show that the tool needs nothing from the source tree, which the user may not be able to read.
-    for program in (sandbox.tool, sandbox.tool.with_name("keeld")):
+    for program in (sandbox.tool, sandbox.program):
         shutil.copy(program, sandbox.directory)
     sandbox.tool = sandbox.directory / sandbox.tool.name
     sandbox.directory.chmod(0o755)

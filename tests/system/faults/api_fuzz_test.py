@@ -2,15 +2,11 @@
 
 The members describe their methods by reflection, so a new method needs no change here. No member may
 end by itself, each must start again, and in the end all must have the same keys. A failure names its
-seed, but only the requests are repeatable, not the timing.
-
-Usage: api_fuzz_suite.py [--server PATH/TO/keeld] [--slow] [--seed N]"""
+seed for --seed, but only the requests are repeatable, not the timing."""
 
 import collections
 import contextlib
-import pathlib
 import random
-import shutil
 
 import grpc
 import pytest
@@ -19,11 +15,10 @@ from google.protobuf.descriptor import FieldDescriptor as Field
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, Cluster, end_client
-from tests.support.settings import OPTIONS
+from tests.support.settings import OPTIONS, program_path
 from tests.system.faults.calls import read_methods
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, CHEAP_PASSWORDS, "--log-kept-bytes=1048576", "--log-level=debug"])
-SEED = OPTIONS.seed
 TIMEOUT_S = 60
 # Watches, locks and elections never end by themselves.
 CALL_TIMEOUT_S = 0.1
@@ -147,9 +142,7 @@ class Fuzzer:
         """Requires that nobody has written to the cluster."""
         with Cluster(self.cluster.program, nodes=1) as source:
             wait_for("a put at the source", lambda: source.members[0].put("a", "b"), TIMEOUT_S)
-            # The stages for sanitizers build only the server, and use the keelctl of the release build.
-            keelctl = shutil.which(pathlib.Path(self.cluster.program).with_name("keelctl")) or "build/bin/keelctl"
-            follower = self.cluster.start_client(keelctl, "standby", "follow", "--from", source.members[0].endpoint)
+            follower = self.cluster.start_client(program_path("keelctl"), "standby", "follow", "--from", source.members[0].endpoint)
             try:
                 wait_for("a complete copy", lambda: (status := self.call(STANDBY + "Status")).is_standby and not status.is_loading, TIMEOUT_S)
             finally:
@@ -187,8 +180,8 @@ class Fuzzer:
 
 def fuzz(cluster, rounds):
     with contextlib.ExitStack() as stack:
-        fuzzer = Fuzzer(cluster, stack, SEED)
-        print(f"seed {SEED}, {len(fuzzer.methods)} methods")
+        fuzzer = Fuzzer(cluster, stack, OPTIONS.seed)
+        print(f"seed {OPTIONS.seed}, {len(fuzzer.methods)} methods")
         # These methods could change the state at once, so they come last in a round.
         changing = [path for path in fuzzer.methods if path.endswith(("/AuthEnable", "/AuthDisable", "/Alarm", "/Fence", "/Promote", "/RevokeTokens"))]
 
@@ -233,6 +226,6 @@ def test_members_survive_random_requests_in_every_state(cluster):
     fuzz(cluster, len(STATES))
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_members_survive_many_random_requests(cluster):
     fuzz(cluster, 40 * len(STATES))

@@ -1,7 +1,7 @@
 """Sends small requests that could cost a member much time or memory, or pass a check of permissions.
 
 The limits on CPU time are a few times below what each attack costs if it works, and far above what
-it costs otherwise. Usage: attacks_suite.py [--server PATH/TO/keeld]"""
+it costs otherwise."""
 
 import base64
 import concurrent.futures

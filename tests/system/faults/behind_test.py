@@ -1,7 +1,5 @@
 """Tests members that come back after the log no longer has their next entry, and members that are
-wiped, removed or replaced.
-
-Usage: behind_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+wiped, removed or replaced."""
 
 import shutil
 
@@ -46,15 +44,13 @@ def come_back_by_snapshot(cluster, count, value_bytes):
             goal = client.status().header.revision
         with Client([late], timeout_s=30) as client:
             wait_for("the member has applied all writes", lambda: client.status().header.revision >= goal, 120)
-            if client.get("behind/many") is None:
-                raise AssertionError("the member does not have the writes that it missed")
+            assert client.get("behind/many") is not None, "the member does not have the writes that it missed"
         load.wait_writes(20)
         wait_for("all members have the same hash", lambda: equal_hashes(cluster.members, goal), 30)
     print(f"  {load.summary()}")
     load.demand_no_errors()
     load.demand_nothing_lost(cluster.members)
-    if not leader.leads():
-        raise AssertionError("the leader changed during the test")
+    assert leader.leads(), "the leader changed during the test"
     wait_for("the member counts a snapshot", lambda: late.metric("keel_snapshots_received_total"))
 
 
@@ -65,7 +61,8 @@ def test_a_member_comes_back_after_twenty_thousand_writes(cluster):
     come_back_by_snapshot(cluster, 20_000, value_bytes=800)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
+@pytest.mark.heavy
 @pytest.mark.cluster(extra=BY_SNAPSHOT)
 def test_a_member_comes_back_after_a_million_writes(cluster):
     """The same test with fifty times as many writes."""
@@ -104,8 +101,7 @@ def test_a_running_member_is_removed(cluster):
     """The removed member exits and logs the reason, and clients of the others see no error."""
     gone = cluster.follower()
     load = remove_under_load(cluster, gone)
-    if "was removed from" not in gone.log():
-        raise AssertionError(f"{gone.name} did not log why it exited:\n{gone.log()[-2000:]}")
+    assert "was removed from" in gone.log(), f"{gone.name} did not log why it exited:\n{gone.log()[-2000:]}"
     load.demand_no_errors()
 
 

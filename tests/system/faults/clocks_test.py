@@ -1,9 +1,7 @@
-"""Sets the wall clocks of real members wrong, and checks TTLs, undo, restores and the doctor.
-
-    tests/system/faults/clocks_test.py --server build/bin/keeld"""
+"""Sets the wall clocks of real members wrong, and checks TTLs, undo, restores and the doctor. The library for that does not
+work with sanitizers."""
 
 import json
-import pathlib
 import struct
 import time
 import urllib.request
@@ -12,6 +10,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, CHEAP_PASSWORDS, PATIENT_CLIENT, STEADY_LEADER
+from tests.support.settings import program_path
 
 HOUR_S = 3600
 WALL_OFFSET_AT = 16  # in ShimControl (jepsen/shim/control.h)
@@ -21,7 +20,7 @@ def start(cluster, *flags):
     for member in cluster.members:
         control = cluster.directory / f"{member.name}.control"
         control.write_bytes(bytes(4096))
-        library = pathlib.Path(cluster.program).resolve().with_name("libkeel-chaos.so")
+        library = program_path("libkeel-chaos.so")
         member.runner = ["env", f"LD_PRELOAD={library}", f"CHAOS_CONTROL={control}"]
     cluster.extra += flags
     cluster.start()
@@ -34,7 +33,7 @@ def set_clock(member, ahead_s):
 
 
 def keelctl(cluster, line):
-    program = pathlib.Path(cluster.program).with_name("keelctl")
+    program = program_path("keelctl")
     done = cluster.run_client(program, *PATIENT_CLIENT, *line.split(), timeout_s=120)
     return done.stdout + done.stderr
 

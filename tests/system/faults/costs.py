@@ -1,6 +1,6 @@
 """The table of costs: the most expensive requests for each method, and the store that makes them so.
 
-costs_suite.py limits what they cost, and tests/bench/costs_bench.py measures another user's latency beside them."""
+costs_test.py limits what they cost, and tests/bench/costs_bench.py measures another user's latency beside them."""
 
 import dataclasses
 import functools

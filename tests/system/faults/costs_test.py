@@ -2,7 +2,7 @@
 It sends them with gRPC, and then through the JSON gateway.
 
 No member may use much CPU time or memory for that. The limits do not depend on how busy the machine is, and they are
-several times what the requests need. Usage: costs_suite.py [--server PATH/TO/keeld]"""
+several times what the requests need."""
 
 import contextlib
 import itertools

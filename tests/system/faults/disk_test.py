@@ -1,12 +1,9 @@
-"""Tests members whose disk is full. The test needs root to mount a small file system for them.
-
-Usage: disk_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+"""Tests members whose disk is full. The test needs root to mount a small file system for them."""
 
 import os
 import random
 import shutil
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
@@ -25,13 +22,13 @@ VALUE_BYTES = 16 << 10
 LARGE_VALUE_BYTES = 256 << 10
 PATIENCE_S = 60
 CHOOSE = random.Random(1)
-TEXT = CHOOSE.randbytes(8 << 20).hex()
 
 
 class SmallDiskCluster(Cluster):
     """A cluster whose first member has its own small disk."""
 
     disk_bytes = DISK_BYTES
+    needs_root = True
 
     def __init__(self, program, **options):
         super().__init__(program, **options)
@@ -45,6 +42,7 @@ class SmallDiskCluster(Cluster):
         if result.returncode != 0:
             shutil.rmtree(self.directory)
             raise AssertionError(f"cannot mount a small disk: {result.stderr.strip()}")
+        self.cleanup.callback(subprocess.run, ["umount", self.mount], capture_output=True, check=False)
         self.small.data_dir = self.mount / self.small.name
         self.filler = self.mount / "filler"
 
@@ -60,12 +58,6 @@ class SmallDiskCluster(Cluster):
 
     def make_room(self):
         self.filler.unlink(missing_ok=True)
-
-    def close(self):
-        for member in self.running():
-            member.kill()
-        subprocess.run(["umount", str(self.mount)], capture_output=True, check=False)
-        super().close()
 
 
 class SharedDiskCluster(SmallDiskCluster):
@@ -101,8 +93,8 @@ def serve_while_full(cluster, load):
 
 def demand_clear_words(cluster, before):
     said = cluster.small.log()[before:]
-    if "event=failed" not in said or "No space left on device" not in said:
-        raise AssertionError(f"the member did not log that its disk is full:\n{said[-2000:]}")
+    assert "event=failed" in said and "No space left on device" in said, (
+        f"the member did not log that its disk is full:\n{said[-2000:]}")
 
 
 @pytest.mark.cluster(make=SmallDiskCluster)
@@ -143,22 +135,19 @@ def test_a_member_whose_own_disk_is_low_frees_its_garbage(cluster):
     with Client(cluster.members, timeout_s=30) as client:
         for number in [*range(60), *range(0, 60, 2)]:
             client.put(f"disk/{number}", large_value())
-    if cluster.etcdctl("compact", "--physical", "91", endpoints=[small]).returncode != 0:
-        raise AssertionError("the compaction has failed")
+    assert cluster.etcdctl("compact", "--physical", "91", endpoints=[small]).returncode == 0, "the compaction has failed"
     with open(cluster.filler, "wb") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (30 << 20))
 
     def size_bytes():
         return small.metric("etcd_mvcc_db_total_size_in_bytes") or DISK_BYTES
     wait_for("the garbage is gone", lambda: size_bytes() < 63 * LARGE_VALUE_BYTES, PATIENCE_S)
-    if "event=quota_reached" in small.log():
-        raise AssertionError("the member has shortened the history")
+    assert "event=quota_reached" not in small.log(), "the member has shortened the history"
 
 
 def large_value():
     """Returns text that can be compressed only by half."""
-    start = CHOOSE.randrange(len(TEXT) - LARGE_VALUE_BYTES)
-    return TEXT[start:start + LARGE_VALUE_BYTES]
+    return CHOOSE.randbytes(LARGE_VALUE_BYTES // 2).hex()
 
 
 def put_until_refused(client):
@@ -182,14 +171,18 @@ def delete(client, first, end):
     return client.kv.DeleteRange(request, timeout=30).deleted
 
 
+def alarms(cluster):
+    reply = rpc.AlarmResponse.FromString(cluster.leader().call("/etcdserverpb.Maintenance/Alarm", b""))
+    return [each.alarm for each in reply.alarms]
+
+
 def wait_until_writable(cluster, client):
     def is_writable():
         for member in cluster.members:
-            if not member.is_running():
-                raise AssertionError(f"{member.name} has exited: {member.log().splitlines()[-1]}")
+            assert member.is_running(), f"{member.name} has exited: {member.log().splitlines()[-1]}"
         return client.tries("after", "v", 5)
     wait_for("writes are accepted again", is_writable, PATIENCE_S)
-    wait_for("the alarm is lowered", lambda: not cluster.etcdctl("alarm", "list").stdout.strip(), PATIENCE_S)
+    wait_for("the alarm is lowered", lambda: not alarms(cluster), PATIENCE_S)
 
 
 @pytest.mark.cluster(make=SharedDiskCluster)
@@ -199,14 +192,11 @@ def test_writes_are_refused_before_the_disk_is_full(cluster):
     with Client(cluster.members, timeout_s=30) as client:
         keys = put_until_refused(client)
         print(f"  {len(keys)} puts of {LARGE_VALUE_BYTES} bytes")
-        if len(cluster.running()) < len(cluster.members):
-            raise AssertionError("a member exited before writes were refused")
-        if len(client.get(keys[0])) != LARGE_VALUE_BYTES:
-            raise AssertionError("a value is not complete")
-        wait_for("the alarm is raised", lambda: "NOSPACE" in cluster.etcdctl("alarm", "list").stdout, PATIENCE_S)
+        assert len(cluster.running()) >= len(cluster.members), "a member exited before writes were refused"
+        assert len(client.get(keys[0])) == LARGE_VALUE_BYTES, "a value is not complete"
+        wait_for("the alarm is raised", lambda: rpc.NOSPACE in alarms(cluster), PATIENCE_S)
         quarter = len(keys) // 4
-        if delete(client, keys[0], keys[quarter]) != quarter:
-            raise AssertionError("keys were not deleted")
+        assert delete(client, keys[0], keys[quarter]) == quarter, "keys were not deleted"
 
         cluster.fill()
         for member in cluster.members:
@@ -219,10 +209,9 @@ def test_writes_are_refused_before_the_disk_is_full(cluster):
             member.start()
         for member in cluster.members:
             wait_for(f"{member.name} serves reads", lambda m=member: m.fetch("/readyz")[0] == 200, PATIENCE_S)
-        if client.keys("disk/") != set(keys[quarter:]):
-            raise AssertionError("a restart on a full disk lost keys")
-        if not any("event=start_reserve_used" in one.log()[before[one.name]:] for one in cluster.members):
-            raise AssertionError("no member has logged that its disk is full")
+        assert client.keys("disk/") == set(keys[quarter:]), "a restart on a full disk lost keys"
+        assert any("event=start_reserve_used" in one.log()[before[one.name]:] for one in cluster.members), (
+            "no member has logged that its disk is full")
 
         cluster.make_room()
         delete(client, "disk/", "disk0")
@@ -242,7 +231,7 @@ def test_the_alarm_ends_if_space_was_freed_while_the_member_was_down(cluster):
     member = cluster.members[0]
     with open(cluster.filler, "wb") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(cluster.mount).free - (80 << 20))
-    wait_for("the alarm is raised", lambda: "NOSPACE" in cluster.etcdctl("alarm", "list").stdout, PATIENCE_S)
+    wait_for("the alarm is raised", lambda: rpc.NOSPACE in alarms(cluster), PATIENCE_S)
     member.kill()
     cluster.make_room()
     member.start()
@@ -258,8 +247,7 @@ def test_old_revisions_make_room_for_new_ones(cluster):
         for number in range(3 * DISK_BYTES // 2 // LARGE_VALUE_BYTES):
             key, value = f"disk/{number % 20}", large_value()
             wait_for("a write is accepted", lambda k=key, v=value: client.tries(k, v, 30), PATIENCE_S)
-        if len(client.keys("disk/")) != 20:
-            raise AssertionError("keys are missing")
+        assert len(client.keys("disk/")) == 20, "keys are missing"
 
 
 def flood(cluster):

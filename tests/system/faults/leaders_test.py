@@ -1,6 +1,4 @@
-"""Restarts, kills and pauses leaders while clients read and write.
-
-Usage: leaders_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+"""Restarts, kills and pauses leaders while clients read and write."""
 
 import signal
 import time
@@ -28,8 +26,7 @@ def test_a_rolling_restart_is_not_noticed(cluster):
         load.wait_writes(100)
         for member in [*cluster.others(leader), leader]:
             code = member.stop()
-            if code != 0:
-                raise AssertionError(f"{member.name} exited with code {code}")
+            assert code == 0, f"{member.name} exited with code {code}"
             member.start()
             cluster.wait_healthy([member])
             load.wait_writes(100)
@@ -88,13 +85,11 @@ def test_a_frozen_leader_is_replaced_and_follows(cluster):
         finally:
             old.process.send_signal(signal.SIGCONT)
         answer = asked.result().kvs[0].value
-        if answer != b"after":
-            raise AssertionError(f"a linearizable read returned {answer!r}, which had been overwritten")
+        assert answer == b"after", f"a linearizable read returned {answer!r}, which had been overwritten"
         wait_for("the old leader follows", lambda: not old.leads() and old.is_healthy())
-        if frozen.get("value") != "after" or frozen.get("leased") != "x":
-            raise AssertionError("the old leader does not have the writes that it missed")
-        if not new.leads():
-            raise AssertionError("the new leader lost its leadership when the old one came back")
+        assert frozen.get("value") == "after" and frozen.get("leased") == "x", (
+            "the old leader does not have the writes that it missed")
+        assert new.leads(), "the new leader lost its leadership when the old one came back"
     print(f"  frozen leader: the next write after {1000 * gap:.0f} ms")
 
 

@@ -1,6 +1,4 @@
-"""Renews short leases while one huge command keeps the apply role of every member busy.
-
-Usage: leases_suite.py [--server PATH/TO/keeld]"""
+"""Renews short leases while one huge command keeps the apply role of every member busy."""
 
 import concurrent.futures
 import queue
@@ -49,6 +47,8 @@ def count_keys(client, prefix):
     return client.kv.Range(rpc.RangeRequest(key=prefix + b"/", range_end=prefix + b"0", count_only=True), timeout=60).count
 
 
+@pytest.mark.soak
+@pytest.mark.heavy
 @pytest.mark.cluster(extra=[f"--max-txn-ops={KEYS_PER_TXN}"])
 def test_a_huge_delete_ends_no_lease_that_is_renewed(cluster):
     """Holds leases through every member, while a watcher gets a million events. The one lease that nobody renews must end."""

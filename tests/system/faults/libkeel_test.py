@@ -3,7 +3,6 @@
 The application is tests/system/sdk/load_silence.cc. It has no timeouts, and the election timeout is so long that no member gives up
 a request or a watch, so only libkeel's probes can explain its progress. The cases print its times, and assert none."""
 
-import pathlib
 import re
 import subprocess
 
@@ -12,6 +11,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import ENVIRONMENT
 from tests.support.hosts import HostsCluster, batch, writes
+from tests.support.settings import program_path
 
 pytestmark = pytest.mark.cluster(make=HostsCluster, extra=["--election-timeout=50000"])
 TIMEOUT_S = 60
@@ -20,7 +20,7 @@ TIMEOUT_S = 60
 def survive(cluster, victims, silence):
     # The first requests of a client go to its first endpoint.
     members = [*victims, *(member for member in cluster.members if member not in victims)]
-    command = [pathlib.Path(cluster.program).parent / "client_load", "--mode=silence", "--count=500",
+    command = [program_path("client_load"), "--mode=silence", "--count=500",
                "--endpoints=" + ",".join(member.endpoint for member in members)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as application:
         try:
@@ -55,7 +55,7 @@ def test_a_watch_stays_with_a_member_whose_large_events_delay_the_probes(cluster
     for member in cluster.members:
         slow_down_replies(member)
     events = cluster.directory / "events"
-    command = cluster.client_command(pathlib.Path(cluster.program).parent / "keelctl", "watch", "--prefix", "large/", "--rev=1")
+    command = cluster.client_command(program_path("keelctl"), "watch", "--prefix", "large/", "--rev=1")
     with events.open("wb") as output, subprocess.Popen(command, stdout=output, env=ENVIRONMENT) as watch:
         try:
             wait_for("all events", lambda: events.stat().st_size >= count * size, TIMEOUT_S)

@@ -1,15 +1,11 @@
 """Tests many connections and watches, clients that do not read their replies, and clients that
 disappear silently.
 
-Each case prints how much memory the member uses before and after, and limits the difference.
-
-Usage: many_clients_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+Each case prints how much memory the member uses before and after, and limits the difference."""
 
 import contextlib
 import os
-import pathlib
 import queue
-import re
 import resource
 import socket
 import threading
@@ -65,16 +61,6 @@ def open_files(count):
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-# The servers inherit the default limit of most systems.
-resource.setrlimit(resource.RLIMIT_NOFILE, (1024, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
-
-
-def resident_bytes(member):
-    """Returns how much memory the process of the member uses now (RSS)."""
-    text = pathlib.Path(f"/proc/{member.process.pid}/status").read_text(encoding="utf-8")
-    return 1024 * int(re.search(r"VmRSS:\s+(\d+)", text)[1])
-
-
 def mebibytes(size):
     return f"{size / 1048576:.0f} MiB"
 
@@ -84,11 +70,15 @@ def watch_request(key, range_end=b"", start_revision=0):
     return rpc.WatchRequest(create_request=create)
 
 
+@pytest.mark.cluster(starts=False)
 def test_ten_thousand_idle_connections_cost_little(cluster):
     """A follower that started with a soft limit of 1024 open files accepts all connections and
     continues to serve writes."""
-    member = cluster.others(cluster.leader())[0]
-    before = resident_bytes(member)
+    for member in cluster.members:
+        member.runner = ["prlimit", "--nofile=1024:"]  # the default of most systems
+    cluster.start()
+    member = cluster.follower()
+    before = member.memory_bytes()
     with contextlib.ExitStack() as stack:
         stack.enter_context(open_files(CONNECTIONS + 2_000))
         with Load([member], writers=2, readers=1, pause_s=0.05) as load:
@@ -97,12 +87,11 @@ def test_ten_thousand_idle_connections_cost_little(cluster):
                 connection.begin()
             wait_for("all connections are open", lambda: (member.metric("keel_client_connections") or 0) >= CONNECTIONS)
             load.wait_writes(20)
-            after = resident_bytes(member)
+            after = member.memory_bytes()
     cost = (after - before) / CONNECTIONS
     print(f"  {CONNECTIONS} connections: RSS {mebibytes(before)} -> {mebibytes(after)}, {cost:.0f} B each; {load.summary()}")
     load.demand_no_errors()
-    if cost > CONNECTION_BYTES_MAX:
-        raise AssertionError(f"a connection costs {cost:.0f} bytes, more than {CONNECTION_BYTES_MAX}")
+    assert cost <= CONNECTION_BYTES_MAX, f"a connection costs {cost:.0f} bytes, more than {CONNECTION_BYTES_MAX}"
     wait_for("the server has closed the connections", lambda: (member.metric("keel_client_connections") or 0) < 100)
 
 
@@ -123,29 +112,26 @@ def test_more_connections_than_open_files_do_not_stop_the_member(cluster):
                 connection.begin()
         for number in range(200):
             client.put(f"many/{number}", "x" * 1000)
-        if len(client.keys("many/")) != 201:
-            raise AssertionError("writes are missing")
+        assert len(client.keys("many/")) == 201, "writes are missing"
     wait_for("the member has room for new connections", lambda: (member.metric("keel_client_connections") or 1e9) < 100)
     refused = member.metric("keel_client_connections_refused_total")
     print(f"  {refused:.0f} connections beyond the limit were closed")
-    if refused < 1_000 or member.process.poll() is not None:
-        raise AssertionError("the member did not limit its connections")
+    assert refused >= 1_000 and member.process.poll() is None, "the member did not limit its connections"
 
 
 @pytest.mark.cluster(nodes=1)
 def test_ten_thousand_watches_on_one_connection(cluster):
     """All watches share one stream, and each receives only the events of its own key."""
     member = cluster.members[0]
-    before = resident_bytes(member)
+    before = member.memory_bytes()
     wishes = queue.Queue()
     with Client([member]) as client:
         for number in range(WATCHES):
             wishes.put(watch_request(f"watched/{number:05}".encode()))
         answers = client.watch.Watch(iter(wishes.get, None))
         created = {next(answers).watch_id for _ in range(WATCHES)}
-        if len(created) != WATCHES:
-            raise AssertionError(f"expected {WATCHES} watches, but the server created {len(created)}")
-        after = resident_bytes(member)
+        assert len(created) == WATCHES, f"expected {WATCHES} watches, but the server created {len(created)}"
+        after = member.memory_bytes()
         for number in range(0, WATCHES, 100):
             client.put(f"watched/{number:05}", str(number))
         seen = {}
@@ -154,14 +140,13 @@ def test_ten_thousand_watches_on_one_connection(cluster):
             for event in answer.events:
                 seen[event.kv.key.decode()] = (answer.watch_id, event.kv.value.decode())
         for key, (watch, value) in seen.items():
-            if int(key.removeprefix("watched/")) != watch or int(value) != watch:
-                raise AssertionError(f"watch {watch} received the event of another key: {key} = {value}")
+            assert int(key.removeprefix("watched/")) == watch and int(value) == watch, (
+                f"watch {watch} received the event of another key: {key} = {value}")
         wishes.put(None)
         answers.cancel()
     cost = (after - before) / WATCHES
     print(f"  {WATCHES} watches: RSS {mebibytes(before)} -> {mebibytes(after)}, {cost:.0f} B each")
-    if cost > WATCH_BYTES_MAX:
-        raise AssertionError(f"a watch costs {cost:.0f} bytes, more than {WATCH_BYTES_MAX}")
+    assert cost <= WATCH_BYTES_MAX, f"a watch costs {cost:.0f} bytes, more than {WATCH_BYTES_MAX}"
 
 
 def read_through(connection, revision, count):
@@ -170,11 +155,10 @@ def read_through(connection, revision, count):
     got = 0
     while got < count:
         answer = rpc.WatchResponse.FromString(connection.read_message(1))
-        if answer.canceled:
-            raise AssertionError(f"the watch was cancelled: {answer}")
+        assert not answer.canceled, f"the watch was cancelled: {answer}"
         for event in answer.events:
-            if event.kv.mod_revision != revision + got:
-                raise AssertionError(f"received revision {event.kv.mod_revision} instead of {revision + got}")
+            assert event.kv.mod_revision == revision + got, (
+                f"received revision {event.kv.mod_revision} instead of {revision + got}")
             got += 1
 
 
@@ -196,24 +180,22 @@ def test_watchers_that_do_not_read_cost_little(cluster):
                 watcher.grant(1, 1 << 24)
             watchers.append(watcher)
         wait_for("both watches exist", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 2)
-        before = resident_bytes(member)
+        before = member.memory_bytes()
         value = "v" * EVENT_BYTES
         peak = before
         for number in range(EVENTS):
             client.put(f"slow/{number % 50}", value)
             if number % 50 == 0:
-                peak = max(peak, resident_bytes(member))
-        peak = max(peak, resident_bytes(member))
+                peak = max(peak, member.memory_bytes())
+        peak = max(peak, member.memory_bytes())
         for watcher in watchers:
             watcher.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
             read_through(watcher, revision + 1, EVENTS)
             watcher.close()
     print(f"  {EVENTS * EVENT_BYTES / 1e6:.0f} MB of events past two watchers: RSS {mebibytes(before)}, at most "
-          f"{mebibytes(peak)}, after they have read {mebibytes(resident_bytes(member))}")
-    if peak - before > SLOW_READER_BYTES_MAX:
-        raise AssertionError(f"the memory of the member grew by {mebibytes(peak - before)}")
-    if not member.is_healthy():
-        raise AssertionError("the member is not healthy")
+          f"{mebibytes(peak)}, after they have read {mebibytes(member.memory_bytes())}")
+    assert peak - before <= SLOW_READER_BYTES_MAX, f"the memory of the member grew by {mebibytes(peak - before)}"
+    assert member.is_healthy(), "the member is not healthy"
 
 
 @pytest.mark.cluster(nodes=1)
@@ -239,17 +221,16 @@ def test_requests_that_are_never_finished_cost_little(cluster):
     """A client starts many puts of 1.5 MB and never sends their last bytes. Other clients are still
     served."""
     member = cluster.members[0]
-    before = resident_bytes(member)
+    before = member.memory_bytes()
     with contextlib.closing(Connection(member)) as connection, Client([member], timeout_s=60) as client:
         connection.begin()
         for number in range(UNFINISHED):
             connection.begin_request(2 * number + 1, "/etcdserverpb.KV/Put", 1_500_000, 1_400_000)
         client.put("beside", "x")
         held = member.metric("keel_client_requests_bytes")
-        after = resident_bytes(member)
+        after = member.memory_bytes()
     print(f"  {UNFINISHED} half-sent puts: {held:.0f} bytes are held, RSS {mebibytes(before)} -> {mebibytes(after)}")
-    if after - before > UNFINISHED_BYTES_MAX:
-        raise AssertionError(f"the memory of the member grew by {mebibytes(after - before)}")
+    assert after - before <= UNFINISHED_BYTES_MAX, f"the memory of the member grew by {mebibytes(after - before)}"
 
 
 @pytest.mark.cluster(nodes=1)
@@ -260,20 +241,18 @@ def test_hostile_clients_cost_little_and_others_are_served(cluster):
     with Client([member], timeout_s=60) as client:
         for number in range(20):
             client.put(f"large/{number:02}", "v" * 100_000)
-        before = peak = resident_bytes(member)
+        before = peak = member.memory_bytes()
         with Hostile(member, HOSTILE) as hostile_clients:
             for number in range(200):
                 client.put(f"beside/{number}", "x")
-                peak = max(peak, resident_bytes(member))
+                peak = max(peak, member.memory_bytes())
             hostile_clients.wait_until_stuck()
-            peak = max(peak, resident_bytes(member))
-            if len(client.keys("beside/")) != 200:
-                raise AssertionError("writes are missing")
+            peak = max(peak, member.memory_bytes())
+            assert len(client.keys("beside/")) == 200, "writes are missing"
         wait_for("the server has closed the connections", lambda: (member.metric("keel_client_connections") or 1e9) < 10)
     print(f"  {HOSTILE} hostile clients: RSS {mebibytes(before)}, at most {mebibytes(peak)}; "
           f"closed: {dict(hostile_clients.closed)}")
-    if peak > HOSTILE_BYTES_MAX:
-        raise AssertionError(f"the memory of the member grew to {mebibytes(peak)}")
+    assert peak <= HOSTILE_BYTES_MAX, f"the memory of the member grew to {mebibytes(peak)}"
 
 
 @pytest.mark.cluster(nodes=1)
@@ -289,34 +268,27 @@ def test_large_ranges_reach_a_client_that_reads_slowly(cluster):
         for number in range(50):
             client.put(f"small/{number}", "x")
         for answer in ranges:
-            if sum(len(each.value) for each in answer.result().kvs) != 24 << 20:
-                raise AssertionError(f"a range returned only {len(answer.result().kvs)} keys")
-        if len(client.keys("small/")) != 50:
-            raise AssertionError("writes are missing")
+            assert sum(len(each.value) for each in answer.result().kvs) == 24 << 20, (
+                f"a range returned only {len(answer.result().kvs)} keys")
+        assert len(client.keys("small/")) == 50, "writes are missing"
 
 
 @pytest.mark.cluster(nodes=1)
 def test_a_range_of_200_mb_is_sent_as_it_is_read(cluster):
     """The member's memory does not grow with the size of the reply."""
     member = cluster.members[0]
-
-    def heap_bytes():
-        # Files that are mapped into memory do not count.
-        return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{member.process.pid}/status").read_text())[1]) << 10
-
     with Client([member], timeout_s=60) as client:
         for number in range(200):
             client.put(f"large/{number:03}", f"{number:04}" * 250_000)
-        before = peak = heap_bytes()
+        before = peak = member.memory_bytes("RssAnon")
         reply = client.kv.Range.future(rpc.RangeRequest(key=b"large/", range_end=b"large0"), timeout=120)
         while not reply.done():
-            peak = max(peak, heap_bytes())
+            peak = max(peak, member.memory_bytes("RssAnon"))
             time.sleep(0.01)
-        if [each.value == b"%04d" % number * 250_000 for number, each in enumerate(reply.result().kvs)] != [True] * 200:
-            raise AssertionError("the reply differs from what was written")
+        assert [each.value == b"%04d" % number * 250_000 for number, each in enumerate(reply.result().kvs)] == [True] * 200, (
+            "the reply differs from what was written")
     print(f"  heap {mebibytes(before)}, at most {mebibytes(peak)} during the read")
-    if peak - before > 100 << 20:
-        raise AssertionError(f"the memory of the member grew by {mebibytes(peak - before)}")
+    assert peak - before <= 100 << 20, f"the memory of the member grew by {mebibytes(peak - before)}"
 
 
 @pytest.mark.cluster(nodes=1)
@@ -357,16 +329,14 @@ def test_a_client_that_reads_overtakes_those_that_never_do(cluster):
 def test_unread_pages_over_http2_cost_little(cluster):
     """All unread pages must fit well into --max-buffered-bytes, or the member closes connections instead."""
     member = cluster.members[0]
-    before = resident_bytes(member)
+    before = member.memory_bytes()
     with Hostile(member, 40, kinds=["pages over HTTP/2"]) as hostile_clients:
         hostile_clients.wait_until_stuck()
         page_bytes = len(member.fetch("/metrics", 60)[1])
         wait_for("the pages are queued", lambda: member.metric("keel_client_answers_bytes", 60) > 40 * 30 * page_bytes * 0.9, 120)
-        held, grown = member.metric("keel_client_answers_bytes", 60), resident_bytes(member) - before
-    if held > 40 * 40 * page_bytes:
-        raise AssertionError(f"the member holds {mebibytes(held)} of replies")
-    if grown > held / 2:
-        raise AssertionError(f"the member grew by {mebibytes(grown)}: replies of {mebibytes(held)} must share their pages")
+        held, grown = member.metric("keel_client_answers_bytes", 60), member.memory_bytes() - before
+    assert held <= 40 * 40 * page_bytes, f"the member holds {mebibytes(held)} of replies"
+    assert grown <= held / 2, f"the member grew by {mebibytes(grown)}: replies of {mebibytes(held)} must share their pages"
 
 
 @pytest.mark.cluster(nodes=1, extra=KEEPALIVE)
@@ -374,7 +344,7 @@ def test_connections_of_silent_clients_are_closed(cluster):
     """Connections on which nobody answers a ping are closed, whether or not the client ever sent a
     request."""
     leader = cluster.members[0]
-    silent, mute, half = Connection(leader), Connection(leader), Connection(leader)
+    silent, mute, half = (cluster.cleanup.enter_context(contextlib.closing(Connection(leader))) for _ in range(3))
     silent.begin()
     silent.call(1, WATCH_PATH, watch_request(b"x").SerializeToString())
     half.socket.sendall(b"PRI * HTT")
@@ -387,11 +357,9 @@ def test_connections_of_silent_clients_are_closed(cluster):
         thread.join()
     listed = ", ".join(f"{name} after {spent if spent is None else round(spent, 1)} s" for name, spent in found.items())
     print(f"  cut off: {listed}")
-    if None in found.values() or not leader.leads():
-        raise AssertionError("the server did not close the connection of a silent client")
+    assert None not in found.values() and leader.leads(), "the server did not close the connection of a silent client"
     page, log = leader.fetch("/metrics")[1], leader.log()
     for reason, count in (("keepalive", 1), ("request_timeout", 2)):
-        if f'keel_client_connections_cut_total{{reason="{reason}"}} {count}\n' not in page:
-            raise AssertionError(f"the metrics do not count {count} closed connections with the reason {reason}")
-    if "event=client_cut" not in log or "reason=keepalive" not in log:
-        raise AssertionError("the log does not name the closed connections")
+        assert f'keel_client_connections_cut_total{{reason="{reason}"}} {count}\n' in page, (
+            f"the metrics do not count {count} closed connections with the reason {reason}")
+    assert "event=client_cut" in log and "reason=keepalive" in log, "the log does not name the closed connections"

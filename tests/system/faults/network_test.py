@@ -1,6 +1,4 @@
-"""Tests networks that drop packets or reset connections. The namespaces need root.
-
-Usage: network_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+"""Tests networks that drop packets or reset connections. The namespaces need root."""
 
 import itertools
 import time
@@ -98,10 +96,8 @@ def keep_resetting(cluster, seconds):
             resets += sum(proxy.disconnect(resets=True) for proxy in cluster.proxies.values())
             load.wait_writes(10)
     print(f"  {resets} resets; {load.summary()}")
-    if leader_changes(cluster) != before or not leader.leads():
-        raise AssertionError("the leader changed after connections were reset")
-    if resets < seconds:
-        raise AssertionError(f"only {resets} connections were reset")
+    assert leader_changes(cluster) == before and leader.leads(), "the leader changed after connections were reset"
+    assert resets >= seconds, f"only {resets} connections were reset"
     load.demand_no_errors()
     load.demand_nothing_lost(cluster.members)
 
@@ -129,6 +125,5 @@ def test_quiet_minutes_have_no_elections(cluster):
         time.sleep(LONG_S)
     print(f"  {load.summary()}")
     load.demand_nothing_lost()
-    if leader_changes(cluster) != before:
-        raise AssertionError("there was an election without any fault")
+    assert leader_changes(cluster) == before, "there was an election without any fault"
     load.demand_no_errors()

@@ -1,6 +1,4 @@
-"""Kills all members at the same moment, many times, under load. No acknowledged write may be lost.
-
-Usage: outage_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+"""Kills all members at the same moment, many times, under load. No acknowledged write may be lost."""
 
 import random
 import time
@@ -145,8 +143,7 @@ class Ledger(Load):
         self.demand_no_loss()
 
     def demand_no_loss(self):
-        if self.lost:
-            raise AssertionError(f"{len(self.lost)} acknowledged writes are missing or wrong: {self.lost[:5]}")
+        assert not self.lost, f"{len(self.lost)} acknowledged writes are missing or wrong: {self.lost[:5]}"
 
     def demand_every_promise(self):
         """Checks that each member has all acknowledged writes in its own copy of the data."""
@@ -161,8 +158,7 @@ class Ledger(Load):
             for promised in self.promised:
                 for key, promise in promised.items():
                     wrong = self._wrong(key, found.get(key), promise)
-                    if wrong:
-                        raise AssertionError(f"{member.name}: {wrong}")
+                    assert not wrong, f"{member.name}: {wrong}"
 
 
 def kill_all(cluster):
@@ -200,6 +196,6 @@ def test_all_members_are_killed_at_once(cluster):
     outages(cluster, ROUNDS)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_all_members_are_killed_at_once_two_hundred_times(cluster):
     outages(cluster, ROUNDS_SLOW)

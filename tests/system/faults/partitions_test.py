@@ -1,8 +1,7 @@
 """Tests silent leaders, partial partitions and the placement of the leader. The partitions need root.
 
 No case asserts a time. With ONLY_DETECTOR the election timeout is longer than a case waits, so only the detector of silent
-leaders can explain an election. A busy machine may cause further elections, so only cases with slow timers forbid them.
-The cases mostly wait, so all of them run at once."""
+leaders can explain an election. A busy machine may cause further elections, so only cases with slow timers forbid them."""
 
 import concurrent.futures
 import contextlib

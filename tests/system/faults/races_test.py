@@ -1,6 +1,4 @@
-"""Keeps the threads of every member busy at once, so that a sanitizer sees them work on the same data.
-
-Usage: races_suite.py [--server PATH/TO/keeld]"""
+"""Keeps the threads of every member busy at once, so that a sanitizer sees them work on the same data."""
 
 import contextlib
 import functools
@@ -145,6 +143,7 @@ def leave_leader_behind(cluster, await_progress):
     wait_for("the member counts a snapshot", lambda: late.metric("keel_snapshots_received_total"), TIMEOUT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.cluster(extra=("--client-threads=3", "--log-kept-bytes=1048576", "--log-level=debug"))
 def test_members_stop_and_catch_up_beside_every_kind_of_request(cluster):
     with run_actions(cluster.members) as await_progress:

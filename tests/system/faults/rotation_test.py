@@ -1,7 +1,5 @@
 """Replaces the CA, all certificates and a password again and again while clients write and read. No
-request may fail. Each rotation follows the steps of docs/reference/security.md.
-
-Usage: rotation_suite.py [--server PATH/TO/keeld] [--only NAME] [--slow]"""
+request may fail. Each rotation follows the steps of docs/reference/security.md."""
 
 import base64
 import concurrent.futures
@@ -189,7 +187,7 @@ def test_no_request_fails_during_three_rotations(cluster):
     rotate(cluster, 3)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 def test_no_request_fails_during_a_thousand_rotations(cluster):
     rotate(cluster, 1000)
 
@@ -224,4 +222,4 @@ def test_no_part_of_a_revocation_file_is_ignored(cluster):
     without_begin, without_end = own.partition(b"\n")[2], other.rpartition(b"-----END")[0]
     for damaged in (other + own_der, own_der + b"\n" + other, other + bytes(len(own)), other_der + own_der[:-1],
                     without_begin + other, without_end + own, other + b" " + own):
-        assert is_admitted(damaged) == False, "after the file was damaged"
+        assert not is_admitted(damaged), "after the file was damaged"

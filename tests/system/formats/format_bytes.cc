@@ -1,7 +1,7 @@
 // Prints samples of the commands in the log, of the replies that sessions store, and of the
 // protocol between members, each as a name and its bytes in hexadecimal.
 //
-// frozen_suite.py checks that the lines of each release are still among them. So add samples for
+// frozen_test.py checks that the lines of each release are still among them. So add samples for
 // new commands and fields, and leave the old ones as they are. The numbers of a sample differ, so
 // that two fields cannot change places unnoticed.
 #include <cstdio>

@@ -1,22 +1,20 @@
 """Opens the data directories, snapshots and archives that each release has written (make_samples.py). This build
 must show the same contents and the same hash, and go on writing.
 
-If a case fails, the build has broken a promise to users: mend the build, and leave the samples as they are.
+If a case fails, the build has broken a promise to users: mend the build, and leave the samples as they are."""
 
-Usage: frozen_suite.py [--server PATH/TO/keeld] [--only NAME]
-keelctl, format-bytes and libkeel-chaos.so must be beside the server."""
-
-import functools
 import json
-import pathlib
+import os
 import struct
 import subprocess
 import time
 
 import pytest
 
+from tests.support.settings import program_path
 from tests.system.formats.samples import FOLDER, KINDS, PASSWORD, Sample, printed_bytes
 
+pytestmark = pytest.mark.cluster(nodes=1, starts=False)
 RELEASES = sorted(path.parent for path in FOLDER.glob("*/bytes.txt"))
 
 
@@ -50,22 +48,25 @@ def expect_writes(sample, **flags):
     assert sample.keys() == keys
 
 
-def for_each_sample(function):
-    """Registers a case for each release and kind, which gets the unpacked sample and its description."""
-    def run(release, kind, cluster):
-        subprocess.run(["tar", "--extract", "--no-same-owner", f"--file={release / kind}.tar.gz",
-                        f"--directory={cluster.directory}"], check=True)
-        function(Sample(cluster, kind), json.loads((release / f"{kind}.json").read_text()))
-
-    for release in RELEASES:
-        for kind in KINDS:
-            case = functools.partial(run, release, kind)
-            case.__name__ = f"{function.__name__}/{release.name}/{kind}"
-            SUITE.case(case, nodes=1, starts=False)
+@pytest.fixture(params=[f"{release.name}/{kind}" for release in RELEASES for kind in KINDS])
+def sample_path(request):
+    return FOLDER / request.param
 
 
-@for_each_sample
-def a_data_directory_opens_and_continues_its_archive(sample, expected):
+@pytest.fixture
+def sample(cluster, sample_path):
+    subprocess.run(["tar", "--extract", "--no-same-owner", f"--file={sample_path}.tar.gz", f"--directory={cluster.directory}"],
+                   check=True)
+    return Sample(cluster, sample_path.name)
+
+
+@pytest.fixture
+def expected(sample_path):
+    """The contents of the sample, as its release has shown them."""
+    return json.loads(sample_path.with_suffix(".json").read_text())
+
+
+def test_a_data_directory_opens_and_continues_its_archive(sample, expected):
     sample.start()
     expect_contents(sample, expected)
     expect_same(sample.describe_members(), expected["membership"], "membership")
@@ -77,39 +78,35 @@ def a_data_directory_opens_and_continues_its_archive(sample, expected):
     assert sample.keys() == keys
 
 
-@for_each_sample
-def a_session_remembers_its_reply(sample, expected):
+def test_a_session_remembers_its_reply(sample, expected):
     # A session ends after an hour, so the member gets the clock of the sample (jepsen/shim/control.h).
     control = sample.cluster.directory / "control"
     control.write_bytes(struct.pack("16xq", int((expected["written at"] - time.time()) * 1e6)).ljust(4096, b"\0"))
-    library = pathlib.Path(sample.cluster.program).resolve().with_name("libkeel-chaos.so")
-    assert library.exists(), f"{library} is missing: build the target keel-chaos"
+    library = program_path("libkeel-chaos.so")
+    assert os.path.exists(library), f"{library} is missing: build the target keel-chaos"
     sample.member.runner = ["env", f"LD_PRELOAD={library}", f"CHAOS_CONTROL={control}", f"CHAOS_DATA={sample.member.data_dir}/"]
     sample.start()
     assert sample.put_in_session(expected["session"]) == "before"
     assert sample.revision() == expected["contents"]["revision"]
 
 
-@for_each_sample
-def a_snapshot_is_restored(sample, expected):
+def test_a_snapshot_is_restored(sample, expected):
     sample.keelctl("snapshot", "verify", sample.snapshot, *sample.key_flags)
     sample.restore("snapshot", "restore", sample.snapshot)
     expect_contents(sample, expected)
     expect_writes(sample)
 
 
-@for_each_sample
-def an_archive_is_restored(sample, expected):
+def test_an_archive_is_restored(sample, expected):
     sample.keelctl("archive", "verify", sample.archive, *sample.key_flags)
     sample.restore("restore", f"--archive={sample.archive}", "--latest")
     expect_contents(sample, expected)
     expect_writes(sample)
 
 
-@pytest.mark.cluster(nodes=0, starts=False)
-def test_commands_and_messages_keep_their_bytes(cluster):
+def test_commands_and_messages_keep_their_bytes():
     assert RELEASES, f"{FOLDER} has no samples"
-    printed = printed_bytes(cluster.program)
+    printed = printed_bytes()
     for release in RELEASES:
         changed = [line for line in (release / "bytes.txt").read_text().splitlines() if line not in printed]
         assert changed == [], f"the lines of {release.name}/bytes.txt that format-bytes no longer prints"

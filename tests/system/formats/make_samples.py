@@ -1,6 +1,6 @@
-"""Writes the samples of a release, which frozen_suite.py opens with every later build.
+"""Writes the samples of a release, which frozen_test.py opens with every later build.
 
-    ./run build keeld keelctl format-bytes && tests/system/formats/make_samples.py 0.1.0
+    ./run build keeld keelctl format-bytes && /usr/bin/python3 -m tests.system.formats.make_samples 0.1.0
 
 Run it once for each release that has a new format, and commit the new folder. Never replace the samples of a
 release that is published. The folder gets these files:
@@ -18,6 +18,7 @@ import time
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
+from tests.support.settings import program_path
 from tests.system.formats.samples import FOLDER, KINDS, PASSWORD, Sample, printed_bytes
 
 # No lease and no key of a sample may expire while later releases read it.
@@ -136,19 +137,18 @@ def pack(sample, target):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("release", help="the name of the folder, such as 0.1.0")
-    parser.add_argument("--server", default="build/bin/keeld", help="keelctl and format-bytes must be beside it")
     options = parser.parse_args()
     if not re.fullmatch(r"\d+\.\d+\.\d+", options.release):
         parser.error(f"invalid release {options.release}: want three numbers, such as 0.1.0")
     folder = FOLDER / options.release
     folder.mkdir(exist_ok=True)
     for kind in KINDS:
-        with Cluster(options.server, nodes=1, starts=False) as cluster:
+        with Cluster(program_path("keeld"), nodes=1, starts=False) as cluster:
             sample = Sample(cluster, kind)
             expected = fill(sample)
             pack(sample, folder / f"{kind}.tar.gz")
         (folder / f"{kind}.json").write_text(json.dumps(expected, indent=1) + "\n")
-    (folder / "bytes.txt").write_text("".join(line + "\n" for line in printed_bytes(options.server)))
+    (folder / "bytes.txt").write_text("".join(line + "\n" for line in printed_bytes()))
     print(f"wrote {sum(path.stat().st_size for path in folder.iterdir())} bytes to {folder}")
 
 

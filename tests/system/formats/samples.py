@@ -1,4 +1,4 @@
-"""The parts that make_samples.py and frozen_suite.py share: how to reach a sample's member, and how to describe
+"""The parts that make_samples.py and frozen_test.py share: how to reach a sample's member, and how to describe
 its contents."""
 
 import base64
@@ -9,6 +9,7 @@ import subprocess
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, CHEAP_PASSWORDS, PATIENT_CLIENT, field
+from tests.support.settings import program_path
 
 FOLDER = pathlib.Path(__file__).resolve().parent
 KINDS = ("plain", "encrypted")
@@ -36,9 +37,8 @@ def fields_of(message):
     return fields
 
 
-def printed_bytes(server):
-    """Returns the lines of format-bytes, which is beside the server."""
-    return subprocess.check_output([pathlib.Path(server).with_name("format-bytes")], text=True).splitlines()
+def printed_bytes():
+    return subprocess.check_output([program_path("format-bytes")], text=True).splitlines()
 
 
 class Sample:
@@ -66,7 +66,7 @@ class Sample:
 
     def run(self, *arguments, user=None, stdin=None):
         login = [f"--user={user or self.user}"] if user or self.user else []
-        keelctl = str(pathlib.Path(self.cluster.program).with_name("keelctl"))
+        keelctl = program_path("keelctl")
         return self.cluster.run_client(keelctl, *PATIENT_CLIENT, *login, *map(str, arguments), endpoints=[self.member],
                                        stdin=stdin, timeout_s=120)
 

@@ -1,6 +1,4 @@
-"""Tests clusters of keeld processes as an operator uses them: starts, stops, wrong flags and metrics.
-
-Usage: cluster_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests clusters of keeld processes as an operator uses them: starts, stops, wrong flags and metrics."""
 
 import contextlib
 import copy

@@ -1,6 +1,4 @@
-"""Tests encryption at rest with real keeld processes: no plaintext on disk, restarts, wrong keys and rotation.
-
-Usage: encryption_test.py [--server PATH/TO/keeld] [--waldump PATH/TO/waldump] [--only NAME]"""
+"""Tests encryption at rest with real keeld processes: no plaintext on disk, restarts, wrong keys and rotation."""
 
 import hashlib
 import pathlib

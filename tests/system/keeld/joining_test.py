@@ -1,6 +1,4 @@
-"""Tests how keeld processes form, join and leave a cluster in the ways that scripts for etcd use.
-
-Usage: joining_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests how keeld processes form, join and leave a cluster in the ways that scripts for etcd use."""
 
 import contextlib
 import json

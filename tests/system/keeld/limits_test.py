@@ -1,6 +1,4 @@
-"""Tests real members near the limits of --max-request-bytes and --quota-backend-bytes.
-
-Usage: limits_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests real members near the limits of --max-request-bytes and --quota-backend-bytes."""
 
 import base64
 import random

@@ -1,6 +1,4 @@
-"""Tests the log of keeld: etcd's field names and messages in JSON, and the lines of --log-level debug.
-
-Usage: log_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests the log of keeld: etcd's field names and messages in JSON, and the lines of --log-level debug."""
 
 import contextlib
 import json

@@ -1,6 +1,4 @@
-"""Replaces members that have lost their disks, by running the commands that keeld and keelctl print in a shell.
-
-Usage: lost_disk_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Replaces members that have lost their disks, by running the commands that keeld and keelctl print in a shell."""
 
 import contextlib
 import os
@@ -13,6 +11,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
+from tests.support.settings import program_path
 from tests.support.verdicts import SLOW_MACHINE
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
@@ -20,7 +19,7 @@ START_COMMAND = re.compile(r"^  (keeld (?:.*\\\n)*.*[^\\])\n", re.MULTILINE)
 
 
 def start_shell(cluster, command, log_path):
-    path = f"{pathlib.Path(cluster.program).resolve().parent}:{os.environ['PATH']}"
+    path = f"{pathlib.Path(cluster.program).resolve().parent}:{pathlib.Path(program_path('keelctl')).parent}:{os.environ['PATH']}"
     with open(log_path, "ab") as log:
         return subprocess.Popen(["bash", "-c", f"exec {command}"], cwd=cluster.directory, stdout=log, stderr=log,
                                 env=dict(PATIENT_ENVIRONMENT, PATH=path))

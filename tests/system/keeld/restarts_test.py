@@ -1,10 +1,7 @@
 """Tests that a member never takes back what it has shown, and that members find each other after a
-crash. keelctl must be beside the server.
-
-Usage: restarts_test.py [--server PATH/TO/keeld] [--only NAME]"""
+crash. keelctl must be beside the server."""
 
 import concurrent.futures
-import pathlib
 import shutil
 
 import grpc
@@ -12,6 +9,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, field
+from tests.support.settings import program_path
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 SERIALIZABLE = bytes([7 << 3, 1])
@@ -50,7 +48,7 @@ def test_a_crashed_member_shows_nothing_before_it_has_caught_up(cluster):
         list(pool.map(lambda name: expect_unavailable(member, f"/etcdserverpb.{name}", requests[name]), requests))
     assert member.metric("keel_catching_up") == 1
     assert member.metric("etcd_debugging_mvcc_current_revision") is None
-    keelctl = pathlib.Path(cluster.program).with_name("keelctl")
+    keelctl = program_path("keelctl")
 
     def describes_the_member(*login):
         """The short timeout ends the calls that need a majority, but on a busy machine it may end others too."""
@@ -68,7 +66,7 @@ def test_a_crashed_member_shows_nothing_before_it_has_caught_up(cluster):
 def test_keelctl_describes_the_only_member_that_is_back_after_a_crash(cluster):
     crash(cluster)
     start_alone(cluster.members[0])
-    status = cluster.run_client(pathlib.Path(cluster.program).with_name("keelctl"), "status", endpoints=cluster.members)
+    status = cluster.run_client(program_path("keelctl"), "status", endpoints=cluster.members)
     assert "no-quorum" in status.stdout and "n3 does not answer" in status.stdout, status
 
 

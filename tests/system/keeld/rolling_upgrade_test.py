@@ -1,8 +1,5 @@
 """Upgrades a cluster from keeld to keeld-next, goes back, and upgrades it for good, under load and faults. No request
-of libkeel may fail, and the checkers of keel-check must find no anomaly.
-
-Usage: rolling_upgrade_test.py [--server PATH/TO/keeld] [--only NAME]
-keeld-next, keelctl, client_load and keel-jepsen must be beside the server."""
+of libkeel may fail, and the checkers of keel-check must find no anomaly."""
 
 import json
 import pathlib
@@ -13,8 +10,10 @@ import subprocess
 import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
-from tests.system.keeld.upgrades_test import expect_refused_start, expect_version, keelctl, program, start
+from tests.support.settings import program_path
+from tests.system.keeld.releases import expect_refused_start, expect_version, keelctl, start
 
+pytestmark = pytest.mark.heavy
 SEED = 1
 # The other workloads must know when a member is frozen, or would compact the history.
 WORKLOADS = "register,set,append,bank,watch,session,orders"
@@ -23,9 +22,9 @@ WORKLOADS = "register,set,append,bank,watch,session,orders"
 class Program:
     """A program of the build that runs in the background. It ends with the `with` block at the latest."""
 
-    def __init__(self, cluster, name, *arguments):
-        self.command = [program(cluster, name), *arguments]
-        self.output = cluster.directory / f"{name}.out"
+    def __init__(self, directory, name, *arguments):
+        self.command = [program_path(name), *arguments]
+        self.output = directory / f"{name}.out"
         self.process = None
 
     def start(self):
@@ -86,7 +85,7 @@ class Operator:
             self.libkeel.expect_success()
 
     def keelctl(self, member, *arguments):
-        return self.cluster.run_client(program(self.cluster, "keelctl"), *arguments, endpoints=[member])
+        return self.cluster.run_client(program_path("keelctl"), *arguments, endpoints=[member])
 
     def disturb(self):
         """Kills or freezes one member, often the leader, until the others have served the clients without it."""
@@ -125,9 +124,9 @@ class Operator:
 
 def upgrade_under_load(cluster, rounds_back):
     endpoints = ",".join(member.endpoint for member in cluster.members)
-    with (Program(cluster, "client_load", "--mode=coroutines", f"--endpoints={endpoints}", "--seconds=0", "--count=0",
+    with (Program(cluster.directory, "client_load", "--mode=coroutines", f"--endpoints={endpoints}", "--seconds=0", "--count=0",
                   "--in_flight=4") as libkeel,
-          Program(cluster, "keel-jepsen", f"--attach={endpoints}", "--time=15", "--rate=200", f"--seed={SEED}",
+          Program(cluster.directory, "keel-jepsen", f"--attach={endpoints}", "--time=15", "--rate=200", f"--seed={SEED}",
                   "--faults=partition-clients", f"--workload={WORKLOADS}") as checker):
         operator = Operator(cluster, libkeel, checker)
         first, *others = cluster.members
@@ -159,34 +158,36 @@ def upgrade_under_load(cluster, rounds_back):
     assert "alarms none" in keelctl(cluster, "status").stdout
 
 
+@pytest.mark.slow
 def test_clients_notice_neither_an_upgrade_nor_its_way_back(cluster):
     upgrade_under_load(cluster, rounds_back=1)
 
 
+@pytest.mark.soak
 @pytest.mark.cluster(nodes=5)
 def test_clients_of_five_members_notice_none_of_several_ways_back(cluster):
     upgrade_under_load(cluster, rounds_back=2)
 
 
-@pytest.mark.cluster(nodes=0, starts=False)
-def test_mixed_releases_survive_partitions_and_failing_disks(cluster):
+@pytest.mark.slow
+def test_mixed_releases_survive_partitions_and_failing_disks(tmp_path):
     """Each member of keel-jepsen's own cluster changes its release at each start. Only n2 begins with the new one, so
     the cluster stays at the old version. The files are encrypted."""
-    key = cluster.directory / "key"
+    key = tmp_path / "key"
     key.write_text("0" * 64)
-    server = cluster.directory / "either-release"
+    server = tmp_path / "either-release"
     server.write_text(f"""#!/bin/sh
-marker="{cluster.directory}/$1"
+marker="{tmp_path}/$1"
 set -- "$@" --encryption-key-file="{key}"
-if rm "$marker" 2>/dev/null; then exec "{program(cluster, "keeld-next")}" "$@"; fi
+if rm "$marker" 2>/dev/null; then exec "{program_path("keeld-next")}" "$@"; fi
 touch "$marker"
-exec "{program(cluster, "keeld")}" "$@"
+exec "{program_path("keeld")}" "$@"
 """)
     server.chmod(0o755)
-    (cluster.directory / "--name=n2").touch()
+    (tmp_path / "--name=n2").touch()
     faults = "kill,kill-all,pause,restart,partition-halves,partition-leader,transfer,lost-writes,disk-full"
-    with Program(cluster, "keel-jepsen", f"--server={server}", "--time=60", "--rate=500", f"--seed={SEED}",
-                 f"--faults={faults}", f"--out={cluster.directory / 'chaos'}") as chaos:
+    with Program(tmp_path, "keel-jepsen", f"--server={server}", "--time=60", "--rate=500", f"--seed={SEED}",
+                 f"--faults={faults}", f"--out={tmp_path / 'chaos'}") as chaos:
         chaos.expect_success()
-    log = (cluster.directory / "chaos" / "n1.log").read_text()
+    log = (tmp_path / "chaos" / "n1.log").read_text()
     assert len(set(re.findall(r"event=starting version=(\S+)", log))) == 2, "the number of releases that n1 has run"

@@ -1,6 +1,4 @@
-"""Tests real members with several client threads. Each case has connections on all of them.
-
-Usage: threads_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests real members with several client threads. Each case has connections on all of them."""
 
 import base64
 import concurrent.futures
@@ -19,29 +17,16 @@ from etcd3.etcdrpc import auth_pb2
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client, rpc
-from tests.support.cluster import STEADY_LEADER, field
+from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, field
 from tests.support.h2load import h2load
 from tests.support.tls_cluster import TlsCluster
 
-pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+pytestmark = pytest.mark.cluster(nodes=1, starts=False, extra=[STEADY_LEADER, CHEAP_PASSWORDS])
 THREADS = 3
 CLIENTS = 2 * THREADS
 FLAG = f"--client-threads={THREADS}"
 TIMEOUT_S = 60
 Code = grpc.StatusCode
-
-
-def case(*flags, **options):
-    """Registers a case that gets the last member and its clients. The member must then stop cleanly."""
-    def register(function):
-        def run(cluster):
-            member = cluster.members[-1]
-            with connect(member) as clients:
-                function(member, clients)
-            assert (member.stop(TIMEOUT_S) if member.is_running() else member.process.returncode) == 0, "the exit code"
-        run.__name__ = function.__name__
-        return SUITE.case(run, extra=(FLAG, "--bcrypt-cost=4", *flags), **{"nodes": 1, **options})
-    return register
 
 
 def series(member, name):
@@ -64,6 +49,22 @@ def connect(member):
         counts = series(member, "keel_client_thread_connections{.*}")
         assert len(counts) == THREADS and min(counts) >= 1 and max(counts) <= 3, f"the connections are spread: {counts}"
         yield clients
+
+
+@pytest.fixture
+def member(cluster):
+    """The last member of a cluster with several client threads. After the test it must stop cleanly."""
+    cluster.extra.append(FLAG)
+    cluster.start()
+    last = cluster.members[-1]
+    yield last
+    assert (last.stop(TIMEOUT_S) if last.is_running() else last.process.returncode) == 0, "the exit code"
+
+
+@pytest.fixture
+def clients(member):
+    with connect(member) as connected:
+        yield connected
 
 
 def in_parallel(function, clients):
@@ -103,7 +104,6 @@ def open_watch(client, prefix):
     return requests, replies
 
 
-@pytest.mark.cluster(nodes=1, starts=False)
 def test_the_default_follows_the_cores_of_the_process(cluster):
     member = cluster.members[0]
     member.runner = ["taskset", "--cpu-list", ",".join(map(str, sorted(os.sched_getaffinity(0))[:3]))]
@@ -111,8 +111,8 @@ def test_the_default_follows_the_cores_of_the_process(cluster):
     assert len(series(member, "keel_client_thread_connections{.*}")) == 1, "the threads on at most three cores"
 
 
-@case("--metrics=extensive")
-def many_connections_get_their_replies_and_each_role_has_a_thread(member, _):
+@pytest.mark.cluster(extra=["--metrics=extensive"])
+def test_many_connections_get_their_replies_and_each_role_has_a_thread(member, clients):
     member.put("key", "v" * 1000)
     h2load(member, "/etcdserverpb.KV/Range", field(1, b"key"), 5000, connections=200, streams=1, reply_bytes_min=1000)
     names = set()
@@ -124,8 +124,8 @@ def many_connections_get_their_replies_and_each_role_has_a_thread(member, _):
         assert series(member, f'keel_role_cpu_seconds_total{{role="{role}"}}')[0] > 0, f"{role} has used CPU time"
 
 
-@case(make=TlsCluster, nodes=3)
-def every_connection_reads_what_another_has_written(_, clients):
+@pytest.mark.cluster(make=TlsCluster, nodes=3)
+def test_every_connection_reads_what_another_has_written(clients):
     def write_and_read(number, client):
         for step in range(60):
             value = f"{step}-" * 500
@@ -136,8 +136,7 @@ def every_connection_reads_what_another_has_written(_, clients):
     in_parallel(write_and_read, clients)
 
 
-@case()
-def a_revoked_right_or_password_ends_on_all_connections_at_once(_, clients):
+def test_a_revoked_right_or_password_ends_on_all_connections_at_once(clients):
     enable_auth(clients[0])
     root = log_in(clients[0], "root")
     permission = auth_pb2.Permission(permType=auth_pb2.Permission.READ, key=b"key")
@@ -156,8 +155,8 @@ def a_revoked_right_or_password_ends_on_all_connections_at_once(_, clients):
         expect(*get, Code.UNAUTHENTICATED)
 
 
-@case("--auth-token-ttl=8", beside=True)
-def the_use_of_a_token_on_one_connection_renews_it_for_all(_, clients):
+@pytest.mark.cluster(extra=["--auth-token-ttl=8"])
+def test_the_use_of_a_token_on_one_connection_renews_it_for_all(clients):
     enable_auth(clients[0])
     unused = log_in(clients[0], "ann")
     token = log_in(clients[0], "root")
@@ -172,8 +171,7 @@ def the_use_of_a_token_on_one_connection_renews_it_for_all(_, clients):
     assert code_of(clients[1].maintenance.Status, request, unused) == Code.UNAUTHENTICATED
 
 
-@case()
-def more_connections_give_no_more_guesses_at_a_password(_, clients):
+def test_more_connections_give_no_more_guesses_at_a_password(clients):
     enable_auth(clients[0])
     in_parallel(lambda _, client: [log_in(client, "ann") for _ in range(10)], clients)
     began = time.monotonic()
@@ -183,8 +181,8 @@ def more_connections_give_no_more_guesses_at_a_password(_, clients):
     assert 10 <= checked <= 11 + time.monotonic() - began, f"ten guesses are checked, and then one a second: {checked}"
 
 
-@case("--rate-limits=prefix:limited/=20/s")
-def a_rate_limit_holds_for_all_connections_together(member, clients):
+@pytest.mark.cluster(extra=["--rate-limits=prefix:limited/=20/s"])
+def test_a_rate_limit_holds_for_all_connections_together(member, clients):
     began = time.monotonic()
     request = rpc.RangeRequest(key=b"limited/key")
     codes = sum(in_parallel(lambda _, client: [code_of(client.kv.Range, request) for _ in range(30)], clients), [])
@@ -193,8 +191,7 @@ def a_rate_limit_holds_for_all_connections_together(member, clients):
     assert member.metric("keel_rate_limited_total") == len(codes) - served
 
 
-@case()
-def watches_get_all_events_in_order_and_true_progress(member, clients):
+def test_watches_get_all_events_in_order_and_true_progress(member, clients):
     watches = [open_watch(client, b"watched") for client in clients]
     revisions = sorted(sum(in_parallel(
         lambda number, client: [client.put(f"watched/{number}", "v" * 2000).header.revision for _ in range(50)], clients), []))
@@ -210,8 +207,7 @@ def watches_get_all_events_in_order_and_true_progress(member, clients):
     assert member.metric("etcd_debugging_mvcc_events_total") == CLIENTS * len(revisions)
 
 
-@case()
-def a_lock_has_one_holder_and_any_connection_renews_its_lease(_, clients):
+def test_a_lock_has_one_holder_and_any_connection_renews_its_lease(clients):
     clients[0].put("counter", "0")
 
     def count(number, client):
@@ -226,8 +222,7 @@ def a_lock_has_one_holder_and_any_connection_renews_its_lease(_, clients):
     assert clients[0].get("counter") == str(15 * CLIENTS)
 
 
-@case()
-def writes_to_a_tree_with_a_schema_take_turns(_, clients):
+def test_writes_to_a_tree_with_a_schema_take_turns(clients):
     clients[0].put("__keel/schemas/tree/tree/", json.dumps({"maxProperties": 40}))
 
     def fill(number, client):
@@ -237,8 +232,8 @@ def writes_to_a_tree_with_a_schema_take_turns(_, clients):
     assert len(clients[1].keys("tree/")) == 40
 
 
-@case("--metrics=extensive")
-def metrics_are_the_sums_of_all_threads(member, clients):
+@pytest.mark.cluster(extra=["--metrics=extensive"])
+def test_metrics_are_the_sums_of_all_threads(member, clients):
     def work(number, client):
         body = json.dumps({"key": base64.b64encode(b"gateway").decode()}).encode()
         for _ in range(10 + number):
@@ -267,8 +262,7 @@ def metrics_are_the_sums_of_all_threads(member, clients):
     assert len(names) == len(set(names)), "the number of different series"
 
 
-@case()
-def a_stop_ends_the_streams_of_all_threads_and_loses_no_write(member, clients):
+def test_a_stop_ends_the_streams_of_all_threads_and_loses_no_write(member, clients):
     watches = [open_watch(client, b"quiet") for client in clients]
     written = []
 

@@ -1,12 +1,12 @@
-"""Tests OpenTelemetry traces with a collector that decodes them with OpenTelemetry's own Protobuf messages.
-
-Usage: tracing_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests OpenTelemetry traces with a collector that decodes them with OpenTelemetry's own Protobuf messages."""
 
 import contextlib
+import functools
 import http.server
 import json
 import secrets
 import ssl
+import subprocess
 import sys
 import threading
 import time
@@ -15,23 +15,25 @@ import urllib.request
 import grpc
 import pytest
 from etcd3 import etcdrpc as rpc
+from google.protobuf import descriptor_pool, message_factory
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client
 from tests.support.cluster import STEADY_LEADER, field
+from tests.support.fetch import fetch_from_pypi
 from tests.support.h2load import h2load
-from tests.support.settings import ROOT
 from tests.support.tls_cluster import PASSWORD, USER, AuthCluster
-from tests.system.conformance.newest import fetch
 
 # The last release that works with Debian's Protobuf.
 PROTOS = "opentelemetry-proto==1.27.0"
-FETCHED = ROOT / "build" / "tools" / PROTOS.replace("==", "-")
-if not (FETCHED / "opentelemetry").exists():
-    fetch("pip", [sys.executable, "-m", "pip", "install", "--no-deps", f"--target={FETCHED}", PROTOS], None)
-
-from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
-from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
+PRINT_PROTOS = """
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2
+from opentelemetry.proto.common.v1 import common_pb2
+from opentelemetry.proto.resource.v1 import resource_pb2
+from opentelemetry.proto.trace.v1 import trace_pb2
+for module in common_pb2, resource_pb2, trace_pb2, trace_service_pb2:
+    print(module.DESCRIPTOR.serialized_pb.hex())
+"""
 
 pytestmark = [pytest.mark.cluster(extra=[STEADY_LEADER]),
               pytest.mark.usefixtures("three_client_threads")]
@@ -40,10 +42,21 @@ PARENT = "00f067aa0ba902b7"
 QUEUED_MAX, BATCH_MAX = 8192, 1024
 
 
+@functools.cache
+def load_request_type():
+    """Another process imports OpenTelemetry's package, so that it does not become visible to later tests."""
+    folder, pool = fetch_from_pypi(PROTOS.replace("==", "-"), "--no-deps", PROTOS), descriptor_pool.DescriptorPool()
+    for line in subprocess.check_output([sys.executable, "-c", PRINT_PROTOS], cwd=folder, text=True).split():
+        pool.AddSerializedFile(bytes.fromhex(line))
+    return message_factory.MessageFactory(pool).GetPrototype(
+        pool.FindMessageTypeByName("opentelemetry.proto.collector.trace.v1.ExportTraceServiceRequest"))
+
+
 class Collector(http.server.ThreadingHTTPServer):
     """Answers with the HTTP codes in `codes`, and then with 200. It reads no request while `is_open` is cleared."""
 
     def __init__(self, tls=None):
+        self.request_type = load_request_type()
         super().__init__(("127.0.0.1", 0), Handler)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
@@ -71,7 +84,7 @@ class Collector(http.server.ThreadingHTTPServer):
         return request, stages
 
     def requests(self):
-        return [span for span in self.spans if span.kind == Span.SPAN_KIND_SERVER]
+        return [span for span in self.spans if span.kind == span.SPAN_KIND_SERVER]
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -80,7 +93,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         code = self.server.codes.pop(0) if self.server.codes else 200
         if code == 200:
-            [batch] = ExportTraceServiceRequest.FromString(body).resource_spans
+            [batch] = self.server.request_type.FromString(body).resource_spans
             self.server.posts.append((self.path, self.headers, body))
             self.server.resources.append(attributes(batch.resource))
             self.server.spans += list(batch.scope_spans[0].spans)
@@ -127,7 +140,7 @@ def test_requests_have_spans_with_their_stages(cluster):
             read = traced(client.kv.Range, rpc.RangeRequest(key=b"a", range_end=b"z"))
             future = traced(client.kv.Range, rpc.RangeRequest(key=b"k", revision=10**9))
         request, stages = collector.wait_for_trace(write)
-        assert (request.name, request.kind, request.parent_span_id.hex()) == ("etcdserverpb.KV/Put", Span.SPAN_KIND_SERVER, PARENT)
+        assert (request.name, request.kind, request.parent_span_id.hex()) == ("etcdserverpb.KV/Put", request.SPAN_KIND_SERVER, PARENT)
         found = attributes(request)
         assert found.pop("client.port") > 0, "the span has the client's port"
         assert found == {"rpc.system": "grpc", "rpc.service": "etcdserverpb.KV", "rpc.method": "Put", "rpc.grpc.status_code": 0,
@@ -141,7 +154,7 @@ def test_requests_have_spans_with_their_stages(cluster):
         assert times == sorted(times), "the stages follow each other within the request"
         assert [stage.name for stage in collector.wait_for_trace(read)[1]] == ["queue", "index", "apply", "read"]
         mistake = collector.wait_for_trace(future)[0]
-        assert (attributes(mistake)["rpc.grpc.status_code"], mistake.status.code) == (11, Status.STATUS_CODE_UNSET)
+        assert (attributes(mistake)["rpc.grpc.status_code"], mistake.status.code) == (11, mistake.status.STATUS_CODE_UNSET)
         path, headers, _ = collector.posts[0]
         assert (path, headers["Content-Type"]) == ("/v1/traces", "application/x-protobuf")
         assert (collector.resources[0]["service.name"], collector.resources[0]["service.instance.id"]) == ("keel", member.name)
@@ -152,7 +165,7 @@ def test_requests_have_spans_with_their_stages(cluster):
         with Client([member]) as client:
             refused = traced(client.kv.Put, rpc.PutRequest(key=b"k"), hasleader="true")
         failure = collector.wait_for_trace(refused)[0].status
-        assert (failure.code, failure.message) == (Status.STATUS_CODE_ERROR, "UNAVAILABLE")
+        assert (failure.code, failure.message) == (failure.STATUS_CODE_ERROR, "UNAVAILABLE")
 
 
 @pytest.mark.cluster(nodes=1, starts=False)

@@ -1,50 +1,21 @@
-"""Tests rolling upgrades, rollbacks and the cluster version, with real members of two releases.
-keeld-next and keelctl must be beside the server.
-
-Usage: upgrades_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests rolling upgrades, rollbacks and the cluster version, with real members of two releases."""
 
 import json
-import pathlib
 
 import pytest
 
-from tests.support.adaptive_timeout import wait_for, wait_for_end
+from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import PATIENT_CLIENT, STEADY_LEADER
+from tests.support.settings import program_path
+from tests.system.keeld.releases import NEEDS_NEW_RELEASE, expect_refused_start, expect_version, keelctl, start
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
-NEEDS_NEW_RELEASE = "install Keel 99.0.0 or later"
-
-
-def program(cluster, name):
-    return str(pathlib.Path(cluster.program).with_name(name))
-
-
-def keelctl(cluster, *arguments):
-    return cluster.run_client(program(cluster, "keelctl"), *PATIENT_CLIENT, *arguments)
-
-
-def start(member, release):
-    """Starts the member with the program `release`, after stopping it if it runs."""
-    if member.is_running():
-        assert member.stop() == 0
-    member.cluster.program = program(member.cluster, release)
-    member.start()
 
 
 def install(members, release):
     for member in members:
         start(member, release)
         member.cluster.wait_healthy([member])
-
-
-def expect_version(cluster, version):
-    wait_for(f"cluster version {version}", lambda: all(
-        member.metric("keel_cluster_version") == version for member in cluster.running()))
-
-
-def expect_refused_start(member):
-    assert wait_for_end(member.process, 30) == 1
-    assert NEEDS_NEW_RELEASE in member.log().splitlines()[-1], member.log()[-500:]
 
 
 def test_a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster):
@@ -57,7 +28,7 @@ def test_a_rolling_upgrade_can_be_undone_until_the_cluster_version_rises(cluster
         shown = keelctl(cluster, *command).stdout
         for part in (" on n3; keel 99.0.0 on n1, n2\n", "next step   n3 supports only version 1", "way back    open"):
             assert part in shown, shown
-    early = cluster.run_client(program(cluster, "keelctl"), *PATIENT_CLIENT, "put", "next/1", "new", endpoints=[first])
+    early = cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "put", "next/1", "new", endpoints=[first])
     assert "the cluster version is too old" in early.stderr, early
     refused = keelctl(cluster, "cluster", "upgrade")
     assert refused.returncode == 1 and "n3 supports only version 1" in refused.stderr, refused
@@ -94,7 +65,7 @@ def test_the_progress_names_a_member_that_keelctl_cannot_reach(cluster):
     cluster.wait_healthy()
 
     def upgrade(*flags):
-        return cluster.run_client(program(cluster, "keelctl"), *PATIENT_CLIENT, "cluster", "upgrade", *flags, endpoints=[first])
+        return cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "cluster", "upgrade", *flags, endpoints=[first])
     wait_for("both members have their names", lambda: "keel 99.0.0 on n1; unknown on n2\n" in upgrade("--dry-run").stdout)
     progress = json.loads(upgrade("--dry-run", "-w", "json").stdout)
     assert not progress["ready"] and progress["releases"]["unknown"] == ["n2"], progress
@@ -122,7 +93,7 @@ def test_an_old_release_neither_joins_nor_restores_a_newer_cluster(cluster):
 
     joiner = cluster.new_member("n2")
     added = cluster.add(joiner)
-    cluster.program = program(cluster, "keeld")
+    cluster.program = program_path("keeld")
     joiner.join(added)
     expect_refused_start(joiner)
     install([joiner], "keeld-next")

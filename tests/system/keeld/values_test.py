@@ -1,6 +1,4 @@
-"""Tests the value files with real keeld processes: repair, a log on another disk, and freeing space.
-
-Usage: values_test.py [--server PATH/TO/keeld] [--only NAME]"""
+"""Tests the value files with real keeld processes: repair, a log on another disk, and freeing space."""
 
 import os
 import pathlib

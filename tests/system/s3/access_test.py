@@ -12,12 +12,15 @@ import urllib.parse
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import STEADY_LEADER
 from tests.support.ports import free_ports
 from tests.support.tls_cluster import Authority
 from tests.system.backup.calls import wait_until_archived
 from tests.system.s3.fault_proxy import WRONG_SECRET, LoopbackServer
-from tests.system.s3.s3_cluster import QUICK, await_log, await_more, await_refusal, variables_of
+from tests.system.s3.s3_cluster import QUICK, S3Cluster, await_log, await_more, await_refusal, variables_of
 from tests.system.s3.s3_servers import BUCKET, REGION
+
+pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
 NO_KEY = {"AWS_ACCESS_KEY_ID": None, "AWS_SECRET_ACCESS_KEY": None}
 ROLE = "arn:aws:iam::123456789012:role/keel"

@@ -10,13 +10,13 @@ import subprocess
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import Cluster
+from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.ports import free_ports
+from tests.support.settings import program_path
 from tests.system.backup.calls import wait_until_archived
-from tests.system.s3.s3_cluster import QUICK, await_more
-from tests.system.s3.s3_servers import TOOLS
+from tests.system.s3.s3_cluster import QUICK, S3Cluster, await_more
 
-ETCD = shutil.which("etcd") or TOOLS / "usr/bin/etcd"
+pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
 
 @pytest.mark.cluster(nodes=1, archives=False)
@@ -43,7 +43,7 @@ def test_a_snapshot_is_saved_checked_and_restored(cluster):
 
 @pytest.mark.cluster(nodes=1, archives=False, starts=False)
 def test_a_snapshot_of_etcd_is_saved_and_restored(cluster):
-    with Cluster(ETCD, nodes=1) as etcd:
+    with Cluster(program_path("etcd"), nodes=1) as etcd:
         cluster.load.cluster = etcd
         cluster.load.write(20)
         cluster.succeeds("snapshot", "save", f"{cluster.folder}/by-keelctl.db", f"--endpoints={etcd.members[0].endpoint}")

@@ -9,9 +9,21 @@ import time
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.system.backup.archive_test import now_ms
-from tests.system.backup.calls import wait_until_archived
-from tests.system.s3.s3_cluster import QUICK, await_log, await_more, await_refusal, revision_of, variables_of
+from tests.support.cluster import STEADY_LEADER
+from tests.system.backup.calls import now_ms, wait_until_archived
+from tests.system.s3.s3_cluster import (
+    QUICK,
+    S3Cluster,
+    await_log,
+    await_more,
+    await_refusal,
+    encrypt,
+    files_with_plain_values,
+    revision_of,
+    variables_of,
+)
+
+pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
 
 def write_and_destroy(cluster, count=30):
@@ -142,20 +154,6 @@ def test_a_snapshot_file_brings_a_cluster_back(cluster):
     cluster.destroy()
     cluster.start(f"--restore-from={cluster.folder}/one.keel")
     assert cluster.check_restored() == 20, "restored writes"
-
-
-def files_with_plain_values(directory):
-    return [path for path in directory.rglob("*") if path.is_file() and path.name != "start_reserve" and b"plain-" in path.read_bytes()]
-
-
-def encrypt(cluster):
-    """Gives the archive and the data directories a key each. Returns the flag for the first."""
-    for name in ("archive", "encryption"):
-        path = cluster.directory / f"{name}.key"
-        path.touch(0o600)
-        path.write_text(secrets.token_hex(32), encoding="ascii")
-        cluster.extra.append(f"--{name}-key-file={path}")
-    return cluster.extra[-2]
 
 
 @pytest.mark.cluster(nodes=1, starts=False, extra=QUICK)

@@ -1,4 +1,5 @@
 """A proxy in front of an S3 server. It checks each request as AWS does, records it, and injects faults.
+Unlike tests/support/proxy.py, which forwards bytes, it is an HTTP server that ends TLS and may answer by itself.
 
 botocore computes every signature again, from the decoded path and query. A wrong signature or checksum, or an object
 that is overwritten with other bytes, is a mistake of Keel and fails the test. Requests of USER go on unchanged, so

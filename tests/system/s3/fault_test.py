@@ -10,10 +10,12 @@ import threading
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.system.backup.archive_test import make_leader
-from tests.system.backup.calls import wait_until_archived
+from tests.support.cluster import STEADY_LEADER
+from tests.system.backup.calls import make_leader, wait_until_archived
 from tests.system.s3.fault_proxy import DOWNLOAD_FAULTS, UPLOAD_FAULTS
-from tests.system.s3.s3_cluster import QUICK, TWO_PARTS_MIB, await_log, await_more
+from tests.system.s3.s3_cluster import QUICK, TWO_PARTS_MIB, S3Cluster, await_log, await_more
+
+pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
 
 def faults_in_turn():
@@ -261,6 +263,7 @@ def await_first_rehearsal(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.xdist_group("s3_rates")
 def test_a_busy_cluster_sends_at_most_a_request_a_second(cluster):
     """A slow machine only lowers the rate. The 70 segments include a merge and a cleaning."""
     with cluster.load.running():
@@ -275,6 +278,7 @@ def test_a_busy_cluster_sends_at_most_a_request_a_second(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.xdist_group("s3_rates")
 def test_an_idle_cluster_sends_at_most_a_request_a_minute(cluster):
     await_first_rehearsal(cluster)
     cluster.load.write(5)

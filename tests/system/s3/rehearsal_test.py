@@ -5,10 +5,11 @@ import pathlib
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.system.backup.archive_test import make_leader
-from tests.system.backup.calls import wait_until_archived
-from tests.system.s3.disaster_test import encrypt, files_with_plain_values
-from tests.system.s3.s3_cluster import QUICK, await_log, await_more
+from tests.support.cluster import STEADY_LEADER
+from tests.system.backup.calls import make_leader, wait_until_archived
+from tests.system.s3.s3_cluster import QUICK, S3Cluster, await_log, await_more, encrypt, files_with_plain_values
+
+pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
 OFTEN = (*QUICK, "--archive-rehearsal-interval=300ms")
 # The member gets a disk of 256 MiB, of which a rehearsal leaves three quarters free.

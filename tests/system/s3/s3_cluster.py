@@ -4,14 +4,14 @@ import contextlib
 import itertools
 import random
 import re
+import secrets
 import shutil
 import subprocess
 
-import pytest
 from etcd3 import etcdrpc as rpc
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
-from tests.support.cluster import PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster, field
+from tests.support.cluster import PATIENT_ENVIRONMENT, Cluster, field
 from tests.system.backup.calls import KEELCTL
 from tests.system.s3.fault_proxy import FaultProxy
 from tests.system.s3.load import Load
@@ -144,9 +144,6 @@ class S3Cluster(Cluster):
             assert [text for text in texts if part in text] == [], "texts with a secret"
 
 
-pytestmark = pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER])
-
-
 def variables_of(user):
     return {"AWS_ACCESS_KEY_ID": user.access_key, "AWS_SECRET_ACCESS_KEY": user.secret_key,
             **({"AWS_SESSION_TOKEN": user.token} if user.token else {})}
@@ -171,3 +168,17 @@ def await_refusal(member):
 def await_more(cluster, count, operation="put", kind="segment"):
     goal = len(cluster.proxy.done(operation, kind)) + count
     wait_for(f"{count} more requests: {operation} {kind}", lambda: len(cluster.proxy.done(operation, kind)) >= goal, 60 + 4 * count)
+
+
+def files_with_plain_values(directory):
+    return [path for path in directory.rglob("*") if path.is_file() and path.name != "start_reserve" and b"plain-" in path.read_bytes()]
+
+
+def encrypt(cluster):
+    """Gives the archive and the data directories a key each. Returns the flag for the first."""
+    for name in ("archive", "encryption"):
+        path = cluster.directory / f"{name}.key"
+        path.touch(0o600)
+        path.write_text(secrets.token_hex(32), encoding="ascii")
+        cluster.extra.append(f"--{name}-key-file={path}")
+    return cluster.extra[-2]

@@ -6,7 +6,6 @@
 Each server has one bucket. Its methods go past the fault proxy, so tests use them to inspect and to damage objects."""
 
 import contextlib
-import fcntl
 import http.client
 import json
 import os
@@ -24,10 +23,9 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from tests.support.adaptive_timeout import wait_for
+from tests.support.fetch import fetch, fetch_from_pypi
 from tests.support.ports import free_ports
-from tests.support.settings import ROOT
 
-TOOLS = ROOT / "build" / "tools"
 MOTO = ("moto[s3]==5.2.7", "boto3==1.45.10", "botocore==1.45.10", "flask==3.1.3", "flask-cors==6.0.5", "werkzeug==3.1.9")
 SEAWEEDFS = "seaweedfs=4.18"
 BUCKET = "backups"
@@ -35,21 +33,6 @@ REGION = "eu-test-1"
 # Keel's user may not create buckets. Like AWS's secrets, its secret has characters that URLs escape.
 USER = Credentials("AKIAKEELUSER", "user/Secret+0f3a9c71d2")
 ADMIN = Credentials("AKIAKEELADMIN", "admin/Secret+77b1e4c05a")
-
-
-def fetch(name, make_command):
-    """Returns the folder of a tool, and installs it first if it is missing."""
-    folder = TOOLS / name
-    TOOLS.mkdir(parents=True, exist_ok=True)
-    with open(TOOLS / f"{name}.lock", "w", encoding="ascii") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (folder / "complete").exists():
-            shutil.rmtree(folder, ignore_errors=True)
-            command = make_command(folder)
-            if subprocess.run(command, stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False).returncode != 0:
-                sys.exit(f"{name} could not be fetched: check that this works: {' '.join(command)}")
-            (folder / "complete").touch()
-    return folder
 
 
 def texts(body, tag):
@@ -136,8 +119,7 @@ class Server:
 
 class Moto(Server):
     def __init__(self):
-        self.packages = fetch("moto-" + MOTO[0].partition("==")[2], lambda folder: [
-            sys.executable, "-m", "pip", "install", "--quiet", "--no-warn-conflicts", f"--target={folder}", *MOTO])
+        self.packages = fetch_from_pypi("moto-" + MOTO[0].partition("==")[2], *MOTO)
         super().__init__()
         self.turn = threading.Lock()  # moto does not guard its buckets against parallel requests
 
@@ -150,7 +132,7 @@ class SeaweedFs(Server):
     def __init__(self):
         def install(folder):
             if shutil.which("micromamba") is None:
-                sys.exit(f"SeaweedFS is missing: put its program weed on the PATH, or install micromamba, which fetches {SEAWEEDFS}")
+                raise RuntimeError(f"SeaweedFS is missing: put its program weed on the PATH, or install micromamba, which fetches {SEAWEEDFS}")
             return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", SEAWEEDFS]
         self.program = shutil.which("weed") or fetch(SEAWEEDFS.replace("=", "-"), install) / "bin" / "weed"
         super().__init__()

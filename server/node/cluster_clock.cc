@@ -11,13 +11,15 @@ namespace keel::node {
 namespace {
 
 constexpr uint64_t kClocksCloseMs = 500;
+constexpr uint64_t kConfirmedSlowMsMax = 2'000;
 constexpr uint64_t kBehindLogMsMax = 300'000;
 
 }  // namespace
 
 ClockReport ClusterClock::ReportFor(NodeId peer) const {
   ClockReport report{.wall_ms = options_.clock->WallMs(),
-                     .monotonic_ms = options_.clock->MonotonicMs()};
+                     .monotonic_ms = options_.clock->MonotonicMs(),
+                     .is_confirmed = is_confirmed_};
   if (agreed_offset_ms_.has_value()) report.agreed_ms = report.monotonic_ms + *agreed_offset_ms_;
   if (const auto found = heard_.find(peer); found != heard_.end()) {
     report.echo_ms = found->second.report.monotonic_ms;
@@ -28,7 +30,9 @@ ClockReport ClusterClock::ReportFor(NodeId peer) const {
 void ClusterClock::OnReport(NodeId peer, const ClockReport& report) {
   const uint64_t now_ms = options_.clock->MonotonicMs();
   heard_[peer] = {.report = report, .at_ms = now_ms};
-  if (!agreed_offset_ms_.has_value() && report.agreed_ms != 0) {
+  const bool knows_better =
+      !agreed_offset_ms_.has_value() || (report.is_confirmed && !is_confirmed_);
+  if (knows_better && report.agreed_ms != 0) {
     agreed_offset_ms_ = report.agreed_ms - now_ms;
   }
 }
@@ -85,15 +89,26 @@ std::optional<ClusterClock::Bounds> ClusterClock::MajorityBounds(const raft::Con
   return Bounds{earliest_ms, clocks[majority - 1].latest_ms};
 }
 
+uint64_t ClusterClock::LatestPossibleMs(const raft::Config& config, const ClockReport& own) const {
+  const std::optional<Bounds> majority = MajorityBounds(config, own);
+  uint64_t latest_ms = majority.has_value() ? majority->latest_ms : UINT64_MAX;
+  for (const auto& [peer, heard] : heard_) {
+    if (!heard.report.is_confirmed) continue;
+    latest_ms =
+        std::min(latest_ms, heard.BoundsOf(heard.report.agreed_ms, own.monotonic_ms).latest_ms);
+  }
+  return latest_ms;
+}
+
 ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) {
   const ClockReport own = ReportFor(options_.self);
   const Now by_own_clock{.cluster_ms = own.wall_ms, .monotonic_ms = own.monotonic_ms};
   const Heard* const from_leader = FindRecent(leader, own.monotonic_ms);
+  const bool follows_leader = from_leader != nullptr && from_leader->report.agreed_ms != 0 &&
+                              (from_leader->report.is_confirmed || !is_confirmed_);
   const std::optional<Bounds> bounds =
-      from_leader != nullptr && from_leader->report.agreed_ms != 0
-          ? from_leader->BoundsOf(from_leader->report.agreed_ms, own.monotonic_ms)
-          : MajorityBounds(config, own);
-  if (KEEL_MUTANT(kLeaderClockAlone)) return by_own_clock;
+      follows_leader ? from_leader->BoundsOf(from_leader->report.agreed_ms, own.monotonic_ms)
+                     : MajorityBounds(config, own);
   if (KEEL_MUTANT(kOwnClockAfterPause) && !bounds.has_value()) return by_own_clock;
   // Such a member stamps no entries, because a leader has heard the voters that elected it.
   if (!bounds.has_value() && !agreed_offset_ms_.has_value()) return by_own_clock;
@@ -103,6 +118,9 @@ ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) 
     agreed_ms = std::min(std::max(agreed_ms, bounds->earliest_ms), bounds->latest_ms);
   }
   agreed_offset_ms_ = agreed_ms - own.monotonic_ms;
+  if (!is_confirmed_)
+    is_confirmed_ = LatestPossibleMs(config, own) <= agreed_ms + kConfirmedSlowMsMax;
+  if (KEEL_MUTANT(kLeaderClockAlone)) return by_own_clock;
   // The agreed time may be slow by the delay of a message, so a write could be stamped before it
   // was sent. That is why this member's own clock is used while it is close.
   const uint64_t distance_ms = std::max(agreed_ms, own.wall_ms) - std::min(agreed_ms, own.wall_ms);

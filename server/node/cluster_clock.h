@@ -10,8 +10,8 @@
 // the receiver knows the earliest and the latest time that the sender's clock can show now.
 //
 // After a start, a member takes the agreed time from another one. If none has it, the rule corrects
-// the time of the log's last entry. docs/design/time.md has the whole design. The class does no I/O
-// and belongs to the node role.
+// the time of the log's last entry. That time may be slow until a majority has confirmed it.
+// docs/design/time.md has the whole design. The class does no I/O and belongs to the node role.
 #pragma once
 
 #include <cstdint>
@@ -44,6 +44,9 @@ class ClusterClock {
   };
   // Corrects the agreed time, and returns the cluster's time. `leader` may be none.
   [[nodiscard]] Now Read(const raft::Config& config, NodeId leader);
+  // Returns whether Read() has proved that the agreed time is not slow. A TTL that began at a slow
+  // time would end early once the time is corrected.
+  [[nodiscard]] bool is_confirmed() const { return is_confirmed_; }
   // Returns the time that the wall clock of `peer` should show now, or nothing if the peer has been
   // silent for too long.
   [[nodiscard]] std::optional<uint64_t> WallMsOf(NodeId peer) const;
@@ -66,10 +69,14 @@ class ClusterClock {
   // Returns nothing if the clocks of a majority are unknown.
   [[nodiscard]] std::optional<Bounds> MajorityBounds(const raft::Config& config,
                                                      const ClockReport& own) const;
+  // Returns the latest time that it can be now, by the clocks of a majority or by the confirmed
+  // time of another member.
+  [[nodiscard]] uint64_t LatestPossibleMs(const raft::Config& config, const ClockReport& own) const;
 
   const Options options_;
   std::map<NodeId, Heard> heard_;
   std::optional<uint64_t> agreed_offset_ms_;  // the agreed time minus the monotonic one
+  bool is_confirmed_ = false;
 };
 
 }  // namespace keel::node

@@ -85,10 +85,7 @@ Node::Node(Environment environment, RecoveredMember member)
       installation_(InstallationOptions()),
       corruption_({.core = &core_,
                    .transport = environment_.transport,
-                   .propose =
-                       [this](Proposal proposal) {
-                         TakeProposals({&proposal, 1});
-                       },
+                   .propose = [this](Proposal proposal) { TakeProposals({&proposal, 1}); },
                    .on_failed = FailureHandler()}),
       value_repair_({.self = options_.raft.id,
                      .roles = environment_.roles,
@@ -163,7 +160,8 @@ ProposalRouter::Options Node::ProposalOptions() {
           .core = &core_,
           .transport = environment_.transport,
           .cluster_version = cluster_version,
-          .stamp = [this] { return MakeTimeStamp(); }};
+          .stamp = [this] { return MakeTimeStamp(); },
+          .is_time_confirmed = [this] { return cluster_clock_.is_confirmed(); }};
 }
 
 LeaseRouter::Options Node::LeaseOptions() {

@@ -48,6 +48,8 @@ ApiError ErrorOf(node::DropReason reason) {
       return ApiError::kCheckOutOfDate;
     case node::DropReason::kNeedsUpgrade:
       return ApiError::kNeedsUpgrade;
+    case node::DropReason::kTimeUnknown:
+      return ApiError::kTimeUnknown;
     case node::DropReason::kMalformed:
       return ApiError::kBadRequest;
     case node::DropReason::kShuttingDown:

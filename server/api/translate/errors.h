@@ -57,6 +57,9 @@ namespace keel::server_api {
   X(kNeedsUpgrade, kFailedPrecondition,                                                         \
     "the cluster version is too old for this request: install the new release on all members, " \
     "then run keelctl cluster upgrade")                                                         \
+  X(kTimeUnknown, kUnavailable,                                                                 \
+    "a TTL cannot begin, because the clocks of a majority have not agreed since the members "   \
+    "started: correct the clocks (see keelctl doctor), or start the missing members")           \
   X(kVersionUnsupported, kFailedPrecondition,                                                   \
     "the cluster version can rise only by one, and only while all members run and support the " \
     "new one: keelctl status shows their versions")                                             \

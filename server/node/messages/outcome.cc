@@ -22,6 +22,8 @@ std::string_view ToString(DropReason reason) {
       return "needs a later cluster version";
     case DropReason::kMalformed:
       return "malformed";
+    case DropReason::kTimeUnknown:
+      return "time unknown";
   }
   return "?";
 }

@@ -42,12 +42,19 @@ enum class DropReason : uint8_t {
   kOutOfDate,      // the leader's WriteFence has refused it
   kNeedsUpgrade,   // the command belongs to a later cluster version
   kMalformed,      // the command cannot be decoded
+  kTimeUnknown,    // the command has a TTL, and the cluster's time is not confirmed
 };
 [[nodiscard]] std::string_view ToString(DropReason reason);
 
 // Why the leader has not passed a command to its core. Part of the format of messages between
 // members; the names are those of DropReason.
-enum class Rejection : uint8_t { kNone = 0, kOutOfDate = 1, kNeedsUpgrade = 2, kMalformed = 3 };
+enum class Rejection : uint8_t {
+  kNone = 0,
+  kOutOfDate = 1,
+  kNeedsUpgrade = 2,
+  kMalformed = 3,
+  kTimeUnknown = 4,
+};
 
 struct Dropped {
   DropReason reason = DropReason::kNoLeader;

@@ -25,6 +25,7 @@ struct ClockReport {
   uint64_t monotonic_ms = 0;
   uint64_t agreed_ms = 0;
   uint64_t echo_ms = 0;  // monotonic_ms of the last report that the sender has from the receiver
+  bool is_confirmed = false;  // agreed_ms is known not to be slow
 
   friend bool operator==(const ClockReport&, const ClockReport&) = default;
 };

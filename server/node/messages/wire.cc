@@ -107,6 +107,7 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_wall_ms(from.clock.wall_ms);
   core->set_monotonic_ms(from.clock.monotonic_ms);
   core->set_agreed_ms(from.clock.agreed_ms);
+  core->set_is_time_confirmed(from.clock.is_confirmed);
   core->set_echo_ms(from.clock.echo_ms);
   core->set_version_max(from.version_max);
   for (const raft::Position& entry : from.voided) Write(entry, core->add_voided());

@@ -156,7 +156,8 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                      .clock = {.wall_ms = core->wall_ms(),
                                .monotonic_ms = core->monotonic_ms(),
                                .agreed_ms = core->agreed_ms(),
-                               .echo_ms = core->echo_ms()},
+                               .echo_ms = core->echo_ms(),
+                               .is_confirmed = core->is_time_confirmed()},
                      .version_max = core->version_max(),
                      .voided = std::move(voided)};
 }
@@ -178,7 +179,7 @@ std::optional<PeerMessage> Message(peer::ForwardReply* from) {
   ForwardReply to{.boot = raft::BootId(from->boot()), .term = Term(from->term())};
   for (const peer::ForwardReply::Item& item : from->items()) {
     if (item.refusal() > static_cast<uint32_t>(raft::ProposalRefusal::kApplyBacklog) ||
-        item.rejection() > static_cast<uint32_t>(Rejection::kMalformed)) {
+        item.rejection() > static_cast<uint32_t>(Rejection::kTimeUnknown)) {
       return std::nullopt;
     }
     to.items.push_back({.sequence = item.sequence(),

@@ -129,6 +129,9 @@ void PendingProposals::OnRejected(uint64_t sequence, Rejection rejection) {
   if (rejection == Rejection::kNeedsUpgrade) {
     return Finish(sequence, Dropped{DropReason::kNeedsUpgrade});
   }
+  if (rejection == Rejection::kTimeUnknown) {
+    return Finish(sequence, Dropped{DropReason::kTimeUnknown});
+  }
   --failed_count_;  // the proposer tries again, so no client sees a failure
   Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->proposal.command});
 }

@@ -1,5 +1,7 @@
 #include "server/node/proposals/proposal_router.h"
 
+#include <algorithm>
+
 #include "base/check.h"
 #include "base/mutant.h"
 #include "server/node/messages/envelope.h"
@@ -11,6 +13,23 @@ namespace {
 constexpr uint64_t kRefusedRetryMs = 20;
 // An entry is larger than its command by at most this, because of the envelope.
 constexpr size_t kEnvelopeRoomBytes = 64;
+
+bool HasTtl(const kv::TxnOp& txn) {
+  const auto has_ttl = [](const kv::RequestOp& request) {
+    if (const auto* put = std::get_if<kv::PutOp>(&request)) return put->ttl_ms != 0;
+    const auto* nested = std::get_if<kv::NestedTxn>(&request);
+    return nested != nullptr && HasTtl(nested->txn.front());
+  };
+  return std::ranges::any_of(txn.success, has_ttl) || std::ranges::any_of(txn.failure, has_ttl);
+}
+
+bool HasTtl(std::string_view encoded) {
+  const std::optional<kv::Command> command = kv::DecodeCommand(encoded);
+  if (!command.has_value()) return false;
+  if (const auto* put = std::get_if<kv::PutOp>(&command->operation)) return put->ttl_ms != 0;
+  const auto* txn = std::get_if<kv::TxnOp>(&command->operation);
+  return txn != nullptr && HasTtl(*txn);
+}
 
 }  // namespace
 
@@ -85,6 +104,7 @@ std::optional<raft::Propose> ProposalRouter::Accept(NodeId from, const Forward& 
 Rejection ProposalRouter::Check(const Forward::Item& item) {
   const Rejection rejection = gate_.Check(item.command.view(), options_.cluster_version());
   if (rejection != Rejection::kNone) return rejection;
+  if (!options_.is_time_confirmed() && HasTtl(item.command.view())) return Rejection::kTimeUnknown;
   return fence_.Admit(item.check) ? Rejection::kNone : Rejection::kOutOfDate;
 }
 

@@ -38,6 +38,7 @@ class ProposalRouter {
     // The newest cluster version whose commands may enter the log.
     std::function<uint32_t()> cluster_version;
     std::function<kv::TimeStamp()> stamp;
+    std::function<bool()> is_time_confirmed;
   };
   explicit ProposalRouter(Options options)
       : options_(std::move(options)), pending_(options_.pending) {}

@@ -4,6 +4,7 @@ work with sanitizers."""
 import json
 import struct
 import time
+import urllib.error
 import urllib.request
 
 import pytest
@@ -74,6 +75,28 @@ def test_a_member_with_a_wrong_clock_shares_tokens_with_the_others(cluster):
         token = post(issuer, "auth/authenticate", {"name": "root", "password": "secret"})["token"]
         for member in cluster.members:
             assert post(member, "auth/user/list", {}, Authorization=token)["users"] == ["root"]
+
+
+@pytest.mark.cluster(nodes=3, starts=False)
+def test_no_ttl_begins_while_the_only_two_clocks_disagree(cluster):
+    """The two members cannot tell whose clock is right. The third one shows that the earlier time was hours slow."""
+    start(cluster, STEADY_LEADER)
+    for member in cluster.members:
+        member.kill()
+    slow, right, late = cluster.members
+    for member in (right, late):
+        set_clock(member, 8 * HOUR_S)
+    for member in (slow, right):
+        member.start()
+    wait_for("other writes succeed", lambda: right.put("order", "teapot"))
+    for member in (slow, right):
+        body = json.dumps({"key": "YQ==", "ttl_ms": HOUR_S * 1000}).encode()
+        with pytest.raises(urllib.error.HTTPError) as refusal:
+            urllib.request.urlopen(f"{member.client_url}/v3/kv/put", body, CALL_TIMEOUT_S)
+        assert "correct the clocks" in refusal.value.read().decode()
+    late.start()
+    wait_for("the key is written", lambda: "OK" in keelctl(cluster, "put --ttl 1h login ann"))
+    late.await_values({"login": "ann"})
 
 
 def write_orders(member, name):

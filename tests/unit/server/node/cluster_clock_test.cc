@@ -59,7 +59,8 @@ class ClusterClockTest : public testing::Test {
   void HearAgreedTime(NodeId from, int64_t ahead_ms) {
     clock_->OnReport(from, {.wall_ms = true_.WallMs(),
                             .agreed_ms = true_.WallMs() + ahead_ms,
-                            .echo_ms = own_.MonotonicMs()});
+                            .echo_ms = own_.MonotonicMs(),
+                            .is_confirmed = true});
   }
 
   node_test::World world_{1};
@@ -118,6 +119,28 @@ TEST_F(ClusterClockTest, AfterAStartOfAllMembersTheTimeIsNeitherAheadNorBeforeTh
 TEST_F(ClusterClockTest, AMemberThatHasRestartedTakesTheAgreedTimeFromAnother) {
   HearAgreedTime(NodeId(2), 0);
   EXPECT_EQ(TimeOf({kBehind, 0, kSilent}), 0);
+}
+
+TEST_F(ClusterClockTest, ASlowTimeIsNotConfirmedUntilAMajorityHasCorrectedIt) {
+  EXPECT_EQ(TimeAfterStart({0, -30'000, kSilent}), -30'000);
+  EXPECT_FALSE(clock_->is_confirmed());
+  EXPECT_EQ(TimeOf({0, -30'000, 0}), 0);
+  EXPECT_TRUE(clock_->ReportFor(NodeId(2)).is_confirmed);
+  Wait(kSilenceMs + 1);
+  EXPECT_EQ(TimeOf({0, kAhead, kSilent}), 0);
+  EXPECT_TRUE(clock_->is_confirmed());
+}
+
+TEST_F(ClusterClockTest, LateMessagesDoNotConfirmTheTime) {
+  EXPECT_EQ(TimeOf({0, 0, 0}, 20'000), -20'000);
+  EXPECT_FALSE(clock_->is_confirmed());
+}
+
+TEST_F(ClusterClockTest, TheConfirmedTimeOfAnotherMemberReplacesASlowOne) {
+  EXPECT_EQ(TimeAfterStart({-30'000, 0, kSilent}), -30'000);
+  HearAgreedTime(NodeId(2), 0);
+  EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)})), 0);
+  EXPECT_TRUE(clock_->is_confirmed());
 }
 
 TEST_F(ClusterClockTest, AFollowerTakesTheTimeOfItsLeader) {

@@ -33,7 +33,8 @@ class ProposalRouterTest : public testing::Test {
                                  .core = &cluster_->core(id),
                                  .transport = &transport_,
                                  .cluster_version = [] { return node::kClusterVersionMax; },
-                                 .stamp = [] { return kv::TimeStamp{.time_ms = 77}; }});
+                                 .stamp = [] { return kv::TimeStamp{.time_ms = 77}; },
+                                 .is_time_confirmed = [] { return false; }});
   }
   void Add(node::ProposalRouter* router,
            std::string command = kv::EncodeClusterCommand(kv::PutOp{.key = "k"})) {
@@ -68,6 +69,17 @@ TEST_F(ProposalRouterTest, AllWaitingProposalsOfALeaderFormOneBatch) {
   EXPECT_FALSE(leader_.Submit(0).has_value());
   Add(&leader_);
   EXPECT_TRUE(leader_.Submit(0).has_value()) << "a batch must not wait for the one before it";
+}
+
+TEST_F(ProposalRouterTest, NoTtlBeginsBeforeTheTimeIsConfirmed) {
+  const kv::PutOp put{.key = "k", .ttl_ms = 1};
+  Add(&leader_, kv::EncodeClusterCommand(put));
+  Add(&leader_, kv::EncodeClusterCommand(
+                    kv::TxnOp{.failure = {kv::NestedTxn{{kv::TxnOp{.success = {put}}}}}}));
+  EXPECT_FALSE(leader_.Submit(0).has_value());
+  EXPECT_EQ(dropped_, std::vector(2, node::DropReason::kTimeUnknown));
+  Add(&leader_, kv::EncodeClusterCommand(kv::PutOp{.key = "k", .expires_at_ms = 1}));
+  EXPECT_TRUE(leader_.Submit(0).has_value());
 }
 
 TEST_F(ProposalRouterTest, LargeAndMalformedCommandsNeverReachTheCore) {

@@ -26,10 +26,10 @@ class OnceCallback {
 
   // The conversion is implicit, so that a lambda can be passed directly.
   template <class Callable>
-  requires(!std::same_as<std::remove_cvref_t<Callable>, OnceCallback> &&
-           std::invocable<Callable&, Args...>)
-      // NOLINTNEXTLINE(google-explicit-constructor, bugprone-forwarding-reference-overload)
-      OnceCallback(Callable&& callable) {
+    requires(!std::same_as<std::remove_cvref_t<Callable>, OnceCallback> &&
+             std::invocable<Callable&, Args...>)
+  // NOLINTNEXTLINE(google-explicit-constructor, bugprone-forwarding-reference-overload)
+  OnceCallback(Callable&& callable) {
     using Function = std::decay_t<Callable>;
     if constexpr (kFits<Function>) {
       new (storage_) Function(std::forward<Callable>(callable));
@@ -63,8 +63,8 @@ class OnceCallback {
   template <class Function>
   static constexpr bool kFits =
       // NOLINTNEXTLINE(misc-redundant-expression): only for some functions are both tests the same.
-      sizeof(Function) <= kStorageBytes &&
-      alignof(Function) <= alignof(void*) && std::is_nothrow_move_constructible_v<Function>;
+      sizeof(Function) <= kStorageBytes && alignof(Function) <= alignof(void*) &&
+      std::is_nothrow_move_constructible_v<Function>;
 
   // Each operation ends the life of the function in `storage`, so the caller must not destroy it.
   struct Operations {

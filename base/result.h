@@ -47,8 +47,8 @@ class [[nodiscard]] Result {
   Result(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T>)
       : state_(Take(std::move(other))) {}
 
-  Result& operator=(Result&& other) noexcept(
-      std::is_nothrow_move_constructible_v<T>&& std::is_nothrow_move_assignable_v<T>) {
+  Result& operator=(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T> &&
+                                             std::is_nothrow_move_assignable_v<T>) {
     if (this != &other) state_ = Take(std::move(other));
     return *this;
   }

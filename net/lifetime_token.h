@@ -20,9 +20,10 @@ class LifetimeToken {
 
   template <class Callback>
   [[nodiscard]] auto Guard(Callback callback) const {
-    return [ token = std::weak_ptr<const char>(token_),
-             callback = std::move(callback) ]<class... Arguments>(
-        Arguments && ... arguments) mutable requires std::invocable<Callback&, Arguments...> {
+    return [token = std::weak_ptr<const char>(token_),
+            callback = std::move(callback)]<class... Arguments>(Arguments&&... arguments) mutable
+      requires std::invocable<Callback&, Arguments...>
+    {
       if (!token.expired()) callback(std::forward<Arguments>(arguments)...);
     };
   }

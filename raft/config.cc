@@ -25,7 +25,7 @@ constexpr uint64_t kConfigFlagsAll = 1;
 
 bool ById(const Member& a, const Member& b) { return a.id < b.id; }
 
-void AppendIds(std::string* text, const std::vector<Member>& members, bool Member::*flag) {
+void AppendIds(std::string* text, const std::vector<Member>& members, bool Member::* flag) {
   for (const Member& member : members) {
     if (!(member.*flag)) continue;
     if (!text->empty() && text->back() != ' ') *text += ' ';

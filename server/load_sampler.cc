@@ -106,7 +106,7 @@ void LoadSampler::AddSample(const Counters& now) {
   const Counters before = previous_.monotonic_us == 0 ? now : previous_;
   previous_ = now;
   const auto elapsed_us = std::max<uint64_t>(now.monotonic_us - before.monotonic_us, 1);
-  const auto rate = [&](uint64_t Counters::*total) {
+  const auto rate = [&](uint64_t Counters::* total) {
     return static_cast<float>(now.*total - before.*total) * 1e6F / static_cast<float>(elapsed_us);
   };
   if (report_->samples_size() == kSamplesMax) report_->mutable_samples()->DeleteSubrange(0, 1);

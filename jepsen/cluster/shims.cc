@@ -107,7 +107,7 @@ Result<size_t> Shims::LoseUnsynced(size_t node, uint64_t since_us) const {
   std::map<uint64_t, std::string> files;  // path of each file by its inode
   std::error_code error;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(DataOf(node), error)) {
-    struct stat status {};
+    struct stat status{};
     if (entry.is_regular_file(error) && ::stat(entry.path().c_str(), &status) == 0) {
       files[status.st_ino] = entry.path();
     }

@@ -246,7 +246,7 @@ std::error_code CopyWithHardLinks(const std::filesystem::path& directory, const 
   std::map<ino_t, std::filesystem::path> copies;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(directory, error)) {
     const auto target = copy / entry.path().lexically_relative(directory);
-    struct stat status {};
+    struct stat status{};
     if (::stat(entry.path().c_str(), &status) != 0) return {errno, std::generic_category()};
     if (S_ISDIR(status.st_mode)) {
       std::filesystem::create_directory(target, entry.path(), error);

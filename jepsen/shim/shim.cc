@@ -147,7 +147,7 @@ void Note(const Seen& seen, int descriptor, const struct stat& status, uint64_t 
 // requests that.
 template <class Work>
 auto Change(int descriptor, int64_t offset, uint64_t bytes, const Work& work) -> decltype(work()) {
-  struct stat status {};
+  struct stat status{};
   if (::fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) return work();
   const keel::MutexLock lock(&locks[status.st_ino % kLocks]);
   const Seen* seen = DataFile(descriptor, &status);
@@ -176,7 +176,7 @@ bool Empty(int journal) {
 
 template <class Work>
 int Sync(int descriptor, const Work& work) {
-  struct stat status {};
+  struct stat status{};
   if (::fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) return work();
   const keel::MutexLock lock(&locks[status.st_ino % kLocks]);
   const Seen* seen = DataFile(descriptor, &status);

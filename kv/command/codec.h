@@ -165,14 +165,14 @@ template <class Codec>
 void Visit(Codec& /*a*/, const std::monostate& /*nothing*/) {}
 
 template <class Codec, class T>
-requires std::is_same_v<std::remove_const_t<T>, KeyRange>
+  requires std::is_same_v<std::remove_const_t<T>, KeyRange>
 void Visit(Codec& a, T& v) {
   a(v.begin);
   a(v.end);
 }
 
 template <class Codec, class T>
-requires std::is_same_v<std::remove_const_t<T>, KeyValue>
+  requires std::is_same_v<std::remove_const_t<T>, KeyValue>
 void Visit(Codec& a, T& v) {
   a(v.key);
   a(v.value);

@@ -43,12 +43,8 @@ SortedRuns::RunPtr SortedRuns::Sort(const WriteBatch& batch) {
   std::vector<Record>& records = run->records;
   records.reserve(batch.count());
   copy.ForEach(
-      [&](std::string_view key, std::string_view value) {
-        records.push_back({key, value});
-      },
-      [&](std::string_view key) {
-        records.push_back({key, {}});
-      });
+      [&](std::string_view key, std::string_view value) { records.push_back({key, value}); },
+      [&](std::string_view key) { records.push_back({key, {}}); });
   // The last operation for a key wins, so it must come first.
   std::ranges::reverse(records);
   std::ranges::stable_sort(records, {}, &Record::key);

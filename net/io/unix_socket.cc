@@ -13,7 +13,7 @@
 namespace keel::net {
 
 Status RemoveStaleUnixSocket(EventLoop* loop, const std::string& path) {
-  struct stat found {};
+  struct stat found{};
   if (::lstat(path.c_str(), &found) != 0) return {};
   if (!S_ISSOCK(found.st_mode)) {
     return FailedPrecondition(path + " exists and is not a socket: choose another path");

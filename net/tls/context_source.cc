@@ -23,7 +23,7 @@ std::array<const std::string*, 4> PathsOf(const Options& options) {
 // Opening a pipe again would block the thread of a connection until somebody writes to it.
 Result<Files> ReadFilesAgain(const Options& options) {
   for (const std::string* path : PathsOf(options)) {
-    struct stat found {};
+    struct stat found{};
     if (::stat(path->c_str(), &found) == 0 && S_ISFIFO(found.st_mode)) {
       return InvalidArgument(*path + " is a pipe, which is read only at the start");
     }
@@ -108,7 +108,7 @@ ContextSource::FileStates ContextSource::Look() const {
   FileStates states;
   for (const std::string* path : PathsOf(options_)) {
     FileState& state = states.emplace_back();
-    struct stat found {};
+    struct stat found{};
     if (path->empty() || ::stat(path->c_str(), &found) != 0) continue;
     state = {.inode = found.st_ino,
              .size_bytes = found.st_size,

@@ -109,7 +109,7 @@ std::string CodeLabel(Code code) {
 void AddCalls(const net::CallCounts& counts, const net::MethodTable& methods, Page* page) {
   const std::vector<Labels> all = LabelsOf(counts, methods);
   const auto add = [&all, page](const Page::Name& name,
-                                uint64_t net::CallCounts::MethodCounts::*value) {
+                                uint64_t net::CallCounts::MethodCounts::* value) {
     for (const Labels& method : all) {
       page->Add(name, static_cast<double>(method.counts->*value), method.labels);
     }

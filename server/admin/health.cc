@@ -44,7 +44,7 @@ bool IsRequested(const std::string& query, std::string_view name) {
 
 struct Check {
   std::string_view name;
-  bool Finding::*passes;
+  bool Finding::* passes;
   std::string_view reason;  // shown if the check fails
   bool wanted = true;       // the value with which the check passes
 };

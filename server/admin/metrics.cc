@@ -212,7 +212,7 @@ void Metrics::Collect() {
   client().PostAfter(environment_.timeout_us, [this, scrape] { Finish(scrape.get()); });
   scrape->parts_missing = 2 + environment_.clients.size();
   // `part` is null for a client thread.
-  const auto hand_in = [this, scrape](std::optional<Page> Scrape::*part, Page page) {
+  const auto hand_in = [this, scrape](std::optional<Page> Scrape::* part, Page page) {
     client().Post([this, scrape, part, page = std::move(page)]() mutable {
       if (part == nullptr) {
         scrape->clients.push_back(std::move(page));

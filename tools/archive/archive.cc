@@ -130,8 +130,7 @@ Status ArchiveHistory::Replay(Revision oldest, const std::function<bool()>& is_r
 
 Status ArchiveHistory::ReplayTo(Revision oldest, Revision newest, Revision needed) {
   KEEL_RETURN_IF_ERROR(Open());
-  return Replay(
-      oldest, [&] { return follower_->view()->revision() >= newest; }, needed);
+  return Replay(oldest, [&] { return follower_->view()->revision() >= newest; }, needed);
 }
 
 Result<Revision> ArchiveHistory::FindRevision(uint64_t time_ms) {

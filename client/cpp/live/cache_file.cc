@@ -65,7 +65,7 @@ Result<CacheFile::Entries> ParseCache(const std::string& text) {
 Result<CacheFile::Entries> ReadCache(const std::string& path) {
   // Without O_NONBLOCK, a named pipe in the file's place would block for ever.
   const OpenFile file(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-  struct stat info {};
+  struct stat info{};
   if (file.fd < 0 || fstat(file.fd, &info) != 0) return ErrnoStatus(errno, "cannot open it");
   if (!S_ISREG(info.st_mode) || (info.st_mode & (S_IWGRP | S_IWOTH)) != 0 ||
       (info.st_uid != geteuid() && info.st_uid != 0)) {

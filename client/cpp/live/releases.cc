@@ -117,8 +117,9 @@ bool Release::Chooses(std::string_view prefix, const Instance& instance) const {
   const int bucket = instance.Bucket(prefix);
   return std::any_of(targets.begin(), targets.end(), [&](const Target& target) {
     return bucket < target.percent &&
-           std::all_of(target.labels.begin(), target.labels.end(),
-                       [&](const auto& label) { return HasLabel(instance, label); });
+           std::all_of(
+               target.labels.begin(), target.labels.end(),
+               [&](const auto& label) { return HasLabel(instance, label); });
   });
 }
 

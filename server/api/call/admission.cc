@@ -144,7 +144,7 @@ bool AdmissionQueue::MayWait(const Connection& connection) const {
          connection.waiting_bytes < user_bytes / connection.user->connections.size();
 }
 
-void AdmissionQueue::Count(Connection* connection, size_t Usage::*counter, ptrdiff_t bytes) {
+void AdmissionQueue::Count(Connection* connection, size_t Usage::* counter, ptrdiff_t bytes) {
   connection->*counter += bytes;
   connection->user->*counter += bytes;
   total_.*counter += bytes;

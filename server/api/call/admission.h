@@ -119,7 +119,7 @@ class AdmissionQueue {
   void DetectFloods();
   [[nodiscard]] size_t ShareBytes(const Connection& connection) const;
   [[nodiscard]] bool MayWait(const Connection& connection) const;
-  void Count(Connection* connection, size_t Usage::*counter, ptrdiff_t bytes);
+  void Count(Connection* connection, size_t Usage::* counter, ptrdiff_t bytes);
   void Start(Connection* connection, Request* request);
   void MarkReady(Connection* connection);
   void StartWaiters();

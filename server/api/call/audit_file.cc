@@ -63,8 +63,8 @@ Status AuditFile::Rotate() {
 
 Status AuditFile::Append(std::string_view* lines) {
   while (!lines->empty()) {
-    struct stat opened {};
-    struct stat named {};
+    struct stat opened{};
+    struct stat named{};
     if (::fstat(file_, &opened) != 0) return ErrnoStatus(errno, "cannot examine " + options_.path);
     const bool is_file = !IsStream() && S_ISREG(opened.st_mode);
     // Another program, such as logrotate, may have moved or deleted the file.

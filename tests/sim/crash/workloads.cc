@@ -10,9 +10,10 @@ namespace keel::crash {
 const std::vector<WorkloadKind>& Workloads() {
   static const std::vector<WorkloadKind> kinds = {
 #if KEEL_TESTS_LEVELDB
-    {"kv", [](uint64_t seed) { return std::make_unique<KvWorkload>(KvWorkloadOptions{seed}); }},
+      {"kv", [](uint64_t seed) { return std::make_unique<KvWorkload>(KvWorkloadOptions{seed}); }},
 #endif
-    {"wal", [](uint64_t seed) { return std::make_unique<WalWorkload>(WalWorkloadOptions{seed}); }},
+      {"wal",
+       [](uint64_t seed) { return std::make_unique<WalWorkload>(WalWorkloadOptions{seed}); }},
   };
   return kinds;
 }

@@ -20,9 +20,9 @@
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/verify.h"
 #include "server/restore/archive_restore.h"
-#include "tests/support/kv/store_world.h"
 #include "tests/sim/node/revision_history.h"
 #include "tests/sim/node/shared_archive.h"
+#include "tests/support/kv/store_world.h"
 #include "tests/support/raft/invariants.h"
 
 namespace keel::nodesim {

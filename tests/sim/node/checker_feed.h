@@ -1,5 +1,5 @@
-// Passes the events of whole nodes to the checks of tests/support/raft/invariants.h, and records the
-// phases of each node.
+// Passes the events of whole nodes to the checks of tests/support/raft/invariants.h, and records
+// the phases of each node.
 //
 // The checks need to know what a member's disk really holds. A node reports how far its log is
 // durable. A crash may have preserved more than that, so this class compares the pending writes
@@ -12,9 +12,9 @@
 #include <map>
 #include <span>
 
-#include "tests/support/node/sim_member.h"
 #include "tests/sim/raft/phases.h"
 #include "tests/sim/raft/trace.h"
+#include "tests/support/node/sim_member.h"
 #include "tests/support/raft/invariants.h"
 
 namespace keel::nodesim {

@@ -1,8 +1,8 @@
 // The faults of the network: lossy links, partitions and closed connections.
 #include <utility>
 
-#include "tests/support/node/sim_tcp.h"
 #include "tests/sim/node/nemesis.h"
+#include "tests/support/node/sim_tcp.h"
 
 namespace keel::nodesim {
 

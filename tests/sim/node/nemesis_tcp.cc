@@ -2,9 +2,9 @@
 // to no phase, and the matrix does not count them.
 #include <string>
 
+#include "tests/sim/node/nemesis.h"
 #include "tests/support/node/sim_dns.h"
 #include "tests/support/node/sim_tcp.h"
-#include "tests/sim/node/nemesis.h"
 
 namespace keel::nodesim {
 

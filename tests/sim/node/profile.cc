@@ -4,8 +4,8 @@
 #include <array>
 
 #include "backup/crypt.h"
-#include "tests/support/node/sim_cluster.h"
 #include "tests/sim/node/chart.h"
+#include "tests/support/node/sim_cluster.h"
 
 namespace keel::nodesim {
 

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "server/node/options.h"
-#include "tests/support/node/network.h"
 #include "tests/sim/raft/profile.h"
+#include "tests/support/node/network.h"
 
 namespace keel::nodesim {
 

@@ -10,10 +10,10 @@
 #include <string>
 #include <vector>
 
-#include "tests/support/node/sim_cluster.h"
 #include "tests/sim/node/history.h"
 #include "tests/sim/node/revision_history.h"
 #include "tests/sim/raft/clients.h"
+#include "tests/support/node/sim_cluster.h"
 #include "tests/support/raft/invariants.h"
 
 namespace keel::nodesim {

@@ -17,10 +17,10 @@
 #include "backup/store/directory_store.h"
 #include "server/archive/archive_source.h"
 #include "server/archive/archiver.h"
-#include "tests/support/node/sim_member.h"
 #include "tests/sim/node/profile.h"
 #include "tests/sim/node/timeline.h"
 #include "tests/sim/raft/phases.h"
+#include "tests/support/node/sim_member.h"
 #include "tests/support/raft/invariants.h"
 
 namespace keel::nodesim {

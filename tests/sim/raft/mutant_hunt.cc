@@ -12,9 +12,9 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "tests/sim/scenarios/runner.h"
 #include "tests/sim/raft/campaign.h"
 #include "tests/sim/raft/simulator.h"
+#include "tests/sim/scenarios/runner.h"
 
 namespace keel::sim {
 

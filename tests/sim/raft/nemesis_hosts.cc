@@ -174,7 +174,7 @@ bool Nemesis::MayLoseDisk(const Host& host) {
   if (!host.IsUp() || !host.IsWhole() || !IsSettled()) return false;
   const raft::Config& config = world_->Leader()->core().config();
   if (!config.IsVoter(host.id())) return false;
-  const auto bears = [&](bool raft::Member::*votes) {
+  const auto bears = [&](bool raft::Member::* votes) {
     size_t voters = 0;
     size_t unwhole = 0;
     for (const raft::Member& member : config.members()) {

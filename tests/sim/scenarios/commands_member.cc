@@ -49,7 +49,7 @@ void Restart(ScenarioContext& stage, Words& words) {
   }
 }
 
-template <bool Node::*kFlag, bool kValue>
+template <bool Node::* kFlag, bool kValue>
 void SetFlag(ScenarioContext& stage, Words& words) {
   while (!words.AtEnd()) {
     Node* node = stage.TakeNode(words);

@@ -1,7 +1,7 @@
 // A sample of every message between members. Pure functions; any thread may call them.
 //
-// tests/system/formats keeps the bytes of these samples. So for a new field, add a sample, and leave the
-// old ones as they are.
+// tests/system/formats keeps the bytes of these samples. So for a new field, add a sample, and
+// leave the old ones as they are.
 #pragma once
 
 #include <cstdint>

@@ -3,8 +3,8 @@
 // There are three kinds of checks: each core must agree with its own disk, every entry that a
 // leader counts for a peer must be on that peer's disk, and a committed entry must never change or
 // disappear. The checks read the disks and states of the test cluster directly. The rules of
-// tests/support/raft/invariants.h also run here, with their own records, so that each set of checks can
-// reveal mistakes in the other. The checks do not depend on how a test drives the cluster. One
+// tests/support/raft/invariants.h also run here, with their own records, so that each set of checks
+// can reveal mistakes in the other. The checks do not depend on how a test drives the cluster. One
 // thread.
 #pragma once
 

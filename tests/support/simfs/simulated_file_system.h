@@ -1,8 +1,8 @@
 // A simulated file system in memory that fails like a real disk, in a repeatable way.
 //
 // It keeps exactly the guarantees of base/file_system.h. A crash may lose unsynced data in all ways
-// that tests/support/simfs/loss.h lists, and may lose names separately from bytes. All random choices
-// depend on given seeds.
+// that tests/support/simfs/loss.h lists, and may lose names separately from bytes. All random
+// choices depend on given seeds.
 //
 // A test can set a hook, which is called before each operation. The hook may observe the operation
 // (the crash enumeration takes its images there), delay it, or return a Fault. No lock is held

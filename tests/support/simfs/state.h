@@ -1,4 +1,5 @@
-// The state that a SimulatedFileSystem shares with its open files. Only for files in tests/support/simfs.
+// The state that a SimulatedFileSystem shares with its open files. Only for files in
+// tests/support/simfs.
 //
 // The mutex guards all members.
 #pragma once

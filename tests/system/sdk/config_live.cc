@@ -1,5 +1,6 @@
 // Tests, with real members, the parts of live config and services that only C++ has: exceptions,
-// and objects that are destroyed by their own callback. tests/system/clients has the other scenarios.
+// and objects that are destroyed by their own callback. tests/system/clients has the other
+// scenarios.
 #include <gtest/gtest.h>
 
 #include <atomic>

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "keel/kv.h"
-#include "tests/unit/client/cpp/faulty_channel.h"
 #include "tests/system/sdk/load.h"
+#include "tests/unit/client/cpp/faulty_channel.h"
 
 namespace keel::client {
 

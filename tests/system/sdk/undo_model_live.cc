@@ -19,8 +19,8 @@
 
 #include "base/prng.h"
 #include "keel/keel.h"
-#include "tests/unit/client/cpp/faulty_channel.h"
 #include "tests/system/sdk/live_options.h"
+#include "tests/unit/client/cpp/faulty_channel.h"
 
 namespace keel::client {
 namespace {

@@ -18,9 +18,9 @@
 #include "server/archive/archiver.h"
 #include "server/node/messages/envelope.h"
 #include "server/restore/archive_restore.h"
-#include "tests/unit/server/archive/sim_archiver.h"
 #include "tests/support/kv/store_world.h"
 #include "tests/support/node/sim_cluster.h"
+#include "tests/unit/server/archive/sim_archiver.h"
 
 namespace keel::server {
 namespace {

@@ -9,9 +9,9 @@
 #include "backup/blocks.h"
 #include "backup/crypt.h"
 #include "base/prng.h"
+#include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/archive_world.h"
 #include "tests/unit/backup/backup_world.h"
-#include "tests/support/simfs/simulated_file_system.h"
 
 namespace keel::backup {
 namespace {

@@ -10,9 +10,9 @@
 #include "backup/s3/address.h"
 #include "backup/s3/credentials.h"
 #include "base/timestamp.h"
-#include "tests/unit/backup/backup_world.h"
 #include "tests/support/node/world.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/backup/backup_world.h"
 
 namespace keel::backup {
 namespace {

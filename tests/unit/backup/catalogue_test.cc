@@ -11,8 +11,8 @@
 #include "backup/archive/find.h"
 #include "backup/archive/ownership.h"
 #include "backup/store/directory_store.h"
-#include "tests/unit/backup/remote_store.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/backup/remote_store.h"
 
 namespace keel::backup {
 namespace {

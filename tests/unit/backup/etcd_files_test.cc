@@ -1,4 +1,5 @@
-// Tests of the writer and the reader of etcd's database. tests/system/migration checks both against etcd.
+// Tests of the writer and the reader of etcd's database. tests/system/migration checks both against
+// etcd.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -8,8 +9,8 @@
 #include "backup/etcd/database.h"
 #include "backup/etcd/database_writer.h"
 #include "base/prng.h"
-#include "tests/unit/backup/backup_world.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/backup/backup_world.h"
 #include "tools/restore/store_image.h"
 
 namespace keel::backup {

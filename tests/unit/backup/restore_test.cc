@@ -14,8 +14,8 @@
 #include "server/node/members/membership.h"
 #include "server/node/storage/member_files.h"
 #include "server/restore/initial_cluster.h"
-#include "tests/unit/backup/backup_world.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/backup/backup_world.h"
 
 namespace keel::restore {
 namespace {

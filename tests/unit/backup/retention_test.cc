@@ -11,9 +11,9 @@
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/merger.h"
 #include "backup/crypt.h"
+#include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/archive_world.h"
 #include "tests/unit/backup/remote_store.h"
-#include "tests/support/simfs/simulated_file_system.h"
 
 namespace keel::backup {
 namespace {

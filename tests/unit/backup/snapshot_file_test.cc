@@ -7,8 +7,8 @@
 #include "base/coding.h"
 #include "base/magic.h"
 #include "base/prng.h"
-#include "tests/unit/backup/backup_world.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/backup/backup_world.h"
 
 namespace keel::backup {
 namespace {

@@ -5,9 +5,9 @@
 
 #include "kv/index/layout.h"
 #include "kv/store/compactor.h"
-#include "tests/unit/backup/backup_world.h"
 #include "tests/support/kv/random_commands.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/backup/backup_world.h"
 
 namespace keel::backup {
 namespace {

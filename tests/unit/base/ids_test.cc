@@ -9,13 +9,9 @@ namespace keel {
 namespace {
 
 template <class A, class B>
-concept Addable = requires(A a, B b) {
-  a + b;
-};
+concept Addable = requires(A a, B b) { a + b; };
 template <class A, class B>
-concept Comparable = requires(A a, B b) {
-  a < b;
-};
+concept Comparable = requires(A a, B b) { a < b; };
 
 // These types exist to make such code fail to compile.
 static_assert(!std::is_convertible_v<uint64_t, Term>);

@@ -14,8 +14,7 @@ constexpr LeaseClock::Options kOptions{
 LeaseClock SweptClock(const LeaseClock::Leases& leases, uint64_t now_ms = 0) {
   LeaseClock::Options options = kOptions;
   options.now_ms = now_ms;
-  LeaseClock clock(
-      options, [leases]() -> const auto& { return leases; });
+  LeaseClock clock(options, [leases]() -> const auto& { return leases; });
   while (clock.IsSweepDue(now_ms)) EXPECT_TRUE(clock.Sweep(now_ms).remainders.empty());
   return clock;
 }
@@ -31,8 +30,7 @@ void Report(LeaseClock* clock, LeaseId id, const Lease& lease, uint64_t now_ms) 
 TEST(LeaseClock, LeasesCountFromTheElectionBeforeTheSweepReachesThem) {
   LeaseClock::Leases leases;
   for (uint64_t i = 1; i <= 15; ++i) leases[LeaseId(i)] = {.ttl_s = 60, .remaining_s = 20};
-  LeaseClock clock(
-      kOptions, [&]() -> const auto& { return leases; });
+  LeaseClock clock(kOptions, [&]() -> const auto& { return leases; });
   (void)clock.Sweep(1'000);
   EXPECT_TRUE(clock.IsSweepDue(1'000));
   leases.erase(LeaseId(11));
@@ -87,8 +85,7 @@ TEST(LeaseClock, KeepAliveWaitsForTheOutcomeOfARevoke) {
 
 TEST(LeaseClock, FirstRenewalAfterACheckpointClearsTheCheckpoint) {
   LeaseClock::Leases leases{{kLease, {.ttl_s = 60}}};
-  LeaseClock clock(
-      kOptions, [&]() -> const auto& { return leases; });
+  LeaseClock clock(kOptions, [&]() -> const auto& { return leases; });
   (void)clock.Sweep(0);
   const LeaseCheckpointOp checkpoint = clock.Sweep(10'000);
   ASSERT_EQ(checkpoint.remainders.size(), 1u);

@@ -186,8 +186,7 @@ std::string StaleRevokeHunt() {
 }
 
 LeaseClock ClockOf(const LeaseClock::Leases* leases) {
-  return LeaseClock(
-      {.term = Term(1)}, [leases]() -> const auto& { return *leases; });
+  return LeaseClock({.term = Term(1)}, [leases]() -> const auto& { return *leases; });
 }
 
 std::string LeaseClockHunt() {
@@ -317,8 +316,8 @@ void EnableAuth(StoreWorld* world) {
         AuthOp{.action = AuthAction::kUserAdd, .user = "ann", .secret = "old"},
         AuthOp{.action = AuthAction::kRoleAdd, .role = "r"},
         AuthOp{.action = AuthAction::kRoleGrantPermission,
-        .role = "r",
-        .permission = {.kind = PermissionKind::kReadWrite, .keys = {.begin = "a"}}},
+               .role = "r",
+               .permission = {.kind = PermissionKind::kReadWrite, .keys = {.begin = "a"}}},
         AuthOp{.action = AuthAction::kUserGrantRole, .user = "ann", .role = "r"},
         AuthOp{.action = AuthAction::kEnable}}) {
     (void)world->Apply(op);

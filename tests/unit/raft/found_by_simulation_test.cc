@@ -1,8 +1,8 @@
 // Bugs that the simulator found, each reduced to a short test.
 #include <gtest/gtest.h>
 
-#include "tests/unit/raft/invariants_bench.h"
 #include "tests/support/raft/cluster.h"
+#include "tests/unit/raft/invariants_bench.h"
 
 namespace keel::raft {
 namespace {

@@ -1,5 +1,5 @@
-// Test members for the tests of tests/support/raft/invariants.h. A test can report their inputs, outputs
-// and writes to the checker truthfully, falsely or not at all.
+// Test members for the tests of tests/support/raft/invariants.h. A test can report their inputs,
+// outputs and writes to the checker truthfully, falsely or not at all.
 //
 // The cores themselves are real and correct; only the reports to the checker are wrong. The checker
 // must outlive its members. One thread.

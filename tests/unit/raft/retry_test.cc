@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "tests/unit/raft/invariants_bench.h"
 #include "tests/support/raft/builders.h"
 #include "tests/support/raft/cluster.h"
+#include "tests/unit/raft/invariants_bench.h"
 
 namespace keel::raft {
 namespace {

@@ -14,9 +14,9 @@
 #include "server/telemetry/connection_failures.h"
 #include "server/telemetry/node_log.h"
 #include "server/telemetry/readiness.h"
-#include "tests/unit/server/logged_events.h"
 #include "tests/support/node/sim_cluster.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/server/logged_events.h"
 
 namespace keel::server {
 namespace {

@@ -11,7 +11,7 @@ namespace keel::ctl {
 namespace {
 
 int64_t SecondsOf(const std::string& date) {
-  struct tm parts {};
+  struct tm parts{};
   if (strptime(date.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &parts) == nullptr) return 0;
   return timegm(&parts);
 }

@@ -25,7 +25,7 @@ class Keyboard {
   [[nodiscard]] std::optional<char> ReadUntil(std::chrono::steady_clock::time_point time);
 
  private:
-  struct termios before_ {};
+  struct termios before_{};
   bool is_open_ = false;
 };
 

@@ -58,7 +58,7 @@ std::string Terminal::Paint(Colour colour, const std::string& text) const {
 }
 
 Terminal::Size Terminal::size() const {
-  struct winsize window {};
+  struct winsize window{};
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) != 0 || window.ws_col == 0) return {};
   return {.columns = window.ws_col, .rows = window.ws_row};
 }
@@ -99,7 +99,7 @@ Result<std::string> Terminal::ReadAll() {
 std::optional<std::string> Terminal::PromptPassword(std::string_view prompt) {
   if (isatty(STDIN_FILENO) != 1) return ReadLine(true);
   std::fwrite(prompt.data(), 1, prompt.size(), stderr);
-  struct termios before {};
+  struct termios before{};
   tcgetattr(STDIN_FILENO, &before);
   struct termios silent = before;
   silent.c_lflag &= ~static_cast<tcflag_t>(ECHO);

@@ -112,7 +112,7 @@ Result<int> RunUntilStopped(const std::vector<std::string>& words,
 
 Supervisor::Supervisor(Options options) : options_(std::move(options)) {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
-  struct sigaction action {};
+  struct sigaction action{};
   action.sa_handler = PassSignalOn;
   action.sa_flags = SA_RESTART;
   for (const auto& [name, number] : kPassedSignals)

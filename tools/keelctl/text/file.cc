@@ -44,7 +44,7 @@ Status WriteFile(const std::string& path, const std::string& text) {
 
 Result<std::unique_ptr<StagedFile>> StagedFile::IfDifferent(const std::string& path,
                                                             const Contents& contents) {
-  struct stat old {};
+  struct stat old{};
   const bool exists = stat(path.c_str(), &old) == 0;
   if (exists && !S_ISREG(old.st_mode)) return FailedPrecondition(path + " is not a regular file");
   const mode_t mask = umask(077);

@@ -38,7 +38,7 @@ namespace internal {
 
 template <class T>
 concept TextValue = std::same_as<T, std::string> || std::same_as<T, std::string_view> ||
-    std::same_as<T, const char*>;
+                    std::same_as<T, const char*>;
 template <class T>
 concept NumberValue = std::is_arithmetic_v<T> && !std::same_as<T, bool>;
 template <class T>

@@ -33,14 +33,14 @@ inline constexpr bool kIsA<Template<Arguments...>, Template> = true;
 
 template <class T>
 concept JsonList = kIsA<T, std::vector> || kIsA<T, std::deque> || kIsA<T, std::list> ||
-    kIsA<T, std::set> || kIsA<T, std::unordered_set>;
+                   kIsA<T, std::set> || kIsA<T, std::unordered_set>;
 template <class T>
 concept JsonArray = std::same_as<T, std::array<typename T::value_type, std::tuple_size<T>::value>>;
 template <class T>
 concept JsonKey = std::same_as<T, std::string> || std::integral<T> || std::is_enum_v<T>;
 template <class T>
-concept JsonMap = JsonKey<typename T::key_type> &&
-    (kIsA<T, std::map> || kIsA<T, std::unordered_map>);
+concept JsonMap =
+    JsonKey<typename T::key_type> && (kIsA<T, std::map> || kIsA<T, std::unordered_map>);
 
 inline void RequireJson(bool condition, const char* problem) {
   if (!condition) throw std::invalid_argument(problem);

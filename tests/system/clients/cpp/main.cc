@@ -1,5 +1,5 @@
-// The driver of libkeel for the suite of all clients (tests/system/clients/README.md). Each request runs
-// on a thread of its own.
+// The driver of libkeel for the suite of all clients (tests/system/clients/README.md). Each request
+// runs on a thread of its own.
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>

@@ -1,4 +1,4 @@
-// The samples of ../values.py in the types of C++.
+// The samples of ../values_test.py in the types of C++.
 #include <cmath>
 #include <map>
 #include <vector>

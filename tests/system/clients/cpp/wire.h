@@ -1,4 +1,5 @@
-// Converts between libkeel's types and the JSON of the driver protocol (tests/system/clients/README.md).
+// Converts between libkeel's types and the JSON of the driver protocol
+// (tests/system/clients/README.md).
 //
 // Plain functions that any thread may call. They throw Failure, or nlohmann's exceptions if a
 // request lacks a field; the driver reports either as the error of that request.

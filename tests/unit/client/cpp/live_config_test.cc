@@ -1,4 +1,5 @@
-// The parts of live config and services that need no cluster. tests/system/clients has the scenarios.
+// The parts of live config and services that need no cluster. tests/system/clients has the
+// scenarios.
 #include "keel/live_config.h"
 
 #include <gmock/gmock.h>

@@ -41,7 +41,7 @@ class ShimsTest : public testing::Test {
     uint64_t old_size = 0;
   };
   void Note(const Written& written) const {
-    struct stat status {};
+    struct stat status{};
     ASSERT_EQ(::stat(Path().c_str(), &status), 0);
     const UndoRecord record{.at_us = written.at_us,
                             .offset = written.offset,

@@ -4,8 +4,8 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
-#include "tests/unit/server/api/auth_fixture.h"
 #include "tests/support/api/api_cluster.h"
+#include "tests/unit/server/api/auth_fixture.h"
 
 namespace keel::api_test {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/unit/server/archive/archiver_world.h"
 #include "tests/unit/backup/remote_store.h"
+#include "tests/unit/server/archive/archiver_world.h"
 
 namespace keel::server {
 namespace {

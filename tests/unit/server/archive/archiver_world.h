@@ -12,9 +12,9 @@
 #include "backup/archive/verify.h"
 #include "backup/store/directory_store.h"
 #include "server/node/messages/envelope.h"
-#include "tests/unit/server/archive/sim_archiver.h"
 #include "tests/support/kv/store_world.h"
 #include "tests/support/simfs/simulated_file_system.h"
+#include "tests/unit/server/archive/sim_archiver.h"
 
 namespace keel::server {
 

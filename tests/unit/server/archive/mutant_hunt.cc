@@ -24,8 +24,7 @@ struct MutantCase {
 };
 
 constexpr MutantCase kMutantCases[] = {
-#define KEEL_HUNTED(name) \
-  { Mutant::name, #name }
+#define KEEL_HUNTED(name) {Mutant::name, #name}
     KEEL_HUNTED(kArchiveBytesUnsynced),  KEEL_HUNTED(kArchiveNameUnsynced),
     KEEL_HUNTED(kArchiveNotResynced),    KEEL_HUNTED(kArchiveParentUnsynced),
     KEEL_HUNTED(kArchiveMarkedEarly),    KEEL_HUNTED(kArchiveGapNotRecorded),

@@ -83,7 +83,7 @@ Result<int> OpenStream(const std::string& address, int access) {
     const int descriptor = is_standard ? ::fcntl(standard, F_DUPFD_CLOEXEC, 0)
                                        : ::open(address.c_str(), access | O_NONBLOCK | O_CLOEXEC);
     if (descriptor >= 0) return descriptor;
-    struct stat facts {};
+    struct stat facts{};
     const int error = errno;
     if (error != ENXIO || ::stat(address.c_str(), &facts) != 0 || !S_ISFIFO(facts.st_mode)) {
       return ErrnoStatus(error, "open " + address);
@@ -112,7 +112,7 @@ Result<std::unique_ptr<backup::ObjectStore>> OpenArchiveAt(const Context& contex
 
 bool IsStream(const std::string& address) {
   if (address == "-" || address == "/dev/stdout" || address.starts_with("/dev/fd/")) return true;
-  struct stat facts {};
+  struct stat facts{};
   return ::stat(address.c_str(), &facts) == 0 && !S_ISREG(facts.st_mode) && !S_ISDIR(facts.st_mode);
 }
 

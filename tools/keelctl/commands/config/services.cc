@@ -32,9 +32,8 @@ Result<ServicesByName> ReadServices(Calls& calls, const std::string& prefix) {
     }
     return true;
   };
-  KEEL_RETURN_IF_ERROR(WalkPrefix(
-                           calls, {.prefix = prefix}, [](uint64_t /*total*/) {}, take)
-                           .status());
+  KEEL_RETURN_IF_ERROR(
+      WalkPrefix(calls, {.prefix = prefix}, [](uint64_t /*total*/) {}, take).status());
   return services;
 }
 

@@ -3,59 +3,64 @@
 import pickle
 from typing import Any, NewType, Optional
 
-from servers import KEELD, Cluster, ServerTest, wait_for
+import pytest
 
 import keel
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
 
 
-class ErrorsTest(ServerTest):
-    def test_a_scan_refuses_to_continue_after_a_key_outside_its_prefix(self):
-        for after, reverse in ("3", False), ("z", False), ("3", True), ("z", True):
-            with self.assertRaisesRegex(keel.InvalidArgumentError, "whole key"):
-                self.client.scan("p/", after=after, reverse=reverse)
-        with self.assertRaisesRegex(keel.InvalidArgumentError, "whole key"):
-            self.client.transact(lambda txn: txn.scan("p/", after="3"))
+def test_a_scan_refuses_to_continue_after_a_key_outside_its_prefix(client):
+    for after, reverse in ("3", False), ("z", False), ("3", True), ("z", True):
+        with pytest.raises(keel.InvalidArgumentError, match="whole key"):
+            client.scan("p/", after=after, reverse=reverse)
+    with pytest.raises(keel.InvalidArgumentError, match="whole key"):
+        client.transact(lambda txn: txn.scan("p/", after="3"))
 
-    def test_a_value_in_the_place_of_a_type_is_refused(self):
-        client = self.client
-        for read in (
-            *(client.get, client.entry, client.scan, client.watch),
-            lambda *arguments: client.transact(lambda txn: txn.get(*arguments)),
-            lambda *arguments: client.transact(lambda txn: txn.scan(*arguments)),
-        ):
-            for default in 0, "", None, {}:
-                self.assertRaises(keel.InvalidArgumentError, read, "missing", default)
-        for hint in Any, list[int], Optional[int], NewType("Id", int):
-            self.assertIsNone(client.get("missing", hint))
 
-    def test_an_existing_key_is_named_in_the_same_way_by_all_calls(self):
-        key = 'TTL "\u00e9" \\n\n\udcff'
-        self.client.put(key, 1)
-        for create in (
-            lambda: self.client.put(key, 2, create_only=True),
-            lambda: self.client.transact(lambda txn: txn.put(key, 2, create_only=True)),
-            lambda: self.client.txn(then=[keel.Put(key, 2, create_only=True)]),
-        ):
-            with self.assertRaises(keel.AlreadyExistsError) as caught:
-                create()
-            error = pickle.loads(pickle.dumps(caught.exception))
-            self.assertEqual((error.key, str(error)), (key, f"the key {key!r} already exists"))
+def test_a_value_in_the_place_of_a_type_is_refused(client):
+    for read in (
+        *(client.get, client.entry, client.scan, client.watch),
+        lambda *arguments: client.transact(lambda txn: txn.get(*arguments)),
+        lambda *arguments: client.transact(lambda txn: txn.scan(*arguments)),
+    ):
+        for default in 0, "", None, {}:
+            with pytest.raises(keel.InvalidArgumentError):
+                read("missing", default)
+    for hint in Any, list[int], Optional[int], NewType("Id", int):
+        assert client.get("missing", hint) is None
 
-    def test_a_request_that_is_too_large_names_the_limit(self):
-        with self.assertRaisesRegex(keel.InvalidArgumentError, "--max-txn-ops .128"):
-            self.client.txn(then=[keel.Put(str(each), 1) for each in range(129)])
-        with self.assertRaisesRegex(keel.InvalidArgumentError, "--max-request-bytes .1.5 MiB"):
-            self.client.put("a", bytes(1_600_000))
 
-    def test_a_timeout_names_the_members_that_have_no_leader(self):
-        with Cluster(KEELD, 2) as cluster, keel.Client(cluster.members[0].endpoint) as client:
-            last, other = cluster.members
-            client.put("a", 1)
-            other.kill()
+def test_an_existing_key_is_named_in_the_same_way_by_all_calls(client):
+    key = 'TTL "\u00e9" \\n\n\udcff'
+    client.put(key, 1)
+    for create in (
+        lambda: client.put(key, 2, create_only=True),
+        lambda: client.transact(lambda txn: txn.put(key, 2, create_only=True)),
+        lambda: client.txn(then=[keel.Put(key, 2, create_only=True)]),
+    ):
+        with pytest.raises(keel.AlreadyExistsError) as caught:
+            create()
+        error = pickle.loads(pickle.dumps(caught.value))
+        assert (error.key, str(error)) == (key, f"the key {key!r} already exists")
 
-            def is_named():
-                with self.assertRaises((keel.OutcomeUnknownError, keel.UnavailableError)) as caught:
-                    client.put("a", 2, timeout=1)
-                return str(caught.exception).endswith(f"have no leader: {last.endpoint}")
 
-            wait_for("the error names the member", is_named)
+def test_a_request_that_is_too_large_names_the_limit(client):
+    with pytest.raises(keel.InvalidArgumentError, match="--max-txn-ops .128"):
+        client.txn(then=[keel.Put(str(each), 1) for each in range(129)])
+    with pytest.raises(keel.InvalidArgumentError, match="--max-request-bytes .1.5 MiB"):
+        client.put("a", bytes(1_600_000))
+
+
+def test_a_timeout_names_the_members_that_have_no_leader(keeld):
+    with Cluster(keeld, 2) as cluster, keel.Client(cluster.members[0].endpoint) as client:
+        last, other = cluster.members
+        client.put("a", 1)
+        other.kill()
+
+        def is_named():
+            with pytest.raises((keel.OutcomeUnknownError, keel.UnavailableError)) as caught:
+                client.put("a", 2, timeout=1)
+            return str(caught.value).endswith(f"have no leader: {last.endpoint}")
+
+        wait_for("the error names the member", is_named)

@@ -1,26 +1,25 @@
 """Tests that a program survives the replacement of its certificate at the worst moment."""
 
 import pathlib
-import tempfile
-import unittest
 from unittest import mock
 
-from servers import Authority
+import pytest
 
 import keel
 from keel._core import tls
+from tests.support.tls_cluster import Authority
 
 
-class RotationTest(unittest.TestCase):
-    def setUp(self):
-        directory = tempfile.TemporaryDirectory()
-        self.addCleanup(directory.cleanup)
-        authority = Authority(directory.name)
+class Rotation:
+    """The files of a client, with their old and their new contents."""
+
+    def __init__(self, directory):
+        authority = Authority(directory)
         cert, key = authority.issue("client")
         self.paths = [pathlib.Path(each) for each in (authority.path("ca.pem"), key, cert)]
         self.settings = keel.Tls(authority.path("ca.pem"), cert, key)
         self.old = tls.TlsFiles(self.settings).read()
-        Authority(directory.name).issue("client")
+        Authority(directory).issue("client")
         self.new = tls.TlsFiles(self.settings).read()
 
     def write(self, pems):
@@ -42,28 +41,37 @@ class RotationTest(unittest.TestCase):
         with mock.patch.object(tls, "_make_context", check), mock.patch.object(tls, "_log"):
             return files.read()
 
-    def test_contents_that_were_read_before_the_writer_had_finished_are_not_used(self):
-        for name in tls.Pems._fields:
-            for unfinished in b"", getattr(self.new, name)[:100], getattr(self.old, name):
-                with self.subTest(file=name, size=len(unfinished)):
-                    before = self.new._replace(**{name: unfinished})
-                    self.assertIn(self.read_during_rotation(before, self.new), (self.old, self.new))
 
-    def test_a_file_that_is_empty_before_and_after_its_check_is_not_used(self):
-        for name in "key", "cert":
-            with self.subTest(file=name):
-                emptied = self.new._replace(**{name: b""})
-                self.assertEqual(self.read_during_rotation(emptied, emptied), self.old)
+@pytest.fixture
+def rotation(tmp_path):
+    return Rotation(tmp_path)
 
-    def test_a_problem_is_logged_once_each_time_it_appears(self):
-        files, broken = tls.TlsFiles(self.settings), self.new._replace(key=b"")
-        with self.assertLogs("keel") as logs:
-            for contents in broken, broken, self.new, broken, broken:
-                self.write(contents)
-                self.assertEqual(files.read(), self.new)
-        self.assertEqual(len(logs.records), 2)
 
-    def test_a_new_client_names_the_file_that_is_empty(self):
-        self.write(self.new._replace(key=b""))
-        with self.assertRaisesRegex(keel.TlsError, "client.key is empty"):
-            keel.Client("localhost", tls=self.settings)
+def test_contents_that_were_read_before_the_writer_had_finished_are_not_used(rotation):
+    for name in tls.Pems._fields:
+        for unfinished in b"", getattr(rotation.new, name)[:100], getattr(rotation.old, name):
+            before = rotation.new._replace(**{name: unfinished})
+            assert rotation.read_during_rotation(before, rotation.new) in (
+                rotation.old,
+                rotation.new,
+            )
+
+
+def test_a_file_that_is_empty_before_and_after_its_check_is_not_used(rotation):
+    for name in "key", "cert":
+        emptied = rotation.new._replace(**{name: b""})
+        assert rotation.read_during_rotation(emptied, emptied) == rotation.old
+
+
+def test_a_problem_is_logged_once_each_time_it_appears(rotation, count_warnings):
+    files, broken = tls.TlsFiles(rotation.settings), rotation.new._replace(key=b"")
+    for contents in broken, broken, rotation.new, broken, broken:
+        rotation.write(contents)
+        assert files.read() == rotation.new
+    assert count_warnings() == 2
+
+
+def test_a_new_client_names_the_file_that_is_empty(rotation):
+    rotation.write(rotation.new._replace(key=b""))
+    with pytest.raises(keel.TlsError, match="client.key is empty"):
+        keel.Client("localhost", tls=rotation.settings)

@@ -6,7 +6,7 @@ import functools
 import pathlib
 import random
 
-from servers import ServerTest
+import pytest
 
 import keel
 
@@ -58,117 +58,132 @@ def play(txn, seed):
     return seen, numbers
 
 
-class TransactTest(ServerTest):
-    def test_random_transactions_agree_with_a_model(self):
-        data = {}
-        for seed in range(300):
-            seen, numbers = self.client.transact(lambda txn, seed=seed: play(txn, seed))
-            self.assertEqual((seen, list(map(str, numbers))), play(Model(data), seed), seed)
-            self.assertEqual({each.key: each.value for each in self.client.scan("")}, data, seed)
+def test_random_transactions_agree_with_a_model(client):
+    data = {}
+    for seed in range(300):
+        seen, numbers = client.transact(lambda txn, seed=seed: play(txn, seed))
+        assert (seen, list(map(str, numbers))) == play(Model(data), seed), seed
+        assert {each.key: each.value for each in client.scan("")} == data, seed
 
-    def test_a_put_keeps_the_ttl_unless_it_says_otherwise(self):
-        def change(txn, value):
-            txn.get("read")
-            txn.delete("deleted")
-            txn.put("cleared", 2, keep_ttl=False)
-            for key in "read", "unread", "deleted":
-                txn.put(key, value)
 
-        for value in "small", "large" * 20000:
-            keys = "read", "unread", "deleted", "cleared"
-            for key in keys:
-                self.client.put(key, 1, ttl=3600)
-            self.client.transact(functools.partial(change, value=value))
-            self.assertEqual([key for key in keys if self.client.ttl(key)], ["read", "unread"])
+def test_a_put_keeps_the_ttl_unless_it_says_otherwise(client):
+    def change(txn, value):
+        txn.get("read")
+        txn.delete("deleted")
+        txn.put("cleared", 2, keep_ttl=False)
+        for key in "read", "unread", "deleted":
+            txn.put(key, value)
 
-    def test_a_transaction_may_have_many_numbers_and_128_writes(self):
-        def write(txn):
-            for each in range(64):
-                txn.put(f"rows/{each}/{txn.add(f'counters/{each}')}", each)
+    for value in "small", "large" * 20000:
+        keys = "read", "unread", "deleted", "cleared"
+        for key in keys:
+            client.put(key, 1, ttl=3600)
+        client.transact(functools.partial(change, value=value))
+        assert [key for key in keys if client.ttl(key)] == ["read", "unread"]
 
-        self.client.transact(write)
-        self.assertEqual(self.client.get(f"rows/63/{keel.pad(1)}", int), 63)
 
-    def test_a_number_has_no_value_before_the_commit(self):
-        for use in int, hash, lambda n: n < 0, lambda n: n == 1, lambda n: f"{n:06d}":
-            with self.assertRaisesRegex(keel.InvalidArgumentError, "before the commit"):
-                self.client.transact(lambda txn, use=use: use(txn.add("n")))
-        self.assertIsNone(self.client.get("n"))
+def test_a_transaction_may_have_many_numbers_and_128_writes(client):
+    def write(txn):
+        for each in range(64):
+            txn.put(f"rows/{each}/{txn.add(f'counters/{each}')}", each)
 
-    def test_a_number_is_true_or_false_only_after_the_commit(self):
-        with self.assertRaisesRegex(keel.InvalidArgumentError, "not known before the commit"):
-            self.client.transact(lambda txn: bool(txn.add("stock", 1)))
-        self.assertTrue(self.client.transact(lambda txn: txn.add("stock", 1)))
-        self.assertFalse(self.client.transact(lambda txn: txn.add("stock", -1)))
+    client.transact(write)
+    assert client.get(f"rows/63/{keel.pad(1)}", int) == 63
 
-    def test_a_committed_number_compares_and_formats_like_an_integer(self):
-        one, two = self.client.transact(lambda txn: (txn.add("a"), txn.add("b", 2)))
-        self.assertEqual((one, {two}, f"{one:03d}", f"{one}"), (1, {2}, "001", keel.pad(1)))
-        self.assertTrue(0 < one < two <= 2 and one != two and one != "1")
 
-    def test_the_result_gets_the_numbers_for_its_placeholders(self):
-        order = dataclasses.make_dataclass("Order", ["key", "rest"], frozen=True)
+def test_a_number_has_no_value_before_the_commit(client):
+    for use in int, hash, lambda n: n < 0, lambda n: n == 1, lambda n: f"{n:06d}":
+        with pytest.raises(keel.InvalidArgumentError, match="before the commit"):
+            client.transact(lambda txn, use=use: use(txn.add("n")))
+    assert client.get("n") is None
 
-        def describe(number):
-            return [f"o/{number}", {str(number): (f"{number}".encode(),)}, order(str(number), self)]
 
-        result = self.client.transact(lambda txn: describe(txn.add("n")))
-        self.assertEqual(result, describe(keel.pad(1)))
+def test_a_number_is_true_or_false_only_after_the_commit(client):
+    with pytest.raises(keel.InvalidArgumentError, match="not known before the commit"):
+        client.transact(lambda txn: bool(txn.add("stock", 1)))
+    assert client.transact(lambda txn: txn.add("stock", 1))
+    assert not client.transact(lambda txn: txn.add("stock", -1))
 
-    def test_a_result_that_would_keep_a_placeholder_fails_before_the_commit(self):
-        with self.assertRaisesRegex(keel.InvalidArgumentError, "return the number itself"):
-            self.client.transact(lambda txn: pathlib.Path(f"o/{txn.add('n')}"))
-        self.assertIsNone(self.client.get("n"))
 
-    def test_the_blocking_client_refuses_a_function_that_returns_a_coroutine(self):
-        async def write(txn):
-            txn.put("a", 1)
+def test_a_committed_number_compares_and_formats_like_an_integer(client):
+    one, two = client.transact(lambda txn: (txn.add("a"), txn.add("b", 2)))
+    assert (one, {two}, f"{one:03d}", f"{one}") == (1, {2}, "001", keel.pad(1))
+    assert 0 < one < two <= 2 and one != two and one != "1"
 
-        for function in write, lambda txn: write(txn):
-            self.assertRaises(keel.InvalidArgumentError, self.client.transact, function)
 
-    def test_a_transaction_cannot_be_used_after_its_function(self):
-        txn = self.client.transact(lambda txn: txn)
-        self.assertRaises(keel.InvalidArgumentError, txn.put, "a", 1)
+def test_the_result_gets_the_numbers_for_its_placeholders(client):
+    order = dataclasses.make_dataclass("Order", ["key", "rest"], frozen=True)
+    opaque = object()
 
-    def test_a_compaction_restarts_even_a_function_that_swallows_errors(self):
-        runs = []
+    def describe(number):
+        return [f"o/{number}", {str(number): (f"{number}".encode(),)}, order(str(number), opaque)]
 
-        def read(txn):
-            runs.append(txn.get("a"))
-            if len(runs) == 1:
-                revision = self.client.put("b", "new")
-                self.member.cluster.etcdctl("compact", str(revision))
-            try:
-                return txn.get("b")
-            except keel.KeelError:
-                return "swallowed"
+    result = client.transact(lambda txn: describe(txn.add("n")))
+    assert result == describe(keel.pad(1))
 
-        self.assertEqual((self.client.transact(read), len(runs)), ("new", 2))
 
-    def test_a_timeout_in_a_read_after_a_conflict_is_a_conflict(self):
-        def change(txn):
-            if txn.get("a") is not None:
-                self.member.freeze()
-                txn.get("b")
-            self.client.put("a", 1)
-            txn.put("b", 1)
+def test_a_result_that_would_keep_a_placeholder_fails_before_the_commit(client):
+    with pytest.raises(keel.InvalidArgumentError, match="return the number itself"):
+        client.transact(lambda txn: pathlib.Path(f"o/{txn.add('n')}"))
+    assert client.get("n") is None
 
+
+def test_the_blocking_client_refuses_a_function_that_returns_a_coroutine(client):
+    async def write(txn):
+        txn.put("a", 1)
+
+    for function in write, lambda txn: write(txn):
+        with pytest.raises(keel.InvalidArgumentError):
+            client.transact(function)
+
+
+def test_a_transaction_cannot_be_used_after_its_function(client):
+    txn = client.transact(lambda txn: txn)
+    with pytest.raises(keel.InvalidArgumentError):
+        txn.put("a", 1)
+
+
+def test_a_compaction_restarts_even_a_function_that_swallows_errors(member, client):
+    runs = []
+
+    def read(txn):
+        runs.append(txn.get("a"))
+        if len(runs) == 1:
+            revision = client.put("b", "new")
+            member.cluster.etcdctl("compact", str(revision))
         try:
-            self.assertRaises(keel.ConflictError, self.client.transact, change, timeout=5)
-        finally:
-            self.member.wake()
+            return txn.get("b")
+        except keel.KeelError:
+            return "swallowed"
 
-    def test_concurrent_reads_of_one_transaction_see_one_revision(self):
-        async def increment(txn):
-            a, b = await asyncio.gather(txn.get("a", int), txn.get("b", int))
-            self.assertEqual(a, b)
-            txn.put("a", (a or 0) + 1)
-            txn.put("b", (b or 0) + 1)
+    assert (client.transact(read), len(runs)) == ("new", 2)
 
-        async def main():
-            async with keel.AsyncClient(self.member.endpoint, timeout=300) as client:
-                await asyncio.gather(*(client.transact(increment) for _ in range(20)))
 
-        asyncio.run(main())
-        self.assertEqual(self.client.get("b", int), 20)
+def test_a_timeout_in_a_read_after_a_conflict_is_a_conflict(member, client):
+    def change(txn):
+        if txn.get("a") is not None:
+            member.freeze()
+            txn.get("b")
+        client.put("a", 1)
+        txn.put("b", 1)
+
+    try:
+        with pytest.raises(keel.ConflictError):
+            client.transact(change, timeout=5)
+    finally:
+        member.wake()
+
+
+def test_concurrent_reads_of_one_transaction_see_one_revision(member, client):
+    async def increment(txn):
+        a, b = await asyncio.gather(txn.get("a", int), txn.get("b", int))
+        assert a == b
+        txn.put("a", (a or 0) + 1)
+        txn.put("b", (b or 0) + 1)
+
+    async def main():
+        async with keel.AsyncClient(member.endpoint, timeout=300) as async_client:
+            await asyncio.gather(*(async_client.transact(increment) for _ in range(20)))
+
+    asyncio.run(main())
+    assert client.get("b", int) == 20

@@ -1,17 +1,21 @@
 """Serves requests with real uWSGI, which forks its workers without Python's hooks."""
 
 import os
-import pathlib
 import signal
 import socket
 import subprocess
 import sys
 import sysconfig
-import tempfile
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import LIBRARY, ServerTest, wait_for
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.settings import ROOT
+
+LIBRARY = ROOT / "client/python"
+
 
 APPLICATION = """
 import asyncio, os, threading, time, keel
@@ -42,46 +46,50 @@ def application(environment, start_response):
 """
 
 
-class UwsgiTest(ServerTest):
-    def start(self, *flags):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        pathlib.Path(folder.name, "shop.py").write_text(APPLICATION)
-        # uWSGI embeds the system's Python, which cannot load the packages of another version.
-        paths = [str(LIBRARY), sysconfig.get_path("platlib") if sys.base_prefix == "/usr" else ""]
-        with socket.create_server(("127.0.0.1", 0)) as listener:
-            self.url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-            command = ["uwsgi_python3", "--master", "--need-app", "--disable-logging", *flags]
-            server = subprocess.Popen(
-                [*command, "--wsgi-file=shop.py", f"--http-socket=fd://{listener.fileno()}"],
-                cwd=folder.name,
-                env={**self.environment, "HOME": folder.name, "PYTHONPATH": ":".join(paths)},
-                stdin=subprocess.DEVNULL,
-                pass_fds=[listener.fileno()],
-                start_new_session=True,
-            )
-        self.addCleanup(server.wait)
-        self.addCleanup(os.killpg, server.pid, signal.SIGKILL)
+@pytest.fixture
+def url(client, environment, tmp_path, flags):
+    """The address of a uWSGI that runs with the test's flags."""
+    (tmp_path / "shop.py").write_text(APPLICATION)
+    # uWSGI embeds the system's Python, which cannot load the packages of another version.
+    paths = [str(LIBRARY), sysconfig.get_path("platlib") if sys.base_prefix == "/usr" else ""]
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        command = ["uwsgi_python3", "--master", "--need-app", "--disable-logging", *flags]
+        server = subprocess.Popen(
+            [*command, "--wsgi-file=shop.py", f"--http-socket=fd://{listener.fileno()}"],
+            cwd=tmp_path,
+            env={**environment, "HOME": str(tmp_path), "PYTHONPATH": ":".join(paths)},
+            stdin=subprocess.DEVNULL,
+            pass_fds=[listener.fileno()],
+            start_new_session=True,
+        )
+    yield address
+    os.killpg(server.pid, signal.SIGKILL)
+    server.wait()
 
-    def fetch(self, path):
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"{self.url}/{path}", timeout=120) as reply:
-            return reply.read().decode()
 
-    def check_orders(self):
-        with ThreadPoolExecutor(4) as pool:
-            numbers = list(map(int, pool.map(self.fetch, range(100))))
-        self.assertEqual(sorted(numbers), list(range(1, 101)))
-        self.assertEqual([self.client.get(f"orders/{each}", int) for each in range(100)], numbers)
+def fetch(url, path):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"{url}/{path}", timeout=120) as reply:
+        return reply.read().decode()
 
-    def test_every_order_of_every_worker_is_stored_with_its_own_number(self):
-        self.start("--processes=3")
-        self.check_orders()
 
-    def test_a_worker_that_replaces_another_writes_and_follows_its_config(self):
-        self.start("--threads=4")
-        os.kill(worker := int(self.fetch("process")), signal.SIGKILL)
-        wait_for("the worker is gone", lambda: not os.path.exists(f"/proc/{worker}"))
-        self.client.put("shop/greeting", "new")
-        wait_for("the worker has the change", lambda: self.fetch("greeting") == "new")
-        self.check_orders()
+def check_orders(client, url):
+    with ThreadPoolExecutor(4) as pool:
+        numbers = list(map(int, pool.map(lambda each: fetch(url, each), range(100))))
+    assert sorted(numbers) == list(range(1, 101))
+    assert [client.get(f"orders/{each}", int) for each in range(100)] == numbers
+
+
+@pytest.mark.parametrize("flags", [["--processes=3"]])
+def test_every_order_of_every_worker_is_stored_with_its_own_number(client, url):
+    check_orders(client, url)
+
+
+@pytest.mark.parametrize("flags", [["--threads=4"]])
+def test_a_worker_that_replaces_another_writes_and_follows_its_config(client, url):
+    os.kill(worker := int(fetch(url, "process")), signal.SIGKILL)
+    wait_for("the worker is gone", lambda: not os.path.exists(f"/proc/{worker}"))
+    client.put("shop/greeting", "new")
+    wait_for("the worker has the change", lambda: fetch(url, "greeting") == "new")
+    check_orders(client, url)

@@ -7,14 +7,16 @@ import enum
 import inspect
 import os
 import pickle
+import re
 import threading
-import unittest
 import uuid
 from collections.abc import Sequence
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any, Final, Generic, Literal, NewType, Optional, TypeVar, Union
 from unittest import mock
+
+import pytest
 
 import keel
 from keel._codec import decode, encode
@@ -41,52 +43,61 @@ class Basket:
     paid: Optional[datetime.datetime] = None
 
 
-class ValuesTest(unittest.TestCase):
-    def test_values_are_stored_as_libkeel_stores_them(self):
-        for value, data in [
-            ("tée", "tée".encode()),
-            (b"\xff", b"\xff"),
-            (-12, b"-12"),
-            (2.0, b"2"),
-            (0.1, b"0.1"),
-            (True, b"true"),
-            ({"b": [1], "a": "é"}, '{"a":"é","b":[1]}'.encode()),
-            (Item("cup"), b'{"colour":"red","name":"cup"}'),
-        ]:
-            self.assertEqual(encode(value), data)
-            self.assertEqual(decode(b"k", data, type(value)), value)
+def test_values_are_stored_as_libkeel_stores_them():
+    for value, data in [
+        ("tée", "tée".encode()),
+        (b"\xff", b"\xff"),
+        (-12, b"-12"),
+        (2.0, b"2"),
+        (0.1, b"0.1"),
+        (True, b"true"),
+        ({"b": [1], "a": "é"}, '{"a":"é","b":[1]}'.encode()),
+        (Item("cup"), b'{"colour":"red","name":"cup"}'),
+    ]:
+        assert encode(value) == data
+        assert decode(b"k", data, type(value)) == value
 
-    def test_nested_dataclasses_come_back_with_their_types(self):
-        basket = Basket([Item("cup")], {3: 1.5}, datetime.datetime.now().astimezone())
-        self.assertEqual(decode(b"k", encode(basket), Basket), basket)
 
-    def test_times_and_bytes_in_json_are_read_and_written_as_in_go(self):
-        for fraction, microseconds in ("123456789", 123456), ("5", 500000):
-            time = decode(b"k", f'"2024-05-06T07:08:09.{fraction}Z"'.encode(), datetime.datetime)
-            self.assertEqual(time.microsecond, microseconds)
-        self.assertEqual(encode([b"\xff\0"]), b'["/wA="]')
-        self.assertEqual(decode(b"k", b'["/wA=",null]', list[bytes]), [b"\xff\0", b""])
-        self.assertRaises(keel.DecodeError, decode, b"k", b'["?"]', list[bytes])
+def test_nested_dataclasses_come_back_with_their_types():
+    basket = Basket([Item("cup")], {3: 1.5}, datetime.datetime.now().astimezone())
+    assert decode(b"k", encode(basket), Basket) == basket
 
-    def test_a_reader_ignores_unknown_fields_and_keeps_defaults(self):
-        self.assertEqual(decode(b"k", b'{"items":null,"new":1}', Basket), Basket([]))
 
-    def test_a_value_of_another_type_names_its_key(self):
-        for data, kind in (b"1_0", int), (b"\xff", str), (b'{"name":1}', Item), (b"[]", Item):
-            with self.assertRaisesRegex(keel.DecodeError, "'users/ann'"):
-                decode(b"users/ann", data, kind)
+def test_times_and_bytes_in_json_are_read_and_written_as_in_go():
+    for fraction, microseconds in ("123456789", 123456), ("5", 500000):
+        time = decode(b"k", f'"2024-05-06T07:08:09.{fraction}Z"'.encode(), datetime.datetime)
+        assert time.microsecond == microseconds
+    assert encode([b"\xff\0"]) == b'["/wA="]'
+    assert decode(b"k", b'["/wA=",null]', list[bytes]) == [b"\xff\0", b""]
+    with pytest.raises(keel.DecodeError):
+        decode(b"k", b'["?"]', list[bytes])
 
-    def test_a_value_without_a_stored_form_is_refused(self):
-        for value in None, object(), {"a": float("nan")}, "\ud800":
-            self.assertRaises(keel.InvalidArgumentError, encode, value)
 
-    def test_a_prefix_ends_after_its_last_key(self):
-        self.assertEqual(keel.prefix(b"a\xff").end, b"b")
-        self.assertIn(b"\xff\xff\xff", keel.prefix(b"\xff"))
-        self.assertIn(b"\0", keel.prefix(""))
+def test_a_reader_ignores_unknown_fields_and_keeps_defaults():
+    assert decode(b"k", b'{"items":null,"new":1}', Basket) == Basket([])
 
-    def test_a_condition_cannot_be_mistaken_for_its_result(self):
-        self.assertRaises(keel.InvalidArgumentError, bool, keel.value("a") == 1)
+
+def test_a_value_of_another_type_names_its_key():
+    for data, kind in (b"1_0", int), (b"\xff", str), (b'{"name":1}', Item), (b"[]", Item):
+        with pytest.raises(keel.DecodeError, match="'users/ann'"):
+            decode(b"users/ann", data, kind)
+
+
+def test_a_value_without_a_stored_form_is_refused():
+    for value in None, object(), {"a": float("nan")}, "\ud800":
+        with pytest.raises(keel.InvalidArgumentError):
+            encode(value)
+
+
+def test_a_prefix_ends_after_its_last_key():
+    assert keel.prefix(b"a\xff").end == b"b"
+    assert b"\xff\xff\xff" in keel.prefix(b"\xff")
+    assert b"\0" in keel.prefix("")
+
+
+def test_a_condition_cannot_be_mistaken_for_its_result():
+    with pytest.raises(keel.InvalidArgumentError):
+        bool(keel.value("a") == 1)
 
 
 def record(name, **fields):
@@ -121,214 +132,226 @@ class Right(Left):
     kind: Literal["right"] = "right"
 
 
-class RoundTripTest(unittest.TestCase):
-    def assert_survives(self, hint, value):
-        self.assertEqual(repr(decode(b"k", encode(value), hint)), repr(value))
+def assert_survives(hint, value):
+    assert repr(decode(b"k", encode(value), hint)) == repr(value)
+    boxed = box(hint, value)
+    assert repr(decode(b"k", encode(boxed), type(boxed))) == repr(boxed)
+
+
+def test_values_survive_alone_and_as_fields():
+    Level = enum.IntEnum("Level", "LOW")
+    Digit = enum.Enum("Digit", {"ONE": "1", "HALF": 0.1})
+    Point = collections.namedtuple("Point", "x y")
+    Name = type("Name", (str,), {})
+    for hint, value in [
+        (Digit, Digit.ONE),
+        (Digit, Digit.HALF),
+        (Literal[Colour.RED], Colour.RED),
+        (Name, Name('"a"')),
+        (Point, Point(1, 0.1)),
+        (Optional[str], "null"),
+        (Union[None, str], "null"),
+        (Union[None, int, str], '"a"'),
+        (Union[str, int], 5),
+        (Union[None, bytes], b"abcd"),
+        (Union[bytes, str], b"abcd"),
+        (Final[list[Charge]], [Charge(1)]),
+        (Page[Charge], Page[Charge]([Charge(1)])),
+        (Page[Page[Decimal]], Page([Page([Decimal(1)])])),
+        (Charges, Charges([Charge(1)])),
+        (Union[float, int], 2**53 + 1),
+        (NewType("Id", uuid.UUID), uuid.uuid4()),
+        (dict[Level, set[Colour]], {Level.LOW: {Colour.RED}}),
+        (dict, {"a": [0.1, None]}),
+        (collections.Counter[str], collections.Counter("aab")),
+        (bytearray, bytearray(b"\xff")),
+        (datetime.timedelta, datetime.timedelta(microseconds=-1)),
+        (list[Item], [Item("cup")]),
+    ]:
+        assert_survives(hint, value)
+
+
+def test_an_equal_value_of_a_related_type_is_accepted():
+    for hint, value in (float, 1), (Decimal, 0), (dict, collections.defaultdict(int, a=1)):
         boxed = box(hint, value)
-        self.assertEqual(repr(decode(b"k", encode(boxed), type(boxed))), repr(boxed))
-
-    def test_values_survive_alone_and_as_fields(self):
-        Level = enum.IntEnum("Level", "LOW")
-        Digit = enum.Enum("Digit", {"ONE": "1", "HALF": 0.1})
-        Point = collections.namedtuple("Point", "x y")
-        Name = type("Name", (str,), {})
-        for hint, value in [
-            (Digit, Digit.ONE),
-            (Digit, Digit.HALF),
-            (Literal[Colour.RED], Colour.RED),
-            (Name, Name('"a"')),
-            (Point, Point(1, 0.1)),
-            (Optional[str], "null"),
-            (Union[None, str], "null"),
-            (Union[None, int, str], '"a"'),
-            (Union[str, int], 5),
-            (Union[None, bytes], b"abcd"),
-            (Union[bytes, str], b"abcd"),
-            (Final[list[Charge]], [Charge(1)]),
-            (Page[Charge], Page[Charge]([Charge(1)])),
-            (Page[Page[Decimal]], Page([Page([Decimal(1)])])),
-            (Charges, Charges([Charge(1)])),
-            (Union[float, int], 2**53 + 1),
-            (NewType("Id", uuid.UUID), uuid.uuid4()),
-            (dict[Level, set[Colour]], {Level.LOW: {Colour.RED}}),
-            (dict, {"a": [0.1, None]}),
-            (collections.Counter[str], collections.Counter("aab")),
-            (bytearray, bytearray(b"\xff")),
-            (datetime.timedelta, datetime.timedelta(microseconds=-1)),
-            (list[Item], [Item("cup")]),
-        ]:
-            with self.subTest(hint):
-                self.assert_survives(hint, value)
-
-    def test_an_equal_value_of_a_related_type_is_accepted(self):
-        for hint, value in (float, 1), (Decimal, 0), (dict, collections.defaultdict(int, a=1)):
-            boxed = box(hint, value)
-            self.assertEqual(decode(b"k", encode(boxed), type(boxed)), boxed)
-        encode(box(str, keel.Number()))
-
-    def test_a_field_is_stored_as_its_declared_type(self):
-        self.assertEqual(encode(box(Decimal, 0)), b'{"value":"0"}')
-        self.assertEqual(encode([box(Optional[list[Decimal]], [0])]), b'[{"value":["0"]}]')
-        self.assertEqual(
-            encode(box(Optional[Sequence[Sequence[int]]], ((1,),))), b'{"value":[[1]]}'
-        )
-
-    def test_an_attribute_is_left_out_only_if_it_is_rebuilt_or_transient(self):
-        @dataclasses.dataclass
-        class Job:
-            n: int = 0
-
-            def __post_init__(self):
-                self.log, self.lock = [], threading.Lock()
-
-        job = Job(1)
-        self.assertEqual(encode(job), b'{"n":1}')
-        job.log.append(5)
-        self.assertRaisesRegex(keel.InvalidArgumentError, "Job.log would be lost", encode, job)
-        Job.__keel_transient__ = ("log", "n")
-        self.assertEqual(encode(job), b"{}")
-
-    def test_a_recursive_union_reads_each_level_once(self):
-        tree = None
-        for _ in range(20):
-            tree = Left(Right(tree))
-        self.assert_survives(Left, tree)
-
-    def test_a_field_that_the_constructor_does_not_take_survives(self):
-        Cart = dataclasses.make_dataclass(
-            "Cart", [("n", int, dataclasses.field(init=False, default=0))]
-        )
-        cart = Cart()
-        cart.n = 5
-        self.assert_survives(Cart, cart)
-
-    def test_a_union_is_read_by_its_fields_and_never_by_a_guess(self):
-        Explained = record("Explained", cents=int, reason=str)
-        self.assert_survives(Union[Charge, Explained], Explained(5, "broken"))
-        self.assert_survives(Union[list[Charge], list[Explained]], [Explained(5, "broken")])
-        In, Out = record("In", kind=Literal["in"]), record("Out", kind=Literal["out"])
-        self.assert_survives(Union[In, Out], Out("out"))
-        with self.assertRaisesRegex(keel.DecodeError, "both Charge and Refund"):
-            decode(b"k", encode(Refund(5)), Union[Charge, Refund])
-
-    def test_a_value_that_would_change_is_refused(self):
-        doubling = {"__post_init__": lambda self: setattr(self, "cents", self.cents * 2)}
-        page = type("Page", (list,), {})()
-        charge = Charge(5)
-        page.cursor = charge.note = 7
-        for value, reason in [
-            (box(Union[Charge, Refund], Refund(5)), "both Charge and Refund"),
-            ([Charge(5), Refund(5)], "fits both"),
-            (box(Charge, type("Fee", (Charge,), {})(5)), "Box.value .* as Charge, not Fee"),
-            (box(Any, Charge(5)), "as dict, not Charge"),
-            (box(dict, {1: "a"}), "another value"),
-            (box(float, 2**53 + 1), "as float, not int"),
-            (box(int, keel.Number()), "value: want int.* declare the field as str"),
-            ({"a": Charge(5), "b": Refund(5)}, "fits both"),
-            (box(Sequence[Any], [(1,)]), "as list, not tuple"),
-            (box(list[int], None), "as list"),
-            (
-                dataclasses.make_dataclass("Twice", [("cents", int)], namespace=doubling)(1),
-                "Twice.cents",
-            ),
-            (charge, "Charge.note would be lost"),
-            (page, "another value"),
-            ({1: "a", "1": "b"}, "keys"),
-            ({None: 1}, "key"),
-            (collections.OrderedDict(b=1, a=2), "order"),
-            (datetime.datetime.now(), "timezone.utc"),
-            (float("inf"), "float"),
-        ]:
-            for each in value, {"nested": [value]}:
-                with self.subTest(each), self.assertRaisesRegex(keel.InvalidArgumentError, reason):
-                    encode(each)
-
-    def test_a_decimal_keeps_the_digits_of_a_json_number(self):
-        digits = "0.12345678901234567890"
-        self.assertEqual(str(decode(b"k", f"[{digits}]".encode(), list[Decimal])[0]), digits)
-
-    @mock.patch.dict("keel._hints.codecs")
-    def test_a_codec_stores_what_would_be_refused(self):
-        self.assertRaisesRegex(keel.InvalidArgumentError, "register_codec", encode, Fraction(1, 3))
-        keel.register_codec(Fraction, str, encode=str, decode=Fraction)
-        keel.register_codec(Basket, bytes, encode=pickle.dumps, decode=pickle.loads)
-        self.assertEqual(encode(Fraction(1, 3)), b"1/3")
-        self.assert_survives(list[Fraction], [Fraction(1, 3)])
-        self.assert_survives(Basket, Basket([], paid=datetime.datetime.now()))
-        self.assertRaises(keel.DecodeError, decode, b"k", b"1/0", Fraction)
+        assert decode(b"k", encode(boxed), type(boxed)) == boxed
+    encode(box(str, keel.Number()))
 
 
-class SettingsTest(unittest.TestCase):
-    def test_endpoints_have_a_default_port_and_scheme(self):
-        self.assertEqual(Address.parse("db", True), ("db", 2379, True))
-        self.assertEqual(Address.parse("http://[::1]:5/", True).target, "ipv6:[::1]:5")
-
-    def test_invalid_settings_fail_in_the_constructor(self):
-        for endpoints in "", [], "a:99999", "a:b", "ftp://a", "a/b", [7]:
-            self.assertRaises(keel.InvalidArgumentError, keel.Client, endpoints)
-        for options in {"timeout": 0}, {"user": "ann"}, {"tls": keel.Tls(cert="a")}, {"tls": True}:
-            self.assertRaises(keel.InvalidArgumentError, keel.Client, "a", **options)
-        with self.assertRaisesRegex(keel.TlsError, "absent.pem"):
-            keel.Client("a", tls=keel.Tls("absent.pem"))
-
-    def test_an_invalid_endpoint_does_not_show_its_password(self):
-        for endpoints in "https://bob:secret@h:1", "bob:secret,secret@h:1", [":secret@h:1"]:
-            with self.assertRaisesRegex(keel.InvalidArgumentError, "@h:1") as caught:
-                keel.Client(endpoints)
-            self.assertNotRegex(str(caught.exception), "bob|secret")
-
-    def test_only_a_client_without_endpoints_reads_the_variables(self):
-        variables = {"KEELCTL_ENDPOINTS": "", "ETCDCTL_ENDPOINTS": "a,b", "KEELCTL_USER": "u:p:q"}
-        with mock.patch.dict(os.environ, variables, clear=True):
-            settings = keel.Client()._store.settings
-            self.assertEqual([seed.host for seed in settings.seeds], ["a", "b"])
-            self.assertEqual((settings.user, settings.password), ("u", "p:q"))
-            self.assertEqual(keel.Client("c")._store.settings.user, "")
+def test_a_field_is_stored_as_its_declared_type():
+    assert encode(box(Decimal, 0)) == b'{"value":"0"}'
+    assert encode([box(Optional[list[Decimal]], [0])]) == b'[{"value":["0"]}]'
+    assert encode(box(Optional[Sequence[Sequence[int]]], ((1,),))) == b'{"value":[[1]]}'
 
 
-class CoreTest(unittest.TestCase):
-    def test_a_session_acknowledges_nothing_beyond_a_running_write(self):
-        session = Session(7)
-        self.assertEqual([session.take(write) for write in range(1001)], [*range(1, 1001), 0])
-        for write in range(1, 1000):
-            session.release(write)
-        self.assertEqual(dict(session.describe(1, 0))["keel-acknowledged"], "0")
-        self.assertEqual(session.take("next"), 0)
-        session.release(0)
-        sequence = session.take("next")
-        self.assertEqual(dict(session.describe(sequence, 0))["keel-acknowledged"], "1000")
+def test_an_attribute_is_left_out_only_if_it_is_rebuilt_or_transient():
+    @dataclasses.dataclass
+    class Job:
+        n: int = 0
 
-    def test_calls_that_waited_for_one_election_hardly_raise_the_delay(self):
-        latency = Latency(0.05)
-        for _ in range(100):
-            latency.sample(sent_at=0, now=3)
-        self.assertLess(latency.delay_s, 0.1)
+        def __post_init__(self):
+            self.log, self.lock = [], threading.Lock()
 
-    def test_hedges_are_limited_to_a_tenth_of_the_replies(self):
-        hedging = Hedging()
-        self.assertEqual(len(list(iter(hedging.take_token, False))), 10)
-        for _ in range(25):
-            hedging.note_reply(RANGE, 0, 0)
-        self.assertEqual(len(list(iter(hedging.take_token, False))), 2)
+    job = Job(1)
+    assert encode(job) == b'{"n":1}'
+    job.log.append(5)
+    with pytest.raises(keel.InvalidArgumentError, match="Job.log would be lost"):
+        encode(job)
+    Job.__keel_transient__ = ("log", "n")
+    assert encode(job) == b"{}"
 
 
-class InterfaceTest(unittest.TestCase):
-    def test_both_clients_have_the_same_methods_and_defaults(self):
-        def describe(kind):
-            return {
-                name: [
-                    (each.name, each.default) for each in inspect.signature(f).parameters.values()
-                ]
-                for name, f in vars(kind).items()
-                if name == "__init__" or not (name.startswith("_") or name.endswith("close"))
-            }
+def test_a_recursive_union_reads_each_level_once():
+    tree = None
+    for _ in range(20):
+        tree = Left(Right(tree))
+    assert_survives(Left, tree)
 
-        self.assertEqual(describe(keel.Client), describe(keel.AsyncClient))
-        self.assertEqual(describe(keel.Transaction), describe(keel.AsyncTransaction))
 
-    def test_everything_public_has_a_docstring(self):
-        for name in keel.__all__:
-            thing = getattr(keel, name)
-            self.assertTrue(thing.__doc__, name)
-            for method, function in inspect.getmembers(thing, inspect.isfunction):
-                self.assertTrue(method.startswith("_") or inspect.getdoc(function), (name, method))
+def test_a_field_that_the_constructor_does_not_take_survives():
+    Cart = dataclasses.make_dataclass(
+        "Cart", [("n", int, dataclasses.field(init=False, default=0))]
+    )
+    cart = Cart()
+    cart.n = 5
+    assert_survives(Cart, cart)
+
+
+def test_a_union_is_read_by_its_fields_and_never_by_a_guess():
+    Explained = record("Explained", cents=int, reason=str)
+    assert_survives(Union[Charge, Explained], Explained(5, "broken"))
+    assert_survives(Union[list[Charge], list[Explained]], [Explained(5, "broken")])
+    In, Out = record("In", kind=Literal["in"]), record("Out", kind=Literal["out"])
+    assert_survives(Union[In, Out], Out("out"))
+    with pytest.raises(keel.DecodeError, match="both Charge and Refund"):
+        decode(b"k", encode(Refund(5)), Union[Charge, Refund])
+
+
+def test_a_value_that_would_change_is_refused():
+    doubling = {"__post_init__": lambda self: setattr(self, "cents", self.cents * 2)}
+    page = type("Page", (list,), {})()
+    charge = Charge(5)
+    page.cursor = charge.note = 7
+    for value, reason in [
+        (box(Union[Charge, Refund], Refund(5)), "both Charge and Refund"),
+        ([Charge(5), Refund(5)], "fits both"),
+        (box(Charge, type("Fee", (Charge,), {})(5)), "Box.value .* as Charge, not Fee"),
+        (box(Any, Charge(5)), "as dict, not Charge"),
+        (box(dict, {1: "a"}), "another value"),
+        (box(float, 2**53 + 1), "as float, not int"),
+        (box(int, keel.Number()), "value: want int.* declare the field as str"),
+        ({"a": Charge(5), "b": Refund(5)}, "fits both"),
+        (box(Sequence[Any], [(1,)]), "as list, not tuple"),
+        (box(list[int], None), "as list"),
+        (
+            dataclasses.make_dataclass("Twice", [("cents", int)], namespace=doubling)(1),
+            "Twice.cents",
+        ),
+        (charge, "Charge.note would be lost"),
+        (page, "another value"),
+        ({1: "a", "1": "b"}, "keys"),
+        ({None: 1}, "key"),
+        (collections.OrderedDict(b=1, a=2), "order"),
+        (datetime.datetime.now(), "timezone.utc"),
+        (float("inf"), "float"),
+    ]:
+        for each in value, {"nested": [value]}:
+            with pytest.raises(keel.InvalidArgumentError, match=reason):
+                encode(each)
+
+
+def test_a_decimal_keeps_the_digits_of_a_json_number():
+    digits = "0.12345678901234567890"
+    assert str(decode(b"k", f"[{digits}]".encode(), list[Decimal])[0]) == digits
+
+
+@mock.patch.dict("keel._hints.codecs")
+def test_a_codec_stores_what_would_be_refused():
+    with pytest.raises(keel.InvalidArgumentError, match="register_codec"):
+        encode(Fraction(1, 3))
+    keel.register_codec(Fraction, str, encode=str, decode=Fraction)
+    keel.register_codec(Basket, bytes, encode=pickle.dumps, decode=pickle.loads)
+    assert encode(Fraction(1, 3)) == b"1/3"
+    assert_survives(list[Fraction], [Fraction(1, 3)])
+    assert_survives(Basket, Basket([], paid=datetime.datetime.now()))
+    with pytest.raises(keel.DecodeError):
+        decode(b"k", b"1/0", Fraction)
+
+
+def test_endpoints_have_a_default_port_and_scheme():
+    assert Address.parse("db", True) == ("db", 2379, True)
+    assert Address.parse("http://[::1]:5/", True).target == "ipv6:[::1]:5"
+
+
+def test_invalid_settings_fail_in_the_constructor():
+    for endpoints in "", [], "a:99999", "a:b", "ftp://a", "a/b", [7]:
+        with pytest.raises(keel.InvalidArgumentError):
+            keel.Client(endpoints)
+    for options in {"timeout": 0}, {"user": "ann"}, {"tls": keel.Tls(cert="a")}, {"tls": True}:
+        with pytest.raises(keel.InvalidArgumentError):
+            keel.Client("a", **options)
+    with pytest.raises(keel.TlsError, match="absent.pem"):
+        keel.Client("a", tls=keel.Tls("absent.pem"))
+
+
+def test_an_invalid_endpoint_does_not_show_its_password():
+    for endpoints in "https://bob:secret@h:1", "bob:secret,secret@h:1", [":secret@h:1"]:
+        with pytest.raises(keel.InvalidArgumentError, match="@h:1") as caught:
+            keel.Client(endpoints)
+        assert not re.search("bob|secret", str(caught.value))
+
+
+def test_only_a_client_without_endpoints_reads_the_variables():
+    variables = {"KEELCTL_ENDPOINTS": "", "ETCDCTL_ENDPOINTS": "a,b", "KEELCTL_USER": "u:p:q"}
+    with mock.patch.dict(os.environ, variables, clear=True):
+        settings = keel.Client()._store.settings
+        assert [seed.host for seed in settings.seeds] == ["a", "b"]
+        assert (settings.user, settings.password) == ("u", "p:q")
+        assert keel.Client("c")._store.settings.user == ""
+
+
+def test_a_session_acknowledges_nothing_beyond_a_running_write():
+    session = Session(7)
+    assert [session.take(write) for write in range(1001)] == [*range(1, 1001), 0]
+    for write in range(1, 1000):
+        session.release(write)
+    assert dict(session.describe(1, 0))["keel-acknowledged"] == "0"
+    assert session.take("next") == 0
+    session.release(0)
+    sequence = session.take("next")
+    assert dict(session.describe(sequence, 0))["keel-acknowledged"] == "1000"
+
+
+def test_calls_that_waited_for_one_election_hardly_raise_the_delay():
+    latency = Latency(0.05)
+    for _ in range(100):
+        latency.sample(sent_at=0, now=3)
+    assert latency.delay_s < 0.1
+
+
+def test_hedges_are_limited_to_a_tenth_of_the_replies():
+    hedging = Hedging()
+    assert len(list(iter(hedging.take_token, False))) == 10
+    for _ in range(25):
+        hedging.note_reply(RANGE, 0, 0)
+    assert len(list(iter(hedging.take_token, False))) == 2
+
+
+def test_both_clients_have_the_same_methods_and_defaults():
+    def describe(kind):
+        return {
+            name: [(each.name, each.default) for each in inspect.signature(f).parameters.values()]
+            for name, f in vars(kind).items()
+            if name == "__init__" or not (name.startswith("_") or name.endswith("close"))
+        }
+
+    assert describe(keel.Client) == describe(keel.AsyncClient)
+    assert describe(keel.Transaction) == describe(keel.AsyncTransaction)
+
+
+def test_everything_public_has_a_docstring():
+    for name in keel.__all__:
+        thing = getattr(keel, name)
+        assert thing.__doc__, name
+        for method, function in inspect.getmembers(thing, inspect.isfunction):
+            assert method.startswith("_") or inspect.getdoc(function), (name, method)

@@ -1,16 +1,15 @@
 """Serves requests with real gunicorn, from a client that was used before gunicorn forked."""
 
-import os
 import signal
 import socket
 import subprocess
 import sys
-import tempfile
-import unittest
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import ServerTest, wait_for
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
 
 APPLICATION = """
 import keel
@@ -33,51 +32,52 @@ def application(environment, start_response):
 """
 
 
-class GunicornTest(ServerTest):
-    def test_workers_that_are_replaced_all_the_time_count_each_request_once(self):
-        for kind in ["--worker-class=sync"], ["--worker-class=gthread", "--threads=4"]:
-            with (
-                tempfile.TemporaryDirectory() as folder,
-                socket.create_server(("127.0.0.1", 0)) as listener,
-            ):
-                with open(os.path.join(folder, "shop.py"), "w") as file:
-                    file.write(APPLICATION)
-                # The threaded worker drops connections when it is replaced, so only the other is.
-                flags = ["--max-requests=10"] if len(kind) == 1 else []
-                flags += [*kind, "--preload", "--workers=3", f"--bind=fd://{listener.fileno()}"]
-                server = subprocess.Popen(
-                    [
-                        sys.executable,
-                        "-m",
-                        "gunicorn",
-                        *flags,
-                        f"--chdir={folder}",
-                        "--log-level=warning",
-                        "shop",
-                    ],
-                    env={**self.environment, "HOME": folder},
-                    pass_fds=[listener.fileno()],
-                )
-                try:
-                    self.check_requests(f"http://127.0.0.1:{listener.getsockname()[1]}")
-                finally:
-                    server.send_signal(signal.SIGTERM)
-                    self.assertEqual(server.wait(), 0)
-
-    def check_requests(self, url):
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with ThreadPoolExecutor(4) as pool:
-            hits = pool.map(lambda _: int(opener.open(url, timeout=120).read()), range(100))
-            self.assertEqual(sorted(hits), list(range(1, 101)))
-        self.assertEqual(self.client.get("master"), "here")
-        self.assertIsNotNone(self.client.get("services/shop/master:1"))
-        self.client.put("shop/greeting", "new")
-        with self.client.register("shop", "other:1"):
-            wait_for(
-                "a worker has both changes",
-                lambda: opener.open(url + "/live", timeout=120).read() == b"new 2",
-            )
+# The threaded worker drops connections when it is replaced, so only the other is.
+@pytest.mark.parametrize(
+    "flags",
+    [["--worker-class=sync", "--max-requests=10"], ["--worker-class=gthread", "--threads=4"]],
+)
+def test_workers_that_are_replaced_all_the_time_count_each_request_once(
+    client, environment, tmp_path, flags
+):
+    (tmp_path / "shop.py").write_text(APPLICATION)
+    command = [
+        sys.executable,
+        "-m",
+        "gunicorn",
+        "--preload",
+        "--workers=3",
+        "--log-level=warning",
+    ]
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        server = subprocess.Popen(
+            [
+                *command,
+                *flags,
+                f"--bind=fd://{listener.fileno()}",
+                f"--chdir={tmp_path}",
+                "shop",
+            ],
+            env={**environment, "HOME": str(tmp_path)},
+            pass_fds=[listener.fileno()],
+        )
+        try:
+            check_requests(client, f"http://127.0.0.1:{listener.getsockname()[1]}")
+        finally:
+            server.send_signal(signal.SIGTERM)
+            assert server.wait() == 0
 
 
-if __name__ == "__main__":
-    unittest.main()
+def check_requests(client, url):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with ThreadPoolExecutor(4) as pool:
+        hits = pool.map(lambda _: int(opener.open(url, timeout=120).read()), range(100))
+        assert sorted(hits) == list(range(1, 101))
+    assert client.get("master") == "here"
+    assert client.get("services/shop/master:1") is not None
+    client.put("shop/greeting", "new")
+    with client.register("shop", "other:1"):
+        wait_for(
+            "a worker has both changes",
+            lambda: opener.open(url + "/live", timeout=120).read() == b"new 2",
+        )

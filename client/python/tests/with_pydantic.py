@@ -3,18 +3,19 @@
 import datetime
 import decimal
 import json
-import pathlib
+import re
 import threading
-import unittest
 import uuid
 from typing import Annotated, Any, Literal, Optional, Union
 
 import pydantic
+import pytest
 from test_config_types import Database, Mode, build
 
 import keel
 from keel._codec import decode, encode
 from keel._live.tree import MisfitError
+from tests.support.settings import ROOT
 
 
 class Model(pydantic.BaseModel):
@@ -28,18 +29,21 @@ class Model(pydantic.BaseModel):
 VALUES = {"release": "1.10", "password": "123", "max-size": "5", "other": b"\xff"}
 
 
-class PydanticTest(unittest.TestCase):
-    def test_a_model_gets_texts_and_numbers_by_its_fields(self):
-        model = build(Model, {**VALUES, "db/host": "1", "modes": "[7]"})
-        self.assertEqual(
-            (model.release, model.password.get_secret_value(), model.size, model.db, model.modes),
-            ("1.10", "123", 5, Database("1"), [Mode.SEVEN]),
-        )
+def test_a_model_gets_texts_and_numbers_by_its_fields():
+    model = build(Model, {**VALUES, "db/host": "1", "modes": "[7]"})
+    assert (
+        model.release,
+        model.password.get_secret_value(),
+        model.size,
+        model.db,
+        model.modes,
+    ) == ("1.10", "123", 5, Database("1"), [Mode.SEVEN])
 
-    def test_an_error_names_the_key_but_not_the_value(self):
-        with self.assertRaisesRegex(MisfitError, '"shop/db/port"') as caught:
-            build(Model, {**VALUES, "db/port": "hunter2"})
-        self.assertNotIn("hunter2", str(caught.exception))
+
+def test_an_error_names_the_key_but_not_the_value():
+    with pytest.raises(MisfitError, match='"shop/db/port"') as caught:
+        build(Model, {**VALUES, "db/port": "hunter2"})
+    assert "hunter2" not in str(caught.value)
 
 
 def box(hint, value, field=..., **config):
@@ -68,92 +72,91 @@ class Wait(pydantic.BaseModel):
     limit: datetime.timedelta
 
 
-class ValuesTest(unittest.TestCase):
-    def test_a_model_that_would_change_is_refused(self):
-        for model in [
-            box(pydantic.SecretStr, "hunter2"),
-            box(int, 500, pydantic.Field(0, exclude=True)),
-            box(int, 500, pydantic.Field(0, serialization_alias="other")),
-            box(Union[Charge, Refund], Refund(cents=5)),
-            box(Charge, Fee(cents=5, reason="hunter2")),
-            box(Annotated[int, pydantic.AfterValidator(lambda n: n * 100)], 5),
-            box(Any, uuid.uuid4()),
-            box(datetime.datetime, datetime.datetime.now()),
-        ]:
-            for each in model, {"nested": [model]}:
-                with self.subTest(each):
-                    with self.assertRaisesRegex(keel.InvalidArgumentError, "Box.value") as caught:
-                        encode(each)
-                    self.assertNotRegex(str(caught.exception), "hunter2|register_codec")
-        self.assertRaises(keel.InvalidArgumentError, encode, box(Optional[float], float("nan")))
-
-    def test_no_error_in_the_chain_shows_the_input(self):
-        @pydantic.dataclasses.dataclass
-        class Login:
-            password: str
-            release: int
-
-        renamed = box(str, "hunter2", pydantic.Field(serialization_alias="other"))
-        for call, reason in [
-            (lambda: decode(b"k", b'{"password":"hunter2"}', Model), "release: Field required"),
-            (lambda: decode(b"k", b'{"password":"hunter2"}', Login), "release: Field required"),
-            (lambda: encode(renamed), "value: Field required.*serializer"),
-            (lambda: encode(box(bytes, b"\xff")), "ser_json_bytes"),
-        ]:
-            with self.assertRaisesRegex(Exception, reason) as caught:
-                call()
-            error = caught.exception
-            while error:
-                self.assertNotIn("hunter2", str(error))
-                error = error.__cause__ or error.__context__
-
-    def test_locks_plain_defaults_and_transient_fields_are_accepted(self):
-        class Site(pydantic.BaseModel):
-            __keel_transient__ = ("cache",)
-            url: pydantic.HttpUrl = "http://a"
-            price: decimal.Decimal = 0
-            cache: str = pydantic.Field("", alias="Cache")
-            _lock = pydantic.PrivateAttr(default_factory=threading.Lock)
-            _visits = 0
-
-        site = Site(Cache="a")
-        self.assertEqual(encode(site), b'{"price":"0","url":"http://a/"}')
-        site._visits = 1
-        self.assertRaisesRegex(keel.InvalidArgumentError, "_visits would be lost", encode, site)
-
-    def test_models_survive_in_the_common_format(self):
-        reveal = pydantic.PlainSerializer(lambda each: each.get_secret_value(), when_used="json")
-        second = datetime.timedelta(seconds=1)
-        for model, stored in [
-            (box(Annotated[pydantic.SecretStr, reveal], "a"), "a"),
-            (box(pydantic.HttpUrl, "http://a/"), "http://a/"),
-            (box(bytes, b"abc"), "YWJj"),
-            (box(pydantic.Base64Bytes, b"/wA="), "/wA="),
-            (box(Optional[list[datetime.timedelta]], [second], strict=True), [10**9]),
-            (box(Union[Count, Wait], Wait(limit=second)), {"kind": "wait", "limit": 10**9}),
-            (box(pydantic.RootModel[datetime.timedelta], second), 10**9),
-            (box(Database, Database("a", 1)), {"host": "a", "port": 1}),
-            (box(int, 5, alias_generator=str.upper, populate_by_name=True), 5),
-        ]:
-            with self.subTest(model):
-                self.assertEqual(list(json.loads(encode(model)).values()), [stored])
-                self.assertEqual(decode(b"k", encode(model), type(model)), model)
-
-    def test_a_model_reads_and_writes_the_record_of_the_other_languages(self):
-        class Record(
-            pydantic.BaseModel, extra="allow", ser_json_bytes="base64", val_json_bytes="base64"
-        ):
-            bytes: bytes
-            time: datetime.datetime
-            duration: datetime.timedelta
-            decimal: decimal.Decimal
-            empty: list[str]
-
-        stored = (pathlib.Path(__file__).parents[3] / "tests/system/clients/values.json").read_bytes()
-        record = decode(b"k", stored.replace(b"[]", b"null"), Record)
-        self.assertEqual((record.bytes, record.duration.total_seconds()), (b"\xff\0\xfe", 90.5))
-        self.assertEqual(json.loads(encode(record)), json.loads(stored))
+def test_a_model_that_would_change_is_refused():
+    for model in [
+        box(pydantic.SecretStr, "hunter2"),
+        box(int, 500, pydantic.Field(0, exclude=True)),
+        box(int, 500, pydantic.Field(0, serialization_alias="other")),
+        box(Union[Charge, Refund], Refund(cents=5)),
+        box(Charge, Fee(cents=5, reason="hunter2")),
+        box(Annotated[int, pydantic.AfterValidator(lambda n: n * 100)], 5),
+        box(Any, uuid.uuid4()),
+        box(datetime.datetime, datetime.datetime.now()),
+    ]:
+        for each in model, {"nested": [model]}:
+            with pytest.raises(keel.InvalidArgumentError, match="Box.value") as caught:
+                encode(each)
+            assert not re.search("hunter2|register_codec", str(caught.value))
+    with pytest.raises(keel.InvalidArgumentError):
+        encode(box(Optional[float], float("nan")))
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_no_error_in_the_chain_shows_the_input():
+    @pydantic.dataclasses.dataclass
+    class Login:
+        password: str
+        release: int
+
+    renamed = box(str, "hunter2", pydantic.Field(serialization_alias="other"))
+    for call, reason in [
+        (lambda: decode(b"k", b'{"password":"hunter2"}', Model), "release: Field required"),
+        (lambda: decode(b"k", b'{"password":"hunter2"}', Login), "release: Field required"),
+        (lambda: encode(renamed), "value: Field required.*serializer"),
+        (lambda: encode(box(bytes, b"\xff")), "ser_json_bytes"),
+    ]:
+        with pytest.raises(Exception, match=reason) as caught:
+            call()
+        error = caught.value
+        while error:
+            assert "hunter2" not in str(error)
+            error = error.__cause__ or error.__context__
+
+
+def test_locks_plain_defaults_and_transient_fields_are_accepted():
+    class Site(pydantic.BaseModel):
+        __keel_transient__ = ("cache",)
+        url: pydantic.HttpUrl = "http://a"
+        price: decimal.Decimal = 0
+        cache: str = pydantic.Field("", alias="Cache")
+        _lock = pydantic.PrivateAttr(default_factory=threading.Lock)
+        _visits = 0
+
+    site = Site(Cache="a")
+    assert encode(site) == b'{"price":"0","url":"http://a/"}'
+    site._visits = 1
+    with pytest.raises(keel.InvalidArgumentError, match="_visits would be lost"):
+        encode(site)
+
+
+def test_models_survive_in_the_common_format():
+    reveal = pydantic.PlainSerializer(lambda each: each.get_secret_value(), when_used="json")
+    second = datetime.timedelta(seconds=1)
+    for model, stored in [
+        (box(Annotated[pydantic.SecretStr, reveal], "a"), "a"),
+        (box(pydantic.HttpUrl, "http://a/"), "http://a/"),
+        (box(bytes, b"abc"), "YWJj"),
+        (box(pydantic.Base64Bytes, b"/wA="), "/wA="),
+        (box(Optional[list[datetime.timedelta]], [second], strict=True), [10**9]),
+        (box(Union[Count, Wait], Wait(limit=second)), {"kind": "wait", "limit": 10**9}),
+        (box(pydantic.RootModel[datetime.timedelta], second), 10**9),
+        (box(Database, Database("a", 1)), {"host": "a", "port": 1}),
+        (box(int, 5, alias_generator=str.upper, populate_by_name=True), 5),
+    ]:
+        assert list(json.loads(encode(model)).values()) == [stored]
+        assert decode(b"k", encode(model), type(model)) == model
+
+
+def test_a_model_reads_and_writes_the_record_of_the_other_languages():
+    class Record(
+        pydantic.BaseModel, extra="allow", ser_json_bytes="base64", val_json_bytes="base64"
+    ):
+        bytes: bytes
+        time: datetime.datetime
+        duration: datetime.timedelta
+        decimal: decimal.Decimal
+        empty: list[str]
+
+    stored = (ROOT / "tests/system/clients/values.json").read_bytes()
+    record = decode(b"k", stored.replace(b"[]", b"null"), Record)
+    assert (record.bytes, record.duration.total_seconds()) == (b"\xff\0\xfe", 90.5)
+    assert json.loads(encode(record)) == json.loads(stored)

@@ -1,6 +1,6 @@
 """Scenarios for each ability of a library, on a healthy member.
 
-A scenario gets a client, a prefix for its keys, and the member's gateway. All of them run side by side."""
+A scenario gets a client, a prefix for its keys, and the member's gateway. abilities_test.py and etcd_test.py run them."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -220,7 +220,7 @@ def a_lost_lock_fails_its_fencing_check(client, at, gateway):
         lease = client.get(key=key)["kv"]["lease"]
         assert key == f"{LOCKS}{at}lock/@/{lease:x}"
         gateway.revoke(lease)
-        assert client.txn(**write)["succeeded"] == False
+        assert client.txn(**write)["succeeded"] is False
         wait_for("the library reports the loss", lambda: not lock.is_alive())
 
 

@@ -92,9 +92,9 @@ class LossyCluster(Cluster):
         try:
             yield
         finally:
-            self.proxy.switch_to(self)
+            self.proxy.disconnect()
             self._passes.set()
 
     def close(self):
-        self.proxy.shut(self.proxy.listener)
+        self.proxy.close()
         super().close()

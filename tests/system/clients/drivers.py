@@ -7,15 +7,18 @@ import functools
 import itertools
 import json
 import os
-import pathlib
 import re
 import shutil
 import subprocess
 import threading
 import traceback
 
+import pytest
+
 from tests.support.adaptive_timeout import wait_for, wait_for_end
-from tests.system.clients.planted import ROOT, plant
+from tests.support.settings import BUILD, ROOT, program_path
+from tests.system.clients.direct import Gateway
+from tests.system.clients.planted import plant
 from tests.system.conformance import newest
 
 # The drivers of each language: their names, with the arguments of the task `driver`.
@@ -26,7 +29,7 @@ VARIANTS = {"cpp": {"cpp": []},
 # Longer than the libraries' default timeout, so that a scenario shows their error.
 REPLY_TIMEOUT_S = 90
 ENVIRONMENT = {name: value for name, value in os.environ.items()
-               if not name.startswith(("ETCDCTL_", "KEELCTL_", "KEEL_INSTANCE", "KEEL_LABELS", "KEEL_CACHE_DIRECTORY"))}
+               if not name.startswith(("ETCDCTL_", "KEELCTL_", "KEEL_INSTANCE", "KEEL_LABELS", "KEEL_CACHE_DIRECTORY", "PYTEST_"))}
 NUMBERS = itertools.count(1)
 
 
@@ -37,6 +40,11 @@ class CallError(Exception):
         super().__init__(f"{request['op']} failed with {reply['error']}: {reply.get('message')}")
         self.kind = reply["error"]
         self.message = reply.get("message", "")
+
+
+def in_language(name, *more, slow=False):
+    """Returns the parameters of a test that runs only if --languages has this name."""
+    return pytest.param(name, *more, marks=[pytest.mark.languages(name), *[pytest.mark.slow] * slow])
 
 
 @functools.cache
@@ -50,11 +58,10 @@ def ensure_go():
 class Language:
     """The library of one language, in the source tree or, with a planted bug, in a copy."""
 
-    def __init__(self, name, programs, bug=None):
+    def __init__(self, name, bug=None):
         self.name = name
-        self.programs = pathlib.Path(programs).resolve()
         self.bug = bug
-        self.folder = self.programs.parent / "clients" / "-".join(filter(None, (name, bug)))
+        self.folder = BUILD / "clients" / "-".join(filter(None, (name, bug)))
         self.root = self.folder / "source" if bug else ROOT
 
     def command(self, task, *arguments):
@@ -62,7 +69,9 @@ class Language:
 
     def run(self, task, *arguments, **variables):
         """Returns the standard output of a task, which must succeed."""
-        done = subprocess.run(self.command(task, *arguments), env={**ENVIRONMENT, "KEEL_BIN": str(self.programs), **variables},
+        (self.folder / "out").mkdir(parents=True, exist_ok=True)
+        environment = {**ENVIRONMENT, "KEEL_BIN": os.path.dirname(program_path("keeld")), **variables}
+        done = subprocess.run(self.command(task, *arguments), env=environment,
                               stdin=subprocess.DEVNULL, text=True, capture_output=True, check=False)
         if done.returncode != 0:
             print(done.stdout, done.stderr)
@@ -80,7 +89,6 @@ class Language:
                 shutil.copytree(ROOT / folder, self.root / folder, ignore=shutil.ignore_patterns("target", "__pycache__"))
             path, text = plant(self.name, self.bug)
             (self.root / path).write_text(text, encoding="utf-8")
-        (self.folder / "out").mkdir(parents=True, exist_ok=True)
         self.run("build")
         return self
 
@@ -88,7 +96,7 @@ class Language:
         variant = variant or self.name
         command = self.command("driver", *VARIANTS[self.name][variant])
         if self.name == "cpp":
-            command = [self.programs / "_".join(filter(None, ("client_driver", self.bug)))]
+            command = [program_path("_".join(filter(None, ("client_driver", self.bug))))]
         return Driver(self, variant, command, {**ENVIRONMENT, **variables})
 
 
@@ -128,6 +136,7 @@ class Driver:
                 else:
                     future.set_result(message)
         finally:
+            self.process.stdout.close()
             with self._lock:
                 waiting, self._waiting = self._waiting, None
             for _, future in waiting.values():
@@ -279,3 +288,23 @@ def run_all(tasks, at_once=16):
 def for_each(drivers, function):
     """Calls `function(driver)` for all drivers side by side, and returns the results by their names."""
     return run_all({driver.name: lambda driver=driver: function(driver) for driver in drivers})
+
+
+@contextlib.contextmanager
+def open_clients(cluster, drivers, **options):
+    """Yields a client for each driver, which has written once, and so has its connection and its session."""
+    with contextlib.ExitStack() as stack:
+        clients = {driver: stack.enter_context(driver.open(cluster.endpoint, **options)) for driver in drivers}
+        for_each(drivers, lambda driver: clients[driver].put(key="warm", value=""))
+        yield clients
+
+
+def run_scenario(scenario, cluster, drivers):
+    """Calls a scenario for each driver, with a new client, a prefix of its own and the gateway of the first member."""
+    gateway = Gateway(cluster.members[0].endpoint)
+
+    def run(driver):
+        with driver.connect(gateway.endpoint) as client:
+            scenario(client, f"{driver.name}/{scenario.__name__}/", gateway)
+
+    for_each(drivers, run)

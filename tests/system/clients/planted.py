@@ -1,6 +1,6 @@
 """Applies the bugs of LANG/bugs.json to copies of a library's source.
 
-Usage: planted.py LANG BUG FILE    writes the changed source file to FILE"""
+Usage: python3 -m tests.system.clients.planted LANG BUG FILE    writes the changed source file to FILE"""
 
 import json
 import pathlib

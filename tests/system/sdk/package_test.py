@@ -1,24 +1,21 @@
 """Installs libkeel as a user does, and runs the C++ programs of the SDK's page, the quick start and the recipes.
 
-    tests/system/sdk/package_test.py --server build/bin/keeld --build-dir build
-
-The suite installs the component `sdk` below the build directory, and builds the programs of the page with pkg-config and
+The test installs the component `sdk` below the build directory, and builds the programs of the page with pkg-config and
 with find_package(Keel). Each program runs against a real member, and must print what the page shows. Most of the time
 goes into compiling the headers, so the programs that include <keel/keel.h> become one, which is compiled only once.
 """
 
-import argparse
 import os
-import pathlib
 import re
 import shutil
 import subprocess
-import sys
+
+import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import Cluster
+from tests.support.cluster import ENVIRONMENT
 from tests.support.pages import join_blocks
-from tests.support.settings import ROOT
+from tests.support.settings import BUILD, ROOT
 
 # The recipes come first, because they need an empty store.
 PAGES = ("docs/guides/recipes.md", "docs/tutorial/quick_start.md", "docs/reference/sdk.md", "docs/guides/live_config.md", "docs/guides/services.md")
@@ -41,8 +38,7 @@ def run(*command, **options):
     result = subprocess.run(
         [str(each) for each in command], capture_output=True, text=True, check=False, timeout=600, **options
     )
-    if result.returncode != 0:
-        raise SystemExit(f"{command}: {result.returncode}\n{(result.stdout + result.stderr)[-4000:]}")
+    assert result.returncode == 0, f"{command}:\n{(result.stdout + result.stderr)[-4000:]}"
     return result.stdout
 
 
@@ -101,29 +97,14 @@ def build(build_dir, programs):
     return {name: commands.get(name, [out / name]) for name in programs}
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
-    parser.add_argument("--server", default="build/bin/keeld")
-    parser.add_argument("--build-dir", type=pathlib.Path, default=pathlib.Path("build"))
-    options = parser.parse_args()
+@pytest.mark.cluster(nodes=1, starts=False)
+def test_the_examples_build_with_the_installed_sdk_and_print_what_their_pages_show(cluster):
     programs, outputs = join_blocks(PAGES, "cpp"), join_blocks(PAGES, "text")
     assert programs and programs.keys() == outputs.keys()
-    commands = build(options.build_dir.resolve(), programs)
-    failed = 0
-    with Cluster(options.server, nodes=1, starts=False) as cluster:
-        (cluster.directory / "archive").mkdir()
-        cluster.start(archive=cluster.directory / "archive")
-        wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
-        environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEELCTL_", "ETCDCTL_"))}
-        environment["KEELCTL_ENDPOINTS"] = cluster.members[0].endpoint
-        for name, command in commands.items():
-            printed = run(*command, env=environment, cwd=cluster.directory)
-            same = printed == outputs[name]
-            failed += not same
-            print(f"{'ok' if same else 'FAILED':6} {name}" + ("" if same else f"\n{printed}"), flush=True)
-    print(f"package: programs={len(programs)} failed={failed}")
-    sys.exit(1 if failed else 0)
-
-
-if __name__ == "__main__":
-    main()
+    commands = build(BUILD, programs)
+    (cluster.directory / "archive").mkdir()
+    cluster.start(archive=cluster.directory / "archive")
+    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
+    environment = {**ENVIRONMENT, "KEELCTL_ENDPOINTS": cluster.members[0].endpoint}
+    for name, command in commands.items():
+        assert run(*command, env=environment, cwd=cluster.directory) == outputs[name], f"the output of {name}"

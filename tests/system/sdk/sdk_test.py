@@ -1,13 +1,9 @@
 """Tests libkeel with three real members, also while they are killed and paused.
 
-    tests/system/sdk/sdk_test.py --server build/bin/keeld --programs build/bin [--slow] [--only WORD]
+The tests run programs that use the library and check the results themselves (load.h)."""
 
-The suite starts the members, kills and pauses them, and runs programs that use the library and check the results
-(tests/system/sdk/load.h). --slow runs more operations.
-"""
-
+import contextlib
 import itertools
-import pathlib
 import random
 import re
 import signal
@@ -20,12 +16,9 @@ import pytest
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import Cluster
 from tests.support.settings import program_path
-from tests.support.suite import option
 from tests.support.tls_cluster import TlsCluster
 
 pytestmark = pytest.mark.usefixtures("three_client_threads")
-PROGRAMS = pathlib.Path(option("--programs", "build/bin"))
-ETCD = program_path("etcd")
 # The programs take seconds. If an operation hangs, they report it after ten minutes, so wait longer than that.
 TIMEOUT_S = 700
 
@@ -45,13 +38,22 @@ class Program:
 
     def __init__(self, name, *arguments, env=None):
         self.name = name
-        command = [str(PROGRAMS / name), *arguments]
+        command = [program_path(name), *arguments]
         self.process = subprocess.Popen(  # pylint: disable=consider-using-with
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=env
         )
         self.output = ""
         self.reader = threading.Thread(target=self.read)
         self.reader.start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+        self.reader.join()
+        self.process.stdout.close()
 
     def read(self):
         self.output = self.process.stdout.read()
@@ -120,34 +122,35 @@ def load(cluster, mode, *arguments):
     return Program("client_load", f"--mode={mode}", f"--endpoints={endpoints(cluster)}", *arguments)
 
 
+@contextlib.contextmanager
 def load_through_one_endpoint(cluster, *arguments):
-    """Returns once the load writes, because a new client gives up soon if its only endpoint is down."""
+    """Yields once the load writes, because a new client gives up soon if its only endpoint is down."""
     first = cluster.members[0]
     idle = cluster.leader().last_index()
-    program = load(cluster, "coroutines", *arguments)
-    wait_for("the load writes", lambda: first.last_index() > idle + 10 or not program.runs(), TIMEOUT_S)
-    return program
+    with load(cluster, "coroutines", *arguments) as program:
+        wait_for("the load writes", lambda: first.last_index() > idle + 10 or not program.runs(), TIMEOUT_S)
+        yield program
+
+
+def run_tests(cluster, pattern, **env):
+    env["KEEL_ENDPOINTS"] = endpoints(cluster)
+    with Program("client_live_test", "--gtest_brief=1", f"--gtest_filter={pattern}", env=env) as program:
+        program.expect_success()
+        assert "] 0 tests" not in program.output
 
 
 # Some checks ask who leads, so a busy machine must not cause an election.
 @pytest.mark.cluster(extra=["--election-timeout=5000"])
 def test_the_whole_api_works_with_healthy_members(cluster):
-    env = {"KEEL_ENDPOINTS": endpoints(cluster)}
-    Program("client_live_test", "--gtest_brief=1", "--gtest_filter=-Sharding.*:UndoModel.*:RefusedCertificate.*", env=env).expect_success()
+    run_tests(cluster, "-Sharding.*:UndoModel.*:RefusedCertificate.*")
 
 
-def run_tests(cluster, pattern, **env):
-    program = Program("client_live_test", "--gtest_brief=1", f"--gtest_filter={pattern}", env={"KEEL_ENDPOINTS": endpoints(cluster), **env})
-    program.expect_success()
-    assert "] 0 tests" not in program.output
-
-
-@pytest.mark.cluster(make=lambda _: Cluster(ETCD, nodes=1))
+@pytest.mark.cluster(make=lambda _: Cluster(program_path("etcd"), nodes=1))
 def test_transactions_and_tables_work_with_etcd(cluster):
     run_tests(cluster, "Transactions.*", KEEL_SERVER_IS_ETCD="1")
 
 
-@pytest.mark.cluster(make=lambda program: TlsCluster(program, nodes=1))
+@pytest.mark.cluster(make=TlsCluster, nodes=1)
 def test_a_refused_certificate_fails_at_once(cluster):
     run_tests(cluster, "RefusedCertificate.*", KEEL_CA=cluster.authority.path("ca.pem"))
 
@@ -170,52 +173,58 @@ def test_a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
 def test_keys_move_between_clusters_while_members_are_killed(cluster):
     with Cluster(cluster.program, nodes=1) as second, Cluster(cluster.program, nodes=1) as third:
         env = {"KEEL_CLUSTERS": " ".join(map(endpoints, (cluster, second, third)))}
-        program = Program("client_live_test", "--gtest_brief=1", "--gtest_filter=Sharding.*", env=env)
-        kill_in_turn(cluster, program, 2.0)
-        program.expect_success()
-        assert "] 0 tests" not in program.output
+        with Program("client_live_test", "--gtest_brief=1", "--gtest_filter=Sharding.*", env=env) as program:
+            kill_in_turn(cluster, program, 2.0)
+            program.expect_success()
+            assert "] 0 tests" not in program.output
 
 
 def test_clients_see_no_error_while_members_are_killed(cluster):
-    program = load_through_one_endpoint(cluster, "--seconds=3")
-    kill_in_turn(cluster, program, 0.6)
-    program.expect_success()
+    with load_through_one_endpoint(cluster, "--seconds=3") as program:
+        kill_in_turn(cluster, program, 0.6)
+        program.expect_success()
 
 
 def test_a_put_takes_effect_once(cluster):
-    program = load(cluster, "once", "--count=4000", "--in_flight=64")
-    kill_in_turn(cluster, program, 0.6)
-    program.expect_success()
+    with load(cluster, "once", "--count=4000", "--in_flight=64") as program:
+        kill_in_turn(cluster, program, 0.6)
+        program.expect_success()
 
 
 def test_a_lock_has_one_holder_while_members_are_killed(cluster):
-    program = load(cluster, "locks", "--seconds=3")
-    kill_in_turn(cluster, program, 0.6)
-    program.expect_success()
+    with load(cluster, "locks", "--seconds=3") as program:
+        kill_in_turn(cluster, program, 0.6)
+        program.expect_success()
 
 
 def test_a_watch_receives_each_event_once(cluster):
-    program = load(cluster, "watch", "--count=15000", "--in_flight=64")
-    cause_faults(cluster, program, seed=1)
-    program.expect_success()
+    with load(cluster, "watch", "--count=15000", "--in_flight=64") as program:
+        cause_faults(cluster, program, seed=1)
+        program.expect_success()
 
 
-@pytest.mark.slow
+@pytest.mark.soak
+@pytest.mark.heavy
+@pytest.mark.timeout(2400)
 def test_clients_see_no_error_in_a_million_operations(cluster):
-    program = load_through_one_endpoint(cluster, "--seconds=0", "--count=1000000", "--in_flight=64")
-    kill_in_turn(cluster, program, 5.0)
-    program.expect_success()
+    with load_through_one_endpoint(cluster, "--seconds=0", "--count=1000000", "--in_flight=64") as program:
+        kill_in_turn(cluster, program, 5.0)
+        program.expect_success()
 
 
-@pytest.mark.slow
+@pytest.mark.soak
+@pytest.mark.heavy
+@pytest.mark.timeout(2400)
 def test_a_hundred_thousand_puts_take_effect_once(cluster):
-    program = load(cluster, "once", "--count=100000", "--in_flight=64")
-    kill_in_turn(cluster, program, 4.0)
-    program.expect_success(900)
+    with load(cluster, "once", "--count=100000", "--in_flight=64") as program:
+        kill_in_turn(cluster, program, 4.0)
+        program.expect_success(900)
 
 
-@pytest.mark.slow
+@pytest.mark.soak
+@pytest.mark.heavy
+@pytest.mark.timeout(2400)
 def test_a_watch_receives_a_million_events_once(cluster):
-    program = load(cluster, "watch", "--count=1000000", "--in_flight=512")
-    cause_faults(cluster, program, seed=2)
-    program.expect_success(900)
+    with load(cluster, "watch", "--count=1000000", "--in_flight=512") as program:
+        cause_faults(cluster, program, seed=2)
+        program.expect_success(900)

@@ -26,4 +26,4 @@ require (
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20250303144028-a0af3efb3deb // indirect
 )
 
-replace keel/client => ../../../client/go
+replace keel/client => ../../../../client/go

@@ -3,7 +3,7 @@
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-library=$(cd "$here/../../../client/go" && pwd)
+library=$(cd "$here/../../../../client/go" && pwd)
 task=$1
 out=$2
 shift 2
@@ -71,12 +71,8 @@ case $task in
     done
     try_installation
     ;;
-  bench)
-    go -C "$here" build -o "$out/bench" ./bench
-    exec "$out/bench" "$@"
-    ;;
   *)
-    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, build-checks, check, lint or bench" >&2
+    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, build-checks, check or lint" >&2
     exit 2
     ;;
 esac

@@ -7,8 +7,8 @@
   <version>0.1.0</version>
   <packaging>pom</packaging>
   <modules>
-    <module>../../../client/java</module>
-    <module>../../../client/spring</module>
+    <module>../../../../client/java</module>
+    <module>../../../../client/spring</module>
     <module>app</module>
   </modules>
 </project>

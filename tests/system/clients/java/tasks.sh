@@ -4,7 +4,7 @@
 set -euo pipefail
 
 HERE="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
-ROOT="$(cd "${HERE}/../../.." && pwd)"
+ROOT="$(cd "${HERE}/../../../.." && pwd)"
 readonly HERE ROOT LIBRARY="${ROOT}/client/java" STARTER="${ROOT}/client/spring" TASK="$1" OUT="$2"
 readonly DEPENDENCY_PLUGIN=org.apache.maven.plugins:maven-dependency-plugin:3.8.1
 readonly FORMATTER=com.google.googlejavaformat:google-java-format:1.28.0:jar:all-deps
@@ -12,14 +12,15 @@ readonly FORMATTER=com.google.googlejavaformat:google-java-format:1.28.0:jar:all
 readonly QUICK_JVM=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
 shift 2
 
-maven() { MAVEN_OPTS="${MAVEN_OPTS:-} ${QUICK_JVM[*]}" mvn --batch-mode --quiet "$@" >&2; }
+# Tasks may run side by side, but two runs of Maven must not write to the same folder.
+maven() { MAVEN_OPTS="${MAVEN_OPTS:-} ${QUICK_JVM[*]}" flock "${OUT}" mvn --batch-mode --quiet "$@" >&2; }
 maven_library() { maven --file "${LIBRARY}/pom.xml" "-Dkeel.output=${OUT}/library" "$@"; }
 # Runs Maven for the library and the starter. Usage: maven_reactor FOLDER ARGUMENT...
 maven_reactor() {
   maven --file "${HERE}/reactor.xml" "-Dkeel.output=$1/library" "-Dkeel.spring.output=$1/starter" "${@:2}"
 }
 maven_starter() { maven_reactor "${OUT}" --projects :keel-spring-boot-starter --also-make "$@"; }
-class_path() { echo "${OUT}/library/classes:$(cat "${OUT}/library.classpath")"; }
+class_path() { echo "${OUT}/classes:$(cat "${OUT}/library.classpath")"; }
 
 # Runs a command unless it has succeeded for the same files. Usage: if_changed NAME COMMAND PATH...
 if_changed() {
@@ -32,35 +33,33 @@ if_changed() {
   echo "${hash}" >"${stamp}"
 }
 
+# Programs use a copy of the classes, because `check` and `lint` may compile them again at any time.
 build_library() {
   maven_library compile "${DEPENDENCY_PLUGIN}:build-classpath" "-Dmdep.outputFile=${OUT}/library.classpath"
+  rm -rf "${OUT}/classes"
+  cp -r "${OUT}/library/classes" "${OUT}/classes"
 }
 
 build_driver() {
   javac -Xlint:all -Werror -cp "$(class_path)" -d "${OUT}/driver" "${HERE}"/driver/*.java
 }
 
-# It has its own copy of the library, because drivers may be running. The last module writes the class path.
+# It has its own copy of the library and the starter, for the same reason. The last module writes the class path.
 build_app() {
   maven_reactor "${OUT}/app" "-Dkeel.app.output=${OUT}/app/shop" --projects :keel-spring-app --also-make \
     compile "${DEPENDENCY_PLUGIN}:build-classpath" -DincludeScope=runtime "-Dmdep.outputFile=${OUT}/app.classpath"
 }
 
-build_bench() {
-  maven --file "${HERE}/pom.xml" "${DEPENDENCY_PLUGIN}:build-classpath" "-Dmdep.outputFile=${OUT}/jetcd.classpath"
-  javac -cp "$(class_path):$(cat "${OUT}/jetcd.classpath")" -d "${OUT}/bench" "${HERE}"/bench/*.java
-}
-
 format() {
   maven "${DEPENDENCY_PLUGIN}:copy" "-Dartifact=${FORMATTER}" "-DoutputDirectory=${OUT}/formatter" \
-    --file "${HERE}/pom.xml"
+    --file "${LIBRARY}/pom.xml"
   find "${LIBRARY}/src" "${STARTER}/src" "${HERE}" -name '*.java' -print0 |
     xargs -0 java "${QUICK_JVM[@]}" -jar "${OUT}"/formatter/*.jar "$@"
 }
 
 case "${TASK}" in
   build)
-    if_changed library build_library "${ROOT}/api" "${LIBRARY}/pom.xml" "${LIBRARY}/src/main"
+    if_changed library build_library "${HERE}/tasks.sh" "${ROOT}/api" "${LIBRARY}/pom.xml" "${LIBRARY}/src/main"
     if_changed driver build_driver "${HERE}/driver" "${OUT}/library.stamp"
     ;;
   driver)
@@ -92,15 +91,8 @@ case "${TASK}" in
   format)
     format --replace
     ;;
-  bench)
-    if_changed bench build_bench "${HERE}/bench" "${HERE}/pom.xml" "${OUT}/library.stamp"
-    # Each library runs with its own version of gRPC.
-    libraries="$(class_path)"
-    [[ " $* " == *" --library etcd "* ]] && libraries="$(cat "${OUT}/jetcd.classpath")"
-    exec java -cp "${OUT}/bench:${libraries}" Bench "$@"
-    ;;
   *)
-    echo "unknown task ${TASK}: want build, driver, build-examples, example, build-app, app, check, lint, format or bench" >&2
+    echo "unknown task ${TASK}: want build, driver, build-examples, example, build-app, app, check, lint or format" >&2
     exit 2
     ;;
 esac

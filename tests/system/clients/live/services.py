@@ -1,16 +1,13 @@
 """Scenarios of service discovery without faults of the cluster."""
 
 import collections
-import contextlib
 import itertools
 import json
 
 from tests.support.adaptive_timeout import wait_for
-from tests.system.clients.drivers import fails, for_each
-from tests.system.clients.live.configs import await_report, with_config
-from tests.system.clients.live.handles import LiveConfig, Resolver, addresses_of, await_equal
+from tests.system.clients.drivers import fails
+from tests.system.clients.live.handles import Resolver, addresses_of, await_equal
 from tests.system.clients.live.layout import LEASE_TTL_S, service_value
-from tests.system.clients.live.releases import CANDIDATE
 
 A, B, C, D = "10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"
 
@@ -116,35 +113,3 @@ def a_successor_keeps_the_address(client, prefix, gateway):
 
 SCENARIOS = [a_registration_comes_back, a_registration_has_the_layout_of_etcd, wrong_names_and_weights_are_refused,
              picks_follow_the_weights_smoothly, a_resolver_skips_garbage_and_lists_each_address_once, a_successor_keeps_the_address]
-
-
-def an_instance_has_its_variables_and_disappears_with_its_process(cluster, drivers):
-    """The process has two addresses, and a successor takes one of them before the lease has expired."""
-    def die(driver):
-        service, cache = driver.name, cluster.directory / driver.name
-        keys = with_config(cluster.gateway, f"{driver.name}/")
-        keys.start(CANDIDATE, {"percent": 100, "labels": {"instance": "web-1", "zone": "a", "tier": "web"}})
-        with contextlib.ExitStack() as stack:
-            survivor = stack.enter_context(driver.connect(cluster.endpoint))
-            resolver = stack.enter_context(Resolver(survivor, service))
-            victim = stack.enter_context(driver.language.start(
-                driver.name, KEEL_INSTANCE="web-1", KEEL_LABELS="zone=a,tier=web", KEEL_CACHE_DIRECTORY=str(cache)))
-            client = victim.connect(cluster.endpoint)
-            for option in ({"instance": "web-2"}, {"labels": {"zone": "b"}}):
-                with LiveConfig(client, keys, **option) as live:
-                    assert not live.first["is_candidate"], f"{option} comes before the variable"
-            LiveConfig(client, keys).await_running(CANDIDATE, is_candidate=True)
-            assert await_report(keys, CANDIDATE)[1]["instance"] == "web-1"
-            assert list(cache.iterdir()), "the cache has a file"
-            for address in (A, B):
-                client.create("register", service=service, address=address)
-            resolver.await_addresses(A, B)
-            old = cluster.gateway.find(f"services/{service}/{A}")
-            victim.process.kill()
-            stack.enter_context(survivor.create("register", service=service, address=A))
-            wait_for("the old lease expires", lambda: cluster.gateway.seconds_left(old["lease"]) < 0)
-            resolver.await_addresses(A)
-            await_equal(keys.reports, {}, "the reports")
-            assert cluster.gateway.find(f"services/{service}/{A}")["create_revision"] == old["create_revision"], "the key was never gone"
-
-    for_each(drivers, die)

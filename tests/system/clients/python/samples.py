@@ -1,4 +1,4 @@
-"""The samples of ../values.py in Python's types."""
+"""The samples of ../values_test.py in Python's types."""
 
 import dataclasses
 import datetime as dt

@@ -3,7 +3,7 @@
 # They use Debian's Python with its grpcio and protobuf, unless KEEL_PYTHON names another one.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-library=$(cd "$here/../../../client/python" && pwd)
+library=$(cd "$here/../../../../client/python" && pwd)
 task=$1 out=$2
 shift 2
 python=${KEEL_PYTHON:-/usr/bin/python3}
@@ -36,10 +36,10 @@ case $task in
     ;;
   check)
     "$python" "$library/generate.py" --check
-    PYTHONPATH=$library "$python" -m unittest discover --start-directory "$library/tests" "$@"
+    "$python" -m pytest --quiet "$library/tests" "$@"
     ;;
   lint)
-    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gunicorn pydantic
+    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gunicorn pydantic pytest
     tools=$out/newest/bin
     for command in "format --check" check; do
       "$tools/ruff" $command --quiet --no-cache --config "$library/pyproject.toml" \
@@ -47,18 +47,11 @@ case $task in
     done
     "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel"
     # These use the installed library, with the newest grpcio and protobuf.
-    "$tools/python" "$library/tests/with_pydantic.py"
-    if [[ -n ${KEEL_BIN:-} ]]; then
-      "$tools/python" -m unittest discover --start-directory "$library/tests"
-      "$tools/python" "$library/tests/under_gunicorn.py"
-    fi
-    ;;
-  bench)
-    # Debian's python3-etcd3 works with Debian's fast protobuf, unlike the one from pip.
-    PYTHONPATH=$library exec "$python" "$here/bench.py" "$@"
+    "$tools/python" -m pytest --quiet --override-ini pythonpath=../.. \
+      "$library"/tests/{test_*,with_pydantic,under_gunicorn}.py
     ;;
   *)
-    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, check, lint or bench" >&2
+    echo "unknown task $task: want build, driver, build-examples, example, build-app, app, check or lint" >&2
     exit 2
     ;;
 esac

@@ -26,7 +26,7 @@ func (c *colour) UnmarshalText(name []byte) error {
 	return nil
 }
 
-// A record holds the samples of ../../values.py in Go's types.
+// A record holds the samples of ../../values_test.py in Go's types.
 type record struct {
 	Text     string         `json:"text"`
 	Flag     bool           `json:"flag"`

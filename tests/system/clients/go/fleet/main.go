@@ -1,4 +1,4 @@
-// The fleet runs many instances of the live config shop/ on a few clients, for go_suite.py. It
+// The fleet runs many instances of the live config shop/ on a few clients, for go_test.py. It
 // prints a line when all have loaded. Then it answers each line of its input with its state, as JSON.
 package main
 

@@ -15,7 +15,7 @@ import java.util.TreeMap;
 import java.util.UUID;
 import keel.client.KeelClient;
 
-/** The samples of ../../values.py in Java's types. */
+/** The samples of ../../values_test.py in Java's types. */
 final class Samples {
   enum Colour {
     RED,

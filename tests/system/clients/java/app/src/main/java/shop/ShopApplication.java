@@ -21,7 +21,8 @@ import org.springframework.web.client.RestClientException;
 import org.springframework.web.server.ResponseStatusException;
 
 /**
- * One of the three applications that tests/system/clients/README.md describes. It has no code for Keel.
+ * One of the three applications that tests/system/clients/README.md describes. It has no code for
+ * Keel.
  */
 @SpringBootApplication(proxyBeanMethods = false)
 @EnableConfigurationProperties(ShopApplication.Shop.class)

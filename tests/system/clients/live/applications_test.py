@@ -7,11 +7,17 @@ import threading
 import time
 import urllib.request
 
+import pytest
+
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import CALL_TIMEOUT_S, LOG_LINES
+from tests.support.cluster import CALL_TIMEOUT_S, LOG_LINES, STEADY_LEADER
 from tests.support.ports import free_ports
+from tests.support.settings import program_path
 from tests.system.clients.direct import Gateway
-from tests.system.clients.drivers import ENVIRONMENT, run_all
+from tests.system.clients.drivers import (
+    ENVIRONMENT,
+    run_all,
+)
 from tests.system.clients.live.handles import await_equal
 from tests.system.clients.live.layout import HOLD_S, Prefix
 
@@ -116,15 +122,20 @@ class Traffic:
                         f"{caller.service} calls {callee.service}")
 
 
-def serve_through_an_outage(cluster, languages, keelctl, outage_s):
+@pytest.mark.languages(*SERVICES)
+@pytest.mark.cluster(extra=[STEADY_LEADER])
+@pytest.mark.parametrize("outage_s", [pytest.param(15, marks=pytest.mark.slow), pytest.param(120, marks=pytest.mark.soak)])
+def test_three_applications_serve_through_an_outage(cluster, library, outage_s):
     def rollout(*arguments):
-        done = cluster.run_client(keelctl, "rollout", *arguments, "--prefix=shop/", "--command-timeout=60s", timeout_s=120)
+        done = cluster.run_client(program_path("keelctl"), "rollout", *arguments, "--prefix=shop/", "--command-timeout=60s",
+                                  timeout_s=120)
         assert done.returncode == 0, done.stdout + done.stderr
 
     def await_reports():
         await_equal(lambda: sorted(report["instance"] for report in keys.reports().values()),
                     sorted(f"{service}-1" for service in SERVICES.values()), "the reports")
 
+    languages = [library(name, "build-app") for name in SERVICES]
     keys = Prefix(Gateway(cluster.members[0].endpoint), "shop/")
     keys.apply({"greeting": "hello", "limit": "1"})
     with contextlib.ExitStack() as stack:

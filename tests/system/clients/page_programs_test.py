@@ -2,15 +2,18 @@
 
 import shutil
 
+import pytest
+
 from tests.support import pages
 from tests.system.clients.direct import Gateway, encode
+from tests.system.clients.drivers import in_language
 
 PAGES = ("docs/tutorial/quick_start.md", "docs/guides/recipes.md", "docs/guides/live_config.md", "docs/guides/services.md")
 LANGUAGES = ["cpp", "python", "go", "java"]
 FILES = {"python": "{name}.py", "go": "{name}/main.go", "java": "{class_name}.java"}
 
 
-def every_example_is_shown_in_all_languages(_):
+def test_every_example_is_shown_in_all_languages():
     for page in PAGES:
         shown = [kind for block in pages.read(page) if (kind := block.language.partition(" ")[0]) in LANGUAGES]
         assert shown == LANGUAGES * (len(shown) // len(LANGUAGES)), f"the languages of the blocks of {page}"
@@ -20,8 +23,11 @@ def every_example_is_shown_in_all_languages(_):
         assert list(pages.join_blocks(PAGES, language)) == list(outputs), f"the programs in {language}"
 
 
-def run_programs(language, endpoint):
+@pytest.mark.cluster(nodes=1)
+@pytest.mark.parametrize("language_name", [in_language(name) for name in FILES])
+def test_the_examples_print_what_their_pages_show(cluster, library, language_name):
     """Builds all programs of a language at once. Each then runs on an empty store, and must print what its page shows."""
+    language, endpoint = library(language_name), cluster.members[0].endpoint
     folder = language.folder / "out" / "examples"
     shutil.rmtree(folder, ignore_errors=True)
     paths = {}

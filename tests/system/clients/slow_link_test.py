@@ -1,11 +1,13 @@
-"""A scenario in which the client's link is so slow that its probes wait behind large values."""
+"""Tests a client whose link is so slow that its probes wait behind large values."""
 
 import threading
 import time
-import types
+
+import pytest
 
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.proxy import Proxy
+from tests.system.clients.drivers import for_each
 
 BYTES_PER_S = 1_000_000
 VALUE = "x" * 1_000_000
@@ -33,7 +35,7 @@ class DistantCluster(Cluster):
     def __init__(self, program):
         super().__init__(program, extra=[STEADY_LEADER])
         self.up, self.down = Direction(), Direction()
-        self.proxies = [Proxy(types.SimpleNamespace(members=[member]), self.up.carry, self.down.carry) for member in self.members]
+        self.proxies = [Proxy(member.endpoint, self.up.carry, self.down.carry) for member in self.members]
 
     def start(self, *more, **changed):
         for member, proxy in zip(self.members, self.proxies):
@@ -42,7 +44,7 @@ class DistantCluster(Cluster):
 
     def close(self):
         for proxy in self.proxies:
-            proxy.shut(proxy.listener)
+            proxy.close()
         super().close()
 
 
@@ -61,3 +63,12 @@ def transfer_large_values(cluster, driver):
         assert [event["kv"]["mod_revision"] for event in watch.await_revision(revisions[-1])] == revisions, "revisions of the events"
     # A library that sees only whole messages moves a few times before it stays long enough for one.
     check_traffic(cluster.down, "events", 15)
+
+
+@pytest.mark.slow
+def test_large_values_pass_a_slow_link(keeld, drivers):
+    def transfer(driver):
+        with DistantCluster(keeld) as cluster:
+            transfer_large_values(cluster, driver)
+
+    for_each(drivers, transfer)

@@ -1,24 +1,25 @@
-"""Scenarios in which a member executes requests, and their replies never arrive.
+"""Tests in which a member executes requests, and their replies never arrive.
 
-Each gets a LossyCluster of its own and all drivers. The order of their events is fixed, so they always find the planted bugs."""
+The order of their events is fixed, so they always find the planted bugs."""
 
 import contextlib
 
+import pytest
+
 from tests.support.adaptive_timeout import wait_for
 from tests.system.clients.abilities import LONG_TTL_S, step
-from tests.system.clients.drivers import await_reply, fails, for_each
+from tests.system.clients.direct import LossyCluster
+from tests.system.clients.drivers import (
+    await_reply,
+    fails,
+    for_each,
+    open_clients,
+)
+
+pytestmark = pytest.mark.cluster(make=LossyCluster)
 
 
-@contextlib.contextmanager
-def open_clients(cluster, drivers, **options):
-    """Yields a client for each driver, which has written once, and so has its connection and its session."""
-    with contextlib.ExitStack() as stack:
-        clients = {driver: stack.enter_context(driver.open(cluster.endpoint, **options)) for driver in drivers}
-        for_each(drivers, lambda driver: clients[driver].put(key="warm", value=""))
-        yield clients
-
-
-def a_write_whose_reply_is_lost_takes_effect_once(cluster, drivers):
+def test_a_write_whose_reply_is_lost_takes_effect_once(cluster, all_drivers):
     def send_writes(driver):
         put, txn, add, transact = (f"{driver.name}/{op}" for op in ("put", "txn", "add", "transact"))
         is_new = {"key": txn, "target": "version", "is": "=", "to": 0}
@@ -36,26 +37,13 @@ def a_write_whose_reply_is_lost_takes_effect_once(cluster, drivers):
             first = {"revision": int(kv["mod_revision"]), "succeeded": True, "value": 1, "runs": 1}
             assert {**first, **reply, "results": None} == {**first, "results": None}, f"the reply to {key}"
 
-    with open_clients(cluster, drivers) as clients:
+    with open_clients(cluster, all_drivers) as clients:
         with cluster.losing_replies():
-            sent = for_each(drivers, send_writes)
-        for_each(drivers, check_writes)
+            sent = for_each(all_drivers, send_writes)
+        for_each(all_drivers, check_writes)
 
 
-def without_sessions_a_write_is_not_repeated(cluster, drivers):
-    def check_write(driver):
-        with fails("outcome_unknown") if driver.is_complete else fails("outcome_unknown", "other"):
-            await_reply(sent[driver.name])
-        assert int(cluster.gateway.find(driver.name)["version"]) == 1, "executions"
-
-    with open_clients(cluster, drivers) as clients:
-        with cluster.losing_replies():
-            sent = {driver.name: clients[driver].send("put", key=driver.name, value="v") for driver in drivers}
-            wait_for("the writes are executed", lambda: all(map(cluster.gateway.find, sent)))
-        for_each(drivers, check_write)
-
-
-def a_timeout_says_whether_something_may_be_written(cluster, drivers):
+def test_a_timeout_says_whether_something_may_be_written(cluster, drivers):
     def time_out(driver):
         read = clients[driver].send("get", key="warm")
         with fails("outcome_unknown"):
@@ -68,7 +56,7 @@ def a_timeout_says_whether_something_may_be_written(cluster, drivers):
         for_each(drivers, time_out)
 
 
-def a_watch_resumes_without_a_gap(cluster, drivers):
+def test_a_watch_resumes_without_a_gap(cluster, drivers):
     """One watch has delivered an event when its stream breaks, and the other has not."""
     def check_watches(driver):
         busy, idle = watches[driver.name]
@@ -86,7 +74,7 @@ def a_watch_resumes_without_a_gap(cluster, drivers):
         for_each(drivers, check_watches)
 
 
-def a_watch_reports_events_that_were_compacted(cluster, drivers):
+def test_a_watch_reports_events_that_were_compacted(cluster, drivers):
     def check_watch(driver):
         with fails("compacted"):
             watches[driver.name].await_revision(last)
@@ -103,7 +91,7 @@ def a_watch_reports_events_that_were_compacted(cluster, drivers):
         for_each(drivers, check_watch)
 
 
-def a_holder_notices_a_deletion_that_was_compacted(cluster, drivers):
+def test_a_holder_notices_a_deletion_that_was_compacted(cluster, drivers):
     with open_clients(cluster, drivers) as clients:
         locks = for_each(drivers, lambda driver: clients[driver].create("lock", lock=driver.name, ttl_s=LONG_TTL_S))
         wait_for("the holders watch their keys", lambda: cluster.members[0].metric("etcd_debugging_mvcc_watcher_total") == len(locks))
@@ -115,7 +103,7 @@ def a_holder_notices_a_deletion_that_was_compacted(cluster, drivers):
             lock.close()
 
 
-def a_release_during_an_outage_never_says_that_nothing_was_written(cluster, drivers):
+def test_a_release_during_an_outage_never_says_that_nothing_was_written(cluster, drivers):
     def release(driver):
         with fails("unavailable"):  # afterwards the client has no connection on which it could send the release
             clients[driver].get(key="warm")
@@ -124,12 +112,12 @@ def a_release_during_an_outage_never_says_that_nothing_was_written(cluster, driv
 
     with open_clients(cluster, drivers, timeout_ms=6000) as clients:
         locks = for_each(drivers, lambda driver: clients[driver].create("lock", lock=driver.name, ttl_s=LONG_TTL_S))
-        cluster.proxy.shut(cluster.proxy.listener)
+        cluster.proxy.stop_listening()
         cluster.members[0].kill()
         for_each(drivers, release)
 
 
-def a_lease_that_cannot_be_renewed_counts_as_lost(cluster, drivers):
+def test_a_lease_that_cannot_be_renewed_counts_as_lost(cluster, drivers):
     with open_clients(cluster, drivers) as clients:
         leases = for_each(drivers, lambda driver: clients[driver].create("lease", ttl_s=5))
         with cluster.losing_replies():

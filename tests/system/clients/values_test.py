@@ -6,10 +6,15 @@ import contextlib
 import json
 import pathlib
 
-from tests.system.clients.direct import Gateway
-from tests.system.clients.drivers import fails, for_each
+import pytest
 
-RECORD = json.loads(pathlib.Path(__file__).with_suffix(".json").read_bytes())
+from tests.system.clients.direct import Gateway
+from tests.system.clients.drivers import (
+    fails,
+    for_each,
+)
+
+RECORD = json.loads(pathlib.Path(__file__).with_name("values.json").read_bytes())
 # None of the readers may round these, wrap them around, or replace them by a default.
 MISFITS = [("integer", 1.5), ("integer", 1e30), ("integer", True), ("integer", ""), ("colour", "BLUE"), ("colour", 1), ("flag", 2),
            ("duration", 1.5), ("map", {"x": "GREEN"}), ("list", "a")]
@@ -50,7 +55,8 @@ def check_refusals(client, gateway):
                 assert False, f"{value!r} in {field} makes the sample {sample} unreadable"
 
 
-def every_language_reads_the_values_of_every_other(cluster, drivers):
+@pytest.mark.cluster(nodes=1)
+def test_every_language_reads_the_values_of_every_other(cluster, drivers):
     gateway = Gateway(cluster.members[0].endpoint)
     with contextlib.ExitStack() as stack:
         clients = {driver: stack.enter_context(driver.open(gateway.endpoint)) for driver in drivers}

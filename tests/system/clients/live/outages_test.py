@@ -1,18 +1,22 @@
-"""Scenarios of live config and services in which the cluster fails."""
+"""Tests live config and services while the cluster or a program fails."""
 
 import contextlib
 import shutil
 import threading
 import time
 
+import pytest
+
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import Cluster
-from tests.system.clients.direct import Gateway
-from tests.system.clients.drivers import for_each
+from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.system.clients.direct import Gateway, LossyCluster
+from tests.system.clients.drivers import (
+    for_each,
+)
 from tests.system.clients.live.configs import ONE, THREE, TWO, await_report, with_config
 from tests.system.clients.live.handles import BAD_LIMIT, LiveConfig, Resolver, addresses_of, await_equal, raw_of
 from tests.system.clients.live.layout import HOLD_S, LEASE_TTL_S, version_of
-from tests.system.clients.live.releases import EVERYONE
+from tests.system.clients.live.releases import CANDIDATE, EVERYONE
 from tests.system.clients.live.services import A, B, C, D, announce
 
 # The first and the last key of a config are further apart than any library's page is long.
@@ -30,7 +34,8 @@ def check_unmixed(live):
         assert (value["db"]["port"], int(value["name"])) == (value["limit"],) * 2, "the fields of one version"
 
 
-def a_config_that_changes_between_pages_comes_from_one_revision(cluster, drivers):
+@pytest.mark.cluster(make=LossyCluster)
+def test_a_config_that_changes_between_pages_comes_from_one_revision(cluster, drivers):
     """While a library loads, the config changes before each of its requests, and now and then the history is compacted."""
     def interfere(_):
         with lock:
@@ -55,7 +60,8 @@ def a_config_that_changes_between_pages_comes_from_one_revision(cluster, drivers
                 check_unmixed(live)
 
 
-def versions_stay_whole_and_in_order_during_releases_and_a_failover(cluster, drivers):
+@pytest.mark.cluster(extra=[STEADY_LEADER])
+def test_versions_stay_whole_and_in_order_during_releases_and_a_failover(cluster, drivers):
     def release(numbers):
         keys.gateway = Gateway(cluster.leader().endpoint)
         for number in numbers:
@@ -84,7 +90,8 @@ def versions_stay_whole_and_in_order_during_releases_and_a_failover(cluster, dri
         for_each(drivers, judge)
 
 
-def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
+@pytest.mark.cluster(make=LossyCluster)
+def test_changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
     gateway = cluster.gateway
     keys = with_config(gateway, "app/")
     announce(gateway, "orders", A)
@@ -112,7 +119,8 @@ def changes_that_were_compacted_meanwhile_arrive(cluster, drivers):
             resolver.await_addresses(B, C)
 
 
-def a_start_without_a_cache_outlasts_a_stall(cluster, drivers):
+@pytest.mark.cluster(make=LossyCluster)
+def test_a_start_without_a_cache_outlasts_a_stall(cluster, drivers):
     keys = with_config(cluster.gateway, "stall/")
     announce(cluster.gateway, "stall", A)
     with contextlib.ExitStack() as stack:
@@ -128,7 +136,8 @@ def a_start_without_a_cache_outlasts_a_stall(cluster, drivers):
                 assert config.await_reply()["config"]["version"] == version_of(ONE)
 
 
-def a_resolver_notices_another_cluster_with_a_higher_revision(cluster, drivers):
+@pytest.mark.cluster(make=LossyCluster)
+def test_a_resolver_notices_another_cluster_with_a_higher_revision(cluster, drivers):
     """The watch goes on without an error, and misses B. Only the id of the cluster shows the restore."""
     with Cluster(cluster.program, nodes=1) as restored, contextlib.ExitStack() as stack:
         gateway = Gateway(restored.members[0].endpoint)
@@ -211,19 +220,24 @@ def outlast(cluster, drivers, members, stop, resume):
         for_each(drivers, lambda driver: instances[driver.name].check_return(returned_at))
 
 
-def programs_outlast_killed_members(cluster, drivers):
+@pytest.mark.cluster(extra=[STEADY_LEADER])
+def test_programs_outlast_killed_members(cluster, drivers):
     outlast(cluster, drivers, cluster.members, lambda member: member.kill(), lambda member: member.start())
 
 
-def programs_outlast_frozen_members(cluster, drivers):
+@pytest.mark.cluster(extra=[STEADY_LEADER])
+def test_programs_outlast_frozen_members(cluster, drivers):
     outlast(cluster, drivers, cluster.members, lambda member: member.freeze(), lambda member: member.wake())
 
 
-def programs_outlast_a_lost_quorum(cluster, drivers):
+@pytest.mark.cluster(extra=[STEADY_LEADER])
+def test_programs_outlast_a_lost_quorum(cluster, drivers):
     outlast(cluster, drivers, cluster.others(cluster.leader()), lambda member: member.kill(), lambda member: member.start())
 
 
-def programs_follow_a_restore_to_an_older_revision(cluster, drivers):
+@pytest.mark.slow
+@pytest.mark.cluster(nodes=1)
+def test_programs_follow_a_restore_to_an_older_revision(cluster, drivers):
     """A watch waits for a revision that the restored cluster will not reach, so only the periodic reads can notice."""
     member = cluster.members[0]
     gateway = Gateway(member.endpoint)
@@ -253,3 +267,36 @@ def programs_follow_a_restore_to_an_older_revision(cluster, drivers):
         backup.rename(member.data_dir)
         cluster.start()
         for_each(drivers, follow)
+
+
+@pytest.mark.cluster(make=LossyCluster)
+def test_an_instance_has_its_variables_and_disappears_with_its_process(cluster, drivers):
+    """The process has two addresses, and a successor takes one of them before the lease has expired."""
+    def die(driver):
+        service, cache = driver.name, cluster.directory / driver.name
+        keys = with_config(cluster.gateway, f"{driver.name}/")
+        keys.start(CANDIDATE, {"percent": 100, "labels": {"instance": "web-1", "zone": "a", "tier": "web"}})
+        with contextlib.ExitStack() as stack:
+            survivor = stack.enter_context(driver.connect(cluster.endpoint))
+            resolver = stack.enter_context(Resolver(survivor, service))
+            victim = stack.enter_context(driver.language.start(
+                driver.name, KEEL_INSTANCE="web-1", KEEL_LABELS="zone=a,tier=web", KEEL_CACHE_DIRECTORY=str(cache)))
+            client = victim.connect(cluster.endpoint)
+            for option in ({"instance": "web-2"}, {"labels": {"zone": "b"}}):
+                with LiveConfig(client, keys, **option) as live:
+                    assert not live.first["is_candidate"], f"{option} comes before the variable"
+            LiveConfig(client, keys).await_running(CANDIDATE, is_candidate=True)
+            assert await_report(keys, CANDIDATE)[1]["instance"] == "web-1"
+            assert list(cache.iterdir()), "the cache has a file"
+            for address in (A, B):
+                client.create("register", service=service, address=address)
+            resolver.await_addresses(A, B)
+            old = cluster.gateway.find(f"services/{service}/{A}")
+            victim.process.kill()
+            stack.enter_context(survivor.create("register", service=service, address=A))
+            wait_for("the old lease expires", lambda: cluster.gateway.seconds_left(old["lease"]) < 0)
+            resolver.await_addresses(A)
+            await_equal(keys.reports, {}, "the reports")
+            assert cluster.gateway.find(f"services/{service}/{A}")["create_revision"] == old["create_revision"], "the key was never gone"
+
+    for_each(drivers, die)

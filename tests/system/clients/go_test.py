@@ -1,30 +1,21 @@
 """Tests that need the Go library: staged releases for a large fleet, and etcd's resolver for gRPC.
 
-Usage: go_suite.py [--server PATH/TO/keeld] [--only NAME] [--instances N]
-
-keelctl must be beside the server. The fleet has 1,000 instances, unless --instances says otherwise, and 100 of them share a client.
-Its case prints how long each step takes, and asserts no time. 10,000 instances need two idle cores."""
+The test of the fleet prints how long each step takes, and asserts no time. 10,000 instances need two idle cores."""
 
 import hashlib
 import json
 import math
-import pathlib
 import subprocess
-import sys
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import PATIENT_CLIENT, STEADY_LEADER
 from tests.support.settings import program_path
-from tests.support.suite import option
 from tests.system.clients.direct import Gateway, encode, key_range
-from tests.system.clients.drivers import ENVIRONMENT, Language
+from tests.system.clients.drivers import ENVIRONMENT
 
-pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
-SERVER = program_path("keeld")
-GO = Language("go", pathlib.Path(SERVER).resolve().parent)
-INSTANCES = int(option("--instances", "1000"))
+pytestmark = [pytest.mark.languages("go"), pytest.mark.cluster(extra=[STEADY_LEADER])]
 INSTANCES_PER_CLIENT = 100
 PREFIX = "shop/"
 REPORTS = f"__keel/instances/{PREFIX}"
@@ -50,13 +41,14 @@ def is_chosen(number):
 class Fleet:
     """The instances web-0, web-1 and so on, in one process that ends with its input."""
 
-    def __init__(self, cluster):
+    def __init__(self, program, cluster, size):
+        self.size = size
         self.cluster = cluster
         self.switches = 0  # that all steps so far should have caused
-        self.running = ["old"] * INSTANCES
+        self.running = ["old"] * self.size
         self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-            [GO.folder / "out/fleet", "--endpoints", ",".join(member.endpoint for member in cluster.members),
-             "--instances", str(INSTANCES), "--clients", str(math.ceil(INSTANCES / INSTANCES_PER_CLIENT))],
+            [program, "--endpoints", ",".join(member.endpoint for member in cluster.members),
+             "--instances", str(self.size), "--clients", str(math.ceil(self.size / INSTANCES_PER_CLIENT))],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT)
 
     def __enter__(self):
@@ -64,7 +56,7 @@ class Fleet:
 
     def __exit__(self, *_):
         self.process.kill()
-        self.process.wait()
+        self.process.communicate()
 
     @property
     def gateway(self):
@@ -96,7 +88,7 @@ class Fleet:
         return int(change["revision"]), int(change["time_ms"])
 
     def rollout(self, *arguments):
-        done = self.cluster.run_client(GO.programs / "keelctl", *PATIENT_CLIENT, "rollout", *arguments, "--prefix", PREFIX,
+        done = self.cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "rollout", *arguments, "--prefix", PREFIX,
                                        timeout_s=STEP_TIMEOUT_S)
         assert done.returncode == 0, f"rollout {arguments[0]} succeeds: {done.stdout}{done.stderr}"
 
@@ -113,41 +105,41 @@ class Fleet:
         self.await_reports()
         state = self.state()
         assert state["switches"] == self.switches, "the number of callbacks so far"
-        print(f"{title}: {switches} of {INSTANCES} instances switched within {(state['last_switch_ms'] - committed_ms) / 1000:.2f} s "
+        print(f"{title}: {switches} of {self.size} instances switched within {(state['last_switch_ms'] - committed_ms) / 1000:.2f} s "
               f"of the commit, and reported within {(self.last_change(**key_range(REPORTS))[1] - committed_ms) / 1000:.2f} s", flush=True)
 
     def start(self, title, name):
         path = self.cluster.directory / f"{name}.json"
         path.write_text(json.dumps(keys_of(name)), encoding="utf-8")
         self.step(title, ["start", "-f", path, "--prune", "--percent", str(PERCENT)],
-                  [name if is_chosen(each) else "old" for each in range(INSTANCES)])
-        share = 100 * self.running.count(name) / INSTANCES
+                  [name if is_chosen(each) else "old" for each in range(self.size)])
+        share = 100 * self.running.count(name) / self.size
         # By chance, a smaller fleet may be further from 10%. The step has checked exactly which instances switched.
-        assert INSTANCES < 10_000 or 9 <= share <= 11, f"the release reaches 9 to 11%, not {share}%"
+        assert self.size < 10_000 or 9 <= share <= 11, f"the release reaches 9 to 11%, not {share}%"
 
 
-@pytest.mark.cluster(nodes=3)
-def test_a_release_reaches_the_same_tenth_of_a_fleet_before_and_after_a_failover(cluster):
+@pytest.fixture
+def programs(library):
+    return library("go", "build-checks").folder / "out"
+
+
+@pytest.mark.parametrize("size", [pytest.param(1000, marks=pytest.mark.slow),
+                                  pytest.param(10_000, marks=[pytest.mark.soak, pytest.mark.heavy])])
+def test_a_release_reaches_the_same_tenth_of_a_fleet_before_and_after_a_failover(programs, cluster, size):
     Gateway(cluster.members[0].endpoint).commit({PREFIX + name: value for name, value in keys_of("old").items()})
-    with Fleet(cluster) as fleet:
+    with Fleet(programs / "fleet", cluster, size) as fleet:
         assert fleet.read_state()["running"] == fleet.running, "the first versions"
         fleet.await_reports()
         fleet.start("a release", "first")
         cluster.leader().kill()
         cluster.wait_healthy(cluster.running())
         assert fleet.state()["running"] == fleet.running, "the failover changes no version"
-        fleet.step("an abort just after a failover", ["abort"], ["old"] * INSTANCES)
+        fleet.step("an abort just after a failover", ["abort"], ["old"] * size)
         fleet.start("a release after the failover", "second")
-        fleet.step("a promotion", ["promote"], ["second"] * INSTANCES)
+        fleet.step("a promotion", ["promote"], ["second"] * size)
 
 
 @pytest.mark.cluster(nodes=1)
-def test_etcds_resolver_for_grpc_and_keels_services_understand_each_other(cluster):
-    done = subprocess.run([GO.folder / "out/grpcnaming", cluster.members[0].endpoint], capture_output=True, text=True, check=False, timeout=600)
+def test_etcds_resolver_for_grpc_and_keels_services_understand_each_other(programs, cluster):
+    done = subprocess.run([programs / "grpcnaming", cluster.members[0].endpoint], capture_output=True, text=True, check=False, timeout=600)
     assert done.returncode == 0, done.stderr[-2000:]
-
-
-if __name__ == "__main__":
-    sys.argv += ["--server", SERVER]
-    GO.build().run("build-checks")
-    SUITE.main()

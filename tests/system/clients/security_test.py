@@ -1,18 +1,23 @@
-"""Scenarios with wrong settings, settings from the environment, logins that expire, and certificates that are replaced."""
+"""Tests wrong settings, settings from the environment, logins that expire, and certificates that are replaced."""
 
 import contextlib
 import os
 import socket
+import subprocess
 import time
 
 import grpc
+import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, field
 from tests.support.ports import free_ports
-from tests.support.suite import equal
-from tests.support.tls_cluster import PASSWORD, USER, Authority
-from tests.system.clients.drivers import fails, for_each, run_all
+from tests.support.tls_cluster import PASSWORD, USER, AuthCluster, Authority, TlsCluster
+from tests.system.clients.drivers import (
+    fails,
+    for_each,
+    run_all,
+)
 
 TOKEN_TTL_S = 2
 # The suite gives up long before this, so a library that waits for its timeout fails.
@@ -33,7 +38,7 @@ def check_failures(drivers, attempts):
              for driver in drivers for name, each in attempts.items()})
 
 
-def a_wrong_endpoint_fails_early_and_is_named(_, drivers):
+def test_a_wrong_endpoint_fails_early_and_is_named(drivers):
     closed, silent = free_ports(2)
     with socket.create_server(("127.0.0.1", silent)):
         check_failures(drivers, {"nothing listens": (f"127.0.0.1:{closed}", {}, ["unavailable"], f"127.0.0.1:{closed}"),
@@ -41,7 +46,8 @@ def a_wrong_endpoint_fails_early_and_is_named(_, drivers):
                                  "invalid port": ("127.0.0.1:99999", {}, ["invalid_argument"], "99999")})
 
 
-def a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drivers):
+@pytest.mark.cluster(make=AuthCluster, nodes=1)
+def test_a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drivers):
     endpoint = cluster.members[0].endpoint
     right = {**tls_files(cluster.authority), "user": USER, "password": PASSWORD}
     stranger = Authority(cluster.directory / "stranger")
@@ -66,7 +72,8 @@ def a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drivers):
     for_each(drivers, overstep)
 
 
-def a_lock_names_the_permission_that_it_needs(cluster, drivers):
+@pytest.mark.cluster(make=AuthCluster, nodes=1)
+def test_a_lock_names_the_permission_that_it_needs(cluster, drivers):
     def lock(driver):
         with driver.open(cluster.members[0].endpoint, user=USER, password=PASSWORD, **tls_files(cluster.authority)) as client:
             for name in "app", "app/a":
@@ -80,7 +87,8 @@ def a_lock_names_the_permission_that_it_needs(cluster, drivers):
     for_each(drivers, lock)
 
 
-def the_certificate_must_name_the_host(cluster, drivers):
+@pytest.mark.cluster(make=TlsCluster, nodes=1)
+def test_the_certificate_must_name_the_host(cluster, drivers):
     endpoint, files = cluster.members[0].endpoint, tls_files(cluster.authority)
     cluster.authority.issue("server", hosts="DNS:localhost")
     check_failures(drivers, {"the address": (endpoint, files, ["tls"], "certificate")})
@@ -89,7 +97,8 @@ def the_certificate_must_name_the_host(cluster, drivers):
             client.put(key="k", value="v")
 
 
-def without_endpoints_the_variables_of_keelctl_apply(cluster, drivers):
+@pytest.mark.cluster(make=AuthCluster, nodes=1)
+def test_without_endpoints_the_variables_of_keelctl_apply(cluster, drivers):
     files = tls_files(cluster.authority)
     variables = {"KEELCTL_ENDPOINTS": f"127.0.0.1:{free_ports(1)[0]},{cluster.members[0].endpoint}", "ETCDCTL_ENDPOINTS": "wrong:1",
                  "KEELCTL_CACERT": "", "ETCDCTL_CACERT": files["ca"], "KEELCTL_CERT": files["cert"], "KEELCTL_KEY": files["key"],
@@ -140,7 +149,8 @@ def watching_clients(cluster, drivers, **options):
         yield lambda: for_each(drivers, count)
 
 
-def a_login_renews_itself(cluster, drivers):
+@pytest.mark.cluster(make=AuthCluster, nodes=1, extra=[f"--auth-token-ttl={TOKEN_TTL_S}"])
+def test_a_login_renews_itself(cluster, drivers):
     def set_password():
         """Also ends the user's tokens."""
         cluster.run_as_root("user", "passwd", USER, "--interactive=false", stdin=options["password"] + "\n")
@@ -152,7 +162,8 @@ def a_login_renews_itself(cluster, drivers):
         clients = {driver: stack.enter_context(driver.open(member.endpoint, **options)) for driver in drivers}
         for_each(drivers, lambda driver: clients[driver].add(key=f"app/idle/{driver.name}", delta=1))
         await_expiry_of_tokens(cluster, options["password"])
-        for_each(drivers, lambda driver: equal(clients[driver].add(key=f"app/idle/{driver.name}", delta=1)["value"], 2))
+        sums = for_each(drivers, lambda driver: clients[driver].add(key=f"app/idle/{driver.name}", delta=1)["value"])
+        assert sums == dict.fromkeys(sums, 2)
     with watching_clients(cluster, drivers, **options) as count:
         count()
         set_password()
@@ -163,7 +174,8 @@ def a_login_renews_itself(cluster, drivers):
         count()
 
 
-def new_certificates_need_no_restart(cluster, drivers):
+@pytest.mark.cluster(make=TlsCluster, nodes=1)
+def test_new_certificates_need_no_restart(cluster, drivers):
     member = cluster.members[0]
     with watching_clients(cluster, drivers, **tls_files(cluster.authority)) as count:
         count()
@@ -173,3 +185,14 @@ def new_certificates_need_no_restart(cluster, drivers):
         successor.issue("client")
         member.start()
         count()
+
+
+@pytest.mark.languages("java")
+@pytest.mark.cluster(make=TlsCluster, nodes=1)
+def test_java_does_the_tls_handshake_on_the_thread_that_times_it(cluster, library):
+    """On a thread of gRPC, the slow first handshake of a busy JVM would look like a silent member."""
+    with library("java").start() as driver:
+        driver.connect(cluster.members[0].endpoint, **tls_files(cluster.authority))
+        threads = subprocess.check_output(["jcmd", str(driver.process.pid), "Thread.print"], text=True)
+    assert "keel-io" in threads
+    assert "grpc-default-executor" not in threads, "gRPC has needed no thread of its own"

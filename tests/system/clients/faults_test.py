@@ -1,0 +1,74 @@
+"""Runs the load of workload.py with all libraries against one cluster, under the faults of keel-sandbox.
+
+A test passes if no call fails, keel-check finds no anomaly, no write is done twice, and no event is lost or repeated. The faults
+that take the majority away end long before the libraries' timeout."""
+
+import contextlib
+import http.client
+import subprocess
+
+import pytest
+
+from tests.support.sandbox import Sandbox
+from tests.support.settings import OPTIONS, program_path
+from tests.system.clients.direct import Gateway
+from tests.system.clients.workload import Workload
+
+SOAK_S = 300
+COMPACTION_INTERVAL_S = 5
+
+
+@pytest.fixture
+def sandbox(keeld):
+    with Sandbox(keeld) as running:
+        yield running
+        print(running.output())
+
+
+def survive(sandbox, drivers, faults):
+    """All work must go on during each fault. Afterwards the history is compacted as far as all watches have come."""
+    with Workload(drivers, list(sandbox.endpoints.values()), pause_s=0.1) as workload:
+        workload.await_progress()
+        for fault in faults:
+            print(f"fault: {fault}: {sandbox.run(*fault.split())}".partition("\n")[0], flush=True)
+            revision = workload.await_progress()
+            sandbox.run("heal")
+            Gateway(sandbox.endpoints["n1"]).compact(revision)
+        workload.judge(program_path("keel-check"), sandbox.directory)
+
+
+def test_kills_and_partitions_cause_no_error_and_no_anomaly(sandbox, drivers):
+    survive(sandbox, drivers, ["kill leader", "cut leader", "cut leader clients --one-way"])
+
+
+def test_silent_members_cause_no_error_and_no_anomaly(sandbox, drivers):
+    survive(sandbox, drivers, ["freeze n1", "freeze n2", "freeze n3"])
+
+
+@pytest.mark.slow
+def test_with_the_dial_option_kills_cause_no_error_and_no_anomaly(sandbox, all_drivers):
+    survive(sandbox, all_drivers, ["kill leader", "kill follower", "restart leader"])
+
+
+def run_schedule(sandbox, workload):
+    """Meanwhile compacts the history as far as all watches have come, through a member that may be broken."""
+    with sandbox.spawn("random", f"--time={SOAK_S}s", f"--seed={OPTIONS.seed}", "--interval=4s") as schedule:
+        while schedule.poll() is None and not workload.errors:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                schedule.wait(COMPACTION_INTERVAL_S)
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                Gateway(sandbox.endpoints["n1"]).compact(min(watch.last_revision() for watch in workload.watches.values()))
+        schedule.terminate()
+    workload.raise_errors()
+    assert schedule.returncode == 0, "the exit code of the schedule"
+
+
+@pytest.mark.soak
+def test_all_faults_cause_no_error_and_no_anomaly(sandbox, drivers, tmp_path):
+    with Workload(drivers, list(sandbox.endpoints.values()), pause_s=0.1) as workload:
+        run_schedule(sandbox, workload)
+        workload.await_progress()
+        workload.judge(program_path("keel-check"), tmp_path)
+        for name, watch in workload.watches.items():
+            rounds = sum(count for process, count in workload.rounds.items() if process.split()[0] == name)
+            print(f"{name:15} operations={rounds} events={len(watch.events())} longest_wait_s={workload.longest_s[name]:.1f}")

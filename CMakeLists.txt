@@ -9,11 +9,13 @@ include(keel_toolchain)
 include(keel_pch)
 include(keel_targets)
 
-enable_testing()
+option(BUILD_TESTING "Build the tests, which need GoogleTest" ON)
 
-# The layers, lowest first (docs/design/architecture.md). A folder joins the build when it exists.
-foreach(folder base api raft wal kv net schema backup encryption server client/cpp tools tests jepsen examples)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
+# The layers, lowest first (docs/design/architecture.md).
+foreach(folder base api raft wal kv net schema backup encryption server client/cpp tools jepsen examples)
+  add_subdirectory(${folder})
 endforeach()
+if(BUILD_TESTING)
+  enable_testing()
+  add_subdirectory(tests)
+endif()

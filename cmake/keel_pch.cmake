@@ -1,5 +1,5 @@
 # Compiles the headers that nearly every file includes only once, because reading the standard
-# library again and again takes a third of a build's time. The stage `includes` finds the files
+# library again and again takes a third of a build's time. `./run soak includes` finds the files
 # that forget an include.
 
 # A folder that needs other headers sets both variables for itself.

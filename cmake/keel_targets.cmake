@@ -3,10 +3,8 @@
 #
 #   keel_library(raft DEPS base [LINKS ...] [SOURCES ...] [WITH_SUBFOLDERS] [EXCLUDE main.cc] [MUTANTS])
 #   keel_program(keel-sim SOURCES main.cc [DEPS ...] [LINKS ...] [MUTANTS])
-#   keel_test(raft_log_test SOURCES log_test.cc [DEPS ...] [LINKS ...] [OWN_MAIN]
-#             [ARGS ...] [LABELS unit] [TIMEOUT 1800])    # TIMEOUT in seconds; the default is 900
-#   keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS sim [TIMEOUT 1800] [HEAVY])
-#   keel_benchmark(bench_raft SOURCES raft_bench.cc [DEPS ...])
+#   keel_test(raft_test [SOURCES ...] [DEPS ...] [LINKS ...] [OWN_MAIN])
+#   keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS sim)
 #   keel_fuzzer(raft_step SOURCES raft_step.cc [DEPS ...])
 #
 # MUTANTS on a library also creates its variant <name>_mutants. Files that name a mutant are
@@ -148,65 +146,39 @@ function(keel_program name)
   endif()
 endfunction()
 
-# Registers a command with ctest. If a sanitizer finds an error, the test must end and print its
-# location.
+# Registers a program of this build with ctest. The target `checks` builds all such programs. The
+# tests in Python belong to pytest instead.
 function(keel_check name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "HEAVY" "TIMEOUT" "COMMAND;LABELS")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "COMMAND;LABELS")
+  add_test(NAME ${name} COMMAND ${arg_COMMAND} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+  list(GET arg_COMMAND 0 program)
+  add_dependencies(checks ${program})
   # The limit only ends a test that hangs, so even a slow and busy machine must stay far below it.
-  if(NOT arg_TIMEOUT)
-    set(arg_TIMEOUT 900)
-  endif()
+  set(timeout_s 1200)
   if(KEEL_SANITIZE)
-    math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * 4")
+    set(timeout_s 3600)
   endif()
+  # If a sanitizer finds an error, the test must end and print its location.
   set(environment
     ASAN_OPTIONS=detect_stack_use_after_return=1
     UBSAN_OPTIONS=print_stacktrace=1
     TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1)
-  # ThreadSanitizer does not see how uninstrumented libraries synchronise. It would report the memcmp
-  # in LevelDB's skip list, and glibc's copy of the time zone's name, which it replaces unless TZ is set.
-  if(KEEL_SANITIZE MATCHES "thread" AND NOT arg_LABELS MATCHES "unit|scenario")
-    list(TRANSFORM environment APPEND :intercept_memcmp=0 REGEX ^TSAN_OPTIONS)
-    list(APPEND environment TZ=UTC)
-  endif()
-  # On two cores keeld has one client thread, so these tests ask for more.
-  set(threaded chaos_slice client_suite console_suite conformance_auth conformance_etcdctl
-      conformance_go conformance_keelctl_config conformance_python conformance_tls conformance_tls_auth
-      faults_leaders faults_many_clients faults_rotation keeld_joining keeld_tracing)
-  if(name IN_LIST threaded)
-    list(APPEND environment KEEL_CLIENT_THREADS=3)
-  endif()
-  add_test(NAME ${name} COMMAND ${arg_COMMAND} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  file(STRINGS ${PROJECT_SOURCE_DIR}/tests/costs.txt cost REGEX "^[0-9]+ ${name}$")
-  string(REGEX REPLACE " .*" "" cost "${cost}")
-  if(NOT cost)
-    set(cost 1)
-  endif()
   set_tests_properties(${name} PROPERTIES
-    COST ${cost}
-    LABELS "${arg_LABELS}"
-    TIMEOUT ${arg_TIMEOUT}
-    ENVIRONMENT "${environment}")
-  # Tests that load the disk or the network much run one at a time.
-  if(arg_HEAVY)
-    set_tests_properties(${name} PROPERTIES RESOURCE_LOCK heavy)
-  endif()
+    LABELS "${arg_LABELS}" TIMEOUT ${timeout_s} ENVIRONMENT "${environment}")
 endfunction()
 
+# Adds a program of unit tests. Without SOURCES, it has the folder's files *_test.cc.
 function(keel_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg
-    "OWN_MAIN" "TIMEOUT" "SOURCES;DEPS;LINKS;ARGS;LABELS")
-  if(NOT arg_LABELS)
-    set(arg_LABELS unit)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "OWN_MAIN" "" "SOURCES;DEPS;LINKS")
+  if(NOT arg_SOURCES)
+    file(GLOB arg_SOURCES RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
   endif()
-  find_package(GTest REQUIRED)
   set(framework GTest::gmock GTest::gtest)
   if(NOT arg_OWN_MAIN)
     list(APPEND framework GTest::gtest_main)
   endif()
   keel_program(${name} SOURCES ${arg_SOURCES} DEPS ${arg_DEPS} LINKS ${arg_LINKS} ${framework})
-  keel_check(${name} COMMAND ${name} ${arg_ARGS} LABELS ${arg_LABELS}
-             TIMEOUT ${arg_TIMEOUT})
+  keel_check(${name} COMMAND ${name} LABELS unit)
 endfunction()
 
 # Links jemalloc, the allocator of production. Messages are allocated on one thread and freed on
@@ -217,21 +189,6 @@ function(keel_link_allocator name)
   endif()
   find_library(KEEL_JEMALLOC jemalloc REQUIRED)
   target_link_libraries(${name} PRIVATE ${KEEL_JEMALLOC})
-endfunction()
-
-# Adds a Google Benchmark program that has its own main function and uses keeld's allocator. The
-# target `benchmarks` builds all of them.
-function(keel_benchmark name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS;LINKS")
-  find_package(benchmark REQUIRED)
-  keel_program(${name} SOURCES ${arg_SOURCES} DEPS ${arg_DEPS}
-               LINKS ${arg_LINKS} benchmark::benchmark)
-  keel_link_allocator(${name})
-  set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL TRUE)
-  if(NOT TARGET benchmarks)
-    add_custom_target(benchmarks)
-  endif()
-  add_dependencies(benchmarks ${name})
 endfunction()
 
 # Adds a libFuzzer program fuzz_<name>. In the preset `fuzz`, the target `fuzzers` builds all of them.

@@ -49,8 +49,10 @@ if(NOT KEEL_SANITIZE)
 endif()
 
 # -- Warnings ------------------------------------------------------------------------------------
+# They are no errors, so that a new compiler cannot stop a user's build. A stage of CI fails if its
+# log has one (scripts/test.sh).
 add_compile_options(
-  -Wall -Wextra -Wpedantic -Werror
+  -Wall -Wextra -Wpedantic
   -Wshadow -Wconversion -Wno-sign-conversion -Wold-style-cast -Wcast-align -Wformat=2
   -Wnon-virtual-dtor -Woverloaded-virtual -Wextra-semi -Wimplicit-fallthrough
   # Options structs are built with designated initialisers, and an omitted field keeps its default.

@@ -3,7 +3,7 @@
 # nghttp2.
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 find_package(ZLIB REQUIRED)
-find_package(Boost 1.74 REQUIRED)
+find_package(Boost 1.74 REQUIRED CONFIG)
 add_subdirectory(tls)
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
      *.cc http2/*.cc io/*.cc rpc/*.cc transport/*.cc)

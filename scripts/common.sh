@@ -32,6 +32,22 @@ exec_program() { exec "${@/#--flags/--help}"; }
 
 jobs() { nproc; }
 
+# Prints how many compilers may run at once. One takes up to 2 GiB, and laptops and containers often have
+# less than that for each core.
+compilers_at_once() {
+  local bytes limit count
+  bytes=$((1024 * $(awk '/^MemTotal:/ { print $2 }' /proc/meminfo)))
+  for limit in $(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null); do
+    if [[ "${limit}" != max ]] && ((limit < bytes)); then bytes="${limit}"; fi
+  done
+  count=$((bytes / 1900000000))
+  say "${CMAKE_BUILD_PARALLEL_LEVEL:-$((count < 1 ? 1 : count < $(jobs) ? count : $(jobs)))}"
+}
+
+require_root() {
+  ((EUID == 0)) || die "$1 needs root, because its tests make network namespaces and mounts: run it with sudo"
+}
+
 # ccache needs a home directory, and some machines that only run tests have none.
 if [[ -z "${HOME:-}" ]]; then
   export CCACHE_DIR="${CCACHE_DIR:-${KEEL_ROOT}/build/ccache}"
@@ -42,21 +58,30 @@ fi
 build() {
   local preset="$1"
   shift
-  configure "${preset}"
+  configure "${preset}" "$@"
   if [[ "${preset}" == fuzz ]] && (($# == 0)); then set -- fuzzers; fi
-  python3 -B scripts/progress.py build "$(directory_of "${preset}")" -j "$(jobs)" "$@"
+  python3 -B scripts/progress.py "$(directory_of "${preset}")" -j "$(compilers_at_once)" "$@"
 }
 
 directory_of() { [[ "$1" == release ]] && say build || say "build/$1"; }
 
-# configure PRESET: installs the preset's packages. Ninja configures again when a CMake file changes,
-# so only the first configuration is done here.
+# configure PRESET [TARGET...]: installs the packages that the targets need. The tests join a build only
+# when one of them is needed. Ninja itself configures again when a CMake file changes.
 configure() {
-  case "$1" in
-    release | debug | tsan) ensure_packages build ;;
-    asan-ubsan | clang | fuzz | lint) ensure_packages build clang ;;
-    arm64) ensure_packages build arm64; unpack_arm64_libraries ;;
-    *) die_usage "unknown preset '$1'" ;;
+  local preset="$1" directory testing=OFF target
+  local -a sets=(build)
+  shift
+  for target in "${@:-all}"; do
+    [[ "${target}" =~ ^(keeld|keelctl|keel-sandbox|keel|shop)$ ]] || testing=ON sets=(build test-build)
+  done
+  case "${preset}" in
+    release | debug | tsan) ensure_packages "${sets[@]}" ;;
+    asan-ubsan | clang | fuzz | lint) ensure_packages "${sets[@]}" clang ;;
+    arm64) ensure_packages "${sets[@]}" arm64; unpack_arm64_libraries ;;
+    *) die_usage "unknown preset '${preset}'" ;;
   esac
-  [[ -f "$(directory_of "$1")/build.ninja" ]] || cmake --preset "$1" --log-level=WARNING >&2
+  directory="$(directory_of "${preset}")"
+  if [[ ! -f "${directory}/build.ninja" ]] || ! grep -Eqx "BUILD_TESTING:BOOL=(ON|${testing})" "${directory}/CMakeCache.txt"; then
+    cmake --preset "${preset}" -DBUILD_TESTING="${testing}" --log-level=WARNING >&2
+  fi
 }

@@ -27,14 +27,14 @@ HELP
 command_format() {
   ensure_packages format
   case "${1:-}" in
-    '') cpp_files | xargs clang-format -i ;;
+    '') cpp_files | xargs clang-format-19 -i ;;
     --check) check_format ;;
     *) die_usage "format: unknown option '$1'" ;;
   esac
 }
 
 check_format() {
-  if ! cpp_files | xargs clang-format --dry-run --Werror; then
+  if ! cpp_files | xargs --max-args=100 --max-procs="$(jobs)" clang-format-19 --dry-run --Werror; then
     say "Some files are not formatted: run ./run format."
     return 1
   fi
@@ -60,7 +60,7 @@ command_lint() {
   esac
   ensure_packages build clang format lint
   check_format || failed=1
-  python3 tests/lint/house_rules.py || failed=1
+  python3 -B -m tests.lint.house_rules || failed=1
   "${check_tidy}" || failed=1
   if ((failed)); then
     say "lint: failed"
@@ -79,12 +79,12 @@ prepare_to_read() {
 # include of another file.
 check_each_file_alone() {
   prepare_to_read lint
-  python3 -B tests/lint/compile_alone.py build/lint/compile_commands.json --jobs "$(jobs)"
+  python3 -B -m tests.lint.compile_alone build/lint/compile_commands.json --jobs "$(jobs)"
 }
 
 tidy_all_files() {
   prepare_to_read clang
-  python3 -B tests/lint/tidy_all.py build/clang/compile_commands.json --jobs "$(jobs)"
+  python3 -B -m tests.lint.tidy_all build/clang/compile_commands.json --jobs "$(jobs)"
 }
 
 # Runs clang-tidy with the compile commands of a configuration that is never built.

@@ -4,15 +4,19 @@
 # A|B names a package that differs between releases of Debian: the first one that apt offers is installed.
 
 readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
-  libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev libboost1.83-dev|libboost1.81-dev zlib1g-dev libzstd-dev
-  libjemalloc-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev prometheus-cpp-dev libyaml-cpp-dev
-  libgtest-dev libgmock-dev libbenchmark-dev python3-grpcio nghttp2-client pkg-config libedit-dev nlohmann-json3-dev
-  libcurl4-openssl-dev libpugixml-dev libre2-dev libyaml-dev libtomlplusplus-dev json-schema-test-suite python3-yaml libjs-d3
-  libjs-codemirror"
+  libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev zlib1g-dev libzstd-dev libjemalloc-dev
+  libboost1.83-dev|libboost1.88-dev|libboost1.81-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev
+  prometheus-cpp-dev libyaml-cpp-dev libedit-dev nlohmann-json3-dev libcurl4-openssl-dev libpugixml-dev libre2-dev
+  libyaml-dev libtomlplusplus-dev libjs-codemirror"
+# The tests in C++, and the reports of keel-jepsen.
+readonly PACKAGES_TEST_BUILD="libgtest-dev libgmock-dev json-schema-test-suite libjs-d3"
+# The Python tests of ./run test.
+readonly PACKAGES_PYTEST="python3-pytest python3-pytest-xdist python3-pytest-timeout python3-grpcio python3-protobuf
+  python3-etcd3 python3-yaml etcd-client"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages and a light
 # S3 server. botocore checks Keel's signatures. nodejs and npm may also come from elsewhere.
-readonly PACKAGES_CONFORMANCE="etcd-client python3-etcd3 golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip
+readonly PACKAGES_CONFORMANCE="nghttp2-client pkg-config golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip
   python3-botocore"
 # The newest Python clients are installed in their own virtual environment. The tests of etcd
 # and Kubernetes run in network namespaces.
@@ -20,8 +24,6 @@ readonly PACKAGES_CURRENT="python3-venv iproute2"
 # The tests of the client libraries. A JDK and Maven may also come from elsewhere.
 readonly PACKAGES_CLIENTS="python3-venv python3-flask uwsgi-plugin-python3"
 readonly PACKAGES_PATRONI="postgresql"
-# The libraries that HAProxy and nginx need.
-readonly PACKAGES_SHOP="liblua5.3-0 libopentracing-c-wrapper0 libpcre2-8-0"
 # Programs whose packages would start a server are not installed, but unpacked into this directory.
 readonly TOOLS_DIRECTORY="build/tools"
 # A browser, which tests the report pages of a chaos run, and the tools that create its network
@@ -36,9 +38,11 @@ readonly PACKAGES_WHEEL="flit"
 # A cross compiler, and an emulator for its programs.
 readonly PACKAGES_ARM64="g++-aarch64-linux-gnu qemu-user"
 # These tools test Keel's Debian packages in a clean system, read its image, and install its wheel.
-readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo python3-venv"
+readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo python3-venv dnsmasq-base iproute2
+  buildah podman runc netavark aardvark-dns iptables"
 readonly PACKAGES_CLANG="clang lld libclang-rt-dev"
-readonly PACKAGES_FORMAT="clang-format"
+# Versions of clang-format differ in their results. Debian 12 and 13 both have this one.
+readonly PACKAGES_FORMAT="clang-format-19"
 readonly PACKAGES_LINT="clang-tidy"
 
 MAY_INSTALL=1
@@ -59,8 +63,10 @@ take_install_option() {
 packages_of() {
   case "$1" in
     build) say "${PACKAGES_BUILD}" ;;
+    test-build) say "${PACKAGES_TEST_BUILD}" ;;
+    pytest) say "${PACKAGES_PYTEST}" ;;
     conformance)
-      say "${PACKAGES_CONFORMANCE}"
+      say "${PACKAGES_PYTEST} ${PACKAGES_CONFORMANCE}"
       command -v npm >/dev/null || say "nodejs npm"
       ;;
     current) say "${PACKAGES_CURRENT}" ;;
@@ -71,7 +77,7 @@ packages_of() {
       ;;
     patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
-    shop) say "${PACKAGES_SHOP}" ;;
+    shop) ;;  # its programs are only unpacked
     kubernetes) say "${PACKAGES_KUBERNETES}" ;;
     docs) say "${PACKAGES_DOCS}" ;;
     peers) say "${PACKAGES_PEERS}" ;;
@@ -84,6 +90,20 @@ packages_of() {
     lint) say "${PACKAGES_LINT}" ;;
     *) die "unknown set of packages '$1'" ;;
   esac
+}
+
+# refuse_system REASON: ends with the other ways to run Keel.
+refuse_system() {
+  die "$1. ./run needs Debian 12 or later, or Ubuntu 24.04 or later. On other systems:
+  - Start three members with Docker or Podman: docker compose up --build
+  - Or, on Linux, install what docs/reference/dependencies.md lists, and add --no-install to this command."
+}
+
+# Succeeds if this system has apt, and its release is not known to be too old.
+has_our_packages() {
+  command -v apt-get >/dev/null && command -v dpkg-query >/dev/null || return 1
+  # Debian 12 came with apt 2.6. Unlike the system's name, this also covers its derivatives.
+  dpkg --compare-versions "$(dpkg-query --show --showformat='${Version}' apt)" ge 2.6
 }
 
 is_installed() {
@@ -102,20 +122,25 @@ choose_packages() {
   done
 }
 
-# ensure_packages SET...: installs the missing packages of the sets, or prints how to install them.
-ensure_packages() {
-  if ! command -v dpkg-query >/dev/null; then
-    say "run: this is not a Debian system, so install the packages in docs/reference/dependencies.md yourself" >&2
-    return
-  fi
-  local set package
+install_missing() {
+  local package
   local -a missing=()
-  for set in "$@"; do
-    for package in $(packages_of "${set}"); do
-      is_installed "${package}" || missing+=("${package}")
-    done
+  for package in $(printf '%s\n' "$@" | sort -u); do
+    is_installed "${package}" || missing+=("${package}")
   done
   ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
+}
+
+# ensure_packages SET...: installs the missing packages of the sets, or prints how to install them.
+ensure_packages() {
+  if ! has_our_packages; then
+    ((!MAY_INSTALL)) || refuse_system "this system does not offer the packages that Keel needs"
+    return
+  fi
+  local set packages=""
+  for set in "$@"; do packages+=" $(packages_of "${set}")"; done
+  # shellcheck disable=SC2086
+  install_missing ${packages}
   if [[ " $* " == *" conformance "* ]]; then
     unpack prometheus usr/bin/promtool
     unpack etcd-server usr/bin/etcd
@@ -135,7 +160,8 @@ ensure_package_lists() {
   apt-cache show "$1" >/dev/null 2>&1 || "${as_root[@]}" apt-get update </dev/null >&2
 }
 
-# unpack PACKAGE FILE: unpacks a Debian package into build/tools, unless its file exists.
+# unpack PACKAGE FILE: unpacks a Debian package into build/tools, unless its file exists. It installs
+# the shared libraries that the package depends on.
 unpack() {
   if [[ -e "/$2" || -e "${TOOLS_DIRECTORY}/$2" ]]; then return; fi
   if ((!MAY_INSTALL)); then
@@ -143,6 +169,8 @@ unpack() {
     exit 1
   fi
   ensure_package_lists "$1"
+  # shellcheck disable=SC2046
+  install_missing $(LC_ALL=C apt-cache depends "$1" | awk '$1 == "Depends:" && $2 ~ /^lib/ && $2 !~ /^libjs/ { print $2 }')
   say "+ apt-get download $1 (unpacked into ${TOOLS_DIRECTORY}, not installed)" >&2
   mkdir -p "${TOOLS_DIRECTORY}"
   (
@@ -159,10 +187,10 @@ unpack_arm64_libraries() {
   local package
   local -a libraries=(libstdc++6)
   # shellcheck disable=SC2086
-  for package in $(choose_packages ${PACKAGES_BUILD}); do
+  for package in $(choose_packages ${PACKAGES_BUILD} ${PACKAGES_TEST_BUILD}); do
     if [[ "${package}" == lib* || "${package}" == *-dev ]]; then libraries+=("${package}"); fi
   done
-  python3 -B scripts/packaging/sysroot.py build/arm64-sysroot "${libraries[@]}" >&2
+  python3 -B -m scripts.packaging.sysroot build/arm64-sysroot "${libraries[@]}" >&2
 }
 
 install_packages() {
@@ -170,7 +198,7 @@ install_packages() {
   ((EUID == 0)) || as_root=(sudo)
   local -a update=("${as_root[@]}" apt-get update)
   local -a install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive
-    apt-get install --yes --no-install-recommends)
+    apt-get install --yes --no-install-recommends -o DPkg::Lock::Timeout=300)
   local names
   names="$(choose_packages "$@" | xargs)"
   if ((!MAY_INSTALL)); then
@@ -182,9 +210,12 @@ install_packages() {
     die "packages are missing and sudo is not installed: run as root: apt-get install ${names}"
   fi
   say "+ ${update[*]}" >&2
-  "${update[@]}" </dev/null >&2
+  # One broken source of other software must not stop the installation.
+  "${update[@]}" </dev/null >&2 || say "run: apt-get update has failed; trying the lists that apt has" >&2
   # A fresh machine knows only now what apt offers.
   mapfile -t -O "${#install[@]}" install < <(choose_packages "$@")
   say "+ ${install[*]}" >&2
-  "${install[@]}" </dev/null >&2
+  "${install[@]}" </dev/null >&2 ||
+    die "apt could not install these packages. Correct the error above and try again (Ubuntu needs its" \
+      "component universe), or use Docker instead: docker compose up --build"
 }

@@ -1,32 +1,23 @@
 #!/usr/bin/env python3
-"""Runs ninja or ctest and shows the progress and the estimated time left.
+"""Runs ninja and shows the progress and the estimated time left.
 
-    scripts/progress.py build DIRECTORY [NINJA ARGUMENTS]
-    scripts/progress.py test DIRECTORY [CTEST ARGUMENTS]
-    scripts/progress.py estimate DIRECTORY CORES --parallel N [CTEST ARGUMENTS]    only says how long both will take
+    scripts/progress.py DIRECTORY [NINJA ARGUMENTS]
 
-On a terminal it updates one line; otherwise it prints a line every 30 seconds. The output of the compiler and of failed
-tests is passed on. The exit code is that of the command.
+On a terminal it updates one line; otherwise it prints a line every 30 seconds. The compiler's output is passed on.
+The exit code is that of ninja.
 """
 
 import functools
-import json
 import os
 import re
 import shutil
 import subprocess
 import sys
 import time
-import timeit
 
 BYTES_A_UNIT = 12_000  # bytes of source code per unit of work
 LINK_UNITS = 0.3
-# These times are from the machine on which tests/costs.txt was measured.
-UNIT_S = 2.0
-PROBE_S = 0.03
-WAITING_SHARE = 0.3  # tests wait for this share of their time, which a faster machine does not shorten
 STEP = re.compile(r"^\[(\d+)/(\d+)\] (.*)")
-TEST_DONE = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) ")
 INCLUDE = re.compile(r'^#include "(/.*)"', re.MULTILINE)
 
 
@@ -122,56 +113,5 @@ def build(directory, arguments):
     return code
 
 
-def planned_tests(directory, arguments):
-    """Returns the name and the seconds of each test that ctest will run."""
-    command = ["ctest", "--test-dir", directory, *arguments, "--show-only=json-v1"]
-    plan = json.loads(subprocess.run(command, capture_output=True, text=True, check=True).stdout)
-    return {each["name"]: next((entry["value"] for entry in each.get("properties", []) if entry["name"] == "COST"), 1)
-            for each in plan["tests"]}
-
-
-def test(directory, arguments):
-    costs = planned_tests(directory, arguments)
-    progress = Progress("testing", sum(costs.values()))
-
-    def on_line(line):
-        progress.clear()
-        if not line.lstrip().startswith("Start "):
-            print(line, end="", flush=True)
-        if match := TEST_DONE.match(line):
-            progress.advance(costs.get(match.group(1), 1))
-
-    return run(["ctest", "--test-dir", directory, *arguments], on_line)
-
-
-def measure_slowness():
-    """Returns how many times longer this machine computes than the one on which the costs were measured."""
-    probe = "sorted(str(number) for number in range(100_000))"
-    return min(timeit.repeat(probe, timer=time.process_time, number=1, repeat=10)) / PROBE_S
-
-
-def describe_work(units, costs, *, cores, parallel, slowness):
-    build_s = units * UNIT_S * slowness / cores
-    test_s = max([sum(costs) / parallel, *costs]) * (WAITING_SHARE + (1 - WAITING_SHARE) * slowness)
-    build_min, test_min = round(build_s / 60), max(round(test_s / 60), 1)
-    tests = f"{len(costs)} tests"
-    if not build_min:
-        return f"The {tests} will take about {test_min} min on this machine."
-    return (f"This will take about {build_min + test_min} min on this machine: "
-            f"{build_min} to build (less with a warm ccache), and {test_min} for {tests}.")
-
-
-def estimate(directory, arguments):
-    cores, *selection = arguments
-    units = sum(units_of_step(directory, step) for step in planned_steps(directory, []))
-    parallel = int(selection[selection.index("--parallel") + 1])
-    costs = planned_tests(directory, selection).values()
-    print(describe_work(units, costs, cores=int(cores), parallel=parallel, slowness=measure_slowness()), flush=True)
-    return 0
-
-
 if __name__ == "__main__":
-    COMMANDS = {"build": build, "test": test, "estimate": estimate}
-    if len(sys.argv) < 3 or sys.argv[1] not in COMMANDS:
-        sys.exit(__doc__)
-    sys.exit(COMMANDS[sys.argv[1]](sys.argv[2], sys.argv[3:]))
+    sys.exit(build(sys.argv[1], sys.argv[2:]) if len(sys.argv) > 1 else __doc__)

@@ -1,113 +1,103 @@
-# Implements ./run test, which has three tiers. The first two are one build and one run of ctest.
-# --full is a list of stages, each a process with its own log, time limit and line in the table at
-# the end. Sourced by ./run.
+# Implements ./run test and ./run pytest. ctest runs the tests in C++, and pytest those in Python.
+# --full is a list of stages, each a process with its own log and its line in the table at the end.
+# Sourced by ./run.
 
-# name | minutes that it may take on two cores, after the stages above it | what it shows
-# Stages that have found the most errors per hour come first. CI runs the first five, whose seeds and
-# inputs are fixed.
+# name | minutes on two cores, after the stages above it | what it shows
 readonly STAGES="\
-release     |  25 | everything that ./run test runs
-clients     |   6 | the libraries for C++, Python, Go and Java pass the same scenarios, which find their planted bugs
-asan-server |  12 | real members under the address and undefined-behaviour sanitizers, and the annotations of mutexes
-s3          |   4 | backups, disasters and faults with SeaweedFS, a real S3 server; it needs micromamba
-mutants     |  10 | the tests catch every known bug that is put back in, and the simulator covers every fault
-tsan-server |  15 | real members under the thread sanitizer
-seeds       |  30 | new seeds for the simulators, the model of the store and the API's fuzzer
-includes    |  20 | each file compiles alone, so it includes what it uses
-kubernetes  |  15 | Keel under kubeadm and kube-apiserver, and the Helm chart with the real controllers
-packages    |  15 | every file of ./run release installs and runs; the Debian packages also upgrade under load and purge
-arm64       |  20 | under qemu, the tests of the formats pass, and a member agrees with members of this machine
-docs        |  10 | the long commands of the documentation start: chaos, simulations, benchmarks, the shop
-benchmarks  |   9 | the benchmarks of single parts run to their end, on a small store
-current     |  40 | the conformance suites by the newest clients, and the tests of etcd and Kubernetes
-faults      |  40 | long faults of real processes: ten minutes of resets, a million missed writes, 200 outages
-chaos       |  14 | no anomaly in ten minutes of every fault on five real processes
-client-load |   7 | no error and no anomaly in five minutes of all faults, with the libraries of all languages
-planted     |  32 | the chaos tool finds known bugs in real processes
-asan-unit   |  35 | unit tests, scenarios and a few seeds under the address and undefined-behaviour sanitizers
-tsan-unit   |  35 | unit tests under the thread sanitizer
-clang       |  25 | the other compiler: tests, and the same trace for the same seed
-lint        |  60 | format, house rules, clang-tidy over every file
-fuzz        |  75 | a million new inputs for each fuzzer"
+basic      | 18 | everything that ./run test runs
+lint       |  1 | the format, the house rules, and the workflow for GitHub Actions
+system     | 20 | real members with etcd's clients, the libraries, faults, attacks, the shop and the docs
+asan       | 10 | real members under the address and undefined-behaviour sanitizers
+mutants    | 13 | the tests find every known bug that is put back in
+tsan       | 10 | real members under the thread sanitizer
+slow       | 15 | the larger cases of the system tests, and backups in a real S3 server
+release    | 25 | every file of ./run release installs and runs, and so does the Dockerfile
+kubernetes | 10 | Keel as the store of a real Kubernetes node, and the Helm chart on that node"
+
+# These tests show the four main jobs on real members: running a cluster, storing data through the SDK,
+# taking and restoring backups, and cutting the cluster apart. They need no root, and download nothing.
+readonly BASIC_TESTS=(
+  tests/system/keeld/cluster_test.py
+)
+readonly BASIC_PROGRAMS=(keeld keelctl keel-sandbox keel-jepsen keel-check client_driver)
 
 help_test() {
   cat <<'HELP'
-Usage: ./run test [--quick | --full] [--stage NAME]... [--budget-minutes N]
+Usage: ./run test [--full | --stage NAME...]
 
-Builds everything, then runs the unit tests, scenarios, examples, house rules, simulations and the
-tests of real members (docs/design/testing.md). It first says how long that will take.
+Builds and runs the unit tests and short simulations. Then it tests the four main jobs on real
+members: running a cluster, storing data, backups, and partitions (docs/design/testing.md).
 
-  --quick             Run only the unit tests, the house rules and a few seeds.
-  --full              Also run the sanitizers, mutants, new seeds, the newest clients, fuzzers and
-                      lint, stage by stage. Each stage writes its log to build/logs/STAGE.log.
-  --stage NAME        Run only this stage; repeat the option for more. `--stage help` lists them.
-  --budget-minutes N  Leave out the stages that do not fit into N minutes, and list them. The
-                      first stage always runs to its end.
+  --full        Run all stages: also the system tests, sanitizers, mutants, packages and Kubernetes.
+                It needs root and micromamba. Each stage writes its log to build/logs/STAGE.log.
+  --stage NAME  Run only this stage; repeat the option for more. `--stage help` lists them.
 
-Once everything is built, `ctest --preset release -N` lists the tests, and
-`ctest --preset release -R NAME` runs one. `./run unit` builds and runs one program of unit tests.
+`./run unit` and `./run pytest` run single tests, and `./run soak` the long ones.
 HELP
 }
 
 command_test() {
-  local tier=default is_quick=0 budget_minutes=0
-  local -a only=()
+  local -a stages=()
+  local is_full=0
   while (($#)); do
     case "$1" in
-      --quick) is_quick=1; shift ;;
-      --full) tier=full; shift ;;
-      --budget-minutes) budget_minutes="$(value_of "$@")"; require_number "$1" "$2"; shift 2 ;;
-      --stage) tier=full; only+=("$(value_of "$@")"); shift 2 ;;
-      --run-stage) "stage_$(value_of "$@" | tr - _)"; return ;;
+      --full) is_full=1; shift ;;
+      --stage) stages+=("$(value_of "$@")"); shift 2 ;;
+      --run-stage) "stage_$(value_of "$@")"; return ;;
       *) die_usage "test: unknown option '$1'" ;;
     esac
   done
-  if ((is_quick)); then
-    [[ "${tier}" == default ]] || die_usage "test: --quick does not go with --full or --stage"
-    tier=quick
+  if ((is_full)); then
+    ((${#stages[@]} == 0)) || die_usage "test: give either --full or --stage"
+    mapfile -t stages < <(cut -d ' ' -f 1 <<<"${STAGES}")
   fi
-  case "${tier}" in
-    quick) test_preset release '^(unit|lint|quick)$' ;;
-    default) stage_release ;;
-    full) test_full "${budget_minutes}" "${only[@]}" ;;
+  case "${#stages[@]} ${stages[*]}" in
+    "0 ") stage_basic ;;
+    "1 help") say "stage      | minutes on two cores | what it shows"$'\n'"${STAGES}" ;;
+    *) run_stages "${stages[@]}" ;;
   esac
 }
 
-# test_preset PRESET [LABELS]: builds everything, then runs the tests with one of the labels, or all
-# tests that are not labelled slow. Ends with ctest's summary.
-test_preset() {
-  local -a selection=(--label-exclude '^slow$')
-  if (($# > 1)); then selection+=(--label-regex "$2"); fi
-  configure "$1"
-  python3 -B scripts/progress.py estimate "$(directory_of "$1")" "$(jobs)" --parallel "$(tests_at_once)" "${selection[@]}"
-  if (($# == 1)); then ensure_packages conformance chaos shop docs; fi
-  build "$1"
-  run_ctest "$1" --parallel "$(tests_at_once)" "${selection[@]}"
+help_pytest() {
+  cat <<'HELP'
+Usage: ./run pytest [PATH...] [FLAGS]
+
+Builds and installs everything that the system tests need, and runs pytest. For example:
+
+  ./run pytest tests/system/backup -k survivor
+
+  -k TEXT              Run the tests whose names contain this text.
+  -m slow              Run the tests that are marked slow (or soak) instead of the others.
+  -n N                 Run N tests at a time.
+  --collect-only -q    List the tests.
+  --program NAME=PATH  Use another program, such as keeld=build/tsan/bin/keeld.
+  --flags              List all flags.
+
+Paths are relative to the root of the repository. `/usr/bin/python3 -m pytest` takes the same
+arguments, and builds and installs nothing.
+HELP
 }
 
-# Many tests wait for servers much of the time, so two more tests run than there are cores.
-tests_at_once() { say $(($(jobs) + 2)); }
+command_pytest() {
+  if [[ " $* " == *" --flags "* ]]; then ensure_packages pytest; else prepare_system_tests >&2; fi
+  exec_program /usr/bin/python3 -m pytest "$@"
+}
+
+prepare_system_tests() {
+  ensure_packages build test-build conformance clients chaos shop docs
+  build release
+}
 
 # run_ctest PRESET [ARGUMENT...]
 run_ctest() {
-  local code=0
-  python3 -B scripts/progress.py test "$(directory_of "$1")" --output-on-failure --no-tests=error "${@:2}" || code=$?
-  ((code == 0 || code == 130)) || tell_failures "$1"
-  return "${code}"
+  ctest --preset "$1" --parallel "$(jobs)" --no-label-summary "${@:2}" && return
+  sed -n "s/^[0-9]*:\(.*\)/replay: ctest --preset $1 -R '^\1\$'/p" "$(directory_of "$1")/Testing/Temporary/LastTestsFailed.log"
+  return 1
 }
 
-# tell_failures PRESET: prints the last line of each failed test and the command that replays it, at
-# the end of the run, because ctest prints the test's output far above.
-tell_failures() {
-  awk -F '[0-9]+/[0-9]+ Testing: ' -v preset="$1" '
-    NR == FNR { sub(/^[0-9]+:/, ""); failed[$0] = 1; next }
-    NF == 2 { name = $2; word = ""; next }
-    /^<end of output>/ || /^Test time =/ {
-      if (name in failed) printf "failed: %s: %s\nreplay: ctest --preset %s -R \047^%s$\047\n", name, word, preset, name
-      name = ""; next
-    }
-    /[^ ]/ { word = $0 }' "$(directory_of "$1")/Testing/Temporary/"{LastTestsFailed,LastTest}.log
-}
+# Many tests wait for servers much of the time, so more of them run at once than there are cores. Only
+# Debian's own Python finds Debian's packages.
+run_pytest() { /usr/bin/python3 -m pytest --quiet -n $(($(jobs) < 7 ? $(jobs) + 3 : 10)) "$@"; }
 
 # side_by_side COUNT COMMAND...: runs COUNT of the commands at a time, and prints the output of each
 # when it has ended. Each command is one argument. A command that takes new seeds prints its own replay.
@@ -122,128 +112,52 @@ side_by_side() {
 
 # -- The stages ----------------------------------------------------------------------------------
 
-stage_release() { test_preset release; }
-stage_asan_unit() { test_preset asan-ubsan '^(unit|scenario|quick)$'; }
-stage_tsan_unit() { test_preset tsan '^unit$'; }
-stage_lint() { command_lint --all; }
-stage_includes() { check_each_file_alone; }
-stage_benchmarks() { KEEL_BENCH_KEYS=20000 command_bench --parts; }
-stage_current() { command_conformance --current; }
-
-stage_fuzz() {
-  local target
-  local -a commands=()
-  build fuzz
-  for target in $(list_fuzz_targets); do commands+=("./run fuzz ${target} --runs 1000000"); done
-  side_by_side "$(jobs)" "${commands[@]}"
-  say "fuzz: runs=$((1000000 * ${#commands[@]})) crashes=0"
+stage_basic() {
+  local failed=0
+  say "On two cores, the first run after ./run up takes about 12 minutes, and later ones about 4."
+  ensure_packages build test-build pytest
+  build release checks "${BASIC_PROGRAMS[@]}"
+  run_ctest release --label-regex '^(unit|sim)$' || failed=1
+  run_pytest "${BASIC_TESTS[@]}" || failed=1
+  ((failed == 0)) || die "some tests have failed: the lines above that begin with 'replay:' run them again"
+  say "All tests have passed."
 }
 
-# The pages run without the network and keep no files, so their programs and packages must exist before.
-stage_docs() {
-  build release all keeld-mutants keel-mutants
-  ensure_packages conformance chaos shop peers
-  /usr/bin/python3 -B tests/system/docs/pages_test.py --slow
+stage_lint() {
+  ensure_packages format conformance
+  check_format
+  go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.1 .github/workflows/*.yml
+  run_pytest -n "$(jobs)" tests/lint
 }
 
-# Each run takes other seeds. docs/design/testing.md says how a finding becomes a fixed case.
-stage_seeds() {
-  local seed=$((SRANDOM % 1000000000 + 1))
-  build release keeld keelctl keel-sim keel-sim-node keel-crash kv_model_test
-  ensure_packages conformance
-  side_by_side "$(jobs)" \
-    "build/bin/keel-sim-node --first-seed ${seed} --seeds 200" \
-    "build/bin/keel-sim --first-seed ${seed} --seeds 5000" \
-    "build/bin/keel-crash --first-seed ${seed} --workload wal" \
-    "build/bin/keel-crash --first-seed ${seed} --workload kv" \
-    "build/bin/kv_model_test --seed ${seed} --operations 1000000" \
-    "/usr/bin/python3 -B tests/system/faults/api_fuzz_test.py --slow --seed ${seed}"
-  say "seeds: first=${seed} violations=0"
+stage_system() {
+  local failed=0
+  prepare_system_tests
+  run_pytest --languages cpp,python,go,java --ignore=tests/lint "${BASIC_TESTS[@]/#/--ignore=}" || failed=1
+  run_ctest release --label-regex '^cover$' || failed=1
+  return "${failed}"
 }
 
-stage_faults() {
-  build release
-  ensure_packages conformance shop
-  run_ctest release --label-regex '^slow$'
-}
-
-stage_packages() {
-  ((EUID == 0)) || die "the stage packages needs root for its clean systems: run it with sudo"
-  command_release
-  ensure_packages packaging-test
-  /usr/bin/python3 -B tests/system/release/release_test.py
-  /usr/bin/python3 -B tests/system/release/packages_test.py
-}
-
-# These unit tests cover the formats: checksums, encryption, the log, the store, backups and the
-# messages between members.
-stage_arm64() {
-  local -a tests=(base_test wal_test kv_test backup_test peer_test schema_test)
-  build release keeld keelctl
-  build arm64 keeld keelctl keel-sandbox "${tests[@]}"
-  ensure_packages conformance
-  run_ctest arm64 --parallel "$(jobs)" --tests-regex "^($(IFS='|' && say "${tests[*]}"))\$"
-  /usr/bin/python3 -B tests/system/release/arm64_test.py
-}
-
-# The slow cases mostly wait, so they run beside the others.
-stage_s3() {
-  build release keeld keelctl
-  ensure_packages conformance
-  local suite="/usr/bin/python3 -B tests/system/s3/s3_suite.py --store seaweedfs"
-  side_by_side 2 "${suite}" "${suite} --slow"
-}
-
-stage_clients() {
-  build release keeld keelctl keel-sandbox keel-check client_driver{,_retry_without_session,_watch_resumes_late}
-  ensure_packages conformance clients
-  /usr/bin/python3 -B tests/system/clients/clients_test.py
-  /usr/bin/python3 -B tests/system/clients/clients_test.py --slow
-  /usr/bin/python3 -B tests/system/clients/go/go_test.py
-}
-
-stage_client_load() {
-  build release keeld keel-sandbox keel-check client_driver
-  ensure_packages conformance clients
-  /usr/bin/python3 -B tests/system/clients/long_run.py
-}
-
-stage_chaos() {
-  build release keeld keelctl keel-jepsen
-  ensure_packages chaos
-  build/bin/keel-jepsen --time 600 --nodes 5 --network packets --faults all --out build/chaos
-}
-
-stage_kubernetes() {
-  ((EUID == 0)) || die "the stage kubernetes needs root for its namespaces: run it with sudo"
-  build release keeld keelctl
-  ensure_packages kubernetes
-  /usr/bin/python3 -B tests/system/kubernetes/kubeadm_test.py --server build/bin/keeld
-  /usr/bin/python3 -B tests/system/kubernetes/chart_test.py --server build/bin/keeld
-  /usr/bin/python3 -B tests/system/kubernetes/migration_test.py --server build/bin/keeld
-}
-
-stage_planted() {
-  build release keeld-mutants keel-jepsen
-  build/bin/keel-jepsen --mutants
-}
-
-stage_asan_server() {
-  test_sanitized_server asan-ubsan api_test fuzz_inputs
+stage_asan() {
+  build asan-ubsan keeld api_test fuzz_inputs
   check_mutex_annotations
+  run_ctest asan-ubsan --tests-regex '^(api_test|fuzz_inputs_.*)$'
+  ASAN_OPTIONS=detect_stack_use_after_return=1 UBSAN_OPTIONS=print_stacktrace=1 test_sanitized_server asan-ubsan
 }
 
-stage_tsan_server() { test_sanitized_server tsan; }
+# ThreadSanitizer does not see how uninstrumented libraries synchronise. It would report the memcmp in
+# LevelDB's skip list, and glibc's copy of the time zone's name, which it replaces unless TZ is set.
+stage_tsan() {
+  build tsan keeld
+  TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:intercept_memcmp=0 TZ=UTC test_sanitized_server tsan
+}
 
-# test_sanitized_server PRESET [TARGET...]: also runs the tests whose names begin with a target's. A
-# cluster survives the end of one member, so the suites search the members' logs for reports.
+# A cluster survives the end of one member, so the tests search the members' logs for reports.
 test_sanitized_server() {
-  local tests='faults_(races|api_fuzz)|keeld_(threads|values)|conformance_(python|auth|tls_auth)' target
-  for target in "${@:2}"; do tests+="|${target}.*"; done
   build release keelctl
-  build "$1" keeld "${@:2}"
   ensure_packages conformance
-  run_ctest "$1" --parallel "$(jobs)" --tests-regex "^(${tests})\$"
+  run_pytest -n "$(jobs)" --program "keeld=build/$1/bin/keeld" -m 'not soak' \
+    tests/system/{faults/{races,api_fuzz},keeld/{threads,values},conformance/{python,auth,tls_auth}}_test.py
 }
 
 # Only clang has the thread-safety analysis, and it has just compiled the server. Here it reads the SDK
@@ -263,7 +177,7 @@ stage_mutants() {
   local -a hunts=(keel-node-mutants keel-mutants keel-{crash,kv,archive}-mutants)
   build release "${hunts[@]}" keel-scenarios-mutants keel-sim-node
   local -a commands=("keel-sim-node --cover" "${hunts[@]}" "keel-scenarios-mutants --table tests/sim/scenarios/mutants.txt")
-  side_by_side "$(tests_at_once)" "${commands[@]/#/timeout --foreground --verbose 25m build/bin/}" | add_up_mutants
+  side_by_side "$(($(jobs) + 1))" "${commands[@]/#/timeout --foreground --verbose 45m build/bin/}" | add_up_mutants
 }
 
 # Passes each line on at once. Debian's awk would hold a failure back, and lose it if the stage is stopped.
@@ -278,139 +192,82 @@ add_up_mutants() {
   say "mutants: killed=${killed} survived=${survived}"
 }
 
-stage_clang() {
-  test_preset clang '^(unit|scenario|example)$'
-  build release keel-sim
-  local seed
-  for seed in 1 2 3; do same_trace "${seed}"; done
-  say "The same traces by both compilers."
+stage_slow() {
+  local failed=0
+  prepare_system_tests
+  build release client_driver_{retry_without_session,watch_resumes_late}
+  run_ctest release --label-regex '^slow$' || failed=1
+  run_pytest -m slow --languages cpp,python,go,java --ignore=tests/system/s3 || failed=1
+  run_pytest -m 'not soak' --store seaweedfs tests/system/s3 || failed=1
+  return "${failed}"
 }
 
-# A seed must give the same trace with both compilers.
-same_trace() {
-  local by_gcc by_clang
-  by_gcc="$(trace_of build/bin/keel-sim "$1")"
-  by_clang="$(trace_of build/clang/bin/keel-sim "$1")"
-  [[ "${by_gcc}" == "${by_clang}" ]] || die "seed $1: g++ gives ${by_gcc}, clang++ gives ${by_clang}"
+stage_release() {
+  command_release
+  ensure_packages conformance packaging-test
+  run_pytest -n 0 tests/system/release
 }
 
-trace_of() {
-  "$1" --seed "$2" | grep --only-matching --max-count=1 'trace_hash=[0-9a-f]*' ||
-    die "$1 --seed $2 prints no trace_hash="
+stage_kubernetes() {
+  build release keeld keelctl
+  ensure_packages conformance kubernetes
+  run_pytest -n 0 tests/system/kubernetes
 }
 
 # -- Running the stages in order -------------------------------------------------------------------
 
-test_full() {
-  local budget_seconds=$((60 * $1)) failed=0 passed=0 name minutes about limit_seconds
-  shift
-  local -a table=() unfinished=()
-  if [[ "${1:-}" == help ]]; then
-    say "${STAGES}"
-    return
-  fi
-  check_stage_names "$@"
-  say "On two cores and with nothing built, this takes up to $(minutes_of_stages "$@") minutes."
-  mkdir -p build/logs
-  SECONDS=0
-  while IFS='|' read -r name minutes about; do
-    name="${name// /}"
-    is_chosen "${name}" "$@" || continue
-    # The first stage has no limit, because a run without it would check nothing.
-    limit_seconds=0
-    if ((budget_seconds && ${#table[@]})); then limit_seconds=$((budget_seconds - SECONDS)); fi
-    if ((budget_seconds && ${#table[@]} && limit_seconds < 60 * minutes)); then
-      STAGE_RESULT="not run: out of time" STAGE_SECONDS=0 STAGE_EVIDENCE="${about}"
-    else
-      run_stage "${name}" "${limit_seconds}"
+# Runs every stage, even after one has failed. It succeeds only if all have passed.
+run_stages() {
+  local name row minutes=0 failed=0 began result table=""
+  for name in "$@"; do
+    row="$(awk -v name="${name}" '$1 == name { print $3 }' <<<"${STAGES}")"
+    [[ -n "${row}" ]] || die_usage "unknown stage '${name}'; --stage help lists them"
+    minutes=$((minutes + row))
+    if [[ "${name}" =~ system|slow|release|kubernetes ]]; then require_root "the stage ${name}"; fi
+    if [[ "${name}" =~ slow|kubernetes ]] && ! command -v micromamba >/dev/null; then
+      die "the stage ${name} takes programs from conda-forge: install micromamba, and put it on the PATH"
     fi
-    case "${STAGE_RESULT}" in
-      passed) passed=$((passed + 1)) ;;
-      failed) failed=$((failed + 1)) ;;
-      *) unfinished+=("${name}") ;;
-    esac
-    table+=("${STAGE_RESULT}|${name}|${STAGE_SECONDS}|${STAGE_EVIDENCE}")
-  done <<<"${STAGES}"
-  print_table "${table[@]}"
-  if ((${#unfinished[@]})); then
-    say "WARNING: some stages did not fit into the budget. Run them with: ./run test ${unfinished[*]/#/--stage }"
-  fi
-  say "stages: ${passed} passed, ${failed} failed${unfinished:+, ${#unfinished[@]} skipped}"
+  done
+  say "On two cores, this takes about ${minutes} min."
+  mkdir -p build/logs
+  for name in "$@"; do
+    say "-- ${name}: running (log: build/logs/${name}.log)"
+    began=${SECONDS} result=passed
+    run_stage "${name}" "build/logs/${name}.log" || result=failed failed=$((failed + 1))
+    printf -v row '%-10s %s in %4d s  %s' "${name}" "${result}" $((SECONDS - began)) "$(evidence_in "build/logs/${name}.log")"
+    say "-- ${row}"
+    table+=$'\n'"${row}"
+  done
+  say "${table}"
+  say "stages: $(($# - failed)) passed, ${failed} failed"
   ((failed == 0))
 }
 
-# minutes_of_stages [CHOSEN...]
-minutes_of_stages() {
-  local name minutes sum=0
-  while IFS='|' read -r name minutes _; do
-    if is_chosen "${name// /}" "$@"; then sum=$((sum + minutes)); fi
-  done <<<"${STAGES}"
-  say "${sum}"
-}
-
-# is_chosen NAME [CHOSEN...]: succeeds if NAME was chosen, or if no stage was chosen.
-is_chosen() {
-  local name="$1" chosen
-  shift
-  (($#)) || return 0
-  for chosen in "$@"; do [[ "${chosen}" != "${name}" ]] || return 0; done
-  return 1
-}
-
-check_stage_names() {
-  local chosen
-  for chosen in "$@"; do
-    [[ $'\n'"${STAGES}" == *$'\n'"${chosen// /_} "* ]] || die_usage "unknown stage '${chosen}'; --stage help lists them"
-  done
-}
-
-# run_stage NAME LIMIT_SECONDS: sets STAGE_RESULT, STAGE_SECONDS and STAGE_EVIDENCE. A stage that
-# exceeds a limit other than 0 is stopped, and has the result "out of time" unless a test has failed.
+# run_stage NAME LOG: fails if the stage fails or hangs, or if the compiler or CMake has printed a warning.
 run_stage() {
-  local name="$1" limit="$2" began=${SECONDS} code=0 log="build/logs/$1.log"
+  local name="$1" log="$2" code=0
   local -a install_option=()
   ((MAY_INSTALL)) || install_option=(--no-install)
-  say "-- ${name}: running (log: ${log})"
   : >"${log}"
-  timeout --kill-after=10 "${limit}" env --default-signal "${KEEL_ROOT}/run" test "${install_option[@]}" \
+  timeout --verbose --kill-after=10 2h env --default-signal "${KEEL_ROOT}/run" test "${install_option[@]}" \
     --run-stage "${name}" >"${log}" 2>&1 </dev/null &
   # timeout gives the stage a process group of its own, which Ctrl-C does not reach.
   local stage=$!
-  trap 'kill "${stage}"; wait; exit 130' INT TERM HUP
-  if [[ -t 1 ]]; then tail --pid="${stage}" --follow "${log}" | grep --line-buffered -E '^(building|testing): ' & fi
+  trap 'kill -INT "${stage}"; wait; exit 130' INT TERM HUP
+  if [[ -t 1 ]]; then tail --pid="${stage}" --follow "${log}" | grep --line-buffered -E '^building: |%\]$' & fi
   wait "${stage}" || code=$?
   wait
   trap - INT TERM HUP
-  STAGE_SECONDS=$((SECONDS - began))
-  STAGE_RESULT=passed
-  STAGE_EVIDENCE="$(evidence_in "${log}" '^$')"
   if ((code != 0)); then
-    STAGE_RESULT=failed
-    STAGE_EVIDENCE="$(evidence_in "${log}" '^100%')$(sed -n 's/^failed: /; /p' "${log}" | tr -d '\n' | cut -c -600)"
-    if ((limit && STAGE_SECONDS >= limit)) && ! grep -Eq '^failed: |Test +#.*\*\*\*' "${log}"; then
-      STAGE_RESULT="out of time" STAGE_EVIDENCE="stopped at the end of the budget"
-    fi
-    tail -n 100 "${log}"
+    tail -n 150 "${log}"
     grep '^replay: ' "${log}" || say "replay: ./run test --stage ${name}"
+    return 1
   fi
-  say "-- ${name}: ${STAGE_RESULT} in ${STAGE_SECONDS} s: ${STAGE_EVIDENCE}"
+  ! grep -E -A 5 'warning: .*\[-W|^CMake.* Warning' "${log}"
 }
 
-# Prints the line of a log that shows the stage's outcome: its own closing line or ctest's summary.
-# If a stage failed without either, this is its last line.
+# Prints the summaries of ctest, pytest and the mutants in a log, as one line.
 evidence_in() {
-  local line outcome='^[0-9]+% tests passed|^(seeds|mutants|fuzz|lint|conformance|chaos): '
-  line="$(grep -E "${outcome}" "$1" | grep -v "$2" | tail -n 1)" || true
-  [[ -n "${line}" ]] || line="$(grep -v '^ *$' "$1" | tail -n 1)" || true
-  say "${line}"
-}
-
-print_table() {
-  local row result name seconds evidence
-  say ""
-  printf '%-12s %-22s %7s  %s\n' stage result seconds evidence
-  for row in "$@"; do
-    IFS='|' read -r result name seconds evidence <<<"${row}"
-    printf '%-12s %-22s %7s  %s\n' "${name}" "${result}" "${seconds}" "${evidence# }"
-  done
+  { grep -E '^[0-9]+% tests passed|^[0-9]+ (passed|failed|errors?)\b.* in [0-9]' "$1"; grep '^mutants: ' "$1" | tail -n 1; } |
+    paste -sd ';' | sed 's/;/; /g'
 }

@@ -29,8 +29,8 @@ help_up() {
   cat <<'HELP'
 Usage: ./run up [--nodes N] [--tls]
 
-Builds keeld, starts a cluster on this machine in the background, and prints how to use it. Members
-that already run are not restarted.
+Builds keeld and starts a cluster on this machine in the background. While the cluster serves, it
+builds keelctl, and then prints how to use both. Members that already run are not restarted.
 
   --nodes N  Start N members, 1 to 5 (default 3).
   --tls      Make certificates, and encrypt and authenticate all connections.
@@ -65,6 +65,11 @@ command_up() {
     [[ -n "$(pid_of_member "${number}")" ]] || start_member "${number}" "${nodes}"
   done
   wait_until_healthy "${nodes}"
+  if [[ -z "${KEEL_CLUSTER_PROGRAM:-}" ]]; then
+    say "The cluster serves, and its console is at $(url_of "$(client_port_of 1)")/console." >&2
+    say "Building keelctl. If you interrupt this, the cluster keeps running." >&2
+    build release keelctl >&2
+  fi
   print_cluster "${nodes}"
 }
 
@@ -229,11 +234,11 @@ print_cluster() {
 In a browser${tls_options:+ that has a client certificate (docs/guides/console.md)}:
   $(url_of "$(client_port_of 1)")/console
 With Keel's command line:
-  ./run build keelctl
+  export PATH=$(printf %q "${KEEL_ROOT}/build/bin"):"\$PATH"
   export KEELCTL_ENDPOINTS=${endpoints}${tls_variables}
-  build/bin/keelctl status
-  build/bin/keelctl put greeting hello
-  build/bin/keelctl get greeting
+  keelctl status
+  keelctl put greeting hello
+  keelctl get greeting
 With etcd's own client (apt-get install etcd-client):
   etcdctl --endpoints=${endpoints}${tls_options} put greeting hello
   etcdctl --endpoints=${endpoints}${tls_options} get greeting

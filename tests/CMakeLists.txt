@@ -1,5 +1,5 @@
-foreach(folder base simfs support raft wal kv auth net schema backup s3 node peer api archive keeld formats console client clients shop deploy docs conformance migration faults crash tools scenarios sim nodesim jepsen lint bench fuzz)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
+add_custom_target(checks)
+
+foreach(folder support sim unit system bench fuzz)
+  add_subdirectory(${folder})
 endforeach()

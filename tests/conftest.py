@@ -10,6 +10,9 @@ process, and importing a module must start nothing. Take every random choice fro
 
 import contextlib
 import os
+import re
+import shlex
+import sys
 
 import pytest
 
@@ -73,6 +76,15 @@ def pytest_runtest_makereport(item):
                 report.sections.append(("Logs", value.log_ends()))
 
 
+def pytest_terminal_summary(terminalreporter):
+    """Prints the command that replays each failed test."""
+    options = [f"--program={name}={path}" for name, path in OPTIONS.programs.items()]
+    options += [f"--{name}={value}" for name, value in vars(OPTIONS).items() if value != getattr(type(OPTIONS), name, value)]
+    for report in (*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")):
+        test = re.sub(r"@[\w-]+$", "", report.nodeid)  # without its group
+        terminalreporter.write_line("replay: " + shlex.join([sys.executable, "-m", "pytest", "-m", "", *options, test]))
+
+
 def pytest_assertrepr_compare(op, left, right):
     """Shows the end of a text that lacks an expected part. pytest would cut out nearly all of it."""
     if op == "in" and isinstance(left, str) and isinstance(right, str):
@@ -102,7 +114,7 @@ def cluster(request, keeld, shared_clusters):
     gets the other options. With `shared=True`, the tests of a module that have the same options use the same cluster.
     They do not clean up, so each must use its own keys."""
     options = cluster_options(request.node)
-    key = repr(options)
+    key = keeld, repr(options)
     make = options.pop("make", Cluster)
     if getattr(make, "needs_root", False):
         request.getfixturevalue("root")

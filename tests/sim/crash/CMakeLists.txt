@@ -10,4 +10,4 @@ keel_program(keel-crash-mutants SOURCES mutants_main.cc DEPS crash MUTANTS)
 keel_test(crash_wal_workload_test DEPS crash encryption
           SOURCES wal_workload_test.cc encrypted_files_test.cc encrypted_directory_test.cc
                   key_stream_guard.cc key_stream_test.cc)
-keel_check(crash_slice COMMAND keel-crash --states-max 2500 LABELS crash)
+keel_check(crash_slice COMMAND keel-crash --states-max 2500 LABELS sim)

@@ -13,8 +13,7 @@ keel_program(keel-node-mutants SOURCES ../raft/mutants_main.cc ../raft/mutant_hu
 keel_link_allocator(keel-sim-node)
 keel_link_allocator(keel-node-mutants)
 
-file(GLOB nodesim_tests RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
-keel_test(nodesim_test SOURCES ${nodesim_tests} DEPS nodesim node_support node sim raft base)
+keel_test(nodesim_test DEPS nodesim node_support node sim raft base)
 
 # The stage `mutants` runs more seeds, until every fault has met every phase.
-keel_check(sim_nodes COMMAND keel-sim-node --seeds 4 LABELS quick sim)
+keel_check(sim_nodes COMMAND keel-sim-node --seeds 4 LABELS sim)

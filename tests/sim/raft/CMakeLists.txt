@@ -7,8 +7,7 @@ keel_program(keel-sim SOURCES main.cc simulator.cc DEPS sim raft base)
 keel_program(keel-mutants SOURCES mutants_main.cc mutant_hunt.cc known_mutants.cc simulator.cc
              DEPS sim raft_scenarios raft base MUTANTS)
 
-file(GLOB sim_tests RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
-keel_test(sim_test SOURCES ${sim_tests} DEPS sim raft_support raft base)
+keel_test(sim_test DEPS sim raft_support raft base)
 
-keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS quick sim)
-keel_check(sim_cover COMMAND keel-sim --seeds 200 --cover LABELS sim TIMEOUT 1200)
+keel_check(sim_quick COMMAND keel-sim --seeds 40 LABELS sim)
+keel_check(sim_cover COMMAND keel-sim --seeds 200 --cover LABELS cover)

@@ -12,17 +12,11 @@ keel_program(client_driver SOURCES ${CMAKE_CURRENT_BINARY_DIR}/empty.cc DEPS cli
 function(keel_planted_driver bug source)
   set(copy ${CMAKE_CURRENT_BINARY_DIR}/${bug}.cc)
   add_custom_command(OUTPUT ${copy}
-                     COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/planted.py cpp ${bug} ${copy}
+                     COMMAND ${KEEL_SYSTEM_PYTHON} -B -m tests.system.clients.planted cpp ${bug} ${copy}
+                     WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
                      DEPENDS planted.py cpp/bugs.json ${PROJECT_SOURCE_DIR}/client/cpp/core/${source})
   keel_program(client_driver_${bug} SOURCES ${copy} DEPS client_driver_parts)
   set_target_properties(client_driver_${bug} PROPERTIES EXCLUDE_FROM_ALL TRUE)
 endfunction()
 keel_planted_driver(retry_without_session calls.cc)
 keel_planted_driver(watch_resumes_late watch_state.cc)
-
-# `./run test --stage clients` adds Go and Java.
-if(TARGET keeld AND NOT KEEL_SANITIZE)
-  keel_check(clients_suite LABELS conformance
-             COMMAND ${KEEL_SYSTEM_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/clients_suite.py
-                     --server $<TARGET_FILE:keeld> --languages cpp,python)
-endif()

@@ -5,10 +5,4 @@ keel_program(net_test_server SOURCES test_server.cc DEPS net_support net_service
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
 keel_test(net_test SOURCES ${sources} services/services_test.cc DEPS net_support net_services)
 
-# This check runs gRPC's own Python client, which Debian installs for the system's Python
-# (python3-grpcio).
-find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
-keel_check(net_python_client LABELS conformance
-           COMMAND ${KEEL_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/python_client.py
-                   $<TARGET_FILE:net_test_server>)
 add_subdirectory(tls)

@@ -1,6 +1,5 @@
 # Tests that need whole cores use the test cluster of tests/support.
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
-keel_test(raft_test SOURCES ${sources} DEPS raft raft_support)
+keel_test(raft_test DEPS raft raft_support)
 
 # Extracts the example program from raft/README.md, then compiles and runs it.
 set(readme ${PROJECT_SOURCE_DIR}/raft/README.md)
@@ -18,4 +17,4 @@ string(SUBSTRING "${text}" ${begin} ${length} text)
 file(CONFIGURE OUTPUT raft_readme_example.cc CONTENT "${text}" @ONLY)
 keel_program(raft_readme_example SOURCES ${CMAKE_CURRENT_BINARY_DIR}/raft_readme_example.cc
              DEPS raft)
-keel_check(raft_readme_example COMMAND raft_readme_example LABELS example)
+keel_check(raft_readme_example COMMAND raft_readme_example LABELS unit)

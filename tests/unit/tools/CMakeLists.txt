@@ -3,8 +3,3 @@ keel_test(tools_test
           keelctl/config_test.cc
           keelctl/diagnosis_test.cc keelctl/export_lines_test.cc keelctl/snapshot_saver_test.cc
   DEPS keelctl_lib waldump_lib kv_support wal_support simfs)
-
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-keel_check(progress_test
-           COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/progress_test.py
-                   ${CMAKE_SOURCE_DIR}/scripts)

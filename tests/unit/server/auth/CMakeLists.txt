@@ -1,2 +1,1 @@
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
-keel_test(auth_test SOURCES ${sources} DEPS auth)
+keel_test(auth_test DEPS auth)

@@ -1,0 +1,3 @@
+foreach(folder node raft crash scenarios)
+  add_subdirectory(${folder})
+endforeach()

@@ -1,0 +1,3 @@
+foreach(folder simfs raft kv node api)
+  add_subdirectory(${folder})
+endforeach()

@@ -21,7 +21,7 @@ command_conformance() {
   while (($#)); do
     case "$1" in
       --current) current=1; shift ;;
-      --only) clients+=(--only "$(value_of "$@")"); shift 2 ;;
+      --only) clients+=("$(value_of "$@")"); shift 2 ;;
       *) die_usage "conformance: unknown option '$1'" ;;
     esac
   done
@@ -36,15 +36,27 @@ command_conformance() {
 # Tests Debian's releases of the clients, and the one from npm that package.json names.
 conformance_pinned() {
   build release keeld keelctl
-  ensure_packages conformance
-  ctest --preset release --tests-regex '^conformance_'
+  ensure_packages conformance shop
+  run_pytest tests/system/conformance tests/system/keelctl
 }
 
 # Tests the newest release of every client, from the registries configured for the tools of its
 # language.
 conformance_current() {
+  local client folder=tests/system/current
+  local -a tests=()
+  for client in "$@"; do
+    case "${client}" in
+      go | etcdctl | keelctl | node | etcd3 | pyetcd | aetcd | etcd3-py | migration)
+        tests+=("${folder}/clients_test.py::test_${client/-/_}_passes") ;;
+      grpcurl | sslyze | patroni) tests+=("${folder}/${client}_test.py") ;;
+      kubernetes-etcd3 | kubernetes-cacher | etcd-common | etcd-e2e)
+        tests+=("${folder}/upstream_test.py::test_only_the_listed_tests_fail[${client}]") ;;
+      *) die_usage "conformance: unknown client '${client}'" ;;
+    esac
+  done
   build release keeld keelctl
   ensure_packages conformance current
   if (($# == 0)) || [[ " $* " == *" patroni "* ]]; then ensure_packages patroni; fi
-  /usr/bin/python3 tests/system/conformance/current.py --server build/bin/keeld "$@"
+  /usr/bin/python3 -m pytest --verbose "${tests[@]:-${folder}}"
 }

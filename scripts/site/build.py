@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """Makes the documentation site from the Markdown files, the .proto files and the SDK's headers.
 
-Usage: build.py FOLDER    replaces the contents of FOLDER
+Usage: python3 -m scripts.site.build FOLDER    replaces the contents of FOLDER
 
 The site needs no server and no network. The pages keep their paths in the tree, so that their links work in both
 places. The program fails if a link is broken, or if mkdocs.yml lacks a page of docs/."""
@@ -16,8 +15,7 @@ import sys
 import tempfile
 import textwrap
 
-import api_reference
-import links
+from scripts.site import api_reference, links
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]

@@ -56,6 +56,7 @@ nav:
           - Spring Boot: docs/guides/spring_boot.md
       - Install and upgrade:
           - Packages: docs/guides/packages.md
+          - Docker: docs/guides/docker.md
           - Kubernetes: docs/guides/kubernetes.md
           - systemd, alerts and Grafana: deploy/README.md
           - Upgrades: docs/guides/upgrades.md

@@ -1,22 +1,35 @@
-"""Runs Node scripts that drive Debian's Chromium with Playwright."""
+"""Runs Node scripts with their packages. Most of them drive Debian's Chromium with Playwright."""
 
 import fcntl
 import pathlib
 import shutil
 import subprocess
 
+from tests.support.settings import BUILD
 
-def browser_command(build_directory, script, *modules):
-    """Installs Playwright below the build directory, copies the script and its modules beside it, and
-    returns the command that runs the script with Chromium's path as its first argument."""
-    folder = pathlib.Path(build_directory).resolve() / "playwright"
-    folder.mkdir(exist_ok=True)
+
+def is_copy(copy, original):
+    return copy.exists() and copy.read_bytes() == original.read_bytes()
+
+
+def node_command(folder, manifest, script, *modules):
+    """Installs the packages of a package.json in `folder`, copies the script and its modules beside them, and returns
+    the command that runs the script."""
+    folder.mkdir(parents=True, exist_ok=True)
     with open(folder / "lock", "w", encoding="utf-8") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # several suites may run at once
-        for path in (pathlib.Path(__file__).with_name("package.json"), script, *modules):
-            copy = folder / path.name
-            if not copy.exists() or copy.read_bytes() != path.read_bytes():
-                shutil.copy(path, copy)
-        subprocess.run(["npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts"],
-                       cwd=folder, check=True, timeout=600, stdout=subprocess.DEVNULL)
-    return ["node", folder / script.name, shutil.which("chromium-headless-shell")]
+        fcntl.flock(lock, fcntl.LOCK_EX)  # several tests may run at once
+        for path in (manifest, script, *modules):
+            if not is_copy(folder / path.name, path):
+                shutil.copy(path, folder)
+        installed = folder / "node_modules/.installed.json"
+        if not is_copy(installed, manifest):
+            subprocess.run(["npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts"],
+                           cwd=folder, check=True, timeout=600, stdout=subprocess.DEVNULL)
+            shutil.copy(manifest, installed)
+    return ["node", folder / script.name]
+
+
+def browser_command(script, *modules):
+    """Returns the command that runs a script with Playwright, and with Chromium's path as its first argument."""
+    manifest = pathlib.Path(__file__).with_name("package.json")
+    return [*node_command(BUILD / "playwright", manifest, script, *modules), shutil.which("chromium-headless-shell")]

@@ -7,7 +7,7 @@ import json
 import select
 import ssl
 
-from processes import ShopError
+from .processes import ShopError
 
 # `status` is 0 if no reply arrived.
 Reply = collections.namedtuple("Reply", "status body headers")

@@ -4,7 +4,7 @@ service, the bank and the customers with each other."""
 import collections
 import time
 
-from processes import ShopError, wait_for
+from .processes import ShopError, wait_for
 
 
 def below(data, prefix):

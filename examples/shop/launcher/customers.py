@@ -6,7 +6,7 @@ import threading
 import time
 import uuid
 
-from processes import WAIT_LIMIT_S, ShopError
+from .processes import WAIT_LIMIT_S, ShopError
 
 PLENTY = 1_000_000
 SCARCE_ITEM = "clock"

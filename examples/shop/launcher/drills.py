@@ -8,10 +8,10 @@ import random
 import signal
 import time
 
-from books import close_books
-from customers import Customers
-from processes import ShopError, wait_for
-from shop import say
+from .books import close_books
+from .customers import Customers
+from .processes import ShopError, wait_for
+from .shop import say
 
 AVAILABILITY_PERCENT_MIN = 99.9
 INTERRUPTION_S_MAX = 2

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import urllib.request
 
-from processes import ShopError, wait_for
+from .processes import ShopError, wait_for
 
 # The key prefixes that each service may use. All may also read services/ and tokens/, and write their
 # own entry below services/.

@@ -6,9 +6,9 @@ import signal
 import sys
 import threading
 
-from drills import DRILLS
-from processes import ROOT, ShopError
-from shop import PORTS, Shop, say
+from .drills import DRILLS
+from .processes import ROOT, ShopError
+from .shop import PORTS, Shop, say
 
 # In a drill, carts and unpaid orders expire soon enough to be seen.
 DRILL_FLAGS = {"order": ["--cart_seconds=10", "--pay_seconds=20"]}

@@ -9,7 +9,7 @@ import threading
 import time
 import urllib.request
 
-from processes import ROOT, find_tool
+from .processes import ROOT, find_tool
 
 WEBHOOK_ATTEMPTS = 6
 

@@ -136,3 +136,4 @@ class Supervisor:
         for process in reversed(self.processes.values()):
             # The balancer has to stop its workers. All others lose nothing if they are killed.
             process.stop(signal.SIGTERM if process.name == "balancer" else signal.SIGKILL)
+        self.spawner.shutdown()

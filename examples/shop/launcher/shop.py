@@ -13,10 +13,10 @@ import threading
 import time
 import uuid
 
-from api import Api
-from keel import PERMISSIONS, Cluster, run
-from monitoring import Monitoring
-from processes import ROOT, ShopError, Supervisor, find_tool, wait_for
+from .api import Api
+from .keel import PERMISSIONS, Cluster, run
+from .monitoring import Monitoring
+from .processes import ROOT, ShopError, Supervisor, find_tool, wait_for
 
 SHOP = ROOT / "examples/shop"
 SERVICES = ("user", "order", "payment", "article", "bank", "operator")
@@ -234,7 +234,7 @@ class Shop:
 
         def send():
             with contextlib.suppress(ShopError):
-                wait_for("the event is stored", lambda: self.clerk().expect("PUT", path, event))
+                wait_for("the event is stored", lambda: self.supervisor.is_closed.is_set() or self.clerk().expect("PUT", path, event))
         threading.Thread(target=send, daemon=True).start()
 
     def _on_restart(self, process):

@@ -1,48 +1,18 @@
-"""Users, roles and the JSON gateway, as etcdctl and curl use them. Also runs
-against etcd."""
+"""Users, roles and the JSON gateway, as etcdctl and curl use them. The tests build on each other, and also pass with etcd."""
 
-import base64
 import json
 import subprocess
-import urllib.error
-import urllib.request
 
 import pytest
 
 from tests.support.cluster import CHEAP_PASSWORDS
 from tests.support.steady_cluster import SteadyCluster
+from tests.system.conformance.calls import b64, post, run
 
-pytestmark = [pytest.mark.cluster(shared=True, make=lambda program: SteadyCluster(program, extra=[CHEAP_PASSWORDS])),
+pytestmark = [pytest.mark.cluster(shared=True, make=SteadyCluster, extra=[CHEAP_PASSWORDS]),
               pytest.mark.usefixtures("three_client_threads")]
 ROOT = ("--user", "root:root's password")
 ANN = ("--user", "ann:ann's password")
-
-
-def run(cluster, *arguments, fails_with=None):
-    """Runs etcdctl and returns its output. `fails_with` is a part of the expected error."""
-    done = cluster.etcdctl(*arguments)
-    if fails_with is None:
-        assert done.returncode == 0, f"{arguments}: {done.stderr}"
-        return done.stdout
-    assert done.returncode != 0, f"{arguments} succeeded; want the error {fails_with}"
-    assert fails_with in done.stderr, f"{arguments}: want {fails_with}, got {done.stderr}"
-    return ""
-
-
-def post(cluster, path, body, token="", member=0):
-    """Sends a request to the gateway and returns the HTTP status and the JSON of the response."""
-    request = urllib.request.Request(
-        f"{cluster.members[member].client_url}/v3/{path}", json.dumps(body).encode(),
-        {"Authorization": token} if token else {})
-    try:
-        with urllib.request.urlopen(request, timeout=20) as response:
-            return response.status, json.load(response)
-    except urllib.error.HTTPError as error:
-        return error.code, json.load(error)
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
 
 
 def test_a_client_with_a_user_name_works_while_auth_is_off(cluster):
@@ -62,7 +32,7 @@ def test_users_and_roles_are_set_up_and_enabled(cluster):
     run(cluster, "user", "grant-role", "root", "root")
     run(cluster, "auth", "enable")
     assert run(cluster, *ROOT, "user", "list").split() == ["ann", "bob", "root"]
-    assert ("KV Read:" in run(cluster, *ROOT, "role", "get", "app")) == True
+    assert "KV Read:" in run(cluster, *ROOT, "role", "get", "app")
 
 
 def test_permissions_decide_at_every_member(cluster):
@@ -71,7 +41,7 @@ def test_permissions_decide_at_every_member(cluster):
     for member in cluster.members:
         done = cluster.etcdctl(*ANN, "put", "app/a", member.name, endpoints=[member])
         assert done.returncode == 0, done.stderr
-        assert (cluster.etcdctl(*ANN, "put", "other", "1", endpoints=[member]).returncode != 0) == True
+        assert cluster.etcdctl(*ANN, "put", "other", "1", endpoints=[member]).returncode != 0
     run(cluster, *ANN, "put", "shared", "1", fails_with="permission denied")
     run(cluster, *ANN, "get", "", "--prefix", fails_with="permission denied")
     run(cluster, *ANN, "member", "add", "x", "--peer-urls=http://127.0.0.1:1", fails_with="permission denied")
@@ -99,7 +69,7 @@ def test_curl_watches_through_the_gateway(cluster):
          f"Authorization: {token}", "-d", json.dumps({"create_request": {"key": b64("app/w")}})],
         stdout=subprocess.PIPE, text=True,
     ) as curl:
-        assert json.loads(curl.stdout.readline())["result"]["created"] == True
+        assert json.loads(curl.stdout.readline())["result"]["created"]
         run(cluster, *ROOT, "put", "app/w", "1")
         events = json.loads(curl.stdout.readline())["result"]["events"]
         assert events[0]["kv"]["key"] == b64("app/w")

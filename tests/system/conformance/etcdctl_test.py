@@ -10,15 +10,10 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import end_client
 from tests.support.steady_cluster import SHORT_TTL_S, SteadyCluster
+from tests.system.conformance.calls import run
 
 pytestmark = [pytest.mark.cluster(shared=True, make=SteadyCluster),
               pytest.mark.usefixtures("three_client_threads")]
-
-
-def run(cluster, *arguments, **options):
-    result = cluster.etcdctl(*arguments, **options)
-    assert result.returncode == 0, f"etcdctl {' '.join(arguments)}: {result.stderr}"
-    return result.stdout
 
 
 def fails(cluster, *arguments, **options):
@@ -49,7 +44,7 @@ def test_puts_support_all_options(cluster):
     run(cluster, "put", "opt", "fourth", "--ignore-lease")
     assert as_json(cluster, "get", "opt")["kvs"][0]["lease"] == lease
     run(cluster, "put", "opt", "fifth")
-    assert ("lease" in as_json(cluster, "get", "opt")["kvs"][0]) == False
+    assert "lease" not in as_json(cluster, "get", "opt")["kvs"][0]
     assert "key not found" in fails(cluster, "put", "opt-none", "--ignore-value")
     assert "requested lease not found" in fails(cluster, "put", "opt", "x", "--lease=123")
     assert "key is not provided" in fails(cluster, "put", "", "x")
@@ -77,7 +72,7 @@ def test_gets_support_all_options(cluster):
     run(cluster, "put", "range/c", "later")
     assert run(cluster, "get", "range/c", f"--rev={first}", "--print-value-only") == "value c\n"
     assert "future revision" in fails(cluster, "get", "range/c", "--rev=99999999")
-    assert as_json(cluster, "get", "range/", "--prefix", "--limit=2")["more"] == True
+    assert as_json(cluster, "get", "range/", "--prefix", "--limit=2")["more"]
     assert as_json(cluster, "get", "range/", "--prefix", "--limit=2")["count"] == 5
 
 
@@ -337,4 +332,4 @@ def test_check_perf_runs_without_errors(cluster):
     # Whether the rate is high enough depends on the machine, but no request may fail.
     said = out.stderr + out.stdout
     assert " writes/s" in said
-    assert ("too many errors" in said) == False, said[-350:]
+    assert "too many errors" not in said, said[-350:]

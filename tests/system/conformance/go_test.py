@@ -1,39 +1,33 @@
-"""Tests a cluster with the official Go client.
-
-Without --client the suite builds Debian's release from Debian's packages, without Go modules.
-`./run conformance --current` passes a client that newest.py has built from the same sources with
-other import paths."""
+"""Tests a cluster with Debian's release of the official Go client, through the program in go/."""
 
 import os
 import pathlib
-import shutil
 import subprocess
 
-from tests.system.conformance.newest import GO_SOURCES, HERE
-from tests.system.conformance.program_suite import ProgramSuite
+import pytest
 
+from tests.system.conformance.newest import GO_SOURCES, RENAMED, copy_go_sources
+from tests.system.conformance.programs import WITH_AND_WITHOUT_AUTH, run_cases
+
+pytestmark = [pytest.mark.xdist_group("conformance_go"), pytest.mark.usefixtures("three_client_threads")]
+GOPATH = pathlib.Path("/usr/share/gocode")
+# Without modules, an import path has a version only if a folder has that name.
+DEBIAN_13_IMPORTS = [(old, new.replace("/api/v3/", "/api/")) for old, new in RENAMED]
 # Compiling the client takes longer than the test, so it is not optimised. Go's own library is compiled already.
 QUICK_BUILD = ("-gcflags=all=-N -l -dwarf=false", "-gcflags=std=", "-ldflags=-s -w")
 
 
-class GoSuite(ProgramSuite):
-    name = "go"
-
-    def prepare(self, build_dir):
-        folder = build_dir / self.name
-        folder.mkdir(parents=True, exist_ok=True)
-        for name in GO_SOURCES:
-            shutil.copy(HERE / "go" / name, folder / name)
-        environment = dict(os.environ, GO111MODULE="off", GOPATH="/usr/share/gocode", GOFLAGS="", GOTOOLCHAIN="local",
-                           GOGC="400")
-        environment.setdefault("GOCACHE", str(folder / "cache"))
-        subprocess.run(["/usr/bin/go", "build", *QUICK_BUILD, "-o", "suite", *GO_SOURCES], cwd=folder, env=environment,
-                       check=True)
-        return pathlib.Path(folder / "suite")
-
-    def command(self, client, cluster):
-        return [str(client), *[m.client_url for m in cluster.members]]
+@pytest.fixture(scope="module")
+def program(tmp_path_factory):
+    """Go's cache is in the home directory, so all clones on a machine compile the client only once."""
+    folder = tmp_path_factory.mktemp("go")
+    copy_go_sources(folder, () if (GOPATH / "src/go.etcd.io/etcd/clientv3").exists() else DEBIAN_13_IMPORTS)
+    environment = dict(os.environ, GO111MODULE="off", GOPATH=GOPATH, GOFLAGS="", GOTOOLCHAIN="local", GOGC="400",
+                       HOME=pathlib.Path.home())
+    subprocess.run(["/usr/bin/go", "build", *QUICK_BUILD, "-o", "suite", *GO_SOURCES], cwd=folder, env=environment, check=True)
+    return folder / "suite"
 
 
-if __name__ == "__main__":
-    GoSuite().main()
+@WITH_AND_WITHOUT_AUTH
+def test_the_cases_of_the_go_client_pass(program, cluster):
+    run_cases([program], cluster)

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.steady_cluster import SteadyCluster
-from tests.system.conformance.auth_test import b64, post, run
+from tests.system.conformance.calls import b64, post, run
 from tests.system.keelctl.calls import KEELCTL
 
 pytestmark = pytest.mark.cluster(make=SteadyCluster)

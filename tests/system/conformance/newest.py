@@ -19,7 +19,7 @@ FETCH_SECONDS = 300
 BUILD_SECONDS = 600
 
 GO_SOURCES = ("main.go", "cases.go", "watches.go", "auth.go")
-# Debian's release uses import paths from before Go modules.
+# Debian 12's release uses import paths from before Go modules.
 RENAMED = (
     ("go.etcd.io/etcd/clientv3/concurrency", "go.etcd.io/etcd/client/v3/concurrency"),
     ("go.etcd.io/etcd/clientv3", "go.etcd.io/etcd/client/v3"),
@@ -36,7 +36,6 @@ GRPC = "google.golang.org/grpc"
 TOOLCHAIN = "golang.org/toolchain"
 # Raise this when a client needs a newer Go.
 GO_RELEASE = "go1.27.3"
-PYTHON_PACKAGES = ("etcd3", "etcd-sdk-python", "aetcd", "grpcio", "protobuf")
 NODE_PACKAGES = ("etcd3", "@grpc/grpc-js")
 
 HOW_TO_GET = {
@@ -138,16 +137,20 @@ def module_of_its_own(go, folder):
     go.fetch(folder, "mod", "init", "conformance")
 
 
+def copy_go_sources(folder, renamed=RENAMED):
+    for name in GO_SOURCES:
+        text = (HERE / "go" / name).read_text()
+        for old, new in renamed:
+            text = text.replace(f'"{old}"', f'"{new}"')
+        (folder / name).write_text(text)
+
+
 def go_client(go, build_dir):
     """Builds the Go suite with the newest client. Returns the program and the versions of its
     modules."""
     folder = build_dir / "go"
     module_of_its_own(go, folder)
-    for name in GO_SOURCES:
-        text = (HERE / "go" / name).read_text()
-        for old, new in RENAMED:
-            text = text.replace(f'"{old}"', f'"{new}"')
-        (folder / name).write_text(text)
+    copy_go_sources(folder)
     go.fetch(folder, "get", f"{GO_CLIENT}@latest")
     go.fetch(folder, "get", ".")
     go.build(folder, "suite", ".")
@@ -177,7 +180,7 @@ def grpcurl(go, build_dir):
     return build_program(go, build_dir, "grpcurl", f"{GRPCURL}/cmd/grpcurl", GRPCURL, GRPC)
 
 
-def python_clients(build_dir, name="python", packages=PYTHON_PACKAGES):
+def python_clients(build_dir, name, packages):
     """Creates a virtual environment with the newest releases of the packages. Returns its interpreter
     and the installed versions."""
     folder = build_dir / name

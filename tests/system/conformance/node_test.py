@@ -1,43 +1,14 @@
-"""Tests a cluster with the Node client `etcd3`, through the program node/suite.js.
-
-The suite installs a pinned release in the build directory. --client names a folder in which the
-packages are already installed."""
+"""Tests a cluster with a pinned release of the Node client `etcd3`, through the program node/suite.js."""
 
 import pathlib
-import shutil
-import subprocess
 
-from tests.system.conformance.program_suite import ProgramSuite
+from tests.support.browser import node_command
+from tests.support.settings import BUILD
+from tests.system.conformance.programs import WITH_AND_WITHOUT_AUTH, run_cases
 
-HERE = pathlib.Path(__file__).resolve().parent
-
-
-def install(build_dir):
-    """Installs the packages of the client unless they exist, and returns their folder."""
-    folder = build_dir / "node"
-    folder.mkdir(parents=True, exist_ok=True)
-    wanted = (HERE / "node" / "package.json").read_text()
-    have = folder / "package.json"
-    if not (folder / "node_modules" / "etcd3").is_dir() or have.read_text() != wanted:
-        have.write_text(wanted)
-        subprocess.run(
-            ["npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts"],
-            cwd=folder, check=True, timeout=300,
-        )
-    return folder
+SOURCES = pathlib.Path(__file__).with_name("node")
 
 
-class NodeSuite(ProgramSuite):
-    name = "node"
-    tools = ("node", "npm")
-
-    def prepare(self, build_dir):
-        return install(build_dir)
-
-    def command(self, client, cluster):
-        shutil.copy(HERE / "node" / "suite.js", client / "suite.js")
-        return ["node", str(client / "suite.js"), *[m.client_url for m in cluster.members]]
-
-
-if __name__ == "__main__":
-    NodeSuite().main()
+@WITH_AND_WITHOUT_AUTH
+def test_the_cases_of_the_node_client_pass(cluster):
+    run_cases(node_command(BUILD / "conformance/node", SOURCES / "package.json", SOURCES / "suite.js"), cluster)

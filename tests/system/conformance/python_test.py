@@ -1,10 +1,8 @@
-"""Tests a cluster with the Python client etcd3 of Debian, or with its successor if --module is
-pyetcd.
-
-Debian's etcd3 needs Debian's own /usr/bin/python3. Run the newest releases with the Python for
-which they are installed."""
+"""Tests a cluster with Debian's Python client etcd3. tests/system/current also runs these tests with the newest release,
+and with its fork pyetcd, which has the same names."""
 
 import importlib
+import os
 import threading
 
 import grpc
@@ -12,10 +10,8 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.steady_cluster import SHORT_TTL_S, SteadyCluster
-from tests.support.suite import option
 
-MODULE = option("--module", "etcd3")
-etcd3 = importlib.import_module(MODULE)  # pyetcd is a fork of etcd3 and has the same names
+etcd3 = importlib.import_module(os.environ.get("TEST_ETCD3_MODULE", "etcd3"))
 pytestmark = [pytest.mark.cluster(shared=True, make=SteadyCluster),
               pytest.mark.usefixtures("three_client_threads")]
 
@@ -37,14 +33,6 @@ def once_taken(what, call):
     return wait_for(what, taken)
 
 
-def refused(kind, call):
-    try:
-        call()
-    except kind:
-        return
-    raise AssertionError(f"the call did not raise {kind.__name__}")
-
-
 def test_values_are_put_read_and_deleted(cluster):
     client = connect(cluster.members[0])
     client.put("py/a", "1")
@@ -52,8 +40,8 @@ def test_values_are_put_read_and_deleted(cluster):
     assert (value, meta.key, meta.version) == (b"1", b"py/a", 1)
     client.put("py/a", b"\x00\xff\xfe")
     assert client.get("py/a")[0] == b"\x00\xff\xfe"
-    assert client.delete("py/a") == True
-    assert client.delete("py/a") == False
+    assert client.delete("py/a")
+    assert not client.delete("py/a")
     assert client.get("py/a") == (None, None)
     assert client.put("py/a", "x", prev_kv=True).prev_kv.value == b""
 
@@ -73,10 +61,10 @@ def test_prefixes_and_ranges_are_sorted(cluster):
 def test_replace_needs_the_current_value(cluster):
     client = connect(cluster.members[2])
     client.put("py/cas", "old")
-    assert client.replace("py/cas", "wrong", "new") == False
-    assert client.replace("py/cas", "old", "new") == True
-    assert client.put_if_not_exists("py/cas", "x") == False
-    assert client.put_if_not_exists("py/fresh", "x") == True
+    assert not client.replace("py/cas", "wrong", "new")
+    assert client.replace("py/cas", "old", "new")
+    assert not client.put_if_not_exists("py/cas", "x")
+    assert client.put_if_not_exists("py/fresh", "x")
 
 
 def test_a_transaction_returns_every_result(cluster):
@@ -91,7 +79,7 @@ def test_a_transaction_returns_every_result(cluster):
         ],
         failure=[client.transactions.delete("py/txn")],
     )
-    assert ok == True
+    assert ok
     assert len(answers) == 3
     assert answers[1][0][0] == b"2"
 
@@ -163,10 +151,10 @@ def test_a_lock_is_visible_to_other_clients_and_can_be_reacquired(cluster):
     # version of tenacity.
     first, second = (connect(m).lock("py-lock", ttl=20) for m in cluster.members[:2])
     for holder, other in ((first, second), (second, first)):
-        assert holder.acquire() == True
-        assert holder.is_acquired() == True
-        assert other.is_acquired() == False
-        assert holder.release() == True
+        assert holder.acquire()
+        assert holder.is_acquired()
+        assert not other.is_acquired()
+        assert holder.release()
 
 
 def test_counters_add_up_under_contention(cluster):
@@ -193,11 +181,11 @@ def test_members_status_and_maintenance(cluster):
     assert sorted(m.name for m in client.members) == sorted(m.name for m in cluster.members)
     status = client.status()
     assert status.leader.name == cluster.leader().name
-    assert (client.hash() != 0) == True
+    assert client.hash() != 0
     client.defragment()
     assert list(client.list_alarms()) == []
     client.create_alarm()
-    refused(Exception, lambda: client.put("py/alarmed", "x"))
+    pytest.raises(Exception, lambda: client.put("py/alarmed", "x"))
     client.disarm_alarm()
     client.put("py/alarmed", "x")
 
@@ -213,7 +201,7 @@ def test_members_are_added_changed_and_removed(cluster):
     assert [list(m.peer_urls) for m in client.members if m.id == added.id] == [["http://127.0.0.1:2"]]
     client.remove_member(added.id)
     assert {m.id for m in client.members} == before
-    refused(Exception, lambda: client.remove_member(added.id))
+    pytest.raises(Exception, lambda: client.remove_member(added.id))
     client.put("py/members", "x")
 
 
@@ -233,4 +221,4 @@ def test_errors_have_the_types_of_the_client(cluster):
     except grpc.RpcError as error:
         assert (error.code(), error.details()) == (grpc.StatusCode.OUT_OF_RANGE, "etcdserver: too large lease TTL")
     dead = connect(type("", (), {"endpoint": "127.0.0.1:1"})())
-    refused(etcd3.exceptions.ConnectionFailedError, lambda: dead.get("x"))
+    pytest.raises(etcd3.exceptions.ConnectionFailedError, lambda: dead.get("x"))

@@ -14,7 +14,7 @@ import pytest
 from tests.support.cluster import ENVIRONMENT
 from tests.support.steady_cluster import SteadyAuthCluster
 from tests.support.tls_cluster import PASSWORD, USER, client_flags
-from tests.system.conformance.auth_test import b64, run
+from tests.system.conformance.calls import b64, run
 
 pytestmark = [pytest.mark.cluster(shared=True, make=SteadyAuthCluster),
               pytest.mark.usefixtures("three_client_threads")]
@@ -87,7 +87,7 @@ def test_curl_uses_keys_watches_and_leases(cluster):
     token = log_in(member)
     with stream_output(curl_command(member, "watch", {"create_request": key}, token)) as lines:
         results = (json.loads(line)["result"] for line in lines)
-        assert next(results)["created"] == True
+        assert next(results)["created"]
         lease = curl(member, "lease/grant", {"TTL": 600}, token)["ID"]
         curl(member, "kv/put", {**key, "value": b64("1"), "lease": lease}, token)
         assert curl(member, "kv/range", key, token)["kvs"][0]["value"] == b64("1")

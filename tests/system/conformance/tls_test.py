@@ -12,24 +12,11 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT
 from tests.support.steady_cluster import SteadyTlsCluster
 from tests.support.tls_cluster import Authority, client_flags
+from tests.system.conformance.calls import SECURE_SUITES, run
 from tests.system.keelctl.calls import KEELCTL, join_as_printed
 
-SECURE_SUITES = {
-    "ECDHE-ECDSA-AES256-GCM-SHA384",
-    "ECDHE-ECDSA-CHACHA20-POLY1305",
-    "ECDHE-ECDSA-AES128-GCM-SHA256",
-    "TLS_AES_256_GCM_SHA384",
-    "TLS_CHACHA20_POLY1305_SHA256",
-    "TLS_AES_128_GCM_SHA256",
-}
 pytestmark = [pytest.mark.cluster(shared=True, make=SteadyTlsCluster),
               pytest.mark.usefixtures("three_client_threads")]
-
-
-def run(cluster, *arguments, **more):
-    result = cluster.etcdctl(*arguments, **more)
-    assert result.returncode == 0, f"etcdctl {' '.join(arguments)}: {result.stderr}"
-    return result.stdout
 
 
 def keelctl(cluster, *arguments, ca="ca", client="client"):

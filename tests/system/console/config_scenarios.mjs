@@ -1,4 +1,4 @@
-// Uses the editor, folders, schemas, services and releases as people do. console_suite.py runs it:
+// Uses the editor, folders, schemas, services and releases as people do. console_test.py runs it:
 //   node config_scenarios.mjs CHROMIUM URL GROUP [WORD]
 // The instances are only their keys, by the rules of docs/design/config_and_services.md.
 import assert from 'node:assert/strict';

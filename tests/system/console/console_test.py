@@ -1,8 +1,7 @@
 """Tests the web console: its files, its part of the server, and its pages in Chromium (scenarios.mjs
 and config_scenarios.mjs).
 
-    tests/system/console/console_test.py [--only CASE] [--scenario WORD]
-
+With CONSOLE_SCENARIO=WORD the browser runs only the scenarios that have this word in their names.
 With CONSOLE_PAGES=$PWD/server/console/pages the browser takes the pages from there, so keeld needs no new build.
 """
 
@@ -14,34 +13,21 @@ import re
 import signal
 import subprocess
 import types
-import urllib.error
-import urllib.request
 
 import pytest
 
-from tests.support.settings import ROOT
-
-HERE = pathlib.Path(__file__).resolve().parent
-
 from tests.support.adaptive_timeout import wait_for
-from tests.support.browser import browser_command
-from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.support.cluster import STEADY_LEADER
 from tests.support.sandbox import Sandbox
-from tests.support.suite import equal, option
+from tests.support.settings import ROOT
 from tests.support.tls_cluster import TlsCluster
+from tests.system.console.calls import ArchivedCluster, browse, call, keelctl, send
 
 PAGES = ROOT / "server/console/pages"
-SCENARIO = option("--scenario", "")
+SCENARIO = os.environ.get("CONSOLE_SCENARIO", "")
 pytestmark = pytest.mark.usefixtures("three_client_threads")
 # Nearly every request counts as slow.
 FLAGS = ("--warning-unary-request-duration=1ms", STEADY_LEADER)
-
-
-class ArchivedCluster(Cluster):
-    def __init__(self, program, **options):
-        super().__init__(program, **options)
-        (self.directory / "archive").mkdir()
-        self.extra.append(f"--archive={self.directory / 'archive'}")
 
 
 class BrowserTlsCluster(TlsCluster):
@@ -52,49 +38,7 @@ class BrowserTlsCluster(TlsCluster):
         self.extra = [flag for flag in self.extra if not flag.startswith(("--trusted-ca-file", "--client-cert-auth"))]
 
 
-def send(member, path, request=None, **headers):
-    """Returns the status, headers and body of the response."""
-    headers = {name.replace("_", "-"): value for name, value in headers.items()}
-    body = None if request is None else json.dumps(request).encode()
-    try:
-        response = urllib.request.urlopen(urllib.request.Request(member.client_url + path, body, headers), timeout=60)
-    except urllib.error.HTTPError as error:
-        response = error
-    with response:
-        return response.status, response.headers, response.read()
-
-
-def call(member, path, request=None, **headers):
-    status, _, body = send(member, f"/v3/{path}", request or {}, **headers)
-    assert status == 200, body.decode()
-    return json.loads(body)
-
-
-def keelctl(cluster, *words):
-    program = pathlib.Path(cluster.program).resolve().with_name("keelctl")
-    subprocess.run([program, f"--endpoints={cluster.members[0].client_url}", *words], cwd=cluster.directory, check=True, timeout=120,
-                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
-
-
-def browse(cluster, script, *arguments, actions=None, environment=None):
-    """Runs a script on the first member's console, and does the `actions` for which it asks."""
-    command = browser_command(pathlib.Path(cluster.program).parents[1], HERE / script, HERE / "driver.mjs")
-    last = ""
-    with subprocess.Popen([*command, cluster.members[0].client_url, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          text=True, env={**os.environ, **(environment or {})}) as browser:
-        for line in browser.stdout:
-            if line.startswith("ask "):
-                action, *words = json.loads(line[4:])
-                actions[action](*words)
-                print("done", file=browser.stdin, flush=True)
-            else:
-                print(line, end="", flush=True)
-                last = line if line.startswith("FAILED") else last
-    assert browser.returncode == 0, last
-
-
-@pytest.mark.cluster(nodes=0)
-def test_every_text_exists_in_both_languages(_):
+def test_every_text_exists_in_both_languages():
     code = "".join(path.read_text(encoding="utf-8") for path in PAGES.glob("*.js") if path.name != "chinese.js")
     literal = r"'((?:[^'\\]|\\.)*)'"
     english = set(re.findall(rf"\bt\({literal}", code))
@@ -103,14 +47,14 @@ def test_every_text_exists_in_both_languages(_):
     assert re.findall(r"(?<!function )\bt\([^'].*", code) == [], "calls of t without a literal"
     assert english - set(chinese) == set(), "texts without a translation"
     assert set(chinese) - english == set(), "unused translations"
+    verbatim = re.compile(r"\{\w+\}|`[^`]*`|--[a-z-]+")
     for text, translation in chinese.items():
-        equal(*(sorted(re.findall(r"\{\w+\}|`[^`]*`|--[a-z-]+", each)) for each in (translation, text)), text)
+        assert sorted(verbatim.findall(translation)) == sorted(verbatim.findall(text)), text
         assert text.isupper() or not translation.isascii(), f"{text!r} is translated"
     assert re.findall(r"\bh\('[^']*', '[A-Z][a-z]+[^']*'", code) == ["h('strong', 'Keel'"], "texts without t"
 
 
-@pytest.mark.cluster(nodes=0)
-def test_the_pages_stay_small_and_readable(_):
+def test_the_pages_stay_small_and_readable():
     lines = [line for path in PAGES.iterdir() for line in path.read_text(encoding="utf-8").splitlines()]
     assert len(lines) <= 4450, f"{len(lines)} lines are at most 4450"
     assert [line for line in lines if len(line) > 140] == [], "long lines"
@@ -193,26 +137,32 @@ def test_in_a_browser_without_a_login(cluster):
                "kill": lambda *names: [named[name].kill() for name in names],
                "start": lambda name: named[name].start(),
                "put": lambda key: wait_for("a put", lambda: cluster.running()[0].put(key, "x"))}
-    browse(cluster, "scenarios.mjs", "withoutLogin", SCENARIO, actions=actions,
+    browse(cluster.members[0], "scenarios.mjs", "withoutLogin", SCENARIO, actions=actions,
            environment={"NEW_PEER_URL": new.peer_url, "NEW_CLIENT_URL": new.client_url})
 
 
 @pytest.mark.cluster(make=BrowserTlsCluster, nodes=1, extra=FLAGS)
 def test_in_a_browser_with_tls_and_logins(cluster):
-    browse(cluster, "scenarios.mjs", "withLogin", SCENARIO)
+    browse(cluster.members[0], "scenarios.mjs", "withLogin", SCENARIO)
 
 
 @pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER])
 def test_in_a_browser_with_releases_and_services(cluster):
-    browse(cluster, "config_scenarios.mjs", "config", SCENARIO, actions={"keelctl": lambda *words: keelctl(cluster, *words)})
+    browse(cluster.members[0], "config_scenarios.mjs", "config", SCENARIO,
+           actions={"keelctl": lambda *words: keelctl(cluster, *words)})
 
 
-@pytest.mark.cluster(make=Sandbox)
+@pytest.fixture
+def sandbox(keeld):
+    with Sandbox(keeld) as running:
+        yield running
+
+
 def test_in_a_browser_during_partitions(sandbox):
     members = {name: types.SimpleNamespace(client_url=f"http://{endpoint}") for name, endpoint in sandbox.endpoints.items()}
 
     def lead(name):
         target = call(members[name], "maintenance/status")["header"]["member_id"]
         call(members[sandbox.run("leader")], "maintenance/transfer-leadership", {"targetID": target})
-    browse(types.SimpleNamespace(program=sandbox.program, members=[members["n1"]]), "scenarios.mjs", "withPartitions", SCENARIO,
+    browse(members["n1"], "scenarios.mjs", "withPartitions", SCENARIO,
            actions={"sandbox": sandbox.run, "lead": lead})

@@ -1,4 +1,4 @@
-// Uses the console as people do. console_suite.py runs it:
+// Uses the console as people do. console_test.py runs it:
 //   node scenarios.mjs CHROMIUM URL GROUP [WORD]
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';

@@ -1,11 +1,12 @@
 """Makes the pictures of docs/guides/console.md, from a cluster with the data and the load of a small shop.
 
-    tests/system/console/screenshots.py [--folder docs/guides/console] [--seconds 60] [--all yes]
+    /usr/bin/python3 -m tests.system.console.screenshots [--folder docs/guides/console] [--seconds 60] [--all]
 
 With --all it takes every page in several sizes, themes and languages, for a review of the design.
 The fonts are those of Debian's packages fonts-inter and fonts-wqy-microhei.
 """
 
+import argparse
 import math
 import random
 import signal
@@ -16,14 +17,13 @@ import grpc
 
 from tests.support.cluster import field
 from tests.support.settings import program_path
-from tests.support.suite import option
-from tests.system.console import console_test
+from tests.system.console import calls
 
 
 def make_load(member, stop):
     with member.cluster.open_channel(member.endpoint) as channel:
         put, get = (channel.unary_unary(f"/etcdserverpb.KV/{method}") for method in ("Put", "Range"))
-        token = [("token", console_test.call(member, "auth/authenticate", {"name": "checkout", "password": "checkout"})["token"])]
+        token = [("token", calls.call(member, "auth/authenticate", {"name": "checkout", "password": "checkout"})["token"])]
         phase = random.uniform(0, 6)
         while not stop.wait(0.012 + 0.006 * math.sin(time.time() / 5 + phase)):
             key = field(1, b"carts/%05d" % random.randrange(12_000))
@@ -38,9 +38,14 @@ def make_load(member, stop):
 
 
 def main():
-    arguments = option("--folder", "docs/guides/console"), option("--seconds", "60"), option("--all", "")
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--folder", default="docs/guides/console")
+    parser.add_argument("--seconds", default="60", help="duration of the load that the charts show")
+    parser.add_argument("--all", action="store_true")
+    options = parser.parse_args()
+    arguments = options.folder, options.seconds, "yes" if options.all else ""
     stop = threading.Event()
-    with console_test.ArchivedCluster(program_path("keeld"), extra=["--warning-unary-request-duration=100ms"]) as cluster:
+    with calls.ArchivedCluster(program_path("keeld"), extra=["--warning-unary-request-duration=100ms"]) as cluster:
         def load():
             # After a restart, the charts do not show the writes that have filled the cluster.
             for member in cluster.members:
@@ -56,8 +61,8 @@ def main():
             leader.process.send_signal(signal.SIGCONT)
         actions = {"load": load, "stall": stall, "kill": cluster.members[2].kill,
                    "write": lambda name, text: (cluster.directory / name).write_text(text),
-                   "keelctl": lambda user, *words: console_test.keelctl(cluster, f"--user={user}:{user}", *words)}
-        console_test.browse(cluster, "screenshots.mjs", *arguments, actions=actions)
+                   "keelctl": lambda user, *words: calls.keelctl(cluster, f"--user={user}:{user}", *words)}
+        calls.browse(cluster.members[0], "screenshots.mjs", *arguments, actions=actions)
         stop.set()
 
 

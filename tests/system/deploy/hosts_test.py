@@ -1,10 +1,8 @@
 """Runs the commands of docs/guides/hosts.md on five hosts and checks that no acknowledged write is lost.
 
-Usage: hosts_test.py PATH/TO/keeld PATH/TO/keelctl
-
 Each host is a network namespace with an address of the page. It also has its own mount namespace
 with an overlay over the root file system, so that files and programs of a command block exist on
-that host only. This needs root; without it the test fails and says so."""
+that host only."""
 
 import os
 import pathlib
@@ -13,15 +11,15 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 
 import grpc
+import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.load import Load
-from tests.support.network import command, enter_own_network
+from tests.support.network import command, own_network
 from tests.support.pages import shell_blocks
-from tests.support.settings import ROOT
+from tests.support.settings import ROOT, program_path
 
 PAGE = "docs/guides/hosts.md"
 BLOCK = re.compile(r"# on ([a-e ]+): ([^\n]+)\n(.*)", re.DOTALL)
@@ -48,7 +46,7 @@ exec chroot layer/root bash -c 'echo ready; exec sleep infinity'
 
 
 class Host:
-    """A host of the page. The attributes `name` and `endpoint` let the load of tests/system/faults use it
+    """A host of the page. The attributes `name` and `endpoint` let a Load use it
     like a member."""
 
     def __init__(self, name, folder):
@@ -56,7 +54,7 @@ class Host:
         self.address = f"10.0.0.{HOSTS.index(name) + 1}"
         self.endpoint = f"{self.address}:2379"
         self.folder = pathlib.Path(folder) / name
-        self.space = f"keel-{os.getpid()}-{name}"
+        self.space = f"keel-{name}"
         self.shell = None
 
     def make(self):
@@ -122,14 +120,6 @@ class Host:
             return self.inside("tail", "-n", "15", "/var/log/keeld.log")
         except subprocess.CalledProcessError:
             return ""
-
-    def close(self):
-        if self.shell is not None:
-            if self.shell.poll() is None and (pid := self.keeld()):
-                os.kill(pid, signal.SIGKILL)
-            self.shell.kill()
-            self.shell.wait()
-        subprocess.run(["ip", "netns", "delete", self.space], capture_output=True, check=False)
 
 
 def is_running(pid):
@@ -238,25 +228,26 @@ def follow_page(page, hosts, keeld, keelctl):
     load.demand_nothing_lost([hosts[name] for name in "acd"])
 
 
-def main():
-    keeld, keelctl = (pathlib.Path(each).resolve() for each in sys.argv[1:])
-    enter_own_network()
-    command("ip", "address", "add", "10.0.0.254/24", "dev", "hub")
-    failed = True
-    with tempfile.TemporaryDirectory(prefix="keel_hosts_") as folder:
-        hosts = {name: Host(name, folder) for name in HOSTS}
-        try:
-            for host in hosts.values():
-                host.make()
-            follow_page(Page(hosts), hosts, keeld, keelctl)
-            failed = False
-        finally:
-            for host in hosts.values():
-                if failed and host.shell is not None:
-                    print(f"---- the end of {host.name}'s log\n{host.log()}")
-                host.close()
-    print("all passed")
+def run_hosts(keeld, keelctl, folder):
+    hosts = {name: Host(name, folder) for name in HOSTS}
+    for host in hosts.values():
+        host.make()
+    try:
+        follow_page(Page(hosts), hosts, keeld, keelctl)
+    finally:
+        for host in hosts.values():
+            print(f"---- the end of {host.name}'s log\n{host.log()}")
+
+
+@pytest.mark.usefixtures("root")
+def test_the_guide_loses_no_acknowledged_write(keeld, tmp_path):
+    """The threads of gRPC cannot change their network, so a new process does the work. The hosts end with it."""
+    with own_network():
+        command("ip", "address", "add", "10.0.0.254/24", "dev", "hub")
+        subprocess.run(["setpriv", "--pdeathsig=KILL", "unshare", "--pid", "--kill-child", "--mount-proc",
+                        "bash", "-c", '"$@"; exit', "init",  # this shell collects the members that have ended
+                        sys.executable, "-B", "-m", __name__, keeld, program_path("keelctl"), tmp_path], check=True)
 
 
 if __name__ == "__main__":
-    main()
+    run_hosts(*sys.argv[1:])

@@ -1,9 +1,6 @@
 """Runs the queries of Keel's dashboard, and the alerts and the dashboard of etcd's mixin, in a real Prometheus that
-scrapes a cluster under load. The mixin is that of Debian's etcd-server.
+scrapes a cluster under load. The mixin is that of Debian's etcd-server."""
 
-Usage: monitoring_test.py [--server PATH/TO/keeld] [--only NAME]"""
-
-import contextlib
 import functools
 import gzip
 import itertools
@@ -13,7 +10,6 @@ import pathlib
 import queue
 import re
 import subprocess
-import tempfile
 import urllib.parse
 import urllib.request
 
@@ -27,6 +23,7 @@ from tests.support.load import Load
 from tests.support.ports import free_ports
 from tests.support.settings import ROOT
 
+pytestmark = pytest.mark.xdist_group("monitoring")
 DASHBOARD = json.loads((ROOT / "deploy" / "dashboard.json").read_text())
 PANELS = {panel["title"]: panel for panel in DASHBOARD["panels"]}
 # Keel's alerts want "keel" in the name of the job, and etcd's want "etcd".
@@ -44,7 +41,7 @@ OUTAGE_ALERTS = {"etcdMembersDown", "etcdInsufficientMembers", "etcdNoLeader", "
 def find(path):
     """Returns a file of a Debian package, which is installed or which ./run has unpacked."""
     found = [each for each in (pathlib.Path("/", path), ROOT / "build" / "tools" / path) if each.exists()]
-    assert found, f"/{path} exists: use ./run test, which unpacks it"
+    assert found, f"/{path} exists: use ./run pytest, which unpacks it"
     return found[0]
 
 
@@ -93,15 +90,13 @@ class Monitored:
         wait_for(f"the alerts about outages are {names}", lambda: names == OUTAGE_ALERTS & {
             alert["labels"]["alertname"] for alert in self.get("alerts")["alerts"]}, pause_s=0.1)
 
-    def print_logs(self):
-        print((self.cluster.directory / "prometheus.log").read_text()[-2000:])
-        self.cluster.print_logs()
+    def log_ends(self):
+        return (self.cluster.directory / "prometheus.log").read_text()[-2000:] + self.cluster.log_ends()
 
 
-@contextlib.contextmanager
-def monitored_cluster(keeld):
-    with (tempfile.TemporaryDirectory(prefix="keel_archive_") as archive,
-          Cluster(keeld, extra=["--metrics=extensive", f"--archive={archive}"]) as cluster):
+@pytest.fixture(scope="module")
+def monitored(keeld, tmp_path_factory):
+    with Cluster(keeld, extra=["--metrics=extensive", f"--archive={tmp_path_factory.mktemp('archive')}"]) as cluster:
         folder = cluster.directory
         (folder / "mixin.yml").write_text(json.dumps(read_mixin("prometheusAlerts")))
         (folder / "prometheus.yml").write_text(json.dumps({
@@ -118,10 +113,7 @@ def monitored_cluster(keeld):
                 prometheus.kill()
 
 
-pytestmark = pytest.mark.cluster(shared=True, make=monitored_cluster)
-
-
-def test_the_dashboard_is_well_formed(_monitored):
+def test_the_dashboard_is_well_formed():
     panels = DASHBOARD["panels"]
     assert len({panel["id"] for panel in panels}) == len(panels), "different ids"
     cells = [cell for place in (panel["gridPos"] for panel in panels) for cell in itertools.product(

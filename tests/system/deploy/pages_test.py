@@ -1,16 +1,16 @@
-"""Checks that the pages about flags and metrics list exactly those that exist.
-
-Usage: pages_test.py PATH/TO/keeld"""
+"""Checks that the pages about flags and metrics list exactly those that exist."""
 
 import contextlib
 import re
 import subprocess
-import sys
+
+import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
 from tests.support.settings import ROOT
 
+pytestmark = pytest.mark.xdist_group("metrics_page")
 # Words of PromQL, and names that Prometheus itself adds.
 NOT_OURS = {"up", "by", "on", "and", "sum", "min", "max", "rate", "increase", "group_right",
             "histogram_quantile", "job", "instance", "le", "alarm", "for", "time"}
@@ -23,16 +23,7 @@ def rows(page):
             yield line.split("|")[1]
 
 
-def compare(what, there, named, page):
-    """Compares two sets of names: those that exist and those that the page lists."""
-    problems = [f"{name} is not in {page}" for name in sorted(there - named)]
-    problems += [f"{page} lists {name}, which does not exist" for name in sorted(named - there)]
-    if problems:
-        raise AssertionError("; ".join(problems))
-    print(f"ok      {len(there)} {what} are in {page}", flush=True)
-
-
-def check_flags(keeld):
+def test_the_reference_lists_every_flag(keeld):
     text = subprocess.run([keeld, "--help"], capture_output=True, text=True, timeout=10,
                           check=True).stdout
     there = set(re.findall(r"^  --([a-z-]+)", text, re.MULTILINE))
@@ -40,7 +31,7 @@ def check_flags(keeld):
     for page in ("docs/reference/operations.md", "docs/reference/security.md"):
         for cell in rows(page):
             named |= set(re.findall(r"`--([a-z-]+)`", cell))
-    compare("flags", there, named, "docs/reference/operations.md and docs/reference/security.md")
+    assert there == named
 
 
 def metrics_on(page):
@@ -51,8 +42,9 @@ def documented_metrics():
     return {name for cell in rows("docs/reference/metrics.md") for name in re.findall(r"`([a-z_]+)(?:\{[^}]*\})?`", cell)}
 
 
-def exported(keeld):
-    """Returns the metrics page of a leader that has served a request."""
+@pytest.fixture(scope="module")
+def page(keeld):
+    """The metrics page of a leader that has served a request."""
     with Cluster(keeld, starts=False) as cluster:
         cluster.start(metrics="extensive", auto_tls="true", election_timeout=5000, election_timeout_min=5000)
         # Only the leader exports the clocks of all members.
@@ -60,43 +52,24 @@ def exported(keeld):
         wait_for("a put succeeds", lambda: member.put("a", "b"))
         wait_for("the state has a size while all of it is in the write buffer",
                  lambda: member.metric("etcd_mvcc_db_total_size_in_bytes"))
-        # Some metrics appear with their first sample. If one never does, check_metrics names it.
+        # Some metrics appear with their first sample. If one never does, a test names it.
         with contextlib.suppress(AssertionError):
             wait_for("all metrics exist", lambda: documented_metrics() <= metrics_on(member.fetch("/metrics")[1]))
         return member.fetch("/metrics", 30)[1]
 
 
-def check_metrics(page):
+def test_the_reference_lists_every_metric(page):
     there = metrics_on(page)
-    compare("metrics", there, documented_metrics(), "docs/reference/metrics.md")
+    assert there == documented_metrics()
     for name in there:
-        if not re.search(rf"^# HELP {name} \S", page, re.MULTILINE):
-            raise AssertionError(f"the metric {name} has no HELP line")
+        assert re.search(rf"^# HELP {name} \S", page, re.MULTILINE), f"the metric {name} has no HELP line"
 
 
-def check_rules(page):
+def test_the_alerts_use_only_metrics_that_exist(page):
     samples = set(re.findall(r"^([a-z_]+)[{ ]", page, re.MULTILINE))
     rules = (ROOT / "deploy" / "alerts.yml").read_text()
     used = set()
     for expression in re.findall(r"expr: (.*?)\n +(?:for|labels):", rules, re.DOTALL):
         expression = re.sub(r"\"[^\"]*\"", "", expression)
         used |= set(re.findall(r"[a-z_]{2,}", expression)) - NOT_OURS
-    missing = used - samples
-    if missing:
-        raise AssertionError(f"the alerts use metrics that keeld does not export: {sorted(missing)}")
-    print(f"ok      {len(used)} metrics of the alerts are exported", flush=True)
-
-
-def main():
-    keeld = sys.argv[1]
-    try:
-        check_flags(keeld)
-        page = exported(keeld)
-        check_metrics(page)
-        check_rules(page)
-    except (AssertionError, subprocess.SubprocessError) as error:
-        sys.exit(f"FAILED  {error}")
-
-
-if __name__ == "__main__":
-    main()
+    assert used - samples == set()

@@ -1,21 +1,17 @@
 """Runs the commands of docs/tutorial/quick_start.md in one shell, as a reader pastes them, and checks what each block prints.
 
 The page uses fixed ports and kills a process that it finds by its flags. The shell therefore runs in its own network and
-process namespaces, which needs root. tests/system/clients/page_programs.py runs the page's programs.
-
-Usage: quick_start_test.py PATH/TO/keeld PATH/TO/keelctl
-"""
+process namespaces, which needs root. tests/system/clients/page_programs_test.py runs the page's programs."""
 
 import contextlib
 import os
-import pathlib
 import re
 import subprocess
-import sys
-import tempfile
+
+import pytest
 
 from tests.support.pages import shell_blocks
-from tests.support.settings import ROOT
+from tests.support.settings import ROOT, program_path
 from tests.support.verdicts import HEALTHY
 
 PAGE = "docs/tutorial/quick_start.md"
@@ -60,29 +56,21 @@ def paste(blocks, environment, output):
     return output.read_text().split(mark + "\n")[:-1]
 
 
-def main():
-    if os.geteuid() != 0:
-        sys.exit("quick start: namespaces need root: sudo ctest -R deploy_quick_start, or sudo this program")
-    keeld, keelctl = map(os.path.abspath, sys.argv[1:3])
+@pytest.mark.usefixtures("root")
+def test_each_block_prints_what_the_page_says(keeld, tmp_path):
+    keelctl = program_path("keelctl")
     blocks = [block.script for block in shell_blocks(PAGE, __file__)]
-    with tempfile.TemporaryDirectory(prefix="keel_quick_start_") as folder:
-        # The page writes files to the current directory; keep them out of the source tree.
-        blocks = [block.replace("shop.keel", f"{folder}/shop.keel").replace("copy.keel-data", f"{folder}/copy") for block in blocks]
-        environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
-        environment |= {"KEEL_CLUSTER_DIRECTORY": f"{folder}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
-                        "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}",
-                        # A busy machine must cause neither an election nor a timeout.
-                        "KEEL_ELECTION_TIMEOUT": "5000", "KEELCTL_COMMAND_TIMEOUT": "20s", "KEELCTL_DIAL_TIMEOUT": "20s"}
-        shown = paste(blocks, environment, pathlib.Path(folder, "output"))
+    # The page writes files to the current directory; keep them out of the source tree.
+    blocks = [block.replace("shop.keel", f"{tmp_path}/shop.keel").replace("copy.keel-data", f"{tmp_path}/copy") for block in blocks]
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(("KEEL", "ETCDCTL"))}
+    environment |= {"KEEL_CLUSTER_DIRECTORY": f"{tmp_path}/cluster", "KEEL_CLUSTER_PROGRAM": keeld,
+                    "PATH": f"{os.path.dirname(keelctl)}:{os.environ['PATH']}",
+                    # A busy machine must cause neither an election nor a timeout.
+                    "KEEL_ELECTION_TIMEOUT": "5000", "KEELCTL_COMMAND_TIMEOUT": "20s", "KEELCTL_DIAL_TIMEOUT": "20s"}
+    shown = paste(blocks, environment, tmp_path / "output")
     problems = [] if len(shown) == len(SHOWN) else [f"{len(shown)} blocks ran, not {len(SHOWN)}"]
     for number, (block, text, wanted) in enumerate(zip(blocks, shown, SHOWN), start=1):
         missing = [each for each in wanted if not re.search(each, text, re.MULTILINE)]
         if missing or "Error" in text:
             problems.append(f"block {number} does not print {missing}:\n{block}---- but:\n{text}")
-    if problems:
-        sys.exit("FAILED  " + "\n".join(problems))
-    print(f"ok      the {len(shown)} blocks of {PAGE}")
-
-
-if __name__ == "__main__":
-    main()
+    assert not problems, "\n".join(problems)

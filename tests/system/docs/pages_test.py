@@ -1,11 +1,8 @@
 """Runs the commands of the documentation, and checks that some test runs each of them.
 
-Usage: pages_suite.py [--server PATH/TO/keeld] [--only PAGE] [--slow]
-
 The blocks of a page run in order in one shell. CONTRIBUTING.md, "Commands in the documentation", has the rules. The
-other programs must be beside keeld. The suite needs root for its namespaces."""
+tests need root for their namespaces. The slow blocks also need a complete build, because they have no network."""
 
-import contextlib
 import functools
 import os
 import pathlib
@@ -17,14 +14,15 @@ import tempfile
 import pytest
 
 from tests.support import pages
-from tests.support.pages import DEFAULT_TEST, ROOT
+from tests.support.pages import DEFAULT_TEST
+from tests.support.settings import BIN, ROOT, TOOLS, program_path
 
-pytestmark = pytest.mark.cluster(make=lambda keeld: contextlib.nullcontext(pathlib.Path(keeld).resolve()))
+KEELD, KEELCTL = program_path("keeld"), program_path("keelctl")
 STEPS = pathlib.Path(__file__).with_name("steps.sh")
 TIMEOUT_S, SLOW_TIMEOUT_S = 300, 1500
 CANNOT_RUN_MAX = 3
 COMMAND = re.compile(r"^(\$ |\./run |(\S+/)?(keeld|keelctl|keel-check|etcd|etcdctl|etcdutl|curl|apt-get|systemctl|docker"
-                     r"|kubectl|helm|cmake|ctest) +[-a-z]|tests/\S+\.py)", re.MULTILINE)
+                     r"|kubectl|helm|cmake|ctest|python3) +[-a-z]|tests/\S+\.py)", re.MULTILINE)
 
 
 def problems_of(page, blocks):
@@ -81,10 +79,9 @@ def write_steps(blocks, folder):
             yield ["page_shows", notes["shows"]]
 
 
-def run_blocks(blocks, keeld, timeout_s=TIMEOUT_S):
-    assert os.geteuid() == 0, "the suite runs as root, which its namespaces need"
-    environment = {"PATH": f"{keeld.parent}:{os.environ['PATH']}:{ROOT}/build/tools/usr/bin", "LC_ALL": "C.UTF-8",
-                   "KEEL_CLUSTER_PROGRAM": str(keeld), "KEEL_CLUSTER_KEELCTL": str(keeld.with_name("keelctl")),
+def run_blocks(blocks, timeout_s=TIMEOUT_S):
+    environment = {"PATH": f"{BIN}:{os.environ['PATH']}:{TOOLS}/usr/bin", "LC_ALL": "C.UTF-8",
+                   "KEEL_CLUSTER_PROGRAM": KEELD, "KEEL_CLUSTER_KEELCTL": KEELCTL,
                    "KEEL_CLUSTER_DIRECTORY": "/run/cluster",
                    # A busy machine must cause neither an election nor a timeout.
                    "KEEL_ELECTION_TIMEOUT": "5000", "KEELCTL_COMMAND_TIMEOUT": "20s", "KEELCTL_DIAL_TIMEOUT": "20s"}
@@ -102,18 +99,32 @@ def run_blocks(blocks, keeld, timeout_s=TIMEOUT_S):
         raise AssertionError(re.sub(r".*pop_var_context.*\n", "", done.stdout))  # noise of bash 5.2
 
 
-def add_case(page, slow):
-    blocks = [block for block in pages.read(page)
-              if (block.is_shell or block.language == "setup" or "file" in block.notes) and block.notes["by"] == DEFAULT_TEST
-              and "cannot run" not in block.notes and (slow or "slow" not in block.notes)]
-    if any(block.is_shell and ("slow" in block.notes) == slow for block in blocks):
-        def case(keeld):
-            run_blocks(blocks, keeld, SLOW_TIMEOUT_S if slow else TIMEOUT_S)
-        case.__name__ = page
-        SUITE.case(case, slow=slow)
+def blocks_to_run(page, slow):
+    return [block for block in pages.read(page)
+            if (block.is_shell or block.language == "setup" or "file" in block.notes) and block.notes["by"] == DEFAULT_TEST
+            and "cannot run" not in block.notes and (slow or "slow" not in block.notes)]
 
 
-def test_a_test_runs_every_block_of_commands(_keeld):
+def pages_to_run(slow):
+    return [page for page in pages.all_pages() if not is_translation(page)
+            and any(block.is_shell and ("slow" in block.notes) == slow for block in blocks_to_run(page, slow))]
+
+
+@pytest.mark.parametrize("page", pages_to_run(slow=False))
+@pytest.mark.usefixtures("root")
+def test_the_commands_work(page):
+    run_blocks(blocks_to_run(page, slow=False))
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(2 * SLOW_TIMEOUT_S)
+@pytest.mark.parametrize("page", pages_to_run(slow=True))
+@pytest.mark.usefixtures("root")
+def test_the_slow_commands_work(page):
+    run_blocks(blocks_to_run(page, slow=True), SLOW_TIMEOUT_S)
+
+
+def test_a_test_runs_every_block_of_commands():
     assert [problem for page in pages.all_pages() for problem in problems_of(page, pages.read(page))] == []
     blocks = [block for page in pages.all_pages() if not is_translation(page) for block in pages.read(page) if block.is_shell]
     left_out = [f"{block.place}: {block.notes['cannot run']}" for block in blocks if "cannot run" in block.notes]
@@ -122,7 +133,7 @@ def test_a_test_runs_every_block_of_commands(_keeld):
     assert len(left_out) <= CANNOT_RUN_MAX, f"at most {CANNOT_RUN_MAX} blocks cannot run"
 
 
-def test_commands_within_sentences_name_real_commands_and_flags(keeld):
+def test_commands_within_sentences_name_real_commands_and_flags():
     """Most of them are incomplete, so they are compared with the help instead of being run."""
     @functools.cache
     def help_of(*command):
@@ -137,11 +148,11 @@ def test_commands_within_sentences_name_real_commands_and_flags(keeld):
             words = [word for word in rest.split() if re.fullmatch(r"[a-z][a-z-]*", word)]
             if program == "keelctl":
                 # Ask for the longest command that exists, because the next word may be an argument.
-                helps = (help_of(keeld.with_name(program), *words[:count], "--help") for count in (2, 1))
+                helps = (help_of(KEELCTL, *words[:count], "--help") for count in (2, 1))
                 found = next(filter(None, helps), "")
                 wanted += words[:2 if "Commands:" in found else 1]
             elif program == "keeld":
-                found = help_of(keeld, "--help")
+                found = help_of(KEELD, "--help")
             else:
                 found = help_of("./run", "help", *words[:1]) + help_of("./run", "help")
                 if "--flags" in found:  # the command passes its flags to another program, except a benchmark's name
@@ -152,21 +163,12 @@ def test_commands_within_sentences_name_real_commands_and_flags(keeld):
     assert problems == [], "not in the help"
 
 
-def test_mistakes_in_a_page_are_found(keeld):
+@pytest.mark.usefixtures("root")
+def test_mistakes_in_a_page_are_found():
     for text in ("a\n\n    keelctl status\n", "```\n$ ls\n```\n", "```bash\nls\n```\n", "```console\nls\n```\n",
                  "<!-- test by: tests/system/deploy/up_test.py -->\n```sh\nls\n```\n", "<!-- test cannot run -->\n```sh\nls\n```\n"):
         assert len(list(problems_of("a.md", pages.parse("a.md", text)))) == 1, text
     for note, commands in (("slow", "keelctl get --no-such-flag\ntrue"), ("slow", "false | true"), ("shows: b", "echo a"),
                            ("fails: a", "echo a"), ("background: b", "echo a"), ("interrupt: b", "true\nfalse")):
-        try:
-            run_blocks(pages.parse("a.md", f"<!-- test {note} -->\n```sh\n{commands}\n```\n"), keeld)
-        except AssertionError as error:
-            assert "a.md:2" in str(error)
-        else:
-            raise AssertionError(f"{commands!r} has passed with {note!r}")
-
-
-for name in pages.all_pages():
-    if not is_translation(name):
-        add_case(name, slow=False)
-        add_case(name, slow=True)
+        with pytest.raises(AssertionError, match="a.md:2"):
+            run_blocks(pages.parse("a.md", f"<!-- test {note} -->\n```sh\n{commands}\n```\n"))

@@ -1,36 +1,28 @@
-"""Makes the documentation site, and reads it in a browser without a server.
+"""Makes the documentation site, and reads it in a browser without a server."""
 
-Usage: site_test.py [--server PATH/TO/keeld] [--only NAME]
-
-Playwright is installed in the build directory of keeld."""
-
-import contextlib
 import pathlib
 import re
 import subprocess
 import sys
-import tempfile
-import types
 
-import links
 import pytest
 
+from scripts.site import links
 from tests.support.browser import browser_command
 from tests.support.settings import ROOT
 
-
-@contextlib.contextmanager
-def make_site(keeld):
-    with tempfile.TemporaryDirectory(prefix="keel_site_") as folder:
-        subprocess.run([sys.executable, "-B", ROOT / "scripts" / "site" / "build.py", folder], check=True)
-        yield types.SimpleNamespace(folder=pathlib.Path(folder), build=pathlib.Path(keeld).parents[1], print_logs=lambda: None)
+pytestmark = pytest.mark.xdist_group("site")
 
 
-pytestmark = pytest.mark.cluster(shared=True, make=make_site)
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
+    subprocess.run([sys.executable, "-B", "-m", "scripts.site.build", folder], check=True)
+    return folder
 
 
 def test_the_reference_has_every_method_and_its_paths(site):
-    reference = "".join(path.read_text() for path in site.folder.glob("docs/reference/grpc/*.html"))
+    reference = "".join(path.read_text() for path in site.glob("docs/reference/grpc/*.html"))
     protos = "".join(path.read_text() for path in ROOT.glob("api/*/*.proto"))
     methods = re.findall(r"\brpc (\w+)\(", protos)
     assert len(methods) > 40, "the .proto files have methods"
@@ -42,20 +34,20 @@ def test_the_reference_has_every_method_and_its_paths(site):
 
 
 def test_no_markdown_is_left_on_a_page(site):
-    for path in site.folder.rglob("*.html"):
+    for path in site.rglob("*.html"):
         if "libkeel" not in path.parts:
             prose = re.sub(r"<(code|script)\b.*?</\1>", "", path.read_text(), flags=re.DOTALL)
             assert re.findall(r"(?:```|\|---|\]\(|\*\*|=== |<!-- test|\n(?:-|\d\.) ).{0,80}", prose) == [], path.name
 
 
 def test_bad_links_are_found(site):
-    page = site.folder / "bad.html"
+    page = site / "bad.html"
     for text in ('<a href="none.html">', '<a href="index.html#none">', '<a href="#none">', '<img src="none.png">',
                  '<script src="https://example.com/a.js"></script>', '<link href="//example.com/a.css">'):
         page.write_text(f'<a href="https://example.com">, <a href="index.html#try-it">, {text}')
-        assert len(list(links.find_problems(site.folder, [page]))) == 1, text
+        assert len(list(links.find_problems(site, [page]))) == 1, text
     page.unlink()
 
 
 def test_a_reader_navigates_and_searches_offline(site):
-    subprocess.run([*browser_command(site.build, pathlib.Path(__file__).with_name("site.mjs")), site.folder.as_uri()], check=True)
+    subprocess.run([*browser_command(pathlib.Path(__file__).with_name("site.mjs")), site.as_uri()], check=True)

@@ -1,4 +1,4 @@
-# Runs the blocks of one page for pages_suite.py, in namespaces that end with this script.
+# Runs the blocks of one page for pages_test.py, in namespaces that end with this script.
 # Usage: bash steps.sh FOLDER, in the root of the tree. FOLDER has the blocks, and `steps`, which calls the functions below.
 set -eo pipefail
 

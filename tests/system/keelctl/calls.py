@@ -1,20 +1,18 @@
-"""Helpers for the keelctl suites: they run keelctl, compare its output with that of etcdctl, and mask
-the parts that may differ.
-
-This module removes the options --keelctl PROGRAM and --etcdctl PROGRAM from the command line, so
-that the suites do not see them."""
+"""Runs keelctl, compares its output with that of etcdctl, and masks the parts that may differ."""
 
 import re
 import select
-import subprocess
+
+import pytest
 
 from tests.support.settings import program_path
 
 KEELCTL = program_path("keelctl")
 ETCDCTL = program_path("etcdctl")
-# Debian 12 has etcdctl 3.4, whose `endpoint health` and `get --count-only` print other output.
-MODERN = "3.4." not in subprocess.run([ETCDCTL, "version"], text=True, capture_output=True, check=False).stdout
-
+ETCD = program_path("etcd")
+# This mark adds a slow variant of a test, in which etcd is the server.
+ALSO_WITH_ETCD = pytest.mark.parametrize("keeld", [program_path("keeld"), pytest.param(ETCD, marks=pytest.mark.slow)],
+                                         ids=["keeld", "etcd"])
 CODES = {"error": 1, "connection": 2, "input": 3, "feature": 4, "arguments": 128}
 
 
@@ -38,7 +36,7 @@ def join_as_printed(process, member):
     said = ""
     while "--initial-cluster=" not in said:
         line = process.stdout.readline()
-        assert bool(line) == True, said
+        assert line, said
         said += line
     member.join(said)
     said += process.communicate(timeout=240)[0]

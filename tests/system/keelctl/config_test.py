@@ -5,7 +5,6 @@ import contextlib
 import json
 import os
 import pathlib
-import shutil
 import signal
 import subprocess
 import sys
@@ -15,10 +14,9 @@ import yaml
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, field
-from tests.support.proxy import Proxy
 from tests.support.steady_cluster import SteadyAuthCluster, SteadyCluster
 from tests.support.tls_cluster import PASSWORD, USER, client_flags
-from tests.system.keelctl.calls import KEELCTL, keelctl, run
+from tests.system.keelctl.calls import ETCD, KEELCTL, keelctl, run
 
 pytestmark = [pytest.mark.cluster(make=SteadyCluster),
               pytest.mark.usefixtures("three_client_threads")]
@@ -139,14 +137,14 @@ def test_prune_refuses_empty_inputs_and_an_empty_prefix(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
-def test_apply_notices_a_write_of_a_key_that_it_leaves_unchanged(cluster):
+def test_apply_notices_a_write_of_a_key_that_it_leaves_unchanged(cluster, start_proxy):
     for count, other in ((2, "k000"), (128, "k127"), (300, "k000"), (300, "k299")):
         prefix, old = f"{count}{other}/", {f"k{key:03}": 0 for key in range(count)}
         assert apply(cluster, prefix, old).returncode == 0
         def overtake(data, prefix=prefix, content={**old, other: "theirs"}):
             if b"mine" in data:
                 apply(cluster, prefix, content)
-        fails(apply(cluster, prefix, {**old, "k001": "mine"}, endpoints=[Proxy(cluster, overtake)]), "another client", "nothing was written")
+        fails(apply(cluster, prefix, {**old, "k001": "mine"}, endpoints=[start_proxy(cluster, overtake)]), "another client", "nothing was written")
         assert tree(cluster, prefix) == {**old, other: "theirs"}
 
 
@@ -265,7 +263,7 @@ def test_a_tree_stays_valid_through_apply_etcdctl_and_undo(cluster):
     assert cluster.etcdctl("del", "app/", "--prefix").returncode == 0
     assert apply(cluster, "app/", {**CONFIG, "a": {str(key): "v" * 1024 for key in range(300)}}).returncode == 0
     with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        assert all(pool.map(lambda n: cluster.members[n % 3].put("app/db/port", str(n), 30), range(60))) == True
+        assert all(pool.map(lambda n: cluster.members[n % 3].put("app/db/port", str(n), 30), range(60)))
     run(cluster, "undo", "--prefix", "app/", f"--to-revision={before}", "--yes")
     assert tree(cluster, "app/") == CONFIG
 
@@ -287,7 +285,7 @@ def test_a_large_undo_restores_a_missing_schema_last(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
-def test_an_undo_is_not_refused_by_the_schemas_that_it_takes_back(cluster):
+def test_an_undo_is_not_refused_by_the_schemas_that_it_takes_back(cluster, start_proxy):
     schema = "__keel/schemas/tree/w/"
     run(cluster, "put", "w/port", "1")
     run(cluster, "put", schema, '{"required":["port"]}')
@@ -309,7 +307,7 @@ def test_an_undo_is_not_refused_by_the_schemas_that_it_takes_back(cluster):
         def overtake(data, key=key, pending=[True]):
             if b"junk" in data and pending and pending.pop():
                 run(cluster, "put", key, '{"required": ["listen"]}')
-        fails(keelctl(cluster, *undo, "-y", endpoints=[Proxy(cluster, overtake)]), said)
+        fails(keelctl(cluster, *undo, "-y", endpoints=[start_proxy(cluster, overtake)]), said)
         assert (tree(cluster, "w/"), tree(cluster, "")["v"]["a"] == "junk") == (restored, False)
 
 
@@ -349,7 +347,8 @@ def test_all_commands_keep_to_a_role(cluster):
         shows("port=6")
 
 
-@pytest.mark.cluster(make=lambda _: SteadyCluster(shutil.which("etcd") or "build/tools/usr/bin/etcd", nodes=1))
+@pytest.mark.cluster(nodes=1)
+@pytest.mark.parametrize("keeld", [ETCD], ids=["etcd"])
 def test_etcd_takes_apply_and_render_but_no_schema(cluster):
     large = {f"k{key}": key for key in range(500)}
     assert apply(cluster, "app/", large).returncode == 0

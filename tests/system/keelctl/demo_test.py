@@ -7,7 +7,6 @@ import re
 import shutil
 import signal
 import subprocess
-import tempfile
 import urllib.request
 
 import pytest
@@ -43,13 +42,9 @@ class Place:
         return not self.members() and not list(self.temp.iterdir())
 
 
-@contextlib.contextmanager
-def make_place(keeld):
-    with tempfile.TemporaryDirectory(prefix="keel-test-") as directory:
-        yield Place(keeld, directory)
-
-
-pytestmark = pytest.mark.cluster(make=make_place)
+@pytest.fixture
+def place(keeld, tmp_path):
+    return Place(keeld, tmp_path)
 
 
 def test_the_tour_has_five_steps_and_ends_at_a_prompt(place):

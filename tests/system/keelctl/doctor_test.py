@@ -142,7 +142,7 @@ def test_http_on_a_port_of_its_own(cluster):
 @pytest.mark.cluster(nodes=1)
 def test_endpoints_of_two_clusters(cluster):
     with SteadyCluster(cluster.program, nodes=1) as other:
-        assert ("two-clusters" in doctor(cluster, PATIENT, endpoints=[*cluster.members, *other.members])) == True
+        assert "two-clusters" in doctor(cluster, PATIENT, endpoints=[*cluster.members, *other.members])
 
 
 def test_a_member_that_was_never_started(cluster):
@@ -209,7 +209,7 @@ def test_a_leader_that_dies_during_the_check(cluster):
         finally:
             process.send_signal(signal.SIGCONT)
         findings = [each["name"] for each in json.loads(process.communicate(timeout=60)[0])]
-    assert ("elections" in findings and "member-down" in findings) == True, str(findings)
+    assert "elections" in findings and "member-down" in findings, str(findings)
 
 
 @pytest.mark.cluster(nodes=1, make=TlsCluster)

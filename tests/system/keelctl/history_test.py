@@ -1,5 +1,5 @@
 """Tests `keelctl history`, `diff` and `undo` with real members: their output, other clients that write
-meanwhile, leases, large undos, the archive, users, and etcd as the server if it is installed."""
+meanwhile, leases, large undos, the archive, users, and etcd as the server."""
 
 import base64
 import json
@@ -14,12 +14,11 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, end_client, field
-from tests.support.proxy import Proxy
 from tests.support.steady_cluster import SteadyAuthCluster, SteadyCluster
 from tests.support.tls_cluster import PASSWORD, USER, client_flags
-from tests.system.keelctl.calls import CODES, KEELCTL, keelctl, lines, run
+from tests.system.keelctl.calls import CODES, ETCD, KEELCTL, keelctl, lines, run
 
-pytestmark = pytest.mark.cluster(make=lambda program, **options: SteadyCluster(program, nodes=1, **options))
+pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
 
 
 def as_json(cluster, *arguments):
@@ -215,7 +214,7 @@ def test_a_large_undo_takes_few_revisions(cluster):
 
 
 @pytest.mark.cluster(extra=["--max-txn-ops=5"])
-def test_an_interrupted_undo_says_how_to_finish_it(cluster):
+def test_an_interrupted_undo_says_how_to_finish_it(cluster, start_proxy):
     good = put_many(cluster, {b"k/%04d" % number: b"good" for number in range(600)}, per_txn=5)
     run(cluster, "del", "--prefix", "k/")
     # The request after the first write waits until the undo has the signal, so it cannot finish first.
@@ -224,7 +223,7 @@ def test_an_interrupted_undo_says_how_to_finish_it(cluster):
         if not sent and cluster.members[0].has("k/0000", "good"):
             sent.append(signal.SIGINT)
             undo.send_signal(signal.SIGINT)
-    command = cluster.client_command(KEELCTL, "undo", "--prefix=k/", "--to-revision", good, "--yes", endpoints=[Proxy(cluster, interrupt)])
+    command = cluster.client_command(KEELCTL, "undo", "--prefix=k/", "--to-revision", good, "--yes", endpoints=[start_proxy(cluster, interrupt)])
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=ENVIRONMENT) as undo:
         said = undo.communicate(timeout=60)[0]
     assert undo.returncode == 5, said
@@ -358,16 +357,11 @@ def test_limits_of_kept_history_are_lowered_only_after_a_question(cluster):
     fails(cluster, CODES["arguments"], "1024 bytes", "put", "k", "v", "-m", "x" * 1025)
 
 
-def with_etcd_revisions_work_and_times_need_keel(cluster):
+@pytest.mark.parametrize("keeld", [ETCD], ids=["etcd"])
+def test_with_etcd_revisions_work_and_times_need_keel(cluster):
     good = put(cluster, "k", "1")
     run(cluster, "del", "k")
     fails(cluster, CODES["error"], "need Keel", "history", "k")
     fails(cluster, CODES["error"], "need Keel", "undo", "k", "--to-time=1m")
     run(cluster, "undo", "k", "--to-revision", good, "--yes")
     assert contents(cluster, "k") == {"k": "1"}
-
-
-if __name__ == "__main__":
-    if shutil.which("etcd"):
-        SUITE.case(with_etcd_revisions_work_and_times_need_keel, make=lambda _: SteadyCluster("etcd", nodes=1))
-    SUITE.main("openssl")

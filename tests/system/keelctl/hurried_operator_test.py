@@ -1,8 +1,6 @@
 """Acts as a hasty operator of real clusters, who interrupts commands at any moment, repeats them
 and gives wrong arguments.
 
-Usage: hurried_operator.py [--server KEELD] [--keelctl KEELCTL] [--seed N|new] [--stories N]
-
 Each seed gives one story. The cluster has three members, of which none, one or two may be down.
 The operator runs a command, which SIGINT or SIGKILL may end at a random moment, and then repeats
 it. If the command cannot continue, the operator follows the advice in its error message. Every
@@ -12,9 +10,8 @@ story checks these rules:
 - Only `member remove` may leave fewer voters than before. Other commands must announce it first.
 - The operator always reaches the goal by repeating the command or by following its advice.
 
-The kinds of stories take turns from seed to seed, and by default the program runs one round of
-them. It prints each seed before its story and stops at the first story that fails. The same seed
-repeats a story, except for the timing of the processes."""
+The kinds of stories take turns from seed to seed. The same seed repeats a story, except for the
+timing of the processes and for what the earlier stories have done to the cluster."""
 
 import json
 import os
@@ -26,13 +23,15 @@ import signal
 import subprocess
 import time
 
+import pytest
+
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, INITIAL_CLUSTER
-from tests.support.settings import program_path
+from tests.support.settings import OPTIONS
 from tests.support.steady_cluster import SteadyCluster
-from tests.support.suite import option, report
 from tests.system.keelctl.calls import KEELCTL, keelctl, run
 
+pytestmark = pytest.mark.cluster(shared=True, make=SteadyCluster)
 ATTEMPTS = 3
 KEYS = 2000
 STORIES_IN_A_ROUND = 10
@@ -187,7 +186,7 @@ class Operator:
         if advice:
             self.command(*advice[1].split(), starts=new)
         wait_for("the new member to vote", lambda: self.identity_of(new) in self.voters())
-        assert (identity in self.listed()) == False, "the old member is still in the list"
+        assert identity not in self.listed(), "the old member is still in the list"
         assert len(self.voters()) == len(before), "voters"
         if new is not old:
             self.drop(old)
@@ -197,7 +196,7 @@ class Operator:
         before = self.listed()
         first, second = self.draw.sample([one for one in self.cluster.members if one not in lost], 2)
         old, url = self.draw.choice([(first.name, second.peer_url), (first.name, first.peer_url), ("nobody", "http://127.0.0.1:1")])
-        assert (self.until_done("member", "replace", old, url, within_s=0.5)[0] == 0) == False, "the command succeeded"
+        assert self.until_done("member", "replace", old, url, within_s=0.5)[0] != 0, "the command succeeded"
         assert self.listed() == before
 
     def add(self, lost):
@@ -205,14 +204,14 @@ class Operator:
         new = self.new_member()
         code = self.until_done("member", "add", new.name, f"--peer-urls={new.peer_url}", within_s=0.1, starts=new)[0]
         if code == 0:
-            assert (self.identity_of(new) is None) == False, "the new member is missing in the list"
+            assert self.identity_of(new) is not None, "the new member is missing in the list"
 
     def remove(self, lost):
         member = self.draw.choice(lost or self.cluster.members)
         identity = self.identity_of(member)
         code = self.until_done("member", "remove", identity, within_s=0.1)[0]
         if code == 0:
-            assert (identity in self.listed()) == False, "the removed member is still in the list"
+            assert identity not in self.listed(), "the removed member is still in the list"
 
     def carry_in(self, lost):
         """Imports a file. If the import was interrupted, the next file has the same name but other
@@ -245,7 +244,7 @@ class Operator:
                 shutil.rmtree(directory)
                 code, said = self.command(*arguments)
             # An earlier attempt may have been killed after it had finished its work.
-            assert (code == 0 or "is there" in said) == True, said
+            assert code == 0 or "is there" in said, said
             with restored:
                 assert run(restored, "get", "saved") == f"saved\n{self.seed}\n"
         finally:
@@ -262,7 +261,7 @@ class Operator:
         arguments = self.draw.choice([
             ("member", "replace", identity, new.peer_url), ("member", "replace", identity, before[other]["peerURLs"][0]),
             ("member", "add", new.name, f"--peer-urls={new.peer_url}"), ("member", "remove", identity)])
-        assert (self.until_done(*arguments, within_s=1)[0] == 0) == False, "the command succeeded without a majority"
+        assert self.until_done(*arguments, within_s=1)[0] != 0, "the command succeeded without a majority"
         for member in lost:
             member.start()
         wait_for("a leader", self.has_leader)
@@ -280,7 +279,7 @@ class Operator:
         run(self.cluster, "snapshot", "verify", snapshot)
         # An import waits 30 s for a majority, which is too long for this operator.
         code = self.command("import", export, within_s=2, signals=SIGNALS)[0]
-        assert (code == 0) == False, "the import succeeded without a majority"
+        assert code != 0, "the import succeeded without a majority"
         for member in lost:
             member.start()
         self.cluster.wait_healthy()
@@ -301,22 +300,14 @@ class Operator:
         self.cluster.wait_healthy()
 
 
-def main():
-    server = program_path("keeld")
-    first = option("--seed", "0")
-    first = random.SystemRandom().randrange(1 << 31) if first == "new" else int(first)
-    stories = int(option("--stories", STORIES_IN_A_ROUND))
-    with SteadyCluster(server) as cluster:
-        for seed in range(first, first + stories):
-            print(f"seed {seed}", flush=True)
-            try:
-                Operator(cluster, seed).tell()
-            except Exception:
-                print(f"suite=hurried-operator passed={seed - first} failed=1 "
-                      f"replay: tests/system/keelctl/hurried_operator_test.py --seed {seed} --stories 1", flush=True)
-                raise
-    report("hurried-operator", stories, 0)
+@pytest.mark.parametrize("seed", range(STORIES_IN_A_ROUND))
+def test_every_kind_of_story_ends_well(cluster, seed):
+    Operator(cluster, seed).tell()
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.soak
+@pytest.mark.timeout(3600)
+def test_many_stories_end_well(cluster):
+    for seed in range(OPTIONS.seed, OPTIONS.seed + 16 * STORIES_IN_A_ROUND):
+        print(f"the story of --seed {seed}")
+        Operator(cluster, seed).tell()

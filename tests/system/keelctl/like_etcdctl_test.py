@@ -4,9 +4,10 @@ output.
 Each case runs both programs against one cluster, with the same preparation before each. The
 comparison masks the parts that may differ: the member that replied, revision and term in
 headers, lease ids, and measured times. The reference is Debian's etcdctl, or the release that
---etcdctl names. The suite also runs against etcd, to show that keelctl works with it."""
+`--program etcdctl=PATH` names."""
 
 import re
+import subprocess
 
 import pytest
 
@@ -14,10 +15,10 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import end_client
 from tests.support.steady_cluster import SteadyCluster
 from tests.system.keelctl.calls import (
+    ALSO_WITH_ETCD,
     CODES,
     ETCDCTL,
     KEELCTL,
-    MODERN,
     fields_masked,
     keelctl,
     lines,
@@ -29,7 +30,12 @@ from tests.system.keelctl.calls import (
 )
 
 # The cases share a single member, so that both programs see the same state.
-pytestmark = pytest.mark.cluster(shared=True, make=lambda program, nodes=1: SteadyCluster(program, nodes=nodes))
+pytestmark = [pytest.mark.cluster(shared=True, make=SteadyCluster, nodes=1), ALSO_WITH_ETCD]
+
+
+def is_modern():
+    """Debian 12 has etcdctl 3.4, whose `endpoint health` and `get --count-only` print other output."""
+    return "3.4." not in subprocess.check_output([ETCDCTL, "version"], text=True)
 
 
 def test_puts_print_the_same(cluster):
@@ -60,9 +66,9 @@ def test_gets_print_the_same(cluster):
         same_in_formats(cluster, "get", *arguments)
         same(cluster, "get", *arguments, "-w", "fields", mask=fields_masked)
     same(cluster, "get", "g/", "--prefix", "--print-value-only")
-    if MODERN:
+    if is_modern():
         same(cluster, "get", "g/", "--prefix", "--count-only", "-w", "fields", mask=fields_masked)
-    assert run(cluster, "get", "g/", "--prefix", "--count-only", "-w", "json").rstrip().endswith('"count":5}') == True
+    assert run(cluster, "get", "g/", "--prefix", "--count-only", "-w", "json").rstrip().endswith('"count":5}')
 
 
 def test_deletes_print_the_same(cluster):
@@ -129,7 +135,7 @@ def test_members_and_endpoints_print_the_same(cluster):
     same_in_formats(cluster, "endpoint", "status", "--cluster", formats=("json",))
     same_in_formats(cluster, "endpoint", "hashkv", formats=("simple", "json", "table"))
     one = cluster.members[:1]
-    if MODERN:
+    if is_modern():
         same_in_formats(cluster, "endpoint", "health", endpoints=one)
     same_in_formats(cluster, "alarm", "list")
     same_in_formats(cluster, "alarm", "disarm")

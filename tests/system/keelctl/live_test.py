@@ -65,7 +65,7 @@ class Background:
 
 
 def start(cluster, *arguments, **variables):
-    command = cluster.client_command(os.path.abspath(KEELCTL), *arguments, endpoints=cluster.members)
+    command = cluster.client_command(KEELCTL, *arguments, endpoints=cluster.members)
     return Background(cluster, command, {**ENVIRONMENT, **variables})
 
 
@@ -299,7 +299,7 @@ def check_proxy(cluster, name):
     template = next(block for block in pages.read(GUIDE) if block.notes.get("file", "").startswith(name))
     write(cluster, template.notes["file"], template.text.replace("127.0.0.1:8080", address))
     (command,) = (block.script for block in pages.shell_blocks(GUIDE, __file__) if name in block.text)
-    folders = (os.path.dirname(os.path.abspath(KEELCTL)), pages.ROOT / "build/tools/usr/sbin", os.environ["PATH"], "/usr/sbin")
+    folders = (os.path.dirname(KEELCTL), pages.ROOT / "build/tools/usr/sbin", os.environ["PATH"], "/usr/sbin")
     environment = {**PATIENT_ENVIRONMENT, "PATH": ":".join(map(str, folders)), "KEELCTL_ENDPOINTS": cluster.members[0].endpoint}
 
     def fetch():

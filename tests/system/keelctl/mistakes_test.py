@@ -87,8 +87,7 @@ def test_surplus_arguments_are_refused(cluster):
         assert 'takes no arguments, but got "n2"' in call(cluster, *command.split(), "n2", code=CODES["arguments"]).stderr
 
 
-@pytest.mark.cluster(nodes=1, starts=False)
-def test_only_the_documented_flags_of_etcdctl_are_missing(_):
+def test_only_the_documented_flags_of_etcdctl_are_missing():
     """docs/reference/keelctl.md lists them. Debian's etcdctl may be of version 3.4 or 3.5."""
     def help_of(program, *command):
         return subprocess.run([program, *command, "--help"], capture_output=True, text=True, check=False).stdout

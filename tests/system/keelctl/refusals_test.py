@@ -57,7 +57,7 @@ COMMANDS = {
     "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
-    "demo": ("surplus", ()),  # demo_suite.py runs it without an argument
+    "demo": ("surplus", ()),  # demo_test.py runs it without an argument
     "apply": ("-f {folder}/keys.jsonl --format=json", ()), "render": ("--env=app/ --exec=true", ()),
     "schema set": ("app/ {folder}/schema.json", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),
     "history keep": ("app/ --for=1d", ()), "instances": ("", ()), "services": ("", ()), "services list": ("", ()),
@@ -131,7 +131,7 @@ def judge(endpoint, works, extra=()):
     assert failures == [], "\n".join(failures)
 
 
-def test_the_table_contains_every_command(_):
+def test_the_table_contains_every_command():
     assert sorted(COMMANDS) == sorted(helped())
 
 
@@ -146,7 +146,7 @@ def test_a_request_that_is_too_large_names_the_limit(cluster):
         assert flag in cluster.run_client(KEELCTL, *command.split(), stdin=text).stderr
 
 
-def test_an_unreachable_cluster_gives_one_error_line(_):
+def test_an_unreachable_cluster_gives_one_error_line():
     judge(NOBODY, OFFLINE)
 
 

@@ -29,7 +29,7 @@ def test_replace_rejects_a_new_member_that_already_votes(cluster):
             result = keelctl(cluster, "member", "replace", first.name, url)
             assert (result.returncode, result.stdout) == (CODES["arguments"], ""), result.stderr
             assert url in result.stderr
-            assert ("member remove" in result.stderr) == False, result.stderr
+            assert "member remove" not in result.stderr, result.stderr
             assert run(cluster, "member", "list") == before
 
 
@@ -44,7 +44,7 @@ def test_a_lost_disk_is_replaced_at_the_same_address(cluster):
     assert code == 0, said
     assert f"removed {identity}\n" in said
     assert names(cluster) == ["n1", "n2", "n3"]
-    assert (identity in run(cluster, "member", "list")) == False
+    assert identity not in run(cluster, "member", "list")
     cluster.wait_healthy([lost])
 
 
@@ -60,7 +60,7 @@ def test_an_interrupted_replacement_continues(cluster):
     said = ""
     while "waiting until it starts" not in said:
         line = process.stdout.readline()
-        assert bool(line) == True, f"keelctl exited too early: {said}"
+        assert line, f"keelctl exited too early: {said}"
         said += line
     assert "run the same command again" in end_client(process)
     assert fresh.peer_url in run(cluster, "member", "list")
@@ -174,7 +174,7 @@ def test_an_import_respects_the_transaction_limits(cluster):
         run(small, "import", path)
         assert count(small, "mixed/") == 2000
         transactions = revision_of(small) - revision
-        assert (transactions < 50) == True, f"only what is too large is split: {transactions} transactions"
+        assert transactions < 50, f"only what is too large is split: {transactions} transactions"
     with SteadyCluster(cluster.program, nodes=1, extra=["--max-txn-ops=7", "--max-request-bytes=10000"]) as small:
         write_export(path, [(f"few/{number:03}", "x") for number in range(200)])
         run(small, "import", path)

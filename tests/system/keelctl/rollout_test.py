@@ -15,7 +15,7 @@ from tests.support.steady_cluster import SteadyAuthCluster, SteadyCluster
 from tests.support.tls_cluster import client_flags
 from tests.system.keelctl.calls import KEELCTL, keelctl, run
 
-pytestmark = pytest.mark.cluster(make=lambda program, **options: SteadyCluster(program, nodes=1, **options))
+pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
 OLD, NEW = {"limit": "5", "mode": "slow"}, {"limit": "6", "mode": "slow"}
 
 

@@ -37,7 +37,7 @@ class Terminal:
 
     def read(self):
         """Reads more output. Returns False if the program has closed the terminal."""
-        assert self.has_output(30) == True, f"the program printed nothing for 30 s: {self.shown!r}"
+        assert self.has_output(30), f"the program printed nothing for 30 s: {self.shown!r}"
         try:
             part = os.read(self.ours, 65536)
         except OSError:
@@ -55,7 +55,7 @@ class Terminal:
     def type(self, keys, after, times=1):
         """Types the keys after the text `after` has appeared `times` times."""
         while self.shown.count(after) < times:
-            assert self.read() == True, f"the program exited too early: {self.shown!r}"
+            assert self.read(), f"the program exited too early: {self.shown!r}"
         os.write(self.ours, keys)
 
     def end(self):

@@ -18,10 +18,21 @@ from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import ENVIRONMENT, end_client, field
 from tests.support.settings import ROOT
 from tests.support.steady_cluster import SHORT_TTL_S, SteadyCluster
-from tests.system.keelctl.calls import CODES, ETCDCTL, KEELCTL, identity_of, join_as_printed, keelctl, lines, poll, run
+from tests.system.keelctl.calls import (
+    ALSO_WITH_ETCD,
+    CODES,
+    ETCDCTL,
+    KEELCTL,
+    identity_of,
+    join_as_printed,
+    keelctl,
+    lines,
+    poll,
+    run,
+)
 from tests.system.keelctl.terminal import Terminal, on_a_terminal
 
-pytestmark = pytest.mark.cluster(shared=True, make=SteadyCluster)
+pytestmark = [pytest.mark.cluster(shared=True, make=SteadyCluster), ALSO_WITH_ETCD]
 
 
 def test_watches_run_programs_and_read_commands(cluster):
@@ -77,7 +88,7 @@ def test_locks_and_elections_also_exclude_etcdctl(cluster):
     assert "the-lock/" in first.stdout.readline()
     second = cluster.start_client(KEELCTL, "lock", "the-lock")
     wait_for("two clients in the queue of the lock", lambda: len(run(cluster, "get", "the-lock/", "--prefix", "--keys-only").split()) == 2)
-    assert poll(second) == False
+    assert not poll(second)
     end_client(first)
     assert "the-lock/" in second.stdout.readline()
     end_client(second)
@@ -181,7 +192,7 @@ def test_a_failed_read_of_the_input_writes_nothing(cluster):
             done = subprocess.run(cluster.client_command(KEELCTL, *words), stdin=reader, capture_output=True, text=True,
                                   env=ENVIRONMENT, timeout=60, check=False)
         assert "cannot read standard input" in done.stderr
-        assert (done.returncode != 0) == True
+        assert done.returncode != 0
     assert run(cluster, "get", "half") == ""
 
 
@@ -335,7 +346,7 @@ def test_a_forecast_from_key_counts_is_within_20_percent(cluster):
             fill(fresh, number, choose)
         status = json.loads(run(fresh, "endpoint", "status", "-w", "json"))[0]["Status"]
     print(f"  forecast {expected}, measured {status['dbSize']}")
-    assert (abs(expected / status["dbSize"] - 1) < 0.2) == True, f"forecast {expected}, measured {status['dbSize']}"
+    assert abs(expected / status["dbSize"] - 1) < 0.2, f"forecast {expected}, measured {status['dbSize']}"
 
 
 def test_an_unreachable_cluster_is_reported_at_once(cluster):
@@ -350,7 +361,7 @@ def test_an_unreachable_cluster_is_reported_at_once(cluster):
             result = keelctl(cluster, "--dial-timeout=10m", "--command-timeout=10m", *arguments, endpoints=endpoints)
             if result.returncode in (0, None) or result.stdout:
                 raise AssertionError(f"{arguments}: {result}")
-            assert (len(result.stderr.splitlines()) in (1, 2, 3)) == True, result.stderr
+            assert len(result.stderr.splitlines()) in (1, 2, 3), result.stderr
 
 
 def test_a_watch_continues_when_its_member_dies(cluster):
@@ -366,7 +377,7 @@ def test_a_watch_continues_when_its_member_dies(cluster):
         line = ""
         while line != f"while {victim.name} is dead\n":
             line = process.stdout.readline()
-            assert bool(line) == True, "the watch has ended"
+            assert line, "the watch has ended"
         seen.add(line)
         victim.start()
         cluster.wait_healthy([victim])
@@ -395,8 +406,8 @@ def check_order(cluster, said, identity):
         assert "one voter fewer" in said.split("\nadded ")[0]
         assert f"removed {identity}" in said.split("\nadded ")[0]
     else:
-        assert said.startswith("added ") == True, said
-        assert said.endswith(f" votes\nremoved {identity}\n") == True, said
+        assert said.startswith("added "), said
+        assert said.endswith(f" votes\nremoved {identity}\n"), said
 
 
 def test_a_dead_member_is_replaced_in_one_step(cluster):
@@ -416,10 +427,10 @@ def test_a_live_member_is_replaced_in_one_step_even_if_it_leads(cluster):
         identity = identity_of(cluster, old)
         run(cluster, "put", "moved", str(number))
         fresh, said = replace(cluster, old, f"moved{number}")
-        assert said.startswith("added ") == True, said
-        assert said.endswith(f" votes\nremoved {identity}\n") == True, said
+        assert said.startswith("added "), said
+        assert said.endswith(f" votes\nremoved {identity}\n"), said
         assert run(cluster, "get", "moved", endpoints=[fresh]) == f"moved\n{number}\n"
-        assert (identity in run(cluster, "member", "list", endpoints=[fresh])) == False
+        assert identity not in run(cluster, "member", "list", endpoints=[fresh])
         # The leader tells the old member that it was removed, so it exits.
         wait_for("the old member to exit", lambda o=old: o.process.poll() is not None)
 
@@ -463,7 +474,7 @@ def test_without_a_majority_commands_end_in_time(cluster):
     for arguments in (("get", "a"), ("put", "a", "x"), ("lease", "grant", "5"), ("endpoint", "health"), ("status",)):
         process = cluster.start_client(KEELCTL, "--command-timeout=1s", *arguments)
         code = wait_for_end(process, 15)
-        assert (code not in (0, None)) == True, f"{arguments} ended with {code}: {end_client(process)}"
+        assert code not in (0, None), f"{arguments} ended with {code}: {end_client(process)}"
     # The last member may still report connections to the others for a few seconds.
     wait_for("the finding no-quorum",
              lambda: "no-quorum" in keelctl(cluster, "--command-timeout=1s", "doctor", endpoints=last).stdout)

@@ -1,7 +1,5 @@
 """Tests counters and keys with a TTL through keelctl, the JSON gateway and etcdctl, and follows such keys through
-every kind of copy. These are the promises of docs/reference/counters.md.
-
-    tests/system/migration/deadlines_test.py --server build/bin/keeld [--etcd PATH] [--etcdutl PATH]"""
+every kind of copy. These are the promises of docs/reference/counters.md."""
 
 import base64
 import contextlib
@@ -18,7 +16,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, PATIENT_CLIENT, PATIENT_ENVIRONMENT, end_client
 from tests.support.proxy import Proxy
-from tests.system.migration.migration_test import ETCD, ETCDUTL, endpoints, keelctl_of, make_cluster, restore, run, save
+from tests.system.migration.clusters import ETCD, ETCDUTL, KEELCTL, endpoints, make_cluster, restore, run, save
 
 pytestmark = pytest.mark.cluster(make=make_cluster)
 HOUR_MS = 3_600_000
@@ -28,7 +26,7 @@ SHORT_TTLS = ("1s", "4s", "16s", "64s")
 
 def keelctl(keel, line, *more, at=None, code=0, stdin=None, **variables):
     """Runs the command on `keel`, or on the cluster or proxy with the endpoints `at`. Returns all that it printed."""
-    command = [keelctl_of(keel), f"--endpoints={at or ','.join(each.endpoint for each in keel.running())}", *line.split(), *more]
+    command = [KEELCTL, f"--endpoints={at or ','.join(each.endpoint for each in keel.running())}", *line.split(), *more]
     done = subprocess.run(command, input=stdin or "", text=True, capture_output=True, timeout=120, check=False,
                           env={**PATIENT_ENVIRONMENT, **variables})
     assert done.returncode == code, f"{line}: {done.stdout}{done.stderr}"
@@ -81,7 +79,7 @@ def revision_of(cluster):
 def running(keel, *words):
     """Runs keelctl in the background, and yields the process and the path of its output."""
     log = keel.directory / f"{words[0]}.log"
-    with open(log, "wb") as out, subprocess.Popen([keelctl_of(keel), *words], stdout=out, stderr=out, env=PATIENT_ENVIRONMENT) as process:
+    with open(log, "wb") as out, subprocess.Popen([KEELCTL, *words], stdout=out, stderr=out, env=PATIENT_ENVIRONMENT) as process:
         try:
             yield process, log
         finally:
@@ -123,7 +121,8 @@ def check_a_lost_reply(keel):
             is_armed.clear()
             wait_for("the add has taken effect", lambda: read(keel, "only-once"))
             raise OSError
-    assert keelctl(keel, "add only-once 1", at=Proxy(keel, note, lose).endpoint) == "1"
+    with Proxy(keel, note, lose) as proxy:
+        assert keelctl(keel, "add only-once 1", at=proxy.endpoint) == "1"
     assert (len(requests) > 1, read(keel, "only-once")) == (True, ("1", 0))
 
 
@@ -152,7 +151,7 @@ def check_ttls(keel):
     watch = keel.start_client("etcdctl", *PATIENT_CLIENT, "watch", "brief", start)
     assert [watch.stdout.readline().strip() for _ in range(5)] == ["PUT", "brief", "x", "DELETE", "brief"]
     end_client(watch)
-    watch = keel.start_client(keelctl_of(keel), *PATIENT_CLIENT, "watch", "brief", start, "-w", "json")
+    watch = keel.start_client(KEELCTL, *PATIENT_CLIENT, "watch", "brief", start, "-w", "json")
     assert '"expires_at_ms":' in watch.stdout.readline()
     end_client(watch)
     assert "its TTL has run out" in keelctl(keel, f"undo brief --yes --to-revision {start[6:]}")
@@ -223,7 +222,7 @@ def test_etcd_gets_the_keys_without_their_deadlines(keel):
             keelctl(keel, "ttl login 1ms")
             wait_until_gone(etcd, "copy/login")
     with make_cluster(keel.program, nodes=1, starts=False) as restored:
-        restore(keelctl_of(keel), file, restored)
+        restore(KEELCTL, file, restored)
         assert read(restored, "login") == ("ann", deadline)
 
 
@@ -231,7 +230,7 @@ def check_restore(keel, command, wanted):
     """The backup has the key `short`, whose deadline has passed."""
     with make_cluster(keel.program, nodes=1, starts=False) as restored:
         member, = restored.members
-        run(keelctl_of(keel), *command, f"--name={member.name}", f"--data-dir={member.data_dir}", "--bump-revision=1000",
+        run(KEELCTL, *command, f"--name={member.name}", f"--data-dir={member.data_dir}", "--bump-revision=1000",
             f"--initial-cluster={restored.initial}", f"--initial-advertise-peer-urls={member.peer_url}", "--initial-cluster-token=test")
         restored.start()
         wait_until_gone(restored, "short")

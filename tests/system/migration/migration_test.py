@@ -1,15 +1,12 @@
 """Moves data between real clusters of etcd and Keel in every way, and compares all of it at each step.
 
-    tests/system/migration/migration_test.py --server build/bin/keeld [--etcd PATH] [--etcdutl PATH] [--keys N] [--slow]
-
-By default it uses Debian's etcd, whose etcdctl also restores snapshots. --slow measures the loss of a primary."""
+tests/system/current runs these tests again with the newest etcd and with more keys."""
 
 import concurrent.futures
 import contextlib
 import itertools
 import json
 import os
-import pathlib
 import random
 import shutil
 import signal
@@ -18,13 +15,9 @@ import time
 
 import pytest
 
-from tests.support.settings import program_path
-
-HERE = pathlib.Path(__file__).resolve().parent
-
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import CHEAP_PASSWORDS, PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
-from tests.support.suite import option
+from tests.support.cluster import PATIENT_ENVIRONMENT
+from tests.system.migration.clusters import COMMAND_S, ETCD, ETCDUTL, KEELCTL, endpoints, make_cluster, restore, run, save
 from tests.system.migration.contents import (
     ALL,
     AS_ROOT,
@@ -39,49 +32,8 @@ from tests.system.migration.contents import (
     same,
 )
 
-ETCD = program_path("etcd")
-ETCDUTL = option("--etcdutl", "etcdctl")
-KEYS = int(option("--keys", "2000"))
-COMMAND_S = 600
-
-
-def make_cluster(program, nodes=3, extra=(), starts=True):
-    # A single etcd waits for an election timeout at each start, and no other member can take its place.
-    quick_start = ["--heartbeat-interval=10", "--election-timeout=100"] if program == ETCD else []
-    return Cluster(program, nodes, [CHEAP_PASSWORDS, *(quick_start if nodes == 1 else [STEADY_LEADER]), *extra], starts)
-
-
-# The cases mostly wait for leases, elections and the copier.
+KEYS = int(os.environ.get("TEST_MIGRATION_KEYS", 2000))
 pytestmark = pytest.mark.cluster(make=make_cluster)
-
-
-def run(*command, succeeds=True):
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=COMMAND_S,
-                          env=PATIENT_ENVIRONMENT, check=False)
-    assert (done.returncode == 0) == succeeds, f"{command}: {done.stdout}{done.stderr}"
-    return done.stdout if succeeds else done.stderr
-
-
-def keelctl_of(keel):
-    return pathlib.Path(keel.program).with_name("keelctl")
-
-
-def endpoints(cluster):
-    return ",".join(member.endpoint for member in cluster.members)
-
-
-def save(cluster, path):
-    run("etcdctl", f"--endpoints={cluster.members[0].endpoint}", "--dial-timeout=20s", f"--command-timeout={COMMAND_S}s",
-        AS_ROOT, "snapshot", "save", path)
-    return path
-
-
-def restore(tool, source, cluster, *flags):
-    for member in cluster.members:
-        run(tool, "snapshot", "restore", source, f"--name={member.name}", f"--data-dir={member.data_dir}", *flags,
-            f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
-            "--initial-cluster-token=test")
-    cluster.start()
 
 
 def contents_of(cluster, compacted):
@@ -103,7 +55,7 @@ def status_of(tool, path):
 def copying(keel, *words):
     """Runs `migrate` or `standby follow` in the background. Its output is in the attribute `log`."""
     log = keel.directory / f"copy-{time.monotonic_ns()}.log"
-    command = [keelctl_of(keel), *words, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
+    command = [KEELCTL, *words, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
     with open(log, "wb") as out, subprocess.Popen(command, stdout=out, stderr=out, env=PATIENT_ENVIRONMENT) as process:
         process.log = log
         try:
@@ -133,8 +85,8 @@ def test_snapshots_go_from_etcd_to_keel_and_back(keel):
         compacted = fill(Client(etcd.members[0]), KEYS)
         wanted = contents_of(etcd, compacted)
         file = save(etcd, keel.directory / "etcd.db")
-    assert status_of(keelctl_of(keel), file) == status_of(ETCDUTL, file)
-    restore(keelctl_of(keel), file, keel)
+    assert status_of(KEELCTL, file) == status_of(ETCDUTL, file)
+    restore(KEELCTL, file, keel)
     same(contents_of(keel, compacted), wanted)
     check_logins(keel.members[0])
     with Writer(keel.members[0], KEYS) as writer:
@@ -142,10 +94,10 @@ def test_snapshots_go_from_etcd_to_keel_and_back(keel):
     Client(keel.members[0]).call("UserAdd", name="bob", password=PASSWORDS["bob"])
     wanted = contents_of(keel, compacted)
     own = keel.directory / "own.keel"
-    run(keelctl_of(keel), f"--endpoints={keel.members[0].endpoint}", AS_ROOT, "snapshot", "save", own)
-    run(keelctl_of(keel), "snapshot", "verify", own)
+    run(KEELCTL, f"--endpoints={keel.members[0].endpoint}", AS_ROOT, "snapshot", "save", own)
+    run(KEELCTL, "snapshot", "verify", own)
     file = save(keel, keel.directory / "keel.db")
-    assert status_of(ETCDUTL, file) == status_of(keelctl_of(keel), file)
+    assert status_of(ETCDUTL, file) == status_of(KEELCTL, file)
     with make_cluster(ETCD, nodes=1, starts=False) as etcd:
         restore(ETCDUTL, file, etcd)
         same(contents_of(etcd, compacted), wanted)
@@ -158,7 +110,7 @@ def test_snapshots_go_from_etcd_to_keel_and_back(keel):
         status_of(ETCDUTL, save(etcd, keel.directory / "again.db"))
     # A file of Keel is a backup, whoever has saved it: old revisions must not return.
     with make_cluster(keel.program, nodes=1, starts=False) as other:
-        restore(keelctl_of(keel), file, other)
+        restore(KEELCTL, file, other)
         assert Client(other.members[0]).revision() == wanted["revision"] + 1_000_000_000
         file = save(other, keel.directory / "bumped.db")
     with make_cluster(ETCD, nodes=1, starts=False) as etcd:
@@ -173,7 +125,7 @@ def test_a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
         member = etcd.members[0]
         compacted = fill(Client(member), KEYS)
         database = member.data_dir / "member/snap/db"
-        restoring = [keelctl_of(keel), "snapshot", "restore", member.data_dir, f"--data-dir={keel.directory}/refused"]
+        restoring = [KEELCTL, "snapshot", "restore", member.data_dir, f"--data-dir={keel.directory}/refused"]
         assert "etcd is running" in run(*restoring, succeeds=False)
         member.stop()
         old = shutil.copy(database, etcd.directory / "old.db")
@@ -190,7 +142,7 @@ def test_a_data_directory_keeps_the_writes_that_are_only_in_its_log(keel):
         wanted = contents_of(etcd, compacted)
         member.kill()
         shutil.copy(old, database)  # as if etcd had written nothing to it since
-        restore(keelctl_of(keel), member.data_dir, keel)
+        restore(KEELCTL, member.data_dir, keel)
         same(contents_of(keel, compacted), wanted)
         check_the_way_back(keel, compacted, wanted)
         log = max((member.data_dir / "member/wal").glob("*.wal"))
@@ -218,10 +170,10 @@ def test_entries_that_etcd_has_not_committed_are_left_out(keel):
                 wait_for("the entry is in the log", lambda: b"never committed" in os.pread(log.fileno(), 100_000, 0))
             leader.kill()
         assert not put.result()
-        restore(keelctl_of(keel), leader.data_dir, keel)
+        restore(KEELCTL, leader.data_dir, keel)
         assert keel.members[0].has("second", "committed") and not keel.members[0].has("third", "never committed")
         with make_cluster(keel.program, nodes=1, starts=False) as other:
-            restore(keelctl_of(keel), leader.data_dir, other, "--with-uncommitted")
+            restore(KEELCTL, leader.data_dir, other, "--with-uncommitted")
             assert other.members[0].has("third", "never committed")
 
 
@@ -229,7 +181,7 @@ def test_a_running_etcd_is_migrated_through_interruptions(keel):
     with make_cluster(ETCD, nodes=1) as etcd:
         compacted = fill(Client(etcd.members[0]), KEYS)
         migrate = ["migrate", f"--from={endpoints(etcd)}"]
-        direct = [keelctl_of(keel), *migrate, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
+        direct = [KEELCTL, *migrate, f"--to={endpoints(keel)}", f"--work-dir={keel.directory}/work", AS_ROOT]
         assert "a new cluster" in run(*direct, "--dry-run")
         assert keel.members[0].metric("keel_standby", COMMAND_S) == 0
         with Writer(etcd.members[0], KEYS) as writer:
@@ -264,7 +216,7 @@ def test_a_running_etcd_is_migrated_through_interruptions(keel):
         assert "use a new cluster" in run(*direct, succeeds=False)
         assert not (keel.directory / "work").exists()
         assert ("make-mirror"
-                in run(keelctl_of(keel), "migrate", f"--from={endpoints(keel)}", f"--to={endpoints(etcd)}", "--dry-run",
+                in run(KEELCTL, "migrate", f"--from={endpoints(keel)}", f"--to={endpoints(etcd)}", "--dry-run",
                        AS_ROOT, succeeds=False))
 
 
@@ -289,7 +241,7 @@ def follow_and_promote(keel, source, flag):
         del wanted["is compacted"]  # a standby compacts by its own flags
         wait_for("ended leases are dropped", lambda: len(Client(keel.members[0]).lease_ids()) == len(wanted["leases"]))
         same(contents_of(keel, compacted), wanted)
-        assert "lag at most" in run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", AS_ROOT, "status")
+        assert "lag at most" in run(KEELCTL, f"--endpoints={endpoints(keel)}", AS_ROOT, "status")
         with client.leased(b"short-lived"):
             wait_until_equal(keel, source, copier)
             source.members[0].kill()
@@ -297,7 +249,7 @@ def follow_and_promote(keel, source, flag):
         keys, revision = standby.keys(), standby.revision()
         # This client has seen revisions of the source that the standby never got.
         with standby.watch(revision + 5) as replies:
-            assert "Promoted" in run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", AS_ROOT, "standby", "promote")
+            assert "Promoted" in run(KEELCTL, f"--endpoints={endpoints(keel)}", AS_ROOT, "standby", "promote")
             assert next(replies).compact_revision == revision + 1_000_000_000
         assert copier.wait(COMMAND_S) == 0
     assert standby.put(b"first write") > revision + 1_000_000_000
@@ -312,7 +264,7 @@ def test_a_range_that_a_role_has_twice_permits_both_kinds_of_access(keel):
                       "role grant-permission both write /a /b"):
             assert etcd.etcdctl(*words.split()).returncode == 0
         assert len(Client(etcd.members[0]).call("RoleGet", role="both").perm) == 3
-        restore(keelctl_of(keel), save(etcd, keel.directory / "etcd.db"), keel)
+        restore(KEELCTL, save(etcd, keel.directory / "etcd.db"), keel)
     assert ([(each.range_end, each.permType) for each in Client(keel.members[0]).call("RoleGet", role="both").perm]
             == [(b"", 0), (b"/b", 2)])
 
@@ -326,9 +278,9 @@ def test_a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel)
     with make_cluster(keel.program, nodes=1) as source:
         for value in "abc":
             assert source.members[0].put("key", value, COMMAND_S)
-        run(keelctl_of(keel), "migrate", f"--from={endpoints(source)}", f"--to={endpoints(keel)}", "--switch",
+        run(KEELCTL, "migrate", f"--from={endpoints(source)}", f"--to={endpoints(keel)}", "--switch",
             f"--work-dir={keel.directory}/work")
-    restoring = [keelctl_of(keel), "restore", f"--archive={archive}", f"--data-dir={keel.directory}/restored"]
+    restoring = [KEELCTL, "restore", f"--archive={archive}", f"--data-dir={keel.directory}/restored"]
     wait_for("the copy is archived", lambda: "from revision 1 to 4" in run(*restoring, "--to-revision=3", succeeds=False))
 
 
@@ -367,7 +319,7 @@ def lose_the_source_under_load(keel, source, flag):
             for member in source.members:
                 member.process.kill()
         lost_at = time.time()
-        report = json.loads(run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", "standby", "promote", "-w", "json"))
+        report = json.loads(run(KEELCTL, f"--endpoints={endpoints(keel)}", "standby", "promote", "-w", "json"))
         standby = Client(keel.members[0])
         standby.put(b"first write")
         took_s = time.time() - lost_at
@@ -437,7 +389,7 @@ def test_a_standby_does_not_follow_a_source_that_was_created_anew(keel):
 def test_a_promoted_cluster_without_keys_does_not_become_a_standby_again(keel):
     with make_cluster(keel.program, nodes=1) as source, copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier:
         wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
-        run(keelctl_of(keel), f"--endpoints={endpoints(keel)}", "standby", "promote", "--bump-revision=0")
+        run(KEELCTL, f"--endpoints={endpoints(keel)}", "standby", "promote", "--bump-revision=0")
         wait_for("the copier ends", lambda: copier.poll() == 0)
     assert keel.members[0].put("key", "value", COMMAND_S)
 
@@ -455,11 +407,11 @@ def test_a_switch_works_beside_a_follower_and_after_a_new_password(keel):
         with copying(keel, *follow) as copier, Writer(source.members[0], KEYS, "another password") as writer:
             writer.wait_for_writes()
             wait_for("it has the new password", lambda: "has caught up" in copier.log.read_text(), COMMAND_S)
-            run(keelctl_of(keel), "migrate", *follow[2:], f"--to={endpoints(keel)}", AS_ROOT, "--switch",
+            run(KEELCTL, "migrate", *follow[2:], f"--to={endpoints(keel)}", AS_ROOT, "--switch",
                 f"--work-dir={keel.directory}/other")
             assert copier.wait(COMMAND_S) == 0
         with make_cluster(keel.program, nodes=1) as third, copying(third, "migrate", *follow[2:]) as again:
             assert again.wait(COMMAND_S) != 0
             assert "switched over already" in again.log.read_text()
-        run(keelctl_of(keel), "switchover", "undo", f"--endpoints={endpoints(source)}", "--user=root:another password")
+        run(KEELCTL, "switchover", "undo", f"--endpoints={endpoints(source)}", "--user=root:another password")
         assert Client(keel.members[0], password="another password").keys() == writer.client.keys()

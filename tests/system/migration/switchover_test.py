@@ -1,33 +1,25 @@
-"""Forgets clients at the source of a switchover, and checks that no lock gets a second holder.
-
-    tests/system/migration/switchover_test.py --server build/bin/keeld [--etcd PATH]"""
+"""Forgets clients at the source of a switchover, and checks that no lock gets a second holder."""
 
 import json
-import pathlib
 import re
 import shlex
 import subprocess
 
 import pytest
-
-from tests.support.settings import program_path
-
-HERE = pathlib.Path(__file__).resolve().parent
-
 from etcd3 import etcdrpc as pb
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, STEADY_LEADER, Cluster, field
 from tests.support.verdicts import SLOW_MACHINE
+from tests.system.migration.clusters import ETCD, KEELCTL
 from tests.system.migration.contents import CALL_S, Client, failure_of
 
-ETCD = program_path("etcd")
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 FENCED = "this cluster is fenced"
 
 
-def keelctl(keel, *words, code=0):
-    done = subprocess.run([pathlib.Path(keel.program).with_name("keelctl"), "--command-timeout=30s", *words], text=True,
+def keelctl(*words, code=0):
+    done = subprocess.run([KEELCTL, "--command-timeout=30s", *words], text=True,
                           capture_output=True, timeout=CALL_S, env=ENVIRONMENT, check=False)
     assert done.returncode == code, f"{words}: {done.stdout}{done.stderr}"
     return done.stdout + done.stderr
@@ -38,12 +30,12 @@ def endpoints(cluster):
 
 
 def switch(source, target, code=0):
-    return keelctl(target, "migrate", f"--from={endpoints(source)}", f"--to={endpoints(target)}", "--switch",
+    return keelctl("migrate", f"--from={endpoints(source)}", f"--to={endpoints(target)}", "--switch",
                    f"--work-dir={target.directory}/work", code=code)
 
 
 def findings(cluster, code):
-    said = keelctl(cluster, "doctor", "-w", "json", f"--endpoints={endpoints(cluster)}", code=code)
+    said = keelctl("doctor", "-w", "json", f"--endpoints={endpoints(cluster)}", code=code)
     return [each["name"] for each in json.loads(said) if each["name"] not in ("no-backup", *SLOW_MACHINE)]
 
 
@@ -71,7 +63,8 @@ def check_fenced(member, lease):
     assert (member.fetch("/health")[0], member.fetch("/readyz")[0], member.fetch("/livez")[0]) == (503, 503, 200)
 
 
-def test_a_source_of_keel_is_fenced_until_the_switchover_is_undone(source):
+def test_a_source_of_keel_is_fenced_until_the_switchover_is_undone(cluster):
+    source = cluster
     client = Client(source.follower())
     client.put(b"key")
     holder, waiter = (client.call("LeaseGrant", TTL=3600, ID=number).ID for number in (1, 2))
@@ -89,14 +82,14 @@ def test_a_source_of_keel_is_fenced_until_the_switchover_is_undone(source):
         assert renew(Client(target.members[0]), holder) == 3600
         assert findings(target, 0) == []
         assert "nothing is left to do" in switch(source, target, code=1)
-    keelctl(source, "alarm", "disarm", f"--endpoints={endpoints(source)}")
+    keelctl("alarm", "disarm", f"--endpoints={endpoints(source)}")
     restart(source)
     for member in source.members:
         wait_for("it serves", lambda one=member: FENCED in failure_of(lambda: Client(one).watch(0).__enter__()))
         check_fenced(member, holder)
     assert findings(source, 1) == ["fenced"]
-    keelctl(source, "snapshot", "save", f"{source.directory}/fenced.keel", f"--endpoints={source.members[0].endpoint}")
-    keelctl(source, "switchover", "undo", f"--endpoints={endpoints(source)}")
+    keelctl("snapshot", "save", f"{source.directory}/fenced.keel", f"--endpoints={source.members[0].endpoint}")
+    keelctl("switchover", "undo", f"--endpoints={endpoints(source)}")
     source.wait_healthy()
     client = Client(source.members[0])
     client.put(b"back")
@@ -104,11 +97,12 @@ def test_a_source_of_keel_is_fenced_until_the_switchover_is_undone(source):
 
 
 @pytest.mark.cluster(nodes=1)
-def test_a_switch_that_was_interrupted_at_either_step_of_the_fence_is_finished(source):
+def test_a_switch_that_was_interrupted_at_either_step_of_the_fence_is_finished(cluster):
+    source = cluster
     Client(source.members[0]).put(b"key")
     for steps in ((1,), (1, 2)):
         with Cluster(source.program, nodes=1) as target:
-            copy = [pathlib.Path(source.program).with_name("keelctl"), "standby", "follow", f"--from={endpoints(source)}",
+            copy = [KEELCTL, "standby", "follow", f"--from={endpoints(source)}",
                     f"--to={endpoints(target)}", f"--work-dir={target.directory}/follow"]
             with subprocess.Popen(copy, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT) as follower:
                 try:
@@ -123,10 +117,11 @@ def test_a_switch_that_was_interrupted_at_either_step_of_the_fence_is_finished(s
                 finally:
                     follower.kill()
             assert Client(target.members[0]).put(b"next") == 3
-        keelctl(source, "switchover", "undo", f"--endpoints={endpoints(source)}")
+        keelctl("switchover", "undo", f"--endpoints={endpoints(source)}")
 
 
-def test_the_leases_of_etcd_are_held_until_the_operator_confirms(target):
+def test_the_leases_of_etcd_are_held_until_the_operator_confirms(cluster):
+    target = cluster
     with Cluster(ETCD, nodes=1) as etcd:
         forgotten = Client(etcd.members[0])
         with forgotten.leased(b"lock"):
@@ -145,6 +140,6 @@ def test_the_leases_of_etcd_are_held_until_the_operator_confirms(target):
             assert len(client.keys()) == 1
             assert renew(client, lease) == 5
             assert renew(client, lease + 1) == 0
-    assert "Confirmed" in keelctl(target, *shlex.split(re.search(r"keelctl (switchover confirm.*)", said)[1]))
+    assert "Confirmed" in keelctl(*shlex.split(re.search(r"keelctl (switchover confirm.*)", said)[1]))
     wait_for("the lease expires", lambda: not client.keys())
     assert findings(target, 0) == []

@@ -1,4 +1,4 @@
-// Uses the shop's pages as a customer and as a clerk. shop_suite.py runs it, and kills Keel's leader on request.
+// Uses the shop's pages as a customer and as a clerk. haproxy_test.py runs it, and kills Keel's leader on request.
 //   node browser.mjs CHROMIUM URL CLERK_PASSWORD [SCREENSHOT_FOLDER]
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

@@ -1,7 +1,7 @@
 // Tests a cluster with the Node client `etcd3`. The arguments are the client URLs of the cluster.
 //
-// The program prints a line for each case and ends with `cases: passed=N failed=N`. node_suite.py
-// starts it. The line "kill-leader" requests that node_suite.py kills the leader, which it confirms
+// The program prints a line for each case and ends with `cases: passed=N failed=N`. programs.py
+// starts it. The line "kill-leader" requests that programs.py kills the leader, which it confirms
 // with "done" on standard input.
 "use strict";
 

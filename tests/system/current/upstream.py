@@ -1,17 +1,17 @@
 """Downloads and builds the tests of etcd and of Kubernetes' storage layer, so that they can run
-against keeld (upstream_suite.py).
+against keeld (upstream_test.py).
 
 etcd's tests start the program bin/etcd, which becomes a link to keeld. Those that expect the
 version of their own release are changed to expect the one that `keeld --version` prints.
 Kubernetes' tests start etcd through the package `embed`, which upstream/embed.go replaces."""
 
 import json
+import pathlib
 import re
 import shutil
 import subprocess
 
-from tests.system.conformance import newest
-
+FILES = pathlib.Path(__file__).with_name("upstream")
 ETCD_TESTS = "go.etcd.io/etcd/tests/v3"
 APISERVER = "k8s.io/apiserver"
 EMBED = "go.etcd.io/etcd/server/v3/embed"
@@ -79,5 +79,5 @@ def kubernetes_tests(go, build_dir):
     for path in (folder / "pkg/storage").rglob("*.go"):
         path.write_text(path.read_text().replace(f'"{EMBED}"', f'"{APISERVER}/embed"'))
     (folder / "embed").mkdir()
-    shutil.copy(newest.HERE / "upstream/embed.go", folder / "embed")
+    shutil.copy(FILES / "embed.go", folder / "embed")
     return folder / "pkg/storage", f"{APISERVER} {release}"

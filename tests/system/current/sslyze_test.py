@@ -1,18 +1,15 @@
-"""Scans the client and peer ports with sslyze for weak protocols, weak ciphers and known attacks.
-
---sslyze names the program. `./run conformance --current` installs the newest release."""
+"""Scans the client and peer ports with sslyze for weak protocols, weak ciphers and known attacks."""
 
 import json
 import subprocess
 
 import pytest
 
-from tests.support.settings import program_path
 from tests.support.tls_cluster import TlsCluster
-from tests.system.conformance.tls_test import SECURE_SUITES
+from tests.system.conformance import newest
+from tests.system.conformance.calls import SECURE_SUITES
 
 pytestmark = pytest.mark.cluster(make=TlsCluster)
-SSLYZE = program_path("sslyze")
 SCANS = ("--sslv2", "--sslv3", "--tlsv1", "--tlsv1_1", "--tlsv1_2", "--tlsv1_3", "--elliptic_curves", "--compression",
          "--heartbleed", "--openssl_ccs", "--robot", "--reneg", "--early_data", "--ems")
 # Each row has a scan, a field of its result and the expected value.
@@ -27,9 +24,16 @@ EXPECTED = (
 )
 
 
-def check_port(cluster, url, expected):
+@pytest.fixture(scope="module")
+def sslyze(build_dir, tested):
+    python, found = newest.python_clients(build_dir, "sslyze", ["sslyze"])
+    tested.append(f"sslyze {found['sslyze']}")
+    return python.with_name("sslyze")
+
+
+def check_port(sslyze, cluster, url, expected):
     path = cluster.authority.path
-    output = subprocess.check_output([SSLYZE, "--json_out=-", f"--cert={path('client.pem')}", f"--key={path('client.key')}",
+    output = subprocess.check_output([sslyze, "--json_out=-", f"--cert={path('client.pem')}", f"--key={path('client.key')}",
                                       *SCANS, url.removeprefix("https://")])
     server = json.loads(output)["server_scan_results"][0]
     assert server["connectivity_error_trace"] is None
@@ -49,11 +53,11 @@ def check_port(cluster, url, expected):
 
 
 @pytest.mark.cluster(nodes=1)
-def test_the_client_port_has_no_known_weakness(cluster):
+def test_the_client_port_has_no_known_weakness(sslyze, cluster):
     # The scan for early data needs HTTP, which the peer port does not speak.
-    check_port(cluster, cluster.members[0].client_url, (*EXPECTED, ("tls_1_3_early_data", "supports_early_data", False)))
+    check_port(sslyze, cluster, cluster.members[0].client_url, (*EXPECTED, ("tls_1_3_early_data", "supports_early_data", False)))
 
 
 @pytest.mark.cluster(nodes=1)
-def test_the_peer_port_has_no_known_weakness(cluster):
-    check_port(cluster, cluster.members[0].peer_url, EXPECTED)
+def test_the_peer_port_has_no_known_weakness(sslyze, cluster):
+    check_port(sslyze, cluster, cluster.members[0].peer_url, EXPECTED)

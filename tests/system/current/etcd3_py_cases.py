@@ -1,7 +1,6 @@
 """Tests the JSON gateway with the Python client etcd3-py, with TLS and auth. Its module has the same
 name as that of the gRPC client, so `./run conformance --current` installs it separately."""
 
-import os
 
 import etcd3
 import pytest
@@ -49,7 +48,7 @@ def test_a_watch_sees_a_key_end_with_its_lease(cluster):
     client = connect(cluster)
     with client.watch_create("app/leased") as stream:
         replies = iter(stream)
-        assert next(replies).created == True
+        assert next(replies).created
         lease = client.lease_grant(600).ID
         client.put("app/leased", "1", lease=lease)
         assert next(replies).events[0].kv.value == b"1"
@@ -65,15 +64,5 @@ def test_members_are_listed(cluster):
 
 def test_a_key_without_permission_is_denied(cluster):
     client = connect(cluster)
-    try:
+    with pytest.raises(etcd3.errors.ErrPermissionDenied, match="permission denied"):
         client.put("other", "1")
-        raise AssertionError("a put without permission succeeded")
-    except etcd3.errors.ErrPermissionDenied as error:
-        assert "permission denied" in str(error)
-
-
-if __name__ == "__main__":
-    # The library requests prefers these variables to the CA that the client was given.
-    for variable in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
-        os.environ.pop(variable, None)
-    SUITE.main("openssl", "etcdctl")

@@ -1,16 +1,16 @@
 """Patroni keeps PostgreSQL available through the cluster: it stores the leader's lease there, by the
 JSON gateway. The test kills members of the cluster and PostgreSQL itself, and no acknowledged row may
 be lost. Needs Debian's package postgresql, and a Patroni of 2026 or later, which logs in before it
-lists the members: --patroni PROGRAM."""
+lists the members."""
 
 import glob
 import json
 import os
+import pathlib
 import pwd
-import shutil
 import signal
 import subprocess
-import sys
+import tempfile
 import urllib.error
 import urllib.request
 
@@ -18,9 +18,9 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.ports import free_ports
-from tests.support.suite import option
+from tests.system.conformance import newest
 
-pytestmark = pytest.mark.cluster(shared=True)
+POSTGRES_BIN = max(glob.glob("/usr/lib/postgresql/*/bin"), default=None)
 USER = "keel"
 PASSWORD = "patroni's password"
 
@@ -28,7 +28,8 @@ PASSWORD = "patroni's password"
 class Postgres:
     """A PostgreSQL server under its own Patroni. Both refuse to run as root."""
 
-    def __init__(self, cluster, name):
+    def __init__(self, patroni, cluster, name):
+        self.patroni = patroni
         self.name = name
         self.folder = cluster.directory / f"postgres-{name}"
         self.folder.mkdir()
@@ -62,7 +63,7 @@ class Postgres:
         as_user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"] if os.geteuid() == 0 else []
         with open(self.folder.with_suffix(".log"), "ab") as log:
             self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-                [*as_user, PATRONI, str(self.folder / "patroni.yml")], stdin=subprocess.DEVNULL,
+                [*as_user, self.patroni, str(self.folder / "patroni.yml")], stdin=subprocess.DEVNULL,
                 stdout=log, stderr=log, cwd=self.folder, start_new_session=True,
             )
 
@@ -97,17 +98,28 @@ class Postgres:
             wait_for_end(self.process, 20)
 
 
+@pytest.fixture
+def patroni(tested):
+    assert POSTGRES_BIN, "PostgreSQL is missing: install Debian's package postgresql"
+    # Under root, Patroni runs as the user postgres, who may be unable to read the build directory and tmp_path.
+    with tempfile.TemporaryDirectory(prefix="keel-patroni-") as folder:
+        os.chmod(folder, 0o755)
+        python, found = newest.python_clients(pathlib.Path(folder), "patroni", ["patroni[etcd3,psycopg2-binary]"])
+        tested.append(f"patroni {found['patroni']}")
+        yield python.with_name("patroni")
+
+
 def primary_of(servers):
     return next((server for server in servers if server.is_primary()), None)
 
 
-def test_a_failover_goes_through_while_members_die(cluster):
+def test_a_failover_goes_through_while_members_die(patroni, cluster):
     for user, role in (("root", "root"), (USER, "patroni")):
         for arguments in (("user", "add", f"{user}:{PASSWORD}"), ("role", "add", role), ("user", "grant-role", user, role)):
             assert cluster.etcdctl(*arguments).returncode == 0, str(arguments)
     assert cluster.etcdctl("role", "grant-permission", "patroni", "readwrite", "/service/", "--prefix").returncode == 0
     assert cluster.etcdctl("auth", "enable").returncode == 0
-    servers = [Postgres(cluster, "a"), Postgres(cluster, "b")]
+    servers = [Postgres(patroni, cluster, "a"), Postgres(patroni, cluster, "b")]
     try:
         for server in servers:
             server.start()
@@ -129,11 +141,3 @@ def test_a_failover_goes_through_while_members_die(cluster):
     finally:
         for server in servers:
             server.kill()
-
-
-if __name__ == "__main__":
-    POSTGRES_BIN = max(glob.glob("/usr/lib/postgresql/*/bin"), default=None)
-    PATRONI = option("--patroni", "patroni")
-    if POSTGRES_BIN is None or shutil.which(PATRONI) is None:
-        sys.exit("conformance: install Debian's package postgresql, and Patroni with pip")
-    SUITE.main()

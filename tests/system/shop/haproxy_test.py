@@ -1,32 +1,57 @@
-"""The cases of shop_suite.py that call the shop's API. Each one leaves books that balance."""
+"""Tests the example shop behind HAProxy. The tests share one shop, and each one leaves books that balance.
+
+With SHOP_SCREENSHOTS=docs/tutorial/shop the test in the browser makes the pictures of the tutorial."""
 
 import base64
 import concurrent.futures
 import contextlib
+import copy
 import http.client
+import http.server
 import json
 import os
+import pathlib
 import re
 import signal
 import subprocess
+import threading
 import time
-import urllib.request
 import uuid
 
-from processes import ShopError, find_tool, wait_for
-from shop import SHOP
+import pytest
 
+from examples.shop.launcher import drills
+from examples.shop.launcher.books import Books
+from examples.shop.launcher.customers import Customers
+from examples.shop.launcher.processes import ShopError, wait_for
+from examples.shop.launcher.shop import SHOP
+from tests.support.browser import browser_command
+from tests.system.shop.shops import PATIENT, TemporaryShop, call_instance, check_pages, new_key
+
+pytestmark = pytest.mark.xdist_group("shop_haproxy")
 PASSWORD = "a long password"
-CASES = []
+SERVICE_LINES_MAX = 3000
 
 
-def case(function):
-    CASES.append(function)
-    return function
+@pytest.fixture(scope="module")
+def shared_shop():
+    with TemporaryShop(PATIENT) as running:
+        yield running
 
 
-def new_key():
-    return str(uuid.uuid4())
+@pytest.fixture
+def shop(shared_shop, request):
+    """Scraping costs more than most tests do, so Prometheus ends after the first tests, which need it."""
+    if "prometheus" in shared_shop.supervisor.processes and "prometheus" not in request.fixturenames:
+        shared_shop.supervisor.processes["prometheus"].stop(signal.SIGKILL)
+    return shared_shop
+
+
+@pytest.fixture
+def prometheus(shared_shop):
+    if "prometheus" not in shared_shop.supervisor.processes:
+        shared_shop.monitoring.start()
+    shared_shop.supervisor.processes["prometheus"].start()
 
 
 def new_customer(shop):
@@ -76,32 +101,71 @@ def thaw(*processes):
         process.send(signal.SIGCONT)
 
 
-def call_instance(shop, process, method, path, token, body=None):
-    """Calls one instance, not the balancer."""
-    request = urllib.request.Request(f"http://{shop.addresses[process.name]}{path}", json.dumps(body).encode() if body else None,
-                                     {"Authorization": f"Bearer {token}", "Idempotency-Key": new_key()}, method=method)
-    with urllib.request.urlopen(request, timeout=120) as reply:
-        return reply.read().decode()
+def test_the_services_stay_small():
+    lines = sum(len(path.read_text().splitlines()) for path in SHOP.rglob("*") if path.suffix in (".h", ".cc"))
+    print(f"{lines} lines of C++")
+    assert lines <= SERVICE_LINES_MAX
 
 
-@case
-def the_balancer_serves_the_pages_and_nothing_else(shop):
-    api = shop.api()
-    for page in (SHOP / "web").iterdir():
-        reply = api.call("GET", "/" if page.name == "index.html" else f"/{page.name}")
-        assert (reply.status, reply.body) == (200, page.read_text())
-        assert "default-src 'self'" in reply.headers["Content-Security-Policy"]
-    api.connection.request("GET", "/api/items", headers={"A": "a" * 5000, "B": "b" * 5000})
-    assert api.connection.getresponse().status == 200, "long headers"
-    api = shop.api()
-    subprocess.run([find_tool("promtool"), "check", "metrics"], text=True, check=True,
-                   input=call_instance(shop, shop.instances["order"][0], "GET", "/metrics", ""))
-    for path in ("/metrics", "/transfers", "/bank-answers", "/api/payments/../../bank-answers", "/api/nothing"):
-        assert api.call("POST", path, {}).status in (400, 404), path
+@pytest.mark.usefixtures("prometheus")
+def test_a_customer_buys_in_a_browser_while_the_leader_is_killed(shop):
+    command = [*browser_command(pathlib.Path(__file__).with_name("browser.mjs")), shop.https_url, shop.clerk_password,
+               os.environ.get("SHOP_SCREENSHOTS", "")]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as browser:
+        for line in browser.stdout:
+            assert line == "kill the leader\n"
+            leader = shop.home.leader()
+            leader.popen.kill()
+            shop.report("killed", f"{leader.name} (leader)")
+            print("done", file=browser.stdin, flush=True)
+    assert browser.returncode == 0
+    shop.wait_until_complete()
 
 
-@case
-def logins_are_checked_limited_and_ended(shop):
+@pytest.mark.usefixtures("prometheus")
+def test_a_task_that_keeps_failing_waits_for_the_operator(shop):
+    api, clerk = new_customer(shop), shop.clerk()
+    task = {"id": "broken", "payload": {"order": "none", "status": "news"}}
+    shop.home.keelctl("put", f"queue/mail/ready/{int(time.time() * 1000)}-broken", json.dumps(task))
+    letters = wait_for("the task is dead", lambda: clerk.expect("GET", "/api/operator/status")["dead_letters"])
+    assert "user" in letters[0]["error"], letters
+    dead = shop.home.read("queue/mail/dead/")["queue/mail/dead/broken"]
+    assert dead["attempts"] == 4
+    wait_for("the alert arrives", lambda: any(alert["labels"]["alertname"] == "ShopDeadLetters" for alert in shop.alerts))
+    dead["payload"]["user"] = api.name
+    shop.home.keelctl("put", "queue/mail/dead/broken", json.dumps(dead))
+    for _ in range(2):
+        clerk.expect("POST", "/api/operator/dead-letters/broken")
+    wait_for("the queue is empty", lambda: not shop.home.read("queue/mail/"))
+    assert api.expect("GET", "/api/users/mails")["items"] == [dead["payload"]]
+
+
+@pytest.mark.usefixtures("prometheus")
+def test_a_failure_is_posted_to_the_webhook(shop):
+    posts = []
+
+    class Webhook(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):  # pylint: disable=invalid-name
+            posts.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response(200)
+            self.end_headers()
+
+    def has_posted(status):
+        return any(post["status"] == status and post["alerts"][0]["labels"].get("of") == "payment" for post in posts)
+    with http.server.HTTPServer(("127.0.0.1", 0), Webhook) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        shop.options.webhook = [f"http://127.0.0.1:{server.server_port}/"]
+        drills.detection(shop)
+        wait_for("the webhook has both posts", lambda: has_posted("firing") and has_posted("resolved"))
+        shop.options.webhook = []
+        server.shutdown()
+
+
+def test_the_balancer_serves_the_pages_and_nothing_else(shop):
+    check_pages(shop)
+
+
+def test_logins_are_checked_limited_and_ended(shop):
     api = new_customer(shop)
     right, wrong = {"name": api.name, "password": PASSWORD}, {"name": api.name, "password": "another password"}
     assert api.call("POST", "/api/users", right).status == 200, "a repeated registration"
@@ -129,8 +193,7 @@ def logins_are_checked_limited_and_ended(shop):
     assert code_of(api.call("POST", "/api/users/login", right)) == (429, "too_many_logins")
 
 
-@case
-def forged_and_expired_tokens_are_refused(shop):
+def test_forged_and_expired_tokens_are_refused(shop):
     def encode(value):
         return base64.urlsafe_b64encode(json.dumps(value).encode()).decode().rstrip("=")
     api = new_customer(shop)
@@ -148,8 +211,7 @@ def forged_and_expired_tokens_are_refused(shop):
     assert shop.api(json.loads(reply)["token"]).call("GET", "/api/cart").status == 401
 
 
-@case
-def malformed_requests_get_a_clear_error(shop):
+def test_malformed_requests_get_a_clear_error(shop):
     api = new_customer(shop)
     for body in ([], {}, {"items": []}, {"items": {"tea": 0}}, {"items": {"tea": -1}}, {"items": {"tea": 1.5}},
                  {"items": {"tea": 2**64 - 1}}, {"items": {"a/b": 1}}, {"items": {"tea": 1}, "cents": "1"}):
@@ -160,15 +222,13 @@ def malformed_requests_get_a_clear_error(shop):
     assert code_of(api.call("PUT", "/api/cart", {"padding": "x" * 50_000})) == (413, "too_large")
 
 
-@case
-def the_last_items_are_sold_once(shop):
+def test_the_last_items_are_sold_once(shop):
     item, customers = new_item(shop, 3), [new_customer(shop) for _ in range(8)]
     replies = in_parallel(8, lambda number: code_of(place(customers[number], item)))
     assert sorted(replies) == [(200, None)] * 3 + [(409, "sold_out")] * 5
 
 
-@case
-def the_largest_cart_can_be_replaced_and_ordered(shop):
+def test_the_largest_cart_can_be_replaced_and_ordered(shop):
     api, items = new_customer(shop), in_parallel(21, lambda _: new_item(shop, 1))
     for chosen in (items[1:], items[:20]):
         api.expect("PUT", "/api/cart", {"items": dict.fromkeys(chosen, 1)})
@@ -176,8 +236,7 @@ def the_largest_cart_can_be_replaced_and_ordered(shop):
     assert [available(shop, item) for item in items[:2]] == [1, 0]
 
 
-@case
-def one_key_places_one_order_and_it_is_paid_once(shop):
+def test_one_key_places_one_order_and_it_is_paid_once(shop):
     api, item, key = new_customer(shop), new_item(shop, 100), new_key()
     orders = in_parallel(8, lambda _: place(shop.api(api.token), item, 2, key).body)
     order, path = orders[0], f"/api/payments/{orders[0]['id']}"
@@ -204,8 +263,7 @@ def one_key_places_one_order_and_it_is_paid_once(shop):
     assert sorted(each["cents"] for each in transfers if each["accepted"]) == [-200, 200]
 
 
-@case
-def abandoned_carts_and_unpaid_orders_give_their_stock_back(shop):
+def test_abandoned_carts_and_unpaid_orders_give_their_stock_back(shop):
     first, second, item = new_customer(shop), new_customer(shop), new_item(shop, 2)
     first.expect("PUT", "/api/cart", {"items": {item: 2}})
     assert available(shop, item) == 0
@@ -224,8 +282,7 @@ def abandoned_carts_and_unpaid_orders_give_their_stock_back(shop):
     assert code_of(second.call("POST", f"/api/payments/{order['id']}", {"card": "good"}, new_key())) == (409, "cancelled")
 
 
-@case
-def a_request_that_the_balancer_has_given_up_is_not_executed(shop):
+def test_a_request_that_the_balancer_has_given_up_is_not_executed(shop):
     api, process = new_customer(shop), shop.instances["order"][0]
     freeze(process)
     with contextlib.closing(http.client.HTTPConnection(shop.addresses[process.name])) as connection:
@@ -236,8 +293,7 @@ def a_request_that_the_balancer_has_given_up_is_not_executed(shop):
     assert api.expect("GET", "/api/cart") == {"items": {}}
 
 
-@case
-def bad_registrations_do_not_stop_the_reloads(shop):
+def test_bad_registrations_do_not_stop_the_reloads(shop):
     weights = {"1.2.3.4:99999": 1, "1.2.3.4:80": 999, "1.2.3.4:80 backup": 1, "1.2.3.4.invalid:80": 1, "1.2.3.400:80": 1}
     bad = {"x": "not JSON", **{address: json.dumps({"Addr": address, "Weight": weight}) for address, weight in weights.items()}}
     for address, entry in bad.items():
@@ -252,8 +308,7 @@ def bad_registrations_do_not_stop_the_reloads(shop):
     added.stop()
 
 
-@case
-def the_agent_repeats_a_reload_that_the_balancer_has_missed(shop):
+def test_the_agent_repeats_a_reload_that_the_balancer_has_missed(shop):
     pid_file = shop.directory / "balancer.pid"
     pid = pid_file.read_text()
     shop.wait_until_complete()
@@ -268,8 +323,7 @@ def the_agent_repeats_a_reload_that_the_balancer_has_missed(shop):
     added.stop()
 
 
-@case
-def the_agent_notices_that_the_balancer_has_loaded_an_old_list(shop):
+def test_the_agent_notices_that_the_balancer_has_loaded_an_old_list(shop):
     """A slow reload may end after the list has changed again."""
     shop.wait_until_complete()
     version, api = shop.directory / "version.conf", shop.api()
@@ -287,8 +341,7 @@ def the_agent_notices_that_the_balancer_has_loaded_an_old_list(shop):
     shop.wait_until_complete()
 
 
-@case
-def the_history_comes_in_pages_newest_first(shop):
+def test_the_history_comes_in_pages_newest_first(shop):
     api, item = new_customer(shop), new_item(shop, 100)
     placed = [place(api, item).body["id"] for _ in range(22)]
     first = api.expect("GET", "/api/orders")
@@ -297,8 +350,7 @@ def the_history_comes_in_pages_newest_first(shop):
     assert "next" not in second
 
 
-@case
-def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
+def test_the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     api = new_customer(shop)
     order = place(api, new_item(shop, 1)).body
     banks, workers = list(shop.instances["bank"]), list(shop.instances["payment"])
@@ -307,7 +359,7 @@ def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     wait_for("a worker has the task", lambda: shop.home.read("queue/payment/claims/"))
     freeze(*workers)
     thaw(*banks)
-    # The set `chaos` waits until the leases of frozen instances expire. Here that would take ten seconds.
+    # chaos_test.py waits until the leases of frozen instances expire. Here that would take ten seconds.
     for prefix in ("services/payment/", "queue/payment/claims/"):
         for entry in json.loads(shop.home.keelctl("get", prefix, "--prefix", "--write-out=json")).get("kvs", []):
             with contextlib.suppress(ShopError):  # on a slow machine it has expired meanwhile
@@ -322,26 +374,7 @@ def the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     assert sum(entry["order"] == order["id"] for entry in shop.home.read("payment/ledger/").values()) == 1
 
 
-@case
-def a_task_that_keeps_failing_waits_for_the_operator(shop):
-    api, clerk = new_customer(shop), shop.clerk()
-    task = {"id": "broken", "payload": {"order": "none", "status": "news"}}
-    shop.home.keelctl("put", f"queue/mail/ready/{int(time.time() * 1000)}-broken", json.dumps(task))
-    letters = wait_for("the task is dead", lambda: clerk.expect("GET", "/api/operator/status")["dead_letters"])
-    assert "user" in letters[0]["error"], letters
-    dead = shop.home.read("queue/mail/dead/")["queue/mail/dead/broken"]
-    assert dead["attempts"] == 4
-    wait_for("the alert arrives", lambda: any(alert["labels"]["alertname"] == "ShopDeadLetters" for alert in shop.alerts))
-    dead["payload"]["user"] = api.name
-    shop.home.keelctl("put", "queue/mail/dead/broken", json.dumps(dead))
-    for _ in range(2):
-        clerk.expect("POST", "/api/operator/dead-letters/broken")
-    wait_for("the queue is empty", lambda: not shop.home.read("queue/mail/"))
-    assert api.expect("GET", "/api/users/mails")["items"] == [dead["payload"]]
-
-
-@case
-def articles_have_a_history_and_every_cache_follows_edits(shop):
+def test_articles_have_a_history_and_every_cache_follows_edits(shop):
     clerk, path = shop.clerk(), "/api/articles/news"
     for version in range(3):
         article = {"title": f"Title {version}", "text": "文" * 5000, "language": "zh", "version": version}
@@ -354,3 +387,50 @@ def articles_have_a_history_and_every_cache_follows_edits(shop):
     assert code_of(clerk.call("PUT", path, {**article, "title": "Late", "version": 1})) == (409, "edited_meanwhile")
     assert [each["title"] for each in clerk.expect("GET", f"{path}/history")["items"]] == ["Title 2", "Title 1", "Title 0"]
     assert new_customer(shop).call("PUT", path, {**article, "version": 3}).status == 403
+
+
+def test_the_books_notice_every_kind_of_error(shop):
+    with Customers(shop) as customers:
+        customers.wait_for_orders(per_customer=2)
+    books = Books(shop)
+    paid = next(order["id"] for order in books.orders.values()
+                if order["status"] == "paid" and order["id"] in customers.accepted)
+
+    def of_paid(records):
+        return next(each for each in records if each["order"] == paid)
+
+    def lose_order(wrong):
+        wrong.orders_by_shard = [[order for order in shard if order["id"] != paid] for shard in wrong.orders_by_shard]
+    for words, damage in (
+            ("is lost", lose_order),
+            ("two shards", lambda wrong: wrong.orders_by_shard.append([wrong.orders[paid]])),
+            ("the bank has", lambda wrong: wrong.transfers.append(of_paid(wrong.transfers))),
+            ("the ledger", lambda wrong: wrong.ledger.append(of_paid(wrong.ledger))),
+            ("sum to zero", lambda wrong: of_paid(wrong.ledger)["accounts"].update(fees=-1)),
+            ("has the mails", lambda wrong: wrong.mails.append(of_paid(wrong.mails))),
+            ("are sold", lambda wrong: wrong.items["tea"].update(sold=wrong.items["tea"]["sold"] + 1)),
+            ("the numbers from 1", lambda wrong: wrong.orders[paid].update(number="0")),
+            ("the index", lambda wrong: wrong.mail_index.pop()),
+            ("no request", lambda wrong: wrong.requests.clear())):
+        wrong = copy.deepcopy(books)
+        damage(wrong)
+        assert any(words in problem for problem in wrong.problems(customers.accepted, customers.seen_paid)), words
+    assert list(books.problems(customers.accepted, customers.seen_paid)) == []
+
+
+# The last drill does not restart the processes that it kills.
+@pytest.mark.parametrize("drill", ["access", "upgrade", "balancing", "backup", "redundancy"])
+def test_the_drill_passes(shop, drill):
+    drills.DRILLS[drill](shop)
+
+
+@pytest.fixture
+def own_shop():
+    with TemporaryShop(PATIENT) as running:
+        yield running
+
+
+@pytest.mark.slow
+def test_the_orders_are_sharded_and_both_clusters_are_restored(own_shop):
+    drills.sharding(own_shop)
+    drills.backup(own_shop)

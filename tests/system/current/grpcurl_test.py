@@ -1,7 +1,5 @@
 """Tests a cluster with grpcurl, which knows nothing about Keel and discovers the services by
-reflection.
-
---grpcurl names the program. `./run conformance --current` builds the newest release."""
+reflection."""
 
 import base64
 import json
@@ -10,15 +8,23 @@ import subprocess
 
 import pytest
 
-from tests.support.settings import program_path
+from tests.system.conformance import newest
 
 pytestmark = pytest.mark.cluster(shared=True)
-GRPCURL = program_path("grpcurl")
 
 SERVICES = {
     "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Cluster", "etcdserverpb.Maintenance",
     "v3lockpb.Lock", "v3electionpb.Election", "grpc.health.v1.Health",
 }
+
+
+@pytest.fixture(scope="module", autouse=True)
+def newest_grpcurl(go, build_dir, tested):
+    program, releases = newest.grpcurl(go, build_dir)
+    tested.append(releases)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", str(program.parent), prepend=":")
+        yield
 
 
 def text(value):
@@ -27,7 +33,7 @@ def text(value):
 
 def call(member, *arguments):
     return subprocess.run(
-        [GRPCURL, "-plaintext", "-max-time=20", *arguments[:-1], member.endpoint, *arguments[-1].split()],
+        ["grpcurl", "-plaintext", "-max-time=20", *arguments[:-1], member.endpoint, *arguments[-1].split()],
         text=True, capture_output=True, timeout=30, check=False,
     )
 
@@ -80,7 +86,7 @@ def test_a_transaction_runs_the_branch_of_its_comparison(cluster):
         compare=[{"key": key, "target": "VERSION", "result": "EQUAL", "version": 0}],
         success=[{"requestPut": {"key": key, "value": text("made")}}, {"requestRange": {"key": key}}],
     )
-    assert answer["succeeded"] == True
+    assert answer["succeeded"]
     assert answer["responses"][1]["response_range"]["kvs"][0]["value"] == text("made")
 
 

@@ -1,8 +1,6 @@
-"""Tests a cluster with the asynchronous Python client aetcd. Run it with the Python for which aetcd
-is installed."""
+"""Tests a cluster with the asynchronous Python client aetcd. clients_test.py installs it and runs this file."""
 
 import asyncio
-import functools
 
 import aetcd
 import pytest
@@ -11,11 +9,9 @@ pytestmark = pytest.mark.cluster(shared=True)
 LIMIT_SECONDS = 60
 
 
-def case(work):
-    """Registers a case whose body is a coroutine. It gets a client for each of the first three
-    members."""
+def with_clients(work):
+    """Turns a coroutine into a test. It gets a client for each of the three members."""
 
-    @functools.wraps(work)
     def run(cluster):
         async def connected():
             clients = []
@@ -31,7 +27,7 @@ def case(work):
 
         asyncio.run(connected())
 
-    return SUITE.case(run)
+    return run
 
 
 async def wait_for(what, condition, timeout_s=10):
@@ -42,8 +38,8 @@ async def wait_for(what, condition, timeout_s=10):
     raise AssertionError(f"timed out after {timeout_s} s waiting for: {what}")
 
 
-@case
-async def values_are_put_read_and_deleted(first, second, third):
+@with_clients
+async def test_values_are_put_read_and_deleted(first, second, third):
     await first.put(b"aio/a", b"1")
     got = await second.get(b"aio/a")
     assert (got.key, got.value, got.version) == (b"aio/a", b"1", 1)
@@ -53,8 +49,8 @@ async def values_are_put_read_and_deleted(first, second, third):
     assert await first.get(b"aio/a") is None
 
 
-@case
-async def prefixes_and_ranges_are_sorted(first, second, third):
+@with_clients
+async def test_prefixes_and_ranges_are_sorted(first, second, third):
     await asyncio.gather(*(first.put(b"aio-range/" + name, name) for name in (b"b", b"c", b"a")))
     assert [kv.value for kv in await second.get_prefix(b"aio-range/")] == [b"a", b"b", b"c"]
     down = await third.get_prefix(b"aio-range/", sort_order="descend")
@@ -63,8 +59,8 @@ async def prefixes_and_ranges_are_sorted(first, second, third):
     assert (await second.delete_prefix(b"aio-range/")).deleted == 3
 
 
-@case
-async def a_transaction_runs_the_branch_of_its_comparison(first, second, _):
+@with_clients
+async def test_a_transaction_runs_the_branch_of_its_comparison(first, second, _):
     await first.put(b"aio/txn", b"1")
     make = second.transactions
     for wanted, expected in ((b"1", True), (b"1", False)):
@@ -74,12 +70,12 @@ async def a_transaction_runs_the_branch_of_its_comparison(first, second, _):
             failure=[make.get(b"aio/txn")],
         )
         assert (ok, len(answers)) == (expected, 3 if expected else 1)
-    assert await first.replace(b"aio/txn", b"wrong", b"x") == False
-    assert await first.replace(b"aio/txn", b"2", b"3") == True
+    assert not await first.replace(b"aio/txn", b"wrong", b"x")
+    assert await first.replace(b"aio/txn", b"2", b"3")
 
 
-@case
-async def counters_add_up_under_contention(*clients):
+@with_clients
+async def test_counters_add_up_under_contention(*clients):
     await clients[0].put(b"aio-counter", b"0")
 
     async def add(client):
@@ -93,8 +89,8 @@ async def counters_add_up_under_contention(*clients):
     assert (await clients[0].get(b"aio-counter")).value == b"60"
 
 
-@case
-async def a_watch_receives_all_events(first, second, _):
+@with_clients
+async def test_a_watch_receives_all_events(first, second, _):
     start = (await second.put(b"aio-watch/start", b"x")).header.revision + 1
     watch = await first.watch_prefix(b"aio-watch/", start_revision=start)
     for number in range(100):
@@ -110,8 +106,8 @@ async def a_watch_receives_all_events(first, second, _):
     assert seen == [*wanted, (aetcd.EventKind.DELETE, b"aio-watch/050")]
 
 
-@case
-async def a_watch_from_a_compacted_revision_says_so(first, second, _):
+@with_clients
+async def test_a_watch_from_a_compacted_revision_says_so(first, second, _):
     old = (await first.put(b"aio-compact", b"1")).header.revision
     new = (await first.put(b"aio-compact", b"2")).header.revision
     await first.compact(new, physical=True)
@@ -124,8 +120,8 @@ async def a_watch_from_a_compacted_revision_says_so(first, second, _):
     raise AssertionError("the watch ended without the error RevisionCompactedError")
 
 
-@case
-async def a_lease_deletes_its_keys_when_it_ends(first, second, _):
+@with_clients
+async def test_a_lease_deletes_its_keys_when_it_ends(first, second, _):
     lease = await first.lease(2)
     await first.put(b"aio-leased", b"x", lease)
     assert list(await lease.keys()) == [b"aio-leased"]
@@ -141,38 +137,38 @@ async def a_lease_deletes_its_keys_when_it_ends(first, second, _):
     lease = await first.lease(60)
     await first.put(b"aio-leased", b"x", lease)
     await lease.revoke()
-    assert await gone() == True
+    assert await gone()
 
 
-@case
-async def a_lock_has_one_holder_at_a_time(*clients):
+@with_clients
+async def test_a_lock_has_one_holder_at_a_time(*clients):
     inside = []
 
     async def hold(client):
         for _ in range(3):
             lock = client.lock(b"aio-lock", ttl=20)
-            assert await lock.acquire(timeout=30) == True
+            assert await lock.acquire(timeout=30)
             inside.append(client)
             await asyncio.sleep(0.02)
             assert inside == [client], "clients that hold the lock"
             inside.clear()
-            assert await lock.release() == True
+            assert await lock.release()
 
     await asyncio.gather(*(hold(client) for client in clients))
 
 
-@case
-async def members_status_and_maintenance(first, second, _):
+@with_clients
+async def test_members_status_and_maintenance(first, second, _):
     names = [member.name async for member in first.members()]
     assert sorted(names) == ["n1", "n2", "n3"]
     status = await second.status()
     assert (status.leader.name in names, status.db_size > 0, status.version[:2]) == (True, True, "3.")
     await first.defragment()
-    assert (await first.hash() != 0) == True
+    assert await first.hash() != 0
 
 
-@case
-async def errors_have_the_types_of_the_client(first, *_):
+@with_clients
+async def test_errors_have_the_types_of_the_client(first, *_):
     try:
         await first.put(b"", b"x")
     except aetcd.ClientError as error:

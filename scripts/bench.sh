@@ -13,22 +13,11 @@ These compare Keel with the current etcd, or with the programs after --peer, suc
   --aged        Queues, locks, events and watchers in a store that has deleted much.
   --partitions  Failover from a leader that is frozen or cut off, libkeel's longest wait, and
                 needless elections under load, jitter and slow syncs. It needs root.
-  --reconnect   Recovery from forgotten connections, blackouts and DNS failures. It needs root.
 
-These measure Keel under faults and attacks, and the costs of its features:
-  --faults      The outage and the latency of puts when a member is frozen, killed, full or late.
-  --follower    The cost of a follower that is dead, stopped, or has a stuck disk.
-  --overload    More requests than the cluster can serve, and one greedy client beside others.
-  --hostile     A member's memory and latency while many connections abuse HTTP/2.
+These measure Keel alone:
   --costs       Another user's latency beside the most expensive request of each method.
-  --security    The cost of TLS, auth, the audit log and encryption, and logins beside etcd.
-  --encryption  Only the cost of encryption at rest.
-  --backup      Saving, verifying and restoring beside Debian's etcdctl, and puts during a save.
-  --backup --s3 With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
+  --backup      With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
                 the rates and the memory of backups and restores. It needs micromamba.
-  --sdk         The CPU time and the rate of libkeel's puts, with and without a session.
-  --clients     The libraries for Python, Go and Java beside python-etcd3, clientv3 and jetcd.
-  --parts       The Raft core, the log and the store alone; --benchmark_filter=REGEX selects.
 HELP
 }
 
@@ -36,27 +25,16 @@ command_bench() {
   [[ "${1:-}" == --* ]] || die_usage "bench: name a benchmark, such as --apps"
   local name="${1#--}"
   shift
-  local -a script=("tests/bench/${name}_bench.py") programs=(keeld) packages=()
+  local -a programs=(keeld) packages=()
   case "${name}" in
     apps) programs+=(slow-syncs) ;;
-    aged | faults | costs | hostile) ;;
+    aged | costs) ;;
     restart | data | scenarios) programs+=(data-load) ;;
     partitions)
       programs+=(steady-client slow-syncs)
       packages+=(chaos)
       ;;
-    reconnect) packages+=(chaos) ;;
-    follower | overload | security | encryption)
-      script=(tests/bench/load_bench.py "${name}")
-      programs+=(data-load keel-chaos)
-      ;;
-    backup)
-      programs+=(keelctl client-bench)
-      if [[ "${1:-}" == --s3 ]]; then script=(tests/bench/s3_bench.py); shift; else packages+=(peers); fi
-      ;;
-    clients) packages+=(clients) ;;
-    sdk) programs+=(client-bench) ;;
-    parts) bench_parts "$@"; return ;;
+    backup) programs+=(keelctl data-load) ;;
     *) die_usage "bench: unknown benchmark '--${name}'" ;;
   esac
   if [[ " $* " != *" --flags "* ]]; then
@@ -64,14 +42,5 @@ command_bench() {
     ensure_packages "${packages[@]}"
   fi
   ensure_packages conformance
-  exec_program /usr/bin/python3 -B "${script[@]}" "$@"
-}
-
-bench_parts() {
-  build release benchmarks
-  local program
-  for program in build/bin/bench_*; do
-    say "${program}"
-    (exec_program "${program}" "$@")
-  done
+  exec_program /usr/bin/python3 -B -m "tests.bench.${name}_bench" "$@"
 }

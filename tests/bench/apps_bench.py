@@ -6,7 +6,7 @@ ratios mean something. If a load fails against a peer, that round is left out. E
   plain     no TLS and no users
   secure    TLS for clients and members, and a user who is not root; etcd may fail the lock with "invalid auth token"
   disk      every sync takes 2 ms longer
-  distant   the members are 2 ms apart, there and back; a relay in Python adds that time, and takes some of the CPU
+  distant   the members are 2 ms apart, there and back; a proxy in Python adds that time, and takes some of the CPU
 
 In the load `orders`, 64 buyers want one product. Each order takes an item from the stock, draws a number, and writes the order and
 an entry in its buyer's index. Keel does that in one call of keel.api.KV/Txn, and etcd in a retry loop; in the load `hot`, both use
@@ -24,9 +24,9 @@ import subprocess
 import sys
 
 from tests.bench.data_side import describe_machine, find_programs, make_parser, name_sides, require, run_main, show_progress
-from tests.bench.relay import Relay
 from tests.bench.report import divide, medians, print_heading, print_row
 from tests.support.cluster import Cluster
+from tests.support.proxy import proxy_peers
 from tests.system.conformance import newest
 
 SECTIONS = ("plain", "secure", "disk", "distant")
@@ -101,12 +101,10 @@ class Deployment:
                 sys.exit(f"bench: {self.name} syncs its log in a way that slow-syncs does not delay")
 
     def start_far_apart(self, stack):
-        relay = Relay(ROUND_TRIP_S / 2)
-        relay.carry_peers(self.cluster)
-        stack.callback(relay.close)
+        proxies = proxy_peers(stack, self.cluster, delay_s=ROUND_TRIP_S / 2)
         self.cluster.start()
-        if not relay.partners:
-            sys.exit(f"bench: the members of {self.name} do not connect through the relay")
+        if not any(proxy.connections for proxy in proxies.values()):
+            sys.exit(f"bench: the members of {self.name} do not connect through the proxies")
 
     def run(self, flags, seconds):
         """Returns the measurements of a load, or None if it has failed."""
@@ -132,7 +130,7 @@ def build_client():
     tools = pathlib.Path("build/newest").resolve()
     go, folder = newest.Go(tools), tools / "apps"
     newest.module_of_its_own(go, folder)
-    shutil.copytree(pathlib.Path(sys.path[0], "apps"), folder, dirs_exist_ok=True)
+    shutil.copytree(pathlib.Path(__file__).with_name("apps"), folder, dirs_exist_ok=True)
     go.fetch(folder, "get", f"{newest.GO_CLIENT}@latest")
     go.fetch(folder, "get", ".")
     go.build(folder, "apps", ".")

@@ -1,192 +1,194 @@
-"""Measures saving, verifying and restoring a snapshot with keelctl and with etcdctl, and the latency of puts
-during a save.
+"""Measures backups in S3. The server is SeaweedFS on this machine, so it shares the processors and the disk with Keel.
 
-Speeds: keeld and etcd run one after the other with one member each and the same keys. Each step runs three times, and
-the best time counts. Both tools sync the files that they write, and keelctl has no rate limit (--rate=0). The sizes in
-MB/s are those of the keys and values, not those of the snapshot files.
-
-Puts: three members of Keel have the same keys, and a client always has --in-flight puts in progress. Rounds without a
-save alternate with rounds during which one save follows the other. The table shows the medians of the 99th percentiles.
-Members, client and saves share the processors of this machine, so a backup from another machine costs less.
-
-Usage: backup_bench.py [--server PATH] [--keelctl PATH] [--client PATH] [--keys N] [--only speed|puts]
-(the comparison needs Debian's etcd-server and etcd-client)
+puts:     Three members without an archive and three with one take turns, and a client always has --in-flight puts in
+          progress. The table shows the medians of the rounds.
+disaster: All three members are killed at a random moment while a client writes, and --restore-from brings them back. The
+          figure is the time from the last restored write to the last acknowledged one.
+requests: The requests and bytes of three members, while a client writes and then while none does, scaled to an hour. They
+          do not include the daily base and the daily rehearsal.
+size:     One member has --gigabytes of values that cannot be compressed. Each step runs once with a directory and once
+          with S3, without a rate limit, except that keeld writes a base with at most 64 MiB/s. The memory is the peak of
+          the resident memory of the process. This section needs five times the size in free space in TMPDIR.
 """
 
 import argparse
-import json
-import os
+import collections
+import contextlib
+import pathlib
 import random
 import re
 import shutil
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
 
+from tests.bench.data_side import CALL_TIMEOUT_S, run_client, run_main
+from tests.bench.report import format_number, print_cells
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import Cluster
+from tests.support.cluster import STEADY_LEADER, field
+from tests.system.backup import calls
+from tests.system.s3.s3_cluster import S3Cluster, await_log, await_more
+from tests.system.s3.s3_servers import SeaweedFs
 
-VALUE_BYTES = 256
-RUNS = 3
-QUOTA = "--quota-backend-bytes=8000000000"
-SAVE_AGAIN = r'''
-trap "kill \$! 2>/dev/null; exit 0" TERM
-while :; do rm -f "$0"; "$@" >/dev/null 2>&1 & wait $!; done
-'''
-ETCDCTL = dict(os.environ, ETCDCTL_API="3")
+VALUE_BYTES = 64 << 10
+PUTS_IN_FLIGHT = 16
+STEP_S_MAX = 3600
 
 
-def write_keys(path, keys):
-    """Writes an export file with `keys` keys and returns their size. Half of each value is random, as is typical."""
-    generator = random.Random(1)
-    size = 0
-    with open(path, "w", encoding="ascii") as file:
-        file.write(f'{{"keel_export":1,"prefix":"","revision":1,"keys":{keys}}}\n')
-        for number in range(keys):
-            key = f"/registry/things/{generator.getrandbits(32):08x}/{number}"
-            value = generator.randbytes(VALUE_BYTES // 4).hex() + "x" * (VALUE_BYTES // 2)
-            size += len(key) + len(value)
-            file.write(json.dumps({"key": key, "value": value}) + "\n")
-        file.write(f'{{"end":true,"keys":{keys}}}\n')
-    return size
+def print_figures(label, *figures):
+    print_cells(label, map(format_number, figures))
 
 
-def timed(command):
-    began = time.monotonic()
-    result = subprocess.run(command, capture_output=True, text=True, check=False, env=ETCDCTL)
-    if result.returncode != 0:
-        sys.exit(f"{' '.join(command)}: {result.stderr[-2000:]}")
-    return time.monotonic() - began
-
-
-def best(step):
-    return min(step() for _ in range(RUNS))
-
-
-def fill(cluster, keelctl, keys_path):
-    seconds = timed([keelctl, f"--endpoints={cluster.members[0].endpoint}", "--command-timeout=60s", "import",
-                     keys_path, "--restart"])
-    print(f"filled in {seconds:.0f} s", file=sys.stderr, flush=True)
-
-
-def speeds(server, tool, options, keys_path):
-    """Returns the times to save, verify and restore in seconds, and the size of the snapshot file in MB."""
-    is_ours = tool == options.keelctl
-    with Cluster(server, nodes=1, extra=[QUOTA]) as cluster:
-        member = cluster.members[0]
-        fill(cluster, options.keelctl, keys_path)
-        saved = os.path.join(cluster.directory, "saved")
-
-        def save():
-            if os.path.exists(saved):
-                os.remove(saved)
-            return timed([tool, f"--endpoints={member.endpoint}", "snapshot", "save", saved,
-                          *(["--rate=0"] if is_ours else [])])
-        seconds = [best(save)]
-        member.stop(60)
-        seconds.append(best(lambda: timed([tool, "snapshot", "verify" if is_ours else "status", saved])))
-        made = os.path.join(cluster.directory, "made")
-
-        def restore():
-            shutil.rmtree(made, ignore_errors=True)
-            return timed([tool, "snapshot", "restore", saved, "--name=one", f"--data-dir={made}",
-                          f"--initial-cluster=one={member.peer_url}",
-                          f"--initial-advertise-peer-urls={member.peer_url}"])
-        seconds.append(best(restore))
-        return (*seconds, os.path.getsize(saved) / 1e6)
-
-
-def compare_speeds(options, keys_path, megabytes):
-    rows = {"keel": speeds(options.server, options.keelctl, options, keys_path)}
-    etcd, etcdctl = shutil.which("etcd"), shutil.which("etcdctl")
-    if etcd and etcdctl:
-        rows["etcd"] = speeds(etcd, etcdctl, options, keys_path)
-    print(f"{options.keys} keys, {megabytes:.0f} MB; MB/s")
-    print(f"{'':8}{'save':>10}{'verify':>10}{'restore':>10}{'file MB':>10}")
-    for name, (*seconds, file_mb) in rows.items():
-        print(f"{name:8}" + "".join(f"{megabytes / each:10.0f}" for each in seconds) + f"{file_mb:10.0f}")
-    if len(rows) == 2:
-        ratios = [theirs / ours for ours, theirs in zip(rows["keel"][:3], rows["etcd"][:3])]
-        print(f"{'ratio':8}" + "".join(f"{ratio:10.1f}" for ratio in ratios), flush=True)
+@contextlib.contextmanager
+def without_proxy(options, *flags, **more):
+    """Yields a cluster that does not run yet, and whose requests go straight to the server."""
+    with S3Cluster(options.server, starts=False, extra=[STEADY_LEADER, *flags], **more) as cluster:
+        cluster.environment["AWS_ENDPOINT_URL"] = cluster.store.url
+        yield cluster
 
 
 def puts(cluster, options):
     """Runs one round of puts. Returns the 99th percentile in ms and the number of puts per second."""
-    result = subprocess.run(
-        [options.client, f"--endpoints={cluster.leader().endpoint}", f"--requests={options.requests}",
-         f"--in_flight={options.in_flight}", "--value_bytes=256", "--keys=1000000"],
-        capture_output=True, text=True, check=True)
-    found = re.search(r"errors=0 per_second=(\d+) .*p99_ms=([0-9.]+)", result.stdout)
-    if not found:
-        sys.exit(f"puts failed: {result.stdout}")
-    return float(found[2]), float(found[1])
+    result = run_client(options.client, cluster.leader().client_url, mode="put", count=options.requests,
+                        in_flight=options.in_flight, value_bytes=256, seconds=CALL_TIMEOUT_S)
+    return result.p99_us / 1000, result.rate
 
 
-class Saves:
-    """Runs saves one after the other until the `with` block ends."""
-
-    def __init__(self, cluster, options, rate):
-        self.path = os.path.join(cluster.directory, "beside.keel")
-        leader = cluster.leader()
-        member = next(one for one in cluster.members if (one is leader) != options.follower)
-        self.command = [options.keelctl, f"--endpoints={member.endpoint}", "snapshot", "save", self.path,
-                        *([f"--rate={rate}"] if rate else [])]
-
-    def __enter__(self):
-        # A shell runs the loop, so that this program does not disturb the measurement.
-        self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-            ["sh", "-c", SAVE_AGAIN, self.path, *self.command])
-        wait_for("the start of a save", lambda: os.path.exists(self.path + ".part"))
-        return self
-
-    def __exit__(self, kind, error, trace):
-        self.process.terminate()
-        self.process.wait()
-
-
-def beside_saves(options, keys_path):
-    rows = {"without": [], "with": [], "--rate=0": []}
-    with Cluster(options.server, nodes=3, extra=[QUOTA]) as cluster:
-        fill(cluster, options.keelctl, keys_path)
-        puts(cluster, options)
+def measure_puts(options):
+    with without_proxy(options, archives=False) as plain, without_proxy(options) as archiving:
+        rounds = {plain: [], archiving: []}
+        for cluster in rounds:
+            cluster.start()
+        await_log(archiving.leader(), "rehearsal_passed")
         for _ in range(options.rounds):
-            rows["without"].append(puts(cluster, options))
-            with Saves(cluster, options, None):
-                rows["with"].append(puts(cluster, options))
-            with Saves(cluster, options, "0"):
-                rows["--rate=0"].append(puts(cluster, options))
-    print(f"puts of 256 bytes during saves from {'a follower' if options.follower else 'the leader'}, "
-          f"{options.in_flight} in progress; medians of {options.rounds} rounds of {options.requests}")
-    print(f"{'':12}{'p99 ms':>10}{'puts/s':>10}{'ratio':>10}")
-    middle = {name: [statistics.median(values) for values in zip(*rounds)] for name, rounds in rows.items()}
-    for name, (p99, rate) in middle.items():
-        print(f"{name:12}{p99:10.1f}{rate:10.0f}{p99 / middle['without'][0]:10.2f}", flush=True)
+            for cluster, results in rounds.items():
+                results.append(puts(cluster, options))
+            calls.wait_until_archived(archiving)
+    print_cells(f"puts of 256 bytes, {options.in_flight} in progress", ["no archive", "S3", "ratio"])
+    for column, label in enumerate(("p99, ms", "puts a second")):
+        without, with_s3 = (statistics.median(result[column] for result in results) for results in rounds.values())
+        print_figures(label, without, with_s3, with_s3 / without)
+
+
+def measure_disasters(options):
+    generator, losses_s, restores_s = random.Random(1), [], []
+    with S3Cluster(options.server, extra=[STEADY_LEADER]) as cluster:
+        cluster.extra.append(f"--restore-from={cluster.archive}")
+        for _ in range(options.disasters):
+            with cluster.load.running(pause_s=0):
+                await_more(cluster, 2)
+                time.sleep(generator.uniform(0, 2))
+                cluster.destroy()
+            began = time.monotonic()
+            cluster.start()
+            restores_s.append(time.monotonic() - began)
+            losses_s.append(cluster.load.rewind(cluster.check_restored()))
+    print_cells(f"{options.disasters} disasters", ["median", "most"])
+    print_figures("acknowledged writes that were lost, s", statistics.median(losses_s), max(losses_s))
+    print_figures("until all members serve again, s", statistics.median(restores_s), max(restores_s))
+
+
+def measure_requests(options):
+    with S3Cluster(options.server, extra=[STEADY_LEADER]) as cluster:
+        def count():
+            first, writes = len(cluster.proxy.requests), cluster.load.acknowledged
+            time.sleep(options.seconds)
+            requests, scale = cluster.proxy.requests[first:], 3600 / options.seconds
+            return [scale * number for number in (cluster.load.acknowledged - writes, len(requests), sum(one.size_bytes for one in requests))]
+        await_log(cluster.leader(), "rehearsal_passed")
+        with cluster.load.running(pause_s=0.01):
+            busy = count()
+        await_more(cluster, 1, kind="tip")
+        idle = count()
+    print_cells(f"an hour, from {options.seconds:g} s", ["busy", "idle"])
+    for label, *figures in zip(("transactions with two small keys", "requests", "bytes in their bodies"), busy, idle):
+        print_figures(label, *figures)
+
+
+def fill(member, size_bytes):
+    generator, running = random.Random(1), collections.deque()
+    with member.cluster.open_channel(member.endpoint) as channel:
+        put = channel.unary_unary("/etcdserverpb.KV/Put")
+        for number in range(size_bytes // VALUE_BYTES):
+            running.append(put.future(field(1, b"bulk/%09d" % number) + field(2, generator.randbytes(VALUE_BYTES))))
+            if len(running) == PUTS_IN_FLIGHT:
+                running.popleft().result()
+        for last in running:
+            last.result()
+
+
+def watch(process, is_done=lambda: False):
+    """Returns the seconds until the process is done or has ended, and its peak memory in MB."""
+    began, peak_kib = time.monotonic(), 0
+
+    def has_ended():
+        nonlocal peak_kib
+        if found := re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{process.pid}/status").read_text(encoding="ascii")):
+            peak_kib = int(found[1])
+        return process.poll() is not None or is_done()
+    wait_for("the end of the step", has_ended, STEP_S_MAX, pause_s=0.02)
+    if process.poll():
+        sys.exit(f"{process.args} has failed: {process.communicate()[1] or ''}")
+    return time.monotonic() - began, peak_kib * 1024 / 1e6
+
+
+def back_up_and_restore(cluster, folder):
+    """Returns the seconds and the memory of each step."""
+    member, made, steps = cluster.members[0], cluster.directory / "made", {}
+    steps["keelctl snapshot save"] = watch(cluster.start_keelctl("snapshot", "save", "--rate=0", f"{folder}/one.keel"))
+    steps["keelctl snapshot restore"] = watch(cluster.start_keelctl("snapshot", "restore", f"{folder}/one.keel", f"--data-dir={made}"))
+    shutil.rmtree(made)
+    member.stop()
+    member.log_path.unlink()
+    member.start(f"--archive={folder}/archive", "--archive-rehearsal-interval=0")
+    steps["keeld: the first base"] = watch(member.process, lambda: "event=archive_base" in member.log())
+    member.stop()
+    with cluster.beside(f"--restore-from={folder}/archive", starts=False) as other:
+        other.start()
+        steps["keeld --restore-from"] = watch(other.process, lambda: "event=ready" in other.log())
+    return steps
+
+
+def measure_size(options):
+    size_bytes = int(options.gigabytes * 1e9)
+    with without_proxy(options, f"--quota-backend-bytes={2 * size_bytes + 10**9}", nodes=1, archives=False) as cluster:
+        member, directory = cluster.members[0], cluster.directory / "backups"
+        (directory / "archive").mkdir(parents=True)
+        cluster.start()
+        fill(member, size_bytes)
+        # The next start replays the log. Its memory must not count for the directory.
+        member.stop()
+        cluster.start()
+        # A member remembers how far it has archived, so the second archive begins with a complaint about a gap.
+        with_directory = back_up_and_restore(cluster, directory)
+        shutil.rmtree(directory)
+        cluster.start()
+        with_s3 = back_up_and_restore(cluster, cluster.folder)
+    print_cells(f"{options.gigabytes:g} GB", ["directory", "S3", "difference"])
+    for step, (seconds, memory_mb) in with_directory.items():
+        s3_seconds, s3_memory_mb = with_s3[step]
+        print_figures(f"{step}, MB/s", size_bytes / 1e6 / seconds, size_bytes / 1e6 / s3_seconds)
+        print_figures(f"{step}, MB of memory", memory_mb, s3_memory_mb, s3_memory_mb - memory_mb)
 
 
 def main():
+    sections = {"puts": measure_puts, "disaster": measure_disasters, "requests": measure_requests, "size": measure_size}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default="build/bin/keeld")
-    parser.add_argument("--keelctl", default="build/bin/keelctl")
-    parser.add_argument("--client", default="build/bin/client-bench")
-    parser.add_argument("--keys", type=int, default=1_000_000)
-    parser.add_argument("--only", choices=["speed", "puts"], help="print only one of the two tables")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--requests", type=int, default=300_000,
-                        help="puts per round; a round must take longer than a save")
-    parser.add_argument("--in-flight", type=int, default=256)
-    parser.add_argument("--follower", action="store_true", help="save from a follower instead of the leader")
+    parser.add_argument("--client", default="build/bin/data-load")
+    parser.add_argument("--only", nargs="+", choices=sections, default=list(sections), help="run only these sections")
+    parser.add_argument("--rounds", type=int, default=5, help="rounds of puts")
+    parser.add_argument("--requests", type=int, default=100_000, help="puts per round")
+    parser.add_argument("--in-flight", type=int, default=64)
+    parser.add_argument("--disasters", type=int, default=10)
+    parser.add_argument("--seconds", type=float, default=200, help="how long the requests are counted, busy and idle")
+    parser.add_argument("--gigabytes", type=float, default=1, help="size of the data in the section size")
     options = parser.parse_args()
-    options.keelctl = os.path.abspath(options.keelctl)
-    with tempfile.TemporaryDirectory(prefix="keel_backup_bench_") as directory:
-        keys_path = os.path.join(directory, "keys.jsonl")
-        megabytes = write_keys(keys_path, options.keys) / 1e6
-        if options.only != "puts":
-            compare_speeds(options, keys_path, megabytes)
-        if options.only != "speed":
-            beside_saves(options, keys_path)
+    with SeaweedFs() as S3Cluster.store:
+        for name in options.only:
+            print()
+            sections[name](options)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

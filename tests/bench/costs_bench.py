@@ -21,7 +21,7 @@ import grpc
 from tests.support import http2
 from tests.support.calls import rpc
 from tests.support.cluster import Cluster
-from tests.system.faults.attacks_test import KV, MIB, TIMEOUT_S, peak_bytes
+from tests.system.faults.calls import KV, MIB, TIMEOUT_S
 from tests.system.faults.costs import TABLE, encode_calls, open_session, prepare
 
 BURST_S = 0.1
@@ -82,7 +82,7 @@ def run_row(options, path, attack, user):
         took_ms, failed = measure(member, users["other"], attacker.is_alive)
         print(f"{path.rpartition('/')[2] + ', ' + attack.about:48}{user:8}{len(took_ms):7}{failed:8}"
               f"{statistics.quantiles(took_ms, n=100, method='inclusive')[98]:9.0f}{max(took_ms):9.0f}"
-              f"{max(map(peak_bytes, cluster.members)) // MIB:6}", flush=True)
+              f"{max(each.memory_bytes('VmHWM') for each in cluster.members) // MIB:6}", flush=True)
 
 
 def main():

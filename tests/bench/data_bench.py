@@ -30,7 +30,6 @@ from tests.bench.data_side import (
     Side,
     find_programs,
     is_etcd,
-    is_listening,
     locked_in_memory,
     make_parser,
     name_sides,
@@ -41,6 +40,7 @@ from tests.bench.data_side import (
     take_turns,
 )
 from tests.bench.report import divide, medians, print_heading, print_row
+from tests.bench.restart_bench import connect
 from tests.support.adaptive_timeout import wait_for
 from tests.support.repeating import repeating
 
@@ -205,7 +205,7 @@ def restart_under_load(side, seconds):
     began = time.monotonic()
     member.start()
     # Wait for the port first, because gRPC pauses for a second after a refused connection.
-    wait_for("an open port", lambda: is_listening(int(member.endpoint.split(":")[1])), CALL_TIMEOUT_S, 0.005)
+    connect(member).close()
     wait_for("a first answer", lambda: member.has("warm", "x"), CALL_TIMEOUT_S, 0.005)
     return argparse.Namespace(seconds=time.monotonic() - began, resident_kib=resident_kib)
 

@@ -30,7 +30,6 @@ DECLARE_uint64(count);
 DECLARE_uint64(in_flight);
 DECLARE_uint64(rate);
 DECLARE_double(seconds);
-DECLARE_string(token);
 
 namespace keel::bench {
 
@@ -42,12 +41,6 @@ inline constexpr const char* kWatch = "/etcdserverpb.Watch/Watch";
 using Results = std::map<std::string, uint64_t>;
 
 inline uint64_t LengthUs() { return static_cast<uint64_t>(FLAGS_seconds * 1e6); }
-
-inline net::CallOptions MakeCallOptions(const char* path, uint64_t timeout_us) {
-  net::CallOptions options{.path = path, .timeout_us = timeout_us};
-  if (!FLAGS_token.empty()) options.metadata.Add({"token", FLAGS_token});
-  return options;
-}
 
 // Passes on the messages of a call without copying them.
 class ForwardingObserver final : public net::CallObserver {
@@ -75,7 +68,7 @@ class Stream {
   Stream(net::Channel* channel, const char* path, ForwardingObserver::OnReply on_reply)
       : channel_(channel),
         call_(channel->Start(
-            MakeCallOptions(path, 0),
+            {.path = path},
             std::make_unique<ForwardingObserver>(std::move(on_reply), [path](const Status& status) {
               Fail(std::string(path) + " has ended: " + status.ToString());
             }))) {}
@@ -158,7 +151,7 @@ class Client {
         },
         [this, call](const Status& status) { OnDone(call, status); });
     const net::ClientCallId id =
-        call->channel->Start(MakeCallOptions(call->path, kTimeoutUs), std::move(observer));
+        call->channel->Start({.path = call->path, .timeout_us = kTimeoutUs}, std::move(observer));
     (void)call->channel->Write(id, call->request);
     call->channel->CloseWrites(id);
   }

@@ -9,17 +9,14 @@
 #include "api/etcdserverpb/watch.pb.h"
 #include "net/io/url.h"
 #include "net/services/proto_call.h"
-#include "net/tls/client.h"
 #include "tests/bench/data_client.h"
 #include "tests/bench/data_workloads.h"
 
 DEFINE_string(url, "http://127.0.0.1:2379", "client URL of the member");
-DEFINE_string(certificates, "", "for https: directory with ca.pem, client.pem and client.key");
-DEFINE_string(token, "", "token of a login");
 DEFINE_string(mode, "put",
               "put, get, watch (puts and their events), count, page, keys, read (--read_keys at a "
               "time), list (all pages, beside writes), or one of data_workloads.h: "
-              "fanout, grant, renew, flood");
+              "fanout, grant, renew");
 DEFINE_uint64(keys, 1'000'000, "number of keys");
 DEFINE_uint64(value_bytes, 1024, "size of each value");
 DEFINE_uint64(connections, 8, "number of connections, which the calls use in turn");
@@ -295,17 +292,6 @@ class DataLoad {
   Results results_;
 };
 
-std::unique_ptr<net::tls::ContextSource> OpenCertificates() {
-  if (FLAGS_certificates.empty()) return nullptr;
-  const net::tls::Options files{.certificate_file = FLAGS_certificates + "/client.pem",
-                                .key_file = FLAGS_certificates + "/client.key",
-                                .trusted_ca_file = FLAGS_certificates + "/ca.pem",
-                                .protocols = {"h2"}};
-  auto contexts = net::tls::ContextSource::Open(files, nullptr);
-  if (!contexts.ok()) Fail(contexts.status().ToString());
-  return std::move(*contexts);
-}
-
 void RunMode() {
   const auto address = net::ParseUrl(FLAGS_url);
   if (!address.ok()) Fail(address.status().ToString());
@@ -315,7 +301,7 @@ void RunMode() {
       {"keys", &DataLoad::ReadKeys},   {"page", &DataLoad::ReadFirstPage},
       {"read", &DataLoad::ReadValues}, {"list", &DataLoad::List}};
   const std::map<std::string, Results (*)(Client*)> workloads = {
-      {"fanout", FanOut}, {"grant", GrantLeases}, {"renew", RenewLeases}, {"flood", Flood}};
+      {"fanout", FanOut}, {"grant", GrantLeases}, {"renew", RenewLeases}};
   if (!modes.contains(FLAGS_mode) && !workloads.contains(FLAGS_mode))
     Fail("unknown --mode " + FLAGS_mode + "; see --help");
   if (FLAGS_batch > 1 && FLAGS_count == 0) Fail("--batch needs --count");
@@ -325,11 +311,8 @@ void RunMode() {
   if (FLAGS_value_bytes < sizeof(ValueHead) || FLAGS_connections == 0) {
     Fail("want --value_bytes >= 16 and --connections >= 1");
   }
-  const auto contexts = OpenCertificates();
-  net::tls::Client tls(contexts.get());
   net::AsioChannelOptions options;
   options.address = *address;
-  options.tls = &tls;
   DataLoad load(options);
   if (modes.contains(FLAGS_mode)) {
     (load.*modes.at(FLAGS_mode))();

@@ -10,7 +10,6 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -82,11 +81,6 @@ def parse_result(output):
 def read_proc_number(member, file, name):
     text = pathlib.Path(f"/proc/{member.process.pid}/{file}").read_text(encoding="utf-8")
     return int(re.search(rf"^{name}:\s+(\d+)", text, re.MULTILINE)[1])
-
-
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def is_etcd(program):

@@ -3,7 +3,6 @@
 #include <map>
 #include <unordered_map>
 
-#include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "net/services/proto_call.h"
@@ -12,8 +11,6 @@ DECLARE_uint64(first);
 DEFINE_uint64(watchers, 10'000, "fanout: number of watchers");
 DEFINE_int64(ttl, 60, "grant: time to live, in seconds");
 DEFINE_uint64(leases, 100'000, "renew: number of leases");
-DEFINE_string(operation, "put", "flood: put or get of random keys, or login as bench:bench");
-DEFINE_string(prefix, "bench/", "flood: prefix of the keys");
 
 namespace keel::bench {
 namespace {
@@ -104,65 +101,6 @@ class Watchers {
   std::unordered_map<uint64_t, uint64_t> missing_;  // events that each open put waits for
 };
 
-class OpenCalls {
- public:
-  explicit OpenCalls(Client* client) : client_(client) {}
-
-  Results Run() {
-    net::EventLoop& executor = client_->executor();
-    executor.Post([this] {
-      for (uint64_t i = 0; i < FLAGS_connections * FLAGS_in_flight; ++i)
-        Call(client_->NextChannel());
-    });
-    executor.PostAfter(kUsPerSecond, [this] { took_us_.clear(); });
-    executor.PostAfter(kUsPerSecond + LengthUs(), [&executor] { executor.Stop(); });
-    executor.Run();
-    Results results = {{"count", took_us_.size()},
-                       {"elapsed_us", LengthUs()},
-                       {"refused", refused_},
-                       {"failed", failed_}};
-    RecordTimes(took_us_, "", &results);
-    return results;
-  }
-
- private:
-  [[nodiscard]] std::pair<const char*, Payload> MakeRequest() const {
-    if (FLAGS_operation == "login") {
-      etcdserverpb::AuthenticateRequest login;
-      login.set_name("bench");
-      login.set_password("bench");
-      return {"/etcdserverpb.Auth/Authenticate", SerializeMessage(login)};
-    }
-    const std::string key = FLAGS_prefix + std::to_string(client_->prng()->Below(FLAGS_keys));
-    if (FLAGS_operation == "put") return {kPut, EncodePut(key, {}, client_->prng())};
-    etcdserverpb::RangeRequest get;
-    get.set_key(key);
-    return {kRange, SerializeMessage(get)};
-  }
-
-  void Call(net::Channel* channel) {
-    auto [path, request] = MakeRequest();
-    net::CallOptions options = MakeCallOptions(path, 5 * kUsPerSecond);
-    options.wait_for_ready = true;
-    auto done = [this, channel, began_us = client_->NowUs()](const net::UnaryResult& result) {
-      if (result.status.ok()) {
-        took_us_.push_back(client_->NowUs() - began_us);
-      } else if (result.status.code() == Code::kResourceExhausted) {
-        ++refused_;
-      } else if (++failed_ == 1) {
-        std::cerr << "the first failure: " << result.status << "\n";
-      }
-      Call(channel);
-    };
-    net::CallUnary(channel, std::move(options), std::move(request), std::move(done));
-  }
-
-  Client* const client_;
-  std::vector<uint64_t> took_us_;
-  uint64_t refused_ = 0;
-  uint64_t failed_ = 0;
-};
-
 }  // namespace
 
 Results FanOut(Client* client) {
@@ -203,7 +141,5 @@ Results RenewLeases(Client* client) {
     streams[number % streams.size()].Write(SerializeMessage(request));
   });
 }
-
-Results Flood(Client* client) { return OpenCalls(client).Run(); }
 
 }  // namespace keel::bench

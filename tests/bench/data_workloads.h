@@ -21,8 +21,4 @@ Results GrantLeases(Client* client);
 // Renews the first --leases in turn, with one stream on each connection.
 Results RenewLeases(Client* client);
 
-// Keeps --in_flight calls open on each connection. Unlike the other modes it never backs off: each
-// call that ends, also by a refusal, starts the next. The first second is a warm-up.
-Results Flood(Client* client);
-
 }  // namespace keel::bench

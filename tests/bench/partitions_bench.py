@@ -43,12 +43,12 @@ from tests.bench.data_side import (
     run_main,
     show_progress,
 )
-from tests.bench.relay import Relay
 from tests.bench.report import print_heading, print_row
 from tests.bench.restart_bench import await_write, connect
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
 from tests.support.hosts import NAME_SERVERS, HostsCluster, encode, post, serves, writes
+from tests.support.proxy import proxy_peers
 
 SECTIONS = ("failover", "application", "jitter", "disk", "idle", "load")
 FAULTS = ("frozen", "cut", "dropped")
@@ -84,11 +84,10 @@ def create_cluster(stack, make, program, nodes=3):
     return cluster
 
 
-def start_with_relay(stack, cluster, relay, *host):
-    relay.carry_peers(cluster, *host)
-    stack.callback(relay.close)
+def start_with_proxies(stack, cluster, **options):
+    proxies = proxy_peers(stack, cluster, **options)
     cluster.start()
-    assert relay.partners, "the members connect through the relay"
+    assert any(proxy.connections for proxy in proxies.values()), "the members connect through the proxies"
 
 
 def settle(cluster, seconds):
@@ -100,7 +99,7 @@ def settle(cluster, seconds):
 def start_hosts(stack, program, nodes, apart_ms):
     cluster = create_cluster(stack, HostsCluster, program, nodes)
     if apart_ms:
-        start_with_relay(stack, cluster, Relay(apart_ms / 2000), NAME_SERVERS[0])
+        start_with_proxies(stack, cluster, delay_s=apart_ms / 2000, host=NAME_SERVERS[0])
     else:
         cluster.start()
     return cluster
@@ -189,7 +188,7 @@ def count_elections(stack, cluster, label, options, **load):
 
 def jitter(stack, program, label, options):
     cluster = create_cluster(stack, Cluster, program)
-    start_with_relay(stack, cluster, Relay(0, JITTER_S))
+    start_with_proxies(stack, cluster, jitter_s=JITTER_S)
     return count_elections(stack, cluster, label, options, pause_ms=500)
 
 
@@ -234,7 +233,7 @@ def prepare_worker():
 
 
 def run_job(job):
-    """Runs in a process of its own, so that no other cluster's relay delays its clock. Returns the figures, or None."""
+    """Runs in a process of its own, so that no other cluster's proxy delays its clock. Returns the figures, or None."""
     section, program, label, options, arguments = job
     if section is application and is_etcd(program):
         return {}  # etcd has no sessions, so libkeel must not repeat a write

@@ -49,10 +49,19 @@ def print_memory(loads):
 
 
 def connect(member):
-    connection = wait_for(f"{member.name} accepts a connection", lambda: http2.Connection(member), CALL_TIMEOUT_S, RETRY_S)
-    connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    connection.begin()
-    return connection
+    """Returns a connection on which the member has sent its settings. An open port does not prove that the member serves:
+    while it starts, it may reset the connection or refuse it with a GOAWAY."""
+    def attempt():
+        with contextlib.suppress(EOFError), contextlib.ExitStack() as stack:
+            connection = stack.enter_context(contextlib.closing(http2.Connection(member)))
+            connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.begin()
+            if connection.read_frame()[0] == http2.SETTINGS:
+                stack.pop_all()
+                return connection
+        return None
+
+    return wait_for(f"{member.name} accepts a connection", attempt, CALL_TIMEOUT_S, RETRY_S)
 
 
 def await_write(connection, patience_s=0, stream=1):

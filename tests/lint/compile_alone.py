@@ -1,6 +1,6 @@
 """Checks that each source file compiles without the help of other files, so that it includes all that it uses.
 
-    tests/lint/compile_alone.py COMPILE_COMMANDS [--jobs N]
+    python3 -m tests.lint.compile_alone COMPILE_COMMANDS [--jobs N]
 
 Large headers of libraries are compiled once. A file gets only those that it includes anyway.
 """

@@ -1,7 +1,6 @@
 """Checks that each row of the page on guarantees and limits names a test case that exists."""
 
 import re
-import unittest
 
 from tests.support.settings import ROOT
 
@@ -16,16 +15,12 @@ def names_a_test(row):
     return bool(re.search(definition, (ROOT / named[1]).read_text(encoding="utf-8"), re.MULTILINE))
 
 
-class Guarantees(unittest.TestCase):
-    def test_each_row_names_a_test(self):
-        rows = [row for row in re.findall(r"^\| .*", PAGE.read_text(encoding="utf-8"), re.MULTILINE) if not row.endswith("| test |")]
-        self.assertTrue(rows)
-        self.assertEqual([row for row in rows if not names_a_test(row)], [])
-
-    def test_wrong_names_are_found(self):
-        for cell in ("none", "`tests/none.py`: `names_a_test`", "`tests/lint/guarantees_test.py`: `names_a`"):
-            self.assertFalse(names_a_test(f"| A claim. | {cell} |"), cell)
+def test_each_row_names_a_test():
+    rows = [row for row in re.findall(r"^\| .*", PAGE.read_text(encoding="utf-8"), re.MULTILINE) if not row.endswith("| test |")]
+    assert rows
+    assert [row for row in rows if not names_a_test(row)] == []
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_wrong_names_are_found():
+    for cell in ("none", "`tests/none.py`: `names_a_test`", "`tests/lint/guarantees_test.py`: `names_a`"):
+        assert not names_a_test(f"| A claim. | {cell} |"), cell

@@ -1,12 +1,12 @@
 """Checks the source tree against its rules. Prints file:line for each violation, and what to do about it.
 
-    python3 tests/lint/house_rules.py [ROOT]
+    python3 -m tests.lint.house_rules [ROOT]
 """
 
-import pathlib
 import sys
 
 from tests.lint import layers, shape, source, structure
+from tests.support.settings import ROOT
 
 
 def complaints_about(sources):
@@ -24,12 +24,13 @@ def complaints_about(sources):
         yield from shape.check_function_length(file)
         yield from shape.check_mutexes(file)
         yield from shape.check_machine_paths(file)
+        yield from shape.check_import_path(file)
         yield from shape.check_private_words(file)
         yield from shape.check_comment_openings(file)
 
 
-def main():
-    root = pathlib.Path(sys.argv[1]) if len(sys.argv) > 1 else pathlib.Path(__file__).parents[2]
+def check_tree(root):
+    """Prints the violations, and returns the exit code."""
     sources = source.read_tree(root)
     if not any(file.is_cpp for file in sources.values()):
         print(f"house rules: no C++ under {root}")
@@ -42,4 +43,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(check_tree(sys.argv[1] if len(sys.argv) > 1 else ROOT))

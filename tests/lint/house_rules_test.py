@@ -1,12 +1,10 @@
-"""Tests that each rule reports a source tree that breaks it."""
+"""Tests that the source tree follows the house rules, and that each rule reports a tree that breaks it."""
 
-import pathlib
 import subprocess
 import sys
-import tempfile
-import unittest
 
 from tests.lint import house_rules, shape, source
+from tests.support.settings import ROOT
 
 HEADER = "// Says its purpose.\n#pragma once\n"
 
@@ -21,176 +19,199 @@ def function_lengths(text):
     return [last - first + 1 for first, last in shape.functions_of(source.Source("base/x.cc", text))]
 
 
-class Structure(unittest.TestCase):
-    def test_a_folder_has_at_most_forty_files(self):
-        tree = {f"kv/store/{number}.cc": "" for number in range(40)}
-        self.assertEqual(complaints({**tree, "kv/read/a.cc": ""}), {})
-        self.assertIn("kv/store/ has 41 files", complaints({**tree, "kv/store/a.cc": ""})["kv/store/0.cc:1"])
-
-    def test_folders_must_not_include_each_other(self):
-        tree = {"kv/a/a.h": HEADER + '#include "kv/b/b.h"\n', "kv/b/b.h": HEADER + '#include "kv/c/c.h"\n', "kv/c/c.h": HEADER}
-        self.assertEqual(complaints(tree), {})
-        found, = complaints({**tree, "kv/c/c.cc": '#include "kv/a/a.h"\n'}).values()
-        self.assertIn("include each other", found)
-
-    def test_a_class_has_at_most_thirty_fields(self):
-        fields = "".join(f"  int a{n}_;\n  Map<A, B> b{n}_ = {{1}};\n  std::function<void(int)> c{n}_{{}};\n" for n in range(10))
-        methods = "  A() : a0_{1} {}\n  int Get() { return a0_; }\n  struct Inner { int x_; };\n"
-        self.assertEqual(complaints({"kv/a.cc": f"class A final : public B {{\n{methods}{fields}}};\n"}), {})
-        self.assertIn("A has 31 fields", complaints({"kv/a.cc": f"class A {{\n{fields}  int last_[2];\n}};\n"})["kv/a.cc:1"])
+def test_the_tree_follows_the_house_rules():
+    assert house_rules.check_tree(ROOT) == 0
 
 
-class Layers(unittest.TestCase):
-    def assert_arrow(self, path, included, allowed):
-        found = complaints({path: f'\n#include "{included}"\n'})
-        self.assertEqual(found == {}, allowed, f"{path} -> {included}: {found}")
-
-    def test_a_folder_may_include_lower_layers(self):
-        for path, included in (
-                ("raft/raft.cc", "base/ids.h"), ("wal/log.cc", "base/status.h"),
-                ("server/node/node.cc", "raft/raft.h"), ("server/node/node.cc", "kv/store.h"),
-                ("server/peer/link.cc", "server/node/node.h"), ("server/main.cc", "server/api/kv.h"),
-                ("client/cpp/client.cc", "net/rpc/channel.h"), ("tools/waldump.cc", "wal/log.h"),
-                ("jepsen/nemesis.cc", "keel/client.h"), ("tests/sim/raft/world.cc", "raft/raft.h"),
-                ("examples/three.cc", "raft/raft.h")):
-            self.assert_arrow(path, included, allowed=True)
-
-    def test_a_folder_may_include_its_own_files(self):
-        for path, included in (("raft/raft.cc", "raft/log.h"), ("kv/store/a.cc", "kv/engine/b.h"),
-                               ("tests/sim/raft/a.cc", "tests/unit/raft/b.h")):
-            self.assert_arrow(path, included, allowed=True)
-
-    def test_including_a_higher_layer_fails(self):
-        for path, included in (
-                ("base/ids.cc", "raft/types.h"), ("raft/raft.cc", "server/node/node.h"),
-                ("server/node/node.cc", "server/peer/link.h"), ("server/api/kv.cc", "server/config/config.h"),
-                ("kv/store.cc", "server/node/node.h")):
-            self.assert_arrow(path, included, allowed=False)
-
-    def test_including_the_same_layer_fails(self):
-        for path, included in (
-                ("raft/raft.cc", "wal/log.h"), ("kv/store.cc", "net/rpc/channel.h"),
-                ("base/ids.cc", "api/kv.pb.h"), ("server/api/kv.cc", "server/peer/link.h")):
-            self.assert_arrow(path, included, allowed=False)
-
-    def test_folders_outside_the_layers_may_include_only_listed_folders(self):
-        for path, included in (
-                ("client/cpp/client.cc", "raft/raft.h"), ("client/cpp/client.cc", "kv/store.h"),
-                ("tools/waldump.cc", "server/node/node.h"), ("tools/waldump.cc", "raft/raft.h"),
-                ("jepsen/model.cc", "server/config/config.h"), ("raft/raft.cc", "keel/client.h"),
-                ("examples/a.cc", "server/config/config.h")):
-            self.assert_arrow(path, included, allowed=False)
-
-    def test_only_tests_may_include_tests(self):
-        for path in ("base/ids.cc", "server/main.cc", "tools/a.cc", "examples/a.cc"):
-            self.assert_arrow(path, "tests/sim/raft/world.h", allowed=False)
-
-    def test_the_complaint_names_the_line_and_both_folders(self):
-        found = complaints({"raft/raft.cc": '#include "base/ids.h"\n\n#  include "wal/log.h"\n'})
-        self.assertEqual(list(found), ["raft/raft.cc:3"])
-        self.assertIn("raft/ must not include wal/", found["raft/raft.cc:3"])
-
-    def test_a_folder_without_a_layer_fails(self):
-        self.assertIn("shed/a.cc:1", complaints({"shed/a.cc": "int x;\n"}))
-        self.assertIn("a.cc:1", complaints({"a.cc": "int x;\n"}))
-
-    def test_an_include_that_is_not_from_the_root_fails(self):
-        for name in ("ids.h", "../base/ids.h"):
-            self.assertIn("base/a.cc:1", complaints({"base/a.cc": f'#include "{name}"\n'}))
-
-    def test_our_own_headers_are_included_in_quotes(self):
-        self.assertIn("raft/a.cc:1", complaints({"raft/a.cc": "#include <base/ids.h>\n"}))
-
-    def test_an_include_in_a_comment_is_ignored(self):
-        self.assertEqual(complaints({"raft/a.cc": '// #include "wal/log.h"\n/*\n#include <thread>\n*/\n'}), {})
-
-    def test_logging_and_flags_are_allowed_only_in_the_server(self):
-        for folder in ("base", "wal", "kv", "net", "client"):
-            self.assertIn(f"{folder}/a.cc:1", complaints({f"{folder}/a.cc": "#include <glog/logging.h>\n"}))
-        self.assertEqual(complaints({"server/a.cc": "#include <gflags/gflags.h>\n"}), {})
+def test_a_folder_has_at_most_forty_files():
+    tree = {f"kv/store/{number}.cc": "" for number in range(40)}
+    assert complaints({**tree, "kv/read/a.cc": ""}) == {}
+    assert "kv/store/ has 41 files" in complaints({**tree, "kv/store/a.cc": ""})["kv/store/0.cc:1"]
 
 
-class Mutants(unittest.TestCase):
-    def test_a_header_must_not_use_a_mutant(self):
-        self.assertEqual(complaints({"raft/raft.h": HEADER + "bool a = KEEL_MUTANT(kLate12);\n"}).keys(), {"raft/raft.h:3"})
-        self.assertEqual(complaints({"raft/raft.h": HEADER + '#include "base/mutant.h"\n'}).keys(), {"raft/raft.h:3"})
-
-    def test_a_source_file_may_use_a_mutant(self):
-        self.assertEqual(complaints({"raft/raft.cc": '\n#include "base/mutant.h"\nbool a = KEEL_MUTANT(kLate12);\n'}), {})
+def test_folders_must_not_include_each_other():
+    tree = {"kv/a/a.h": HEADER + '#include "kv/b/b.h"\n', "kv/b/b.h": HEADER + '#include "kv/c/c.h"\n', "kv/c/c.h": HEADER}
+    assert complaints(tree) == {}
+    found, = complaints({**tree, "kv/c/c.cc": '#include "kv/a/a.h"\n'}).values()
+    assert "include each other" in found
 
 
-class Mutexes(unittest.TestCase):
-    def test_only_tests_may_use_the_locks_of_the_standard_library(self):
-        for name in ("mutex", "shared_mutex", "recursive_mutex", "condition_variable", "lock_guard", "unique_lock"):
-            self.assertIn("base/mutex.h", complaints({"kv/a.cc": f"\nstd::{name} a;\n"})["kv/a.cc:2"])
-            self.assertEqual(complaints({"tests/a.cc": f"std::{name} a;\n", "kv/a.cc": f"// std::{name}\n"}), {})
-
-    def test_a_mutex_guards_a_field_or_has_a_comment(self):
-        for text in ("Mutex a_;\nint x_ KEEL_GUARDED_BY(a_);\n", "Mutex a_;  // orders the writes\n",
-                     "// Orders the writes.\nMutex a_[4];\n", "void Take(Mutex* a);\n"):
-            self.assertEqual(complaints({"kv/a.cc": text}), {}, text)
-        for text in ("Mutex a_;\nmutable Mutex b_;\nint x_ KEEL_GUARDED_BY(a_);\n", "int x_;  // a count\nMutex b_;\n"):
-            self.assertIn("b_ guards nothing", complaints({"kv/a.cc": text})["kv/a.cc:2"])
+def test_a_class_has_at_most_thirty_fields():
+    fields = "".join(f"  int a{n}_;\n  Map<A, B> b{n}_ = {{1}};\n  std::function<void(int)> c{n}_{{}};\n" for n in range(10))
+    methods = "  A() : a0_{1} {}\n  int Get() { return a0_; }\n  struct Inner { int x_; };\n"
+    assert complaints({"kv/a.cc": f"class A final : public B {{\n{methods}{fields}}};\n"}) == {}
+    assert "A has 31 fields" in complaints({"kv/a.cc": f"class A {{\n{fields}  int last_[2];\n}};\n"})["kv/a.cc:1"]
 
 
-class Core(unittest.TestCase):
-    def test_clocks_threads_randomness_and_libraries_fail(self):
-        for name in ("thread", "mutex", "random", "chrono", "condition_variable", "atomic", "iostream",
-                     "fstream", "time.h", "pthread.h", "sys/time.h", "boost/asio.hpp", "glog/logging.h",
-                     "gflags/gflags.h", "google/protobuf/message.h"):
-            self.assertIn("raft/a.cc:1", complaints({"raft/a.cc": f"#include <{name}>\n"}), name)
-
-    def test_generated_messages_fail(self):
-        self.assertIn("raft/a.cc:1", complaints({"raft/a.cc": '#include "raft/raft.pb.h"\n'}))
-
-    def test_other_standard_headers_are_allowed(self):
-        text = "".join(f"#include <{name}>\n" for name in ("vector", "optional", "span", "sstream", "string"))
-        self.assertEqual(complaints({"raft/a.cc": text}), {})
-
-    def test_a_forbidden_header_in_an_included_header_fails(self):
-        found = complaints({
-            "raft/a.cc": '\n#include "base/outer.h"\n',
-            "base/outer.h": HEADER + '#include "base/inner.h"\n',
-            "base/inner.h": HEADER + "#include <chrono>\n"})
-        self.assertEqual(list(found), ["raft/a.cc:2"])
-        self.assertIn("<chrono> by way of base/outer.h -> base/inner.h", found["raft/a.cc:2"])
-
-    def test_the_same_header_elsewhere_is_allowed(self):
-        self.assertEqual(complaints({"kv/a.cc": "#include <thread>\n"}), {})
-
-    def test_headers_may_include_each_other(self):
-        self.assertEqual(complaints({
-            "raft/a.h": HEADER + '#include "raft/b.h"\n',
-            "raft/b.h": HEADER + '#include "raft/a.h"\n'}), {})
-
-    def test_calls_for_time_or_randomness_fail(self):
-        for call in ("std::rand()", "std::time(nullptr)", "std::getenv(name)", "clock_gettime(a, b)"):
-            self.assertIn("raft/a.cc:2", complaints({"raft/a.cc": f"\nint x = {call};\n"}), call)
-        self.assertEqual(complaints({"raft/a.cc": "// not std::rand()\nint time(int log);\n"}), {})
+def assert_arrow(path, included, allowed):
+    found = complaints({path: f'\n#include "{included}"\n'})
+    assert (found == {}) == allowed, f"{path} -> {included}: {found}"
 
 
-class Shape(unittest.TestCase):
-    def test_a_header_opens_with_a_paragraph_and_the_pragma(self):
-        self.assertEqual(complaints({"base/a.h": HEADER}), {})
-        self.assertIn("base/a.h:1", complaints({"base/a.h": "#pragma once\n// Late.\n"}))
-        self.assertIn("base/a.h:2", complaints({"base/a.h": "// For x.\n#ifndef A_H\n#define A_H\n#endif\n"}))
-        self.assertIn("base/a.h:1", complaints({"base/a.h": "// For x.\n"}))
-        self.assertIn("base/a.h:1", complaints({"base/a.h": ""}))
+def test_a_folder_may_include_lower_layers():
+    for path, included in (
+            ("raft/raft.cc", "base/ids.h"), ("wal/log.cc", "base/status.h"),
+            ("server/node/node.cc", "raft/raft.h"), ("server/node/node.cc", "kv/store.h"),
+            ("server/peer/link.cc", "server/node/node.h"), ("server/main.cc", "server/api/kv.h"),
+            ("client/cpp/client.cc", "net/rpc/channel.h"), ("tools/waldump.cc", "wal/log.h"),
+            ("jepsen/nemesis.cc", "keel/client.h"), ("tests/sim/raft/world.cc", "raft/raft.h"),
+            ("examples/three.cc", "raft/raft.h")):
+        assert_arrow(path, included, allowed=True)
 
-    def test_a_file_of_more_than_500_lines_fails(self):
-        self.assertEqual(complaints({"base/a.cc": "int x;\n" * 500}), {})
-        self.assertIn("base/a.cc:501", complaints({"base/a.cc": "int x;\n" * 501}))
-        self.assertEqual(complaints({"docs/a.md": "prose\n" * 900}), {})
 
-    def test_a_function_of_more_than_70_lines_fails(self):
-        def function(lines):
-            return "namespace keel {\n\nint F() {\n" + "  Step();\n" * (lines - 2) + "}\n}\n"
+def test_a_folder_may_include_its_own_files():
+    for path, included in (("raft/raft.cc", "raft/log.h"), ("kv/store/a.cc", "kv/engine/b.h"),
+                           ("tests/sim/raft/a.cc", "tests/unit/raft/b.h")):
+        assert_arrow(path, included, allowed=True)
 
-        self.assertEqual(complaints({"base/a.cc": function(70)}), {})
-        self.assertIn("base/a.cc:3", complaints({"base/a.cc": function(71)}))
 
-    def test_only_functions_have_a_length_limit(self):
-        text = """
+def test_including_a_higher_layer_fails():
+    for path, included in (
+            ("base/ids.cc", "raft/types.h"), ("raft/raft.cc", "server/node/node.h"),
+            ("server/node/node.cc", "server/peer/link.h"), ("server/api/kv.cc", "server/config/config.h"),
+            ("kv/store.cc", "server/node/node.h")):
+        assert_arrow(path, included, allowed=False)
+
+
+def test_including_the_same_layer_fails():
+    for path, included in (
+            ("raft/raft.cc", "wal/log.h"), ("kv/store.cc", "net/rpc/channel.h"),
+            ("base/ids.cc", "api/kv.pb.h"), ("server/api/kv.cc", "server/peer/link.h")):
+        assert_arrow(path, included, allowed=False)
+
+
+def test_folders_outside_the_layers_may_include_only_listed_folders():
+    for path, included in (
+            ("client/cpp/client.cc", "raft/raft.h"), ("client/cpp/client.cc", "kv/store.h"),
+            ("tools/waldump.cc", "server/node/node.h"), ("tools/waldump.cc", "raft/raft.h"),
+            ("jepsen/model.cc", "server/config/config.h"), ("raft/raft.cc", "keel/client.h"),
+            ("examples/a.cc", "server/config/config.h")):
+        assert_arrow(path, included, allowed=False)
+
+
+def test_only_tests_may_include_tests():
+    for path in ("base/ids.cc", "server/main.cc", "tools/a.cc", "examples/a.cc"):
+        assert_arrow(path, "tests/sim/raft/world.h", allowed=False)
+
+
+def test_the_complaint_names_the_line_and_both_folders():
+    found = complaints({"raft/raft.cc": '#include "base/ids.h"\n\n#  include "wal/log.h"\n'})
+    assert list(found) == ["raft/raft.cc:3"]
+    assert "raft/ must not include wal/" in found["raft/raft.cc:3"]
+
+
+def test_a_folder_without_a_layer_fails():
+    assert "shed/a.cc:1" in complaints({"shed/a.cc": "int x;\n"})
+    assert "a.cc:1" in complaints({"a.cc": "int x;\n"})
+
+
+def test_an_include_that_is_not_from_the_root_fails():
+    for name in ("ids.h", "../base/ids.h"):
+        assert "base/a.cc:1" in complaints({"base/a.cc": f'#include "{name}"\n'})
+
+
+def test_our_own_headers_are_included_in_quotes():
+    assert "raft/a.cc:1" in complaints({"raft/a.cc": "#include <base/ids.h>\n"})
+
+
+def test_an_include_in_a_comment_is_ignored():
+    assert complaints({"raft/a.cc": '// #include "wal/log.h"\n/*\n#include <thread>\n*/\n'}) == {}
+
+
+def test_logging_and_flags_are_allowed_only_in_the_server():
+    for folder in ("base", "wal", "kv", "net", "client"):
+        assert f"{folder}/a.cc:1" in complaints({f"{folder}/a.cc": "#include <glog/logging.h>\n"})
+    assert complaints({"server/a.cc": "#include <gflags/gflags.h>\n"}) == {}
+
+
+def test_a_header_must_not_use_a_mutant():
+    assert complaints({"raft/raft.h": HEADER + "bool a = KEEL_MUTANT(kLate12);\n"}).keys() == {"raft/raft.h:3"}
+    assert complaints({"raft/raft.h": HEADER + '#include "base/mutant.h"\n'}).keys() == {"raft/raft.h:3"}
+
+
+def test_a_source_file_may_use_a_mutant():
+    assert complaints({"raft/raft.cc": '\n#include "base/mutant.h"\nbool a = KEEL_MUTANT(kLate12);\n'}) == {}
+
+
+def test_only_tests_may_use_the_locks_of_the_standard_library():
+    for name in ("mutex", "shared_mutex", "recursive_mutex", "condition_variable", "lock_guard", "unique_lock"):
+        assert "base/mutex.h" in complaints({"kv/a.cc": f"\nstd::{name} a;\n"})["kv/a.cc:2"]
+        assert complaints({"tests/a.cc": f"std::{name} a;\n", "kv/a.cc": f"// std::{name}\n"}) == {}
+
+
+def test_a_mutex_guards_a_field_or_has_a_comment():
+    for text in ("Mutex a_;\nint x_ KEEL_GUARDED_BY(a_);\n", "Mutex a_;  // orders the writes\n",
+                 "// Orders the writes.\nMutex a_[4];\n", "void Take(Mutex* a);\n"):
+        assert complaints({"kv/a.cc": text}) == {}, text
+    for text in ("Mutex a_;\nmutable Mutex b_;\nint x_ KEEL_GUARDED_BY(a_);\n", "int x_;  // a count\nMutex b_;\n"):
+        assert "b_ guards nothing" in complaints({"kv/a.cc": text})["kv/a.cc:2"]
+
+
+def test_clocks_threads_randomness_and_libraries_fail_in_the_core():
+    for name in ("thread", "mutex", "random", "chrono", "condition_variable", "atomic", "iostream",
+                 "fstream", "time.h", "pthread.h", "sys/time.h", "boost/asio.hpp", "glog/logging.h",
+                 "gflags/gflags.h", "google/protobuf/message.h"):
+        assert "raft/a.cc:1" in complaints({"raft/a.cc": f"#include <{name}>\n"}), name
+
+
+def test_generated_messages_fail_in_the_core():
+    assert "raft/a.cc:1" in complaints({"raft/a.cc": '#include "raft/raft.pb.h"\n'})
+
+
+def test_other_standard_headers_are_allowed_in_the_core():
+    text = "".join(f"#include <{name}>\n" for name in ("vector", "optional", "span", "sstream", "string"))
+    assert complaints({"raft/a.cc": text}) == {}
+
+
+def test_a_forbidden_header_in_an_included_header_fails():
+    found = complaints({
+        "raft/a.cc": '\n#include "base/outer.h"\n',
+        "base/outer.h": HEADER + '#include "base/inner.h"\n',
+        "base/inner.h": HEADER + "#include <chrono>\n"})
+    assert list(found) == ["raft/a.cc:2"]
+    assert "<chrono> by way of base/outer.h -> base/inner.h" in found["raft/a.cc:2"]
+
+
+def test_the_same_header_elsewhere_is_allowed():
+    assert complaints({"kv/a.cc": "#include <thread>\n"}) == {}
+
+
+def test_headers_may_include_each_other():
+    assert complaints({
+        "raft/a.h": HEADER + '#include "raft/b.h"\n',
+        "raft/b.h": HEADER + '#include "raft/a.h"\n'}) == {}
+
+
+def test_calls_for_time_or_randomness_fail_in_the_core():
+    for call in ("std::rand()", "std::time(nullptr)", "std::getenv(name)", "clock_gettime(a, b)"):
+        assert "raft/a.cc:2" in complaints({"raft/a.cc": f"\nint x = {call};\n"}), call
+    assert complaints({"raft/a.cc": "// not std::rand()\nint time(int log);\n"}) == {}
+
+
+def test_a_header_opens_with_a_paragraph_and_the_pragma():
+    assert complaints({"base/a.h": HEADER}) == {}
+    assert "base/a.h:1" in complaints({"base/a.h": "#pragma once\n// Late.\n"})
+    assert "base/a.h:2" in complaints({"base/a.h": "// For x.\n#ifndef A_H\n#define A_H\n#endif\n"})
+    assert "base/a.h:1" in complaints({"base/a.h": "// For x.\n"})
+    assert "base/a.h:1" in complaints({"base/a.h": ""})
+
+
+def test_a_file_of_more_than_500_lines_fails():
+    assert complaints({"base/a.cc": "int x;\n" * 500}) == {}
+    assert "base/a.cc:501" in complaints({"base/a.cc": "int x;\n" * 501})
+    assert complaints({"docs/a.md": "prose\n" * 900}) == {}
+
+
+def test_a_function_of_more_than_70_lines_fails():
+    def function(lines):
+        return "namespace keel {\n\nint F() {\n" + "  Step();\n" * (lines - 2) + "}\n}\n"
+
+    assert complaints({"base/a.cc": function(70)}) == {}
+    assert "base/a.cc:3" in complaints({"base/a.cc": function(71)})
+
+
+def test_only_functions_have_a_length_limit():
+    text = """
 namespace a::b {
 class C : public D<int> {
  public:
@@ -226,73 +247,81 @@ int G() { return 1; }
 }
 }
 """
-        self.assertEqual(function_lengths(text), [3, 3, 6, 3, 1])
-
-    def test_braces_in_comments_and_literals_do_not_count(self):
-        text = "\n".join([
-            "int F() {", "  // {", "  /* {{ */", '  Say("{ \\" {");', "  char c = '{';",
-            '  auto raw = R"x({ " )" {)x";', "  int big = 1'000'000;", "}", "int G() {", "}"])
-        self.assertEqual(function_lengths(text), [8, 2])
-
-    def test_a_private_word_in_an_identifier_fails(self):
-        self.assertIn("base/x.cc:1", complaints({"base/x.cc": "class Doorkeeper;\n"}))
-        self.assertIn("base/x.cc:1", complaints({"base/x.cc": "int crowd_max_;\n"}))
-        self.assertEqual(complaints({"base/x.cc": "// The crowd.\nclass Gatekeeper;\n"}), {})
-
-    def test_a_comment_that_opens_with_a_clause_fails(self):
-        for path, text in (("base/x.cc", "// What a leader knows.\n"), ("base/x.cc", "int x;  // who leads\n"),
-                           ("base/x.cc", "/// Whoever asks waits.\n"), ("api/x.proto", "// What is read.\n"),
-                           ("run", "# Who starts this.\n"), ("tests/x.py", '"""What a test says."""\n')):
-            self.assertIn(f"{path}:1", complaints({path: text}), text)
-
-    def test_a_clause_may_continue_a_comment(self):
-        self.assertEqual(complaints({
-            "base/x.cc": '// The leader knows\n// who votes.\nSay("// What");\n// Whole numbers.\n',
-            "run": "# The leader knows\n# what is committed.\necho '#What'\n"}), {})
-
-    def test_a_path_on_one_machine_fails(self):
-        for folder in shape.MACHINE_FOLDERS:
-            path = "/".join(["", folder, "me", "keel"])
-            self.assertIn("docs/a.md:2", complaints({"docs/a.md": f"\nsee {path}\n"}), path)
-            # a folder inside another path, and a path after a variable
-            inner = f"made{path} ${{X}}{path}"
-            self.assertEqual(complaints({"docs/a.md": f"{inner}\n"}), {}, inner)
+    assert function_lengths(text) == [3, 3, 6, 3, 1]
 
 
-class Program(unittest.TestCase):
-    """Tests the output and the exit code of the whole program."""
-
-    def run_on(self, tree):
-        program = pathlib.Path(__file__).with_name("house_rules.py")
-        with tempfile.TemporaryDirectory() as root:
-            for path, text in tree.items():
-                file = pathlib.Path(root, path)
-                file.parent.mkdir(parents=True, exist_ok=True)
-                file.write_text(text, encoding="utf-8")
-            done = subprocess.run([sys.executable, program, root], capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout
-
-    def test_a_good_tree_passes(self):
-        code, output = self.run_on({"base/a.h": HEADER, "raft/a.cc": '#include "base/a.h"\n'})
-        self.assertEqual((code, output), (0, "house rules: files=2 complaints=0\n"))
-
-    def test_a_bad_tree_fails_with_file_and_line(self):
-        code, output = self.run_on({"base/a.h": HEADER + '#include "raft/a.h"\n', "raft/a.h": HEADER})
-        self.assertEqual(code, 1)
-        self.assertIn("base/a.h:3: base/ must not include raft/", output)
-
-    def test_build_output_is_ignored(self):
-        code, _ = self.run_on({"base/a.h": HEADER, "build/x/a.h": "bad", ".git/a.h": "bad"})
-        self.assertEqual(code, 0)
-
-    def test_a_nested_folder_named_build_is_checked(self):
-        code, _ = self.run_on({"base/build/a.h": "bad"})
-        self.assertEqual(code, 1)
-
-    def test_a_tree_without_code_fails(self):
-        code, _ = self.run_on({"README.md": "nothing\n"})
-        self.assertEqual(code, 1)
+def test_braces_in_comments_and_literals_do_not_count():
+    text = "\n".join([
+        "int F() {", "  // {", "  /* {{ */", '  Say("{ \\" {");', "  char c = '{';",
+        '  auto raw = R"x({ " )" {)x";', "  int big = 1'000'000;", "}", "int G() {", "}"])
+    assert function_lengths(text) == [8, 2]
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_a_private_word_in_an_identifier_fails():
+    assert "base/x.cc:1" in complaints({"base/x.cc": "class Doorkeeper;\n"})
+    assert "base/x.cc:1" in complaints({"base/x.cc": "int crowd_max_;\n"})
+    assert complaints({"base/x.cc": "// The crowd.\nclass Gatekeeper;\n"}) == {}
+
+
+def test_a_comment_that_opens_with_a_clause_fails():
+    for path, text in (("base/x.cc", "// What a leader knows.\n"), ("base/x.cc", "int x;  // who leads\n"),
+                       ("base/x.cc", "/// Whoever asks waits.\n"), ("api/x.proto", "// What is read.\n"),
+                       ("run", "# Who starts this.\n"), ("tests/x.py", '"""What a test says."""\n')):
+        assert f"{path}:1" in complaints({path: text}), text
+
+
+def test_a_clause_may_continue_a_comment():
+    assert complaints({
+        "base/x.cc": '// The leader knows\n// who votes.\nSay("// What");\n// Whole numbers.\n',
+        "run": "# The leader knows\n# what is committed.\necho '#What'\n"}) == {}
+
+
+def test_a_path_on_one_machine_fails():
+    for folder in shape.MACHINE_FOLDERS:
+        path = "/".join(["", folder, "me", "keel"])
+        assert "docs/a.md:2" in complaints({"docs/a.md": f"\nsee {path}\n"}), path
+        # a folder inside another path, and a path after a variable
+        inner = f"made{path} ${{X}}{path}"
+        assert complaints({"docs/a.md": f"{inner}\n"}) == {}, inner
+
+
+def test_changing_the_import_path_fails():
+    for change in (".insert(0, here)", ".append(here)", ".extend(more)", " += more", " = more", "[:0] = more", "[0] = here"):
+        assert "python3 -m" in complaints({"scripts/a.py": f"import sys\nsys.path{change}\n"})["scripts/a.py:2"], change
+    assert complaints({"scripts/a.py": "print(sys.path, sys.path[0] == here)  # not sys.path.append(here)\n"}) == {}
+
+
+def run_on(root, tree):
+    """Returns the exit code and the output of the whole program."""
+    for path, text in tree.items():
+        file = root / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text, encoding="utf-8")
+    done = subprocess.run([sys.executable, "-B", "-m", "tests.lint.house_rules", root], capture_output=True, text=True, check=False)
+    return done.returncode, done.stdout
+
+
+def test_a_good_tree_passes(tmp_path):
+    code, output = run_on(tmp_path, {"base/a.h": HEADER, "raft/a.cc": '#include "base/a.h"\n'})
+    assert (code, output) == (0, "house rules: files=2 complaints=0\n")
+
+
+def test_a_bad_tree_fails_with_file_and_line(tmp_path):
+    code, output = run_on(tmp_path, {"base/a.h": HEADER + '#include "raft/a.h"\n', "raft/a.h": HEADER})
+    assert code == 1
+    assert "base/a.h:3: base/ must not include raft/" in output
+
+
+def test_build_output_is_ignored(tmp_path):
+    code, _ = run_on(tmp_path, {"base/a.h": HEADER, "build/x/a.h": "bad", ".git/a.h": "bad"})
+    assert code == 0
+
+
+def test_a_nested_folder_named_build_is_checked(tmp_path):
+    code, _ = run_on(tmp_path, {"base/build/a.h": "bad"})
+    assert code == 1
+
+
+def test_a_tree_without_code_fails(tmp_path):
+    code, _ = run_on(tmp_path, {"README.md": "nothing\n"})
+    assert code == 1

@@ -148,6 +148,18 @@ def check_machine_paths(source):
                             f"{match.group(0)} is a path on one machine: use a path relative to the root of the tree")
 
 
+IMPORT_PATH_CHANGE = re.compile(r"[^#]*\bsys\.path(?:\.(?:insert|append|extend|remove|pop)\(|(?:\[[^]]*\])?\s*\+?=(?!=))")
+
+
+def check_import_path(source):
+    if source.suffix != ".py" or "sys.path" not in source.text:
+        return
+    for number, line in enumerate(source.lines, start=1):
+        if IMPORT_PATH_CHANGE.match(line):
+            yield Complaint(source.path, number,
+                            "sys.path must not change: import from the root of the tree, and start programs with `python3 -m`")
+
+
 # Words that earlier names in this tree used, but that are not standard terms. CONTRIBUTING.md has
 # the glossary.
 PRIVATE_WORDS = set("""

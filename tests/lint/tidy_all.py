@@ -1,6 +1,6 @@
 """Runs clang-tidy over every source file.
 
-    tests/lint/tidy_all.py COMPILE_COMMANDS [--jobs N]
+    python3 -m tests.lint.tidy_all COMPILE_COMMANDS [--jobs N]
 
 Most of clang-tidy's time goes into the headers of libraries, so file by file it would take many hours. It therefore reads
 the same groups of files as the compiler does, and its analyzer follows calls only into small functions.

@@ -203,9 +203,9 @@ class Member:
         except grpc.RpcError:
             return False
 
-    def await_values(self, pairs):
+    def await_values(self, pairs, timeout_s=30):
         for key, value in pairs.items():
-            wait_for(f"{self.name} returns {key}", lambda: self.has(key, value))
+            wait_for(f"{self.name} returns {key}", lambda: self.has(key, value), timeout_s)
 
     def has(self, key, value):
         """Returns whether a linearizable read finds this value."""

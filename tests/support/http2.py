@@ -78,6 +78,20 @@ class Connection:
         flags = END_STREAM if ends else 0
         self.socket.sendall(frame(HEADERS, END_HEADERS, stream, request_head(path)) + frame(DATA, flags, stream, body))
 
+    def send_messages(self, stream, messages):
+        """Sends further messages of a call in one frame, so they must fit into 16 KiB. This ignores flow control: read the
+        replies before sending more."""
+        self.socket.sendall(frame(DATA, 0, stream, b"".join(b"\0" + struct.pack(">I", len(each)) + each for each in messages)))
+
+    def exchange(self, stream, path, messages):
+        """Starts a call, and returns one reply for each of many small messages. gRPC's library needs far more CPU time for that."""
+        self.socket.sendall(frame(HEADERS, END_HEADERS, stream, request_head(path)))
+        replies = []
+        while batch := messages[len(replies):len(replies) + 400]:
+            self.send_messages(stream, batch)
+            replies += [self.read_message(stream) for _ in batch]
+        return replies
+
     def reset(self, streams):
         """Cancels all these calls with a single write."""
         self.socket.sendall(b"".join(frame(RST_STREAM, 0, stream, struct.pack(">I", CANCEL)) for stream in streams))

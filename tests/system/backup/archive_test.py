@@ -322,6 +322,7 @@ def test_a_lost_cluster_loses_only_the_last_moments(cluster):
             if leader.put("counter", str(number)):
                 acknowledged.append((now_ms(), number))
             number += 1
+            stopped.wait(0.005)
     writer = threading.Thread(target=put)
     writer.start()
     try:

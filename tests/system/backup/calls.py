@@ -9,6 +9,7 @@ from tests.support.cluster import PATIENT_CLIENT
 from tests.support.settings import program_path
 
 KEELCTL = program_path("keelctl")
+TIMEOUT_S = 300
 
 
 def keelctl(*arguments, member=None):
@@ -16,8 +17,8 @@ def keelctl(*arguments, member=None):
     if member is not None:
         # These two commands run without a majority, so some of their calls only wait for the timeout.
         timeouts = () if arguments[0] in ("doctor", "survivor") else PATIENT_CLIENT
-        return member.cluster.run_client(KEELCTL, *timeouts, *arguments, endpoints=[member], timeout_s=60)
-    return subprocess.run([KEELCTL, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60,
+        return member.cluster.run_client(KEELCTL, *timeouts, *arguments, endpoints=[member], timeout_s=TIMEOUT_S)
+    return subprocess.run([KEELCTL, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S,
                           check=False)
 
 

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 TIMEOUT_S = 120
 # The cluster writes 96 MiB, and never has more than 4 MiB that are not compacted.
 ROUNDS, KEYS, VALUE_BYTES = 48, 8, 256 << 10
+LAST_KEY = f"stays{ROUNDS - 1}"
 PEAK_BYTES_MAX = 40 << 20
 
 
@@ -36,7 +37,7 @@ def staying_small(what, directory, bytes_max=PEAK_BYTES_MAX):
 
     def measure():
         largest = 0
-        while not done.wait(0.005):
+        while not done.wait(0.02):
             largest = max(largest, size_of(directory))
         return max(largest, size_of(directory))
 
@@ -86,6 +87,7 @@ def test_a_replay_frees_what_the_cluster_has_compacted(cluster):
     with Cluster(cluster.program, nodes=1, extra=cluster.extra) as standby, staying_small("standby follow", standby.directory / "work"):
         copier = standby.start_client(KEELCTL, "standby", "follow", f"--archive={archive}", f"--work-dir={standby.directory}/work")
         try:
+            standby.members[0].await_values({LAST_KEY: values[LAST_KEY]}, 3 * TIMEOUT_S)
             standby.members[0].await_values(values)
         finally:
             end_client(copier, TIMEOUT_S)

@@ -5,7 +5,7 @@ import re
 import subprocess
 
 from tests.support.browser import browser_command
-from tests.support.settings import BUILD, program_path
+from tests.support.settings import program_path
 from tests.system.chaos.jepsen import run_jepsen
 
 # A write takes 10,877 ms, and then a read returns the value before it. The texts would run as scripts if they were not escaped.
@@ -33,5 +33,5 @@ def test_a_browser_shows_a_report_and_an_anomaly(tmp_path):
     checked = subprocess.run([program_path("keel-check"), "--html", tmp_path / "anomaly.html", "-"],
                              input=STALE_READ, text=True, stdout=subprocess.DEVNULL, check=False)
     assert checked.returncode == 1
-    command = browser_command(BUILD, pathlib.Path(__file__).with_name("report_page.mjs"))
+    command = browser_command(pathlib.Path(__file__).with_name("report_page.mjs"))
     subprocess.run([*command, tmp_path.as_uri()], check=True)

@@ -8,8 +8,6 @@ import concurrent.futures
 import contextlib
 import gzip
 import http.client
-import itertools
-import queue
 import signal
 import socket
 import struct
@@ -150,22 +148,19 @@ def test_many_watchers_multiply_neither_deletes_nor_progress_requests(cluster):
     for first in range(0, 20_000, 125):
         call(member, KV + "Txn", rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=b"k%d" % number))
                                                          for number in range(first, first + 125)]))
-    requests = queue.SimpleQueue()
-    with grpc.insecure_channel(member.endpoint) as channel:
-        replies = channel.stream_stream(WATCH)(iter(requests.get, None))
-        create = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k", range_end=b"l", start_revision=1 << 40))
-        for _ in range(count):
-            requests.put(create.SerializeToString())
-        assert len(list(itertools.islice(replies, count))) == count
+    create = field(1, rpc.WatchCreateRequest(key=b"k", range_end=b"l", start_revision=1 << 40).SerializeToString())
+    with contextlib.closing(http2.Connection(member)) as client:
+        client.socket.settimeout(5 * TIMEOUT_S)
+        client.begin()
+        assert all(rpc.WatchResponse.FromString(reply).created for reply in client.exchange(1, WATCH, [create] * count))
         with costs_at_most(member, 4, 100 * MIB):
             call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(key=b"k", range_end=b"l"))
-            for request in [field(3, b"")] * 2_000 + [create.SerializeToString(), None]:
-                requests.put(request)
-            next(replies)
-        replies.cancel()
+            client.send_messages(1, [field(3, b"")] * 2_000 + [create])
+            client.read_message(1)
 
 
 @pytest.mark.cluster(nodes=1, extra=("--max-buffered-bytes=50000000",))
+@pytest.mark.heavy
 def test_large_json_ranges_of_many_connections_have_a_limit_together(cluster):
     member = cluster.members[0]
     for number in range(8):

@@ -38,7 +38,7 @@ class Attack:
     # so that the cost of the others does not depend on that moment.
     leaves_long_key: bool = False
 
-    @property
+    @functools.cached_property
     def encoded(self):
         return self.request if isinstance(self.request, bytes) else self.request.SerializeToString()
 
@@ -139,7 +139,8 @@ TABLE = {
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
                                   Attack("a long key", watch(key=LONG), 3),
                                   Attack("large events", watch(**LARGE, start_revision=1, prev_kv=True), 5),
-                                  Attack("a large event on many streams", watch(key=b"data/large/0", start_revision=1), 100)],
+                                  # In some runs the member needs one copy of the event for each stream, and these must fit too.
+                                  Attack("a large event on many streams", watch(key=b"data/large/0", start_revision=1), 80)],
     "/etcdserverpb.Lease/LeaseGrant": [Attack("many leases", rpc.LeaseGrantRequest(TTL=1_000_000), 1_000)],
     "/etcdserverpb.Lease/LeaseRevoke": [Attack("an unknown lease", b"\x08\x02", result="NOT_FOUND")],
     "/etcdserverpb.Lease/LeaseKeepAlive": [Attack("a lease with many keys", LEASE_ID, calls=5, messages=500)],

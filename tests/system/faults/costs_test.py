@@ -42,9 +42,17 @@ def await_quiet(cluster, channels, metadata):
         replies = [channel.unary_unary(KV + "Put").future(put, TIMEOUT_S, metadata=metadata) for channel in channels]
         return not [reply for reply in replies if reply.exception() and ("timed out" in reply.details() or reply.result())]
     wait_for("all members have applied a put", has_applied, 2 * TIMEOUT_S)
-    used_s = None
+    used_s, pause_s = None, 0.02
     while used_s != (used_s := cluster.cpu_s()) or any(map(wants_cpu, cluster.members)):
-        time.sleep(0.02)
+        time.sleep(pause_s)
+        pause_s = min(1.2 * pause_s, 0.2)
+
+
+def reset_peaks(cluster):
+    """Returns the most memory that a member uses now."""
+    for member in cluster.members:
+        pathlib.Path(f"/proc/{member.process.pid}/clear_refs").write_text("5", encoding="ascii")
+    return max(member.memory_bytes() for member in cluster.members)
 
 
 def send(stack, member, frames):
@@ -74,8 +82,11 @@ def result_of(channel, path, attack, metadata):
         replies.cancel()
 
 
-@pytest.mark.cluster(extra=("--bcrypt-cost=4", "--auth-token-ttl=3600"))
+@pytest.mark.heavy
+@pytest.mark.timeout(1800)
+@pytest.mark.cluster(nodes=2, extra=("--bcrypt-cost=4", "--auth-token-ttl=3600"))
 def test_no_request_costs_a_member_much(cluster):
+    """A third member would only repeat a part of the follower's work."""
     users, member, failures = prepare(cluster), cluster.follower(), []
     with contextlib.ExitStack() as opened:
         channel, *others = (opened.enter_context(grpc.insecure_channel(each.endpoint, [("grpc.max_receive_message_length", -1)]))
@@ -86,6 +97,7 @@ def test_no_request_costs_a_member_much(cluster):
             # Root's methods all refuse in the same way, so one of them is enough for the gateway.
             if door == "JSON" and ((attack.result == DENIED and path != KV + "Compact") or not (request := to_json(methods[path], attack))):
                 continue
+            before_bytes = reset_peaks(cluster)
             before_s = [each.cpu_s() for each in cluster.members]
             if door == "gRPC" and (result := result_of(channel, path, attack, users["writer"])) != attack.result:
                 failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")
@@ -97,11 +109,8 @@ def test_no_request_costs_a_member_much(cluster):
             await_quiet(cluster, [channel], users["other"])
             used_s = max(each.cpu_s() - began_s for each, began_s in zip(cluster.members, before_s))
             used_bytes = max(each.memory_bytes("VmHWM") for each in cluster.members)
-            row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, {used_bytes // MIB} MiB"
+            row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, from {before_bytes // MIB} to {used_bytes // MIB} MiB"
             print(row, flush=True)
             if used_s > CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
                 failures.append(row)
-            for each in cluster.members:
-                with open(f"/proc/{each.process.pid}/clear_refs", "w", encoding="ascii") as file:
-                    file.write("5")  # resets the peak of the memory
     assert failures == []

@@ -1,5 +1,6 @@
 """Tests members whose disk is full. The test needs root to mount a small file system for them."""
 
+import functools
 import os
 import random
 import shutil
@@ -145,9 +146,15 @@ def test_a_member_whose_own_disk_is_low_frees_its_garbage(cluster):
     assert "event=quota_reached" not in small.log(), "the member has shortened the history"
 
 
+@functools.cache
+def random_text():
+    return CHOOSE.randbytes(2 << 20).hex()
+
+
 def large_value():
     """Returns text that can be compressed only by half."""
-    return CHOOSE.randbytes(LARGE_VALUE_BYTES // 2).hex()
+    start = CHOOSE.randrange(len(random_text()) - LARGE_VALUE_BYTES)
+    return random_text()[start:start + LARGE_VALUE_BYTES]
 
 
 def put_until_refused(client):
@@ -186,6 +193,7 @@ def wait_until_writable(cluster, client):
 
 
 @pytest.mark.cluster(make=SharedDiskCluster)
+@pytest.mark.heavy
 def test_writes_are_refused_before_the_disk_is_full(cluster):
     """All members keep running and serve reads and deletes. They also start when other files have
     taken the rest of the disk, and accept writes again when there is space."""
@@ -219,6 +227,7 @@ def test_writes_are_refused_before_the_disk_is_full(cluster):
 
 
 @pytest.mark.cluster(make=SharedDiskCluster)
+@pytest.mark.heavy
 def test_a_single_delete_ends_the_alarm(cluster):
     with Client(cluster.members, timeout_s=30) as client:
         put_until_refused(client)
@@ -271,10 +280,12 @@ def flood(cluster):
 
 
 @pytest.mark.cluster(make=SmallDiskCluster, nodes=1)
+@pytest.mark.heavy
 def test_a_flood_of_puts_does_not_fill_the_disk(cluster):
     flood(cluster)
 
 
 @pytest.mark.cluster(make=SharedDiskCluster)
+@pytest.mark.heavy
 def test_a_flood_through_all_members_does_not_fill_the_disk(cluster):
     flood(cluster)

@@ -5,7 +5,6 @@ Each case prints how much memory the member uses before and after, and limits th
 
 import contextlib
 import os
-import queue
 import resource
 import socket
 import threading
@@ -71,6 +70,7 @@ def watch_request(key, range_end=b"", start_revision=0):
 
 
 @pytest.mark.cluster(starts=False)
+@pytest.mark.heavy
 def test_ten_thousand_idle_connections_cost_little(cluster):
     """A follower that started with a soft limit of 1024 open files accepts all connections and
     continues to serve writes."""
@@ -124,26 +124,22 @@ def test_ten_thousand_watches_on_one_connection(cluster):
     """All watches share one stream, and each receives only the events of its own key."""
     member = cluster.members[0]
     before = member.memory_bytes()
-    wishes = queue.Queue()
-    with Client([member]) as client:
-        for number in range(WATCHES):
-            wishes.put(watch_request(f"watched/{number:05}".encode()))
-        answers = client.watch.Watch(iter(wishes.get, None))
-        created = {next(answers).watch_id for _ in range(WATCHES)}
+    with Client([member]) as client, contextlib.closing(Connection(member)) as connection:
+        connection.begin()
+        requests = [watch_request(b"watched/%05d" % number).SerializeToString() for number in range(WATCHES)]
+        created = {rpc.WatchResponse.FromString(reply).watch_id for reply in connection.exchange(1, WATCH_PATH, requests)}
         assert len(created) == WATCHES, f"expected {WATCHES} watches, but the server created {len(created)}"
         after = member.memory_bytes()
         for number in range(0, WATCHES, 100):
             client.put(f"watched/{number:05}", str(number))
         seen = {}
         while len(seen) < WATCHES // 100:
-            answer = next(answers)
+            answer = rpc.WatchResponse.FromString(connection.read_message(1))
             for event in answer.events:
                 seen[event.kv.key.decode()] = (answer.watch_id, event.kv.value.decode())
         for key, (watch, value) in seen.items():
             assert int(key.removeprefix("watched/")) == watch and int(value) == watch, (
                 f"watch {watch} received the event of another key: {key} = {value}")
-        wishes.put(None)
-        answers.cancel()
     cost = (after - before) / WATCHES
     print(f"  {WATCHES} watches: RSS {mebibytes(before)} -> {mebibytes(after)}, {cost:.0f} B each")
     assert cost <= WATCH_BYTES_MAX, f"a watch costs {cost:.0f} bytes, more than {WATCH_BYTES_MAX}"
@@ -163,6 +159,7 @@ def read_through(connection, revision, count):
 
 
 @pytest.mark.cluster(nodes=1)
+@pytest.mark.heavy
 def test_watchers_that_do_not_read_cost_little(cluster):
     """The watchers do not read while 100 MB of events are written. Afterwards each watcher reads
     all events without a gap."""
@@ -234,6 +231,7 @@ def test_requests_that_are_never_finished_cost_little(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
+@pytest.mark.heavy
 def test_hostile_clients_cost_little_and_others_are_served(cluster):
     """Runs each kind of client in tests/system/faults/hostile.py several times, while a normal client
     writes and reads."""
@@ -274,6 +272,7 @@ def test_large_ranges_reach_a_client_that_reads_slowly(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
+@pytest.mark.heavy
 def test_a_range_of_200_mb_is_sent_as_it_is_read(cluster):
     """The member's memory does not grow with the size of the reply."""
     member = cluster.members[0]

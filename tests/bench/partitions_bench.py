@@ -47,7 +47,7 @@ from tests.bench.report import print_heading, print_row
 from tests.bench.restart_bench import await_write, connect
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
-from tests.support.hosts import NAME_SERVERS, HostsCluster, encode, post, serves, writes
+from tests.support.hosts import NAME_SERVERS, HostsCluster, encode, post
 from tests.support.proxy import proxy_peers
 
 SECTIONS = ("failover", "application", "jitter", "disk", "idle", "load")
@@ -91,8 +91,10 @@ def start_with_proxies(stack, cluster, **options):
 
 
 def settle(cluster, seconds):
+    """On a busy machine every call may take seconds, so each one gets a long timeout."""
     for member in cluster.members:
-        wait_for(f"{member.name} accepts a write and serves a read", lambda: writes(member) and serves(member))
+        wait_for(f"{member.name} accepts a write and serves a read",
+                 lambda: all(post(member, f"/v3/kv/{method}", {"key": encode("key")}, 30) for method in ("put", "range")))
     time.sleep(seconds)
 
 

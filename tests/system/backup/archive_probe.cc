@@ -1,4 +1,4 @@
-// Restores an archive to many points and prints the result of each, so that archive_suite.py can
+// Restores an archive to many points and prints the result of each, so that archive_test.py can
 // compare them with its model.
 //
 // Usage: keel-archive-probe ARCHIVE-DIRECTORY SCRATCH-DIRECTORY

@@ -34,8 +34,9 @@ def check_failures(drivers, attempts):
         with fails(*kinds, saying=words), driver.open(endpoint, timeout_ms=ENDLESS_MS, **options) as client:
             client.put(key="app/k", value="v")
 
+    # A new client gives up after two seconds, so the handshakes must not compete for the CPU.
     run_all({f"{driver.name}: {name}": lambda driver=driver, each=each: attempt(driver, *each)
-             for driver in drivers for name, each in attempts.items()})
+             for driver in drivers for name, each in attempts.items()}, at_once=3)
 
 
 def test_a_wrong_endpoint_fails_early_and_is_named(drivers):

@@ -15,7 +15,7 @@ import shutil
 import subprocess
 
 HERE = pathlib.Path(__file__).resolve().parent
-FETCH_SECONDS = 300
+FETCH_SECONDS = 600
 BUILD_SECONDS = 600
 
 GO_SOURCES = ("main.go", "cases.go", "watches.go", "auth.go")
@@ -188,7 +188,7 @@ def python_clients(build_dir, name, packages):
     # respond.
     fetch("pip", ["/usr/bin/python3", "-m", "venv", "--clear", folder], build_dir)
     program = folder / "bin/python"
-    fetch("pip", [program, "-m", "pip", "--retries=1", "--timeout=20", "install", *packages], build_dir)
+    fetch("pip", [program, "-m", "pip", "--retries=1", "--timeout=20", "install", "--no-compile", *packages], build_dir)
     listing = fetch("pip", [program, "-m", "pip", "list", "--format=json"], build_dir)
     return program, {each["name"]: each["version"] for each in json.loads(listing)}
 

@@ -16,7 +16,7 @@ import urllib.request
 import pytest
 from etcd3 import etcdrpc as rpc
 
-from tests.support.adaptive_timeout import wait_for
+from tests.support import adaptive_timeout
 from tests.support.calls import Client
 from tests.support.cluster import Cluster
 from tests.support.load import Load
@@ -36,6 +36,11 @@ NEWER_MIXIN_SERIES = (
     *(f'grpc_server_handled_total{{grpc_type="unary", grpc_code="{code}"}}' for code in (
         "Unknown", "FailedPrecondition", "ResourceExhausted", "Internal", "Unavailable", "DataLoss", "DeadlineExceeded")))
 OUTAGE_ALERTS = {"etcdMembersDown", "etcdInsufficientMembers", "etcdNoLeader", "KeelMemberDown", "KeelNoLeader"}
+
+
+def wait_for(what, condition):
+    """Prometheus needs several scrapes for most answers."""
+    return adaptive_timeout.wait_for(what, condition, timeout_s=120, pause_s=0.5)
 
 
 def find(path):
@@ -79,16 +84,16 @@ class Monitored:
         queries = list(queries)
         assert queries, "there are queries"
         for query in queries:
-            wait_for(f"{query} has data", lambda: self.values(query), pause_s=0.1)
+            wait_for(f"{query} has data", lambda: self.values(query))
 
     def wait_until_shown(self, title, values):
         query = PANELS[title]["targets"][0]["expr"]
-        wait_for(f"the panel {title} shows {values}", lambda: self.values(query) == values, pause_s=0.1)
+        wait_for(f"the panel {title} shows {values}", lambda: self.values(query) == values)
 
     def wait_for_alerts(self, names):
         """An alert counts from the moment at which its condition holds."""
         wait_for(f"the alerts about outages are {names}", lambda: names == OUTAGE_ALERTS & {
-            alert["labels"]["alertname"] for alert in self.get("alerts")["alerts"]}, pause_s=0.1)
+            alert["labels"]["alertname"] for alert in self.get("alerts")["alerts"]})
 
     def log_ends(self):
         return (self.cluster.directory / "prometheus.log").read_text()[-2000:] + self.cluster.log_ends()
@@ -100,7 +105,8 @@ def monitored(keeld, tmp_path_factory):
         folder = cluster.directory
         (folder / "mixin.yml").write_text(json.dumps(read_mixin("prometheusAlerts")))
         (folder / "prometheus.yml").write_text(json.dumps({
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            # A scrape fails if it takes longer than the interval.
+            "global": {"scrape_interval": "3s", "evaluation_interval": "3s"},
             "rule_files": [str(folder / "mixin.yml"), str(ROOT / "deploy" / "alerts.yml")],
             "scrape_configs": [{"job_name": JOB, "static_configs": [{"targets": [each.endpoint for each in cluster.members]}]}]}))
         address = f"127.0.0.1:{free_ports(1)[0]}"
@@ -124,7 +130,7 @@ def test_the_dashboard_is_well_formed():
 
 
 def test_every_query_of_the_dashboard_has_data(monitored):
-    with Load(monitored.cluster.members, writers=2, readers=1, pause_s=0.02) as load:
+    with Load(monitored.cluster.members, writers=2, readers=1, pause_s=0.1) as load:
         monitored.wait_for_data(queries_in(DASHBOARD))
         for variable in DASHBOARD["templating"]["list"][1:]:
             series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]).groups()
@@ -136,7 +142,7 @@ def test_every_query_of_the_dashboard_has_data(monitored):
 
 
 def test_every_query_of_the_mixin_has_data(monitored):
-    with Load(monitored.cluster.members, writers=2, readers=1, pause_s=0.02):
+    with Load(monitored.cluster.members, writers=2, readers=1, pause_s=0.1):
         monitored.wait_for_data(queries_in(read_mixin("grafanaDashboards")))
         series = {each for query in queries_in(read_mixin("prometheusAlerts"))
                   for each in re.findall(r"\b(?:etcd|grpc)_\w+\{.*?\}", query)}
@@ -144,7 +150,7 @@ def test_every_query_of_the_mixin_has_data(monitored):
         monitored.wait_for_data(each for each in series if not each.startswith("etcd_http_"))
         monitored.wait_for_data(NEWER_MIXIN_SERIES)
     wait_for("Prometheus has evaluated every rule", lambda: {"ok"} == {
-        rule["health"] for group in monitored.get("rules")["groups"] for rule in group["rules"]}, pause_s=0.1)
+        rule["health"] for group in monitored.get("rules")["groups"] for rule in group["rules"]})
 
 
 def test_the_mixin_counts_watches_and_calls_of_the_gateway(monitored):
@@ -155,10 +161,10 @@ def test_the_mixin_counts_watches_and_calls_of_the_gateway(monitored):
     with Client([member]) as client, urllib.request.urlopen(
             f"{member.client_url}/v3/watch", b'{"create_request": {"key": "YQ=="}}', timeout=60):
         watch = client.watch.Watch(iter(requests.get, None))
-        wait_for("two watch streams are open", lambda: monitored.values(streams) == [2], pause_s=0.1)
+        wait_for("two watch streams are open", lambda: monitored.values(streams) == [2])
         watch.cancel()
         requests.put(None)
-    wait_for("no watch stream is open", lambda: monitored.values(streams) == [0], pause_s=0.1)
+    wait_for("no watch stream is open", lambda: monitored.values(streams) == [0])
 
 
 def test_the_alerts_notice_outages(monitored):
@@ -171,6 +177,6 @@ def test_the_alerts_notice_outages(monitored):
     failures = "sum(etcd_network_peer_sent_failures_total)"
     for _ in range(2):
         before = monitored.values(failures)
-        wait_for("more messages to the dead member fail", lambda: monitored.values(failures) > before, pause_s=0.1)
+        wait_for("more messages to the dead member fail", lambda: monitored.values(failures) > before)
     second.kill()
     monitored.wait_for_alerts(OUTAGE_ALERTS)

@@ -16,6 +16,8 @@ END_HEADERS = 4
 CANCEL = 8
 INITIAL_WINDOW_SIZE = 4
 WINDOW_BYTES_MAX = (1 << 31) - 1
+# A client that does not read answers no ping. With this flag a member does not close its connection for that, however slow the test is.
+NO_PINGS = "--grpc-keepalive-interval=1h"
 
 
 def literal(name, value):

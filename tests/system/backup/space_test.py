@@ -38,7 +38,9 @@ def staying_small(what, directory, bytes_max=PEAK_BYTES_MAX):
     def measure():
         largest = 0
         while not done.wait(0.02):
-            largest = max(largest, size_of(directory))
+            # A walk that is interrupted may add a file that is then deleted to one that grows later, so a second must confirm it.
+            if (size := size_of(directory)) > largest:
+                largest = max(largest, min(size, size_of(directory)))
         return max(largest, size_of(directory))
 
     with concurrent.futures.ThreadPoolExecutor(1) as pool:

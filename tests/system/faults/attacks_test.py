@@ -23,7 +23,7 @@ from tests.support.ports import free_ports
 from tests.support.tls_cluster import TlsCluster
 from tests.system.faults.calls import AUTH, KV, MIB, TIMEOUT_S, WATCH, call, log_in
 
-pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])
 
 
 @contextlib.contextmanager

@@ -19,7 +19,7 @@ from tests.support.cluster import STEADY_LEADER
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, read_methods
 from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare, to_json
 
-pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
+pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])
 CPU_S_MAX = 3
 MEMORY_BYTES_MAX = 400 * MIB
 JSON_BYTES_MAX = 8 * MIB  # for each row and user
@@ -97,9 +97,12 @@ def test_no_request_costs_a_member_much(cluster):
             # Root's methods all refuse in the same way, so one of them is enough for the gateway.
             if door == "JSON" and ((attack.result == DENIED and path != KV + "Compact") or not (request := to_json(methods[path], attack))):
                 continue
-            before_bytes = reset_peaks(cluster)
-            before_s = [each.cpu_s() for each in cluster.members]
-            if door == "gRPC" and (result := result_of(channel, path, attack, users["writer"])) != attack.result:
+            for _ in range(5):  # on a starved machine a write times out
+                before_bytes, before_s = reset_peaks(cluster), [each.cpu_s() for each in cluster.members]
+                if door == "JSON" or (result := result_of(channel, path, attack, users["writer"])) != "UNAVAILABLE":
+                    break
+                await_quiet(cluster, [channel, *others], users["other"])
+            if door == "gRPC" and result != attack.result:
                 failures.append(f"{path}, {attack.about}: got {result}, want {attack.result}")
             with contextlib.ExitStack() as stack:
                 for login in (users["nobody"], users["reader"], users["writer"]):

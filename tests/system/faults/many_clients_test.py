@@ -15,11 +15,11 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client, rpc
 from tests.support.cluster import STEADY_LEADER
-from tests.support.http2 import Connection
+from tests.support.http2 import NO_PINGS, Connection
 from tests.support.load import Load
 from tests.system.faults.hostile import Hostile
 
-pytestmark = [pytest.mark.cluster(extra=[STEADY_LEADER]),
+pytestmark = [pytest.mark.cluster(extra=[STEADY_LEADER, NO_PINGS]),
               pytest.mark.usefixtures("three_client_threads")]
 
 CONNECTIONS = 10_000

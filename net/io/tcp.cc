@@ -77,7 +77,7 @@ struct TcpListener::Impl {
   }
 
   // Returns the address with the port that the system chose.
-  [[nodiscard]] Result<Address> Open();
+  [[nodiscard]] Result<Address> Open(bool listens);
   void Wait() {
     acceptor.async_wait(AsioAcceptor::wait_read,
                         alive.Guard([this](const AsioError&) { Accept(); }));
@@ -93,7 +93,7 @@ struct TcpListener::Impl {
   LifetimeToken alive;
 };
 
-Result<Address> TcpListener::Impl::Open() {
+Result<Address> TcpListener::Impl::Open(bool listens) {
   Address bound = options.address;
   const bool is_unix = !bound.path.empty();
   const std::string where = "listening on " + bound.ToString();
@@ -107,7 +107,7 @@ Result<Address> TcpListener::Impl::Open() {
   if (is_unix) KEEL_RETURN_IF_ERROR(RemoveStaleUnixSocket(executor, bound.path));
   AsioError error = BindAcceptor(&endpoint, &acceptor);
   owns_file = is_unix && !error;
-  if (!error) acceptor.listen(options.backlog, error);
+  if (!error && listens) acceptor.listen(options.backlog, error);
   if (error) return is_unix ? ErrnoStatus(error.value(), where) : SocketStatus(error, where);
   if (!is_unix) bound.port = ToAddress(endpoint).port;
   return bound;
@@ -142,9 +142,16 @@ Result<std::unique_ptr<TcpListener>> TcpListener::ListenForSockets(EventLoop* ex
                                                                    const Options& options,
                                                                    OnSocket on_socket) {
   auto impl = std::make_unique<Impl>(executor, options, std::move(on_socket));
-  KEEL_ASSIGN_OR_RETURN(Address bound, impl->Open());
+  KEEL_ASSIGN_OR_RETURN(Address bound, impl->Open(/*listens=*/true));
   impl->Wait();
   return std::unique_ptr<TcpListener>(new TcpListener(std::move(impl), std::move(bound)));
+}
+
+Status TcpListener::CheckAddress(EventLoop* executor, Address address) {
+  address.tls = Address::Tls::kOff;
+  Impl probe(executor, {.address = std::move(address)}, nullptr);
+  const Result<Address> bound = probe.Open(/*listens=*/false);
+  return bound.ok() ? Status() : bound.status();
 }
 
 TcpListener::TcpListener(std::unique_ptr<Impl> impl, Address address)

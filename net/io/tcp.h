@@ -96,6 +96,9 @@ class TcpListener {
   [[nodiscard]] static Result<std::unique_ptr<TcpListener>> ListenForSockets(EventLoop* executor,
                                                                              const Options& options,
                                                                              OnSocket on_socket);
+  // Fails if the address cannot be bound. It does not listen, because the system would accept
+  // connections meanwhile, and then reset them.
+  [[nodiscard]] static Status CheckAddress(EventLoop* executor, Address address);
   TcpListener(const TcpListener&) = delete;
   TcpListener& operator=(const TcpListener&) = delete;
   ~TcpListener();

@@ -1,6 +1,5 @@
 #include "server/config/free_ports.h"
 
-#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -54,18 +53,15 @@ Status CheckPorts(const Config& config) {
         std::pair("--listen-client-http-urls", &config.http_addresses),
         std::pair("--listen-peer-urls", &config.peer_addresses),
         std::pair("--listen-metrics-urls", &config.metrics_addresses)}) {
-    for (net::Address address : *addresses) {
-      address.tls = net::Address::Tls::kOff;
-      const auto listener = net::TcpListener::Listen(&probe, {.address = address},
-                                                     [](std::unique_ptr<net::ByteStream>) {});
-      if (!listener.ok()) {
+    for (const net::Address& address : *addresses) {
+      const Status bound = net::TcpListener::CheckAddress(&probe, address);
+      if (!bound.ok()) {
         const std::string_view hint =
             address.path.empty()
                 ? ": another process has the port, or this machine has no such address"
                 : "";
-        return Status(listener.status().code(), std::string(flag) + ": " +
-                                                    std::string(listener.status().message()) +
-                                                    std::string(hint));
+        return Status(bound.code(),
+                      std::string(flag) + ": " + std::string(bound.message()) + std::string(hint));
       }
     }
   }

@@ -28,7 +28,7 @@ class FreePorts {
   std::vector<net::ReservedPort> reserved_;
 };
 
-// Listens on each address of `config` for a moment. The error names the flag of the first address
+// Binds each address of `config` for a moment. The error names the flag of the first address
 // that cannot be used.
 [[nodiscard]] Status CheckPorts(const Config& config);
 

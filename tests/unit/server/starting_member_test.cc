@@ -1,8 +1,12 @@
 // The parts that a member needs before its node runs.
 #include <gtest/gtest.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
 
+#include <atomic>
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include "base/process/temp_directory.h"
 #include "net/io/system_clock.h"
@@ -173,6 +177,29 @@ TEST(PeerPort, ARemovalFailsTheMemberAndSaysWhatToDelete) {
   EXPECT_EQ(inbox.Take().status.message(),
             "this member was removed from its cluster: delete /data before you start a new member "
             "on this machine");
+}
+
+TEST(CheckPorts, AcceptsNoConnection) {
+  const Result<net::ReservedPort> reserved = net::ReservePort("127.0.0.1");
+  ASSERT_TRUE(reserved.ok());
+  Config config;
+  config.client_addresses.assign(20'000, {.port = reserved->port});
+  std::atomic<bool> is_done = false;
+  std::thread checker([&] {
+    EXPECT_TRUE(CheckPorts(config).ok());
+    is_done = true;
+  });
+  const sockaddr_in to{.sin_family = AF_INET,
+                       .sin_port = htons(reserved->port),
+                       .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  bool has_connected = false;
+  while (!is_done && !has_connected) {
+    const net::DetachedSocket client(::socket(AF_INET, SOCK_STREAM, 0));
+    has_connected =
+        ::connect(client.descriptor(), reinterpret_cast<const sockaddr*>(&to), sizeof(to)) == 0;
+  }
+  checker.join();
+  EXPECT_FALSE(has_connected);
 }
 
 TEST(PeerPort, CanLeaveAfterItFailedToListen) {

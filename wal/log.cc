@@ -43,12 +43,10 @@ Status Log::Failed(Status status) {
 Status Log::WriteAndSync(const Place& place, std::string* bytes) {
   // This mutant syncs a batch only when the next one comes.
   if (KEEL_MUTANT(kWalAckBeforeSync3)) KEEL_RETURN_IF_ERROR(Failed(place.file->Sync()));
-  counters_.bytes_written += bytes->size();
   const uint64_t end = place.offset + bytes->size();
   bytes->resize(bytes->size() + std::min(RoundUpToPage(end), place.file_bytes) - end);
   const std::string_view piece = *bytes;
   KEEL_RETURN_IF_ERROR(Failed(place.file->WriteAt(place.offset, {&piece, 1})));
-  ++counters_.syncs;
   if (KEEL_MUTANT(kWalAckBeforeSync3)) return {};
   Status status = place.file->Sync();
   if (KEEL_MUTANT(kWalGoesOnAfterFailedSync42) && !status.ok()) return place.file->Sync();
@@ -96,7 +94,6 @@ Status Log::BeginSegment(const NewSegment& wanted, const RecordWriter& write) {
   tail.durable_offset = tail.offset;
   tail_ = std::move(tail);
   segments_.push_back(std::move(segment));
-  ++counters_.segments_begun;
   return {};
 }
 
@@ -201,15 +198,13 @@ Status Log::Append(std::span<const EntryView> entries, Appended* appended) {
     }
   }
   batch_bytes_mean_ = (15 * batch_bytes_mean_ + size_bytes) / 16;
-  ++counters_.batches;
-  counters_.entries += entries.size();
   return {};
 }
 
 Status Log::WriteMark(MarkKind kind) {
   // A full segment gets no mark, because the header of the next segment also confirms it.
   if (tail_.offset + kMarkBytes > segments_.back().size_bytes) return {};
-  ++counters_.seals;
+  ++seals_;
   return WriteRecords({.size_bytes = kMarkBytes}, [&](std::string* out, Tail* tail) {
     AppendMark(out,
                {.kind = kind,
@@ -322,7 +317,6 @@ Status Log::DropSegments(size_t count) {
       return status;
     }
     segments_.pop_front();
-    ++counters_.segments_given_up;
   }
   const Status names = pool_.SyncNames();
   if (!names.ok()) failure_ = names;

@@ -101,16 +101,7 @@ class Log {
   [[nodiscard]] std::optional<Term> TermAt(Index index) const { return map_.TermAt(index); }
 
   // Counted since Begin.
-  struct Counters {
-    uint64_t batches = 0;
-    uint64_t entries = 0;
-    uint64_t bytes_written = 0;
-    uint64_t syncs = 0;
-    uint64_t seals = 0;
-    uint64_t segments_begun = 0;
-    uint64_t segments_given_up = 0;
-  };
-  [[nodiscard]] const Counters& counters() const { return counters_; }
+  [[nodiscard]] uint64_t seals() const { return seals_; }
   [[nodiscard]] size_t segments() const { return segments_.size(); }
   // Allows another thread to take over; the old one must call this.
   void DetachThread() { thread_.Detach(); }
@@ -200,7 +191,7 @@ class Log {
   uint64_t batch_bytes_mean_ = 0;  // a moving average
   uint64_t next_sequence_;
   Status failure_;
-  Counters counters_;
+  uint64_t seals_ = 0;
 };
 
 }  // namespace keel::wal

@@ -72,9 +72,6 @@ class LevelEngine final : public Engine {
   [[nodiscard]] uint64_t SizeBytes() override;
   Status Defragment(std::string* from) override;
 
-  // For benchmarks that compare the engine with the bare database.
-  [[nodiscard]] leveldb::DB* database() { return database_.get(); }
-
  private:
   class Held;
   class Cursor;

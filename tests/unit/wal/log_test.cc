@@ -391,11 +391,11 @@ TEST_F(LogTest, LogStopsAfterAFailedDirectorySync) {
 TEST_F(LogTest, SealIsWrittenOnlyAfterNewEntries) {
   Open();
   ASSERT_EQ(log_->Seal(), Status::Ok());
-  EXPECT_EQ(log_->counters().seals, 0u);
+  EXPECT_EQ(log_->seals(), 0u);
   ASSERT_EQ(Append(Entries(1, 1, 2)), Status::Ok());
   ASSERT_EQ(log_->Seal(), Status::Ok());
   ASSERT_EQ(log_->Seal(), Status::Ok());
-  EXPECT_EQ(log_->counters().seals, 1u);
+  EXPECT_EQ(log_->seals(), 1u);
 }
 
 TEST_F(LogTest, RecoveryDetectsACleanClose) {

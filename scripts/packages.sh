@@ -12,12 +12,12 @@ readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
 readonly PACKAGES_TEST_BUILD="libgtest-dev libgmock-dev json-schema-test-suite libjs-d3"
 # The Python tests of ./run test.
 readonly PACKAGES_PYTEST="python3-pytest python3-pytest-xdist python3-pytest-timeout python3-grpcio python3-protobuf
-  python3-etcd3 python3-yaml etcd-client"
+  etcd-client"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages and a light
 # S3 server. botocore checks Keel's signatures. nodejs and npm may also come from elsewhere.
 readonly PACKAGES_CONFORMANCE="nghttp2-client pkg-config golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip
-  python3-botocore"
+  python3-botocore python3-etcd3 python3-yaml systemd"
 # The newest Python clients are installed in their own virtual environment. The tests of etcd
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"
@@ -32,14 +32,13 @@ readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
 # The tests of Kubernetes run pods with these. tests/system/kubernetes/programs.py finds Kubernetes itself.
 readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-botocore python3-etcd3 python3-yaml"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
-readonly PACKAGES_PEERS="etcd-server"
 readonly PACKAGES_PACKAGING="build-essential debhelper patchelf"
 readonly PACKAGES_WHEEL="flit"
 # A cross compiler, and an emulator for its programs.
 readonly PACKAGES_ARM64="g++-aarch64-linux-gnu qemu-user"
 # These tools test Keel's Debian packages in a clean system, read its image, and install its wheel.
 readonly PACKAGES_PACKAGING_TEST="debootstrap systemd-container skopeo python3-venv dnsmasq-base iproute2
-  buildah podman runc netavark aardvark-dns iptables"
+  buildah podman crun netavark aardvark-dns iptables"
 readonly PACKAGES_CLANG="clang lld libclang-rt-dev"
 # Versions of clang-format differ in their results. Debian 12 and 13 both have this one.
 readonly PACKAGES_FORMAT="clang-format-19"
@@ -80,7 +79,6 @@ packages_of() {
     shop) ;;  # its programs are only unpacked
     kubernetes) say "${PACKAGES_KUBERNETES}" ;;
     docs) say "${PACKAGES_DOCS}" ;;
-    peers) say "${PACKAGES_PEERS}" ;;
     packaging) say "${PACKAGES_PACKAGING}" ;;
     wheel) say "${PACKAGES_WHEEL}" ;;
     packaging-test) say "${PACKAGES_PACKAGING_TEST}" ;;
@@ -144,7 +142,6 @@ ensure_packages() {
   if [[ " $* " == *" conformance "* ]]; then
     unpack prometheus usr/bin/promtool
     unpack etcd-server usr/bin/etcd
-    unpack etcd-server usr/share/doc/etcd-server/etcd-mixin/mixin.libsonnet.gz
   fi
   if [[ " $* " == *" shop "* ]]; then
     unpack prometheus usr/bin/prometheus

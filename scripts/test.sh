@@ -18,8 +18,11 @@ kubernetes | 10 | Keel as the store of a real Kubernetes node, and the Helm char
 # taking and restoring backups, and cutting the cluster apart. They need no root, and download nothing.
 readonly BASIC_TESTS=(
   tests/system/keeld/cluster_test.py
+  tests/system/clients/{orders,abilities,values,lost_replies}_test.py
+  tests/system/backup/{drill,pages}_test.py
+  tests/system/chaos/{sandbox,short_runs}_test.py
 )
-readonly BASIC_PROGRAMS=(keeld keelctl keel-sandbox keel-jepsen keel-check client_driver)
+readonly BASIC_PROGRAMS=(keeld keelctl keel-sandbox keel-jepsen keel-chaos client_driver)
 
 help_test() {
   cat <<'HELP'

@@ -14,7 +14,6 @@ NOTES = {"file", "shows", "fails", "background", "meanwhile", "interrupt", "slow
 # No test runs these lines of a block.
 LEFT_OUT = {
     "./run test": "it runs the tests of the pages",
-    "./run build keelctl": "./run test has built it, and must not replace it while other tests use it",
 }
 PART = re.compile(
     r"^(?P<indent> *)```(?P<language>[^\n]*)\n(?P<text>.*?)^ *```$"

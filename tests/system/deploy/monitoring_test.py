@@ -1,8 +1,7 @@
 """Runs the queries of Keel's dashboard, and the alerts and the dashboard of etcd's mixin, in a real Prometheus that
-scrapes a cluster under load. The mixin is that of Debian's etcd-server."""
+scrapes a cluster under load."""
 
 import functools
-import gzip
 import itertools
 import json
 import math
@@ -21,7 +20,7 @@ from tests.support.calls import Client
 from tests.support.cluster import Cluster
 from tests.support.load import Load
 from tests.support.ports import free_ports
-from tests.support.settings import ROOT
+from tests.support.settings import ROOT, program_path
 
 pytestmark = pytest.mark.xdist_group("monitoring")
 DASHBOARD = json.loads((ROOT / "deploy" / "dashboard.json").read_text())
@@ -29,7 +28,9 @@ PANELS = {panel["title"]: panel for panel in DASHBOARD["panels"]}
 # Keel's alerts want "keel" in the name of the job, and etcd's want "etcd".
 JOB = "keel-etcd"
 VARIABLES = {"$job": JOB, "$cluster": JOB, "$instance": ".+", "$__rate_interval": "5m"}
-# Besides the series of Debian's mixin, the one of etcd 3.5 and later reads these.
+# This is etcd 3.4.13, whose mixin needs no other Jsonnet library.
+MIXIN_MODULE = "go.etcd.io/etcd@v0.5.0-alpha.5.0.20200910180754-dd1b699fc489"
+# Besides the series of that mixin, the one of etcd 3.5 and later reads these.
 NEWER_MIXIN_SERIES = (
     "etcd_mvcc_db_total_size_in_bytes", "etcd_mvcc_db_total_size_in_use_in_bytes", "etcd_server_quota_backend_bytes",
     'etcd_network_peer_round_trip_time_seconds_bucket{To!=""}', 'etcd_network_peer_sent_failures_total{To!=""}',
@@ -43,16 +44,10 @@ def wait_for(what, condition):
     return adaptive_timeout.wait_for(what, condition, timeout_s=120, pause_s=0.5)
 
 
-def find(path):
-    """Returns a file of a Debian package, which is installed or which ./run has unpacked."""
-    found = [each for each in (pathlib.Path("/", path), ROOT / "build" / "tools" / path) if each.exists()]
-    assert found, f"/{path} exists: use ./run pytest, which unpacks it"
-    return found[0]
-
-
 @functools.cache
 def read_mixin(part):
-    source = gzip.decompress(find("usr/share/doc/etcd-server/etcd-mixin/mixin.libsonnet.gz").read_bytes()).decode()
+    module = json.loads(subprocess.check_output(["go", "mod", "download", "-json", MIXIN_MODULE], cwd="/"))
+    source = pathlib.Path(module["Dir"], "Documentation/etcd-mixin/mixin.libsonnet").read_text(encoding="utf-8")
     return json.loads(subprocess.check_output(["jsonnet", "-"], input=f"({source}).{part}", text=True))
 
 
@@ -111,7 +106,7 @@ def monitored(keeld, tmp_path_factory):
             "scrape_configs": [{"job_name": JOB, "static_configs": [{"targets": [each.endpoint for each in cluster.members]}]}]}))
         address = f"127.0.0.1:{free_ports(1)[0]}"
         with open(folder / "prometheus.log", "wb") as log, subprocess.Popen(
-                [find("usr/bin/prometheus"), f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/series",
+                [program_path("prometheus"), f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/series",
                  f"--web.listen-address={address}"], stderr=log) as prometheus:
             try:
                 yield Monitored(cluster, f"http://{address}")

@@ -1,6 +1,6 @@
 # Implements ./run release and ./run version. Sourced by ./run.
 
-readonly RELEASE_PARTS="debs tarball image chart python java"
+readonly RELEASE_PARTS="debs tarball image arm64 chart python java"
 
 help_release() {
   cat <<'HELP'
@@ -10,32 +10,43 @@ Makes the files that users download, with their SBOMs and SHA256SUMS, in build/r
 empties that folder. It publishes nothing, and needs neither root nor Docker. The parts are:
 
   debs     the Debian packages keel-server, keel-client, keel-sandbox and libkeel-dev
-  tarball  the programs with their libraries, for other Linux systems; made from the Debian packages
-  image    the container image; also made from the Debian packages
+  tarball  the programs with their libraries, for other Linux systems
+  image    the container image
+  arm64    the tarball and the image for arm64, by a cross compiler
   chart    the Helm chart
   python   the wheel of the Python library
   java     the jars and POMs of the Java library and the Spring Boot starter
 
-Without a PART it makes all of them.
+Without a PART it makes all of them. The parts tarball and arm64 need Debian 12.
 HELP
 }
+
+# The libraries of a later system need a later glibc than the tarball promises.
+can_make_tarball() { grep -qx VERSION_CODENAME=bookworm /etc/os-release; }
 
 command_release() {
   local part parts="${*:-${RELEASE_PARTS}}"
   for part in "$@"; do
     [[ " ${RELEASE_PARTS} " == *" ${part} "* ]] || die_usage "release: unknown part '${part}': want ${RELEASE_PARTS// /, }"
   done
-  python3 -B scripts/packaging/version.py >/dev/null
-  if [[ "${parts}" =~ debs|tarball|image ]]; then
-    build release keeld keelctl keel-sandbox keel
-    ensure_packages packaging
-    ensure_package_lists busybox
+  if [[ "${parts}" =~ tarball|arm64 ]] && ! can_make_tarball; then
+    die "the tarballs need the libraries of Debian 12, so make a whole release there, for example in a container." \
+      "This system can make the other parts: ./run release debs image chart python java"
   fi
+  python3 -B -m scripts.packaging.version >/dev/null
+  if [[ "${parts}" =~ debs|tarball|arm64 ]]; then ensure_packages packaging; fi
+  if [[ "${parts}" == *debs* ]]; then build release keeld keelctl keel-sandbox keel; fi
+  if [[ "${parts}" == *tarball* ]]; then build release keeld keelctl keel-sandbox; fi
+  if [[ "${parts}" == *image* ]]; then build release keeld keelctl; fi
+  if [[ "${parts}" == *arm64* ]]; then
+    build "$([[ "$(uname -m)" == aarch64 ]] && say release || say arm64)" keeld keelctl keel-sandbox
+  fi
+  if [[ "${parts}" =~ tarball|image|arm64 ]]; then ensure_package_lists busybox; fi
   if [[ "${parts}" == *python* ]]; then ensure_packages wheel; fi
   if [[ "${parts}" == *java* ]]; then ensure_packages java; fi
   rm -rf build/release
   # shellcheck disable=SC2086
-  python3 -B scripts/packaging/release.py build/release ${parts}
+  python3 -B -m scripts.packaging.release build/release ${parts}
 }
 
 help_version() {
@@ -52,5 +63,5 @@ HELP
 command_version() {
   (($# <= 1)) || die_usage "version takes at most one argument"
   [[ $# == 0 || "$1" =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]] || die_usage "version: invalid version '$1': want three numbers, such as 1.2.3"
-  python3 -B scripts/packaging/version.py "$@"
+  python3 -B -m scripts.packaging.version "$@"
 }

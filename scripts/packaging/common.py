@@ -11,10 +11,10 @@ import re
 import subprocess
 import sys
 import tarfile
-import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DOWNLOADS = ROOT / "build" / "downloads"
+COPYRIGHT = ROOT / "deploy" / "debian" / "copyright"
 
 
 def run(*command, **options):
@@ -90,18 +90,3 @@ def dependency_names(fields):
     """Returns the packages that a package depends on; of alternatives only the first."""
     relations = f"{fields.get('Pre-Depends', '')},{fields.get('Depends', '')}".split(",")
     return sorted({re.match(r"[^\s:(|]+", each.strip())[0] for each in relations if each.strip()})
-
-
-def download_packages(keel, *more):
-    """Downloads base-files, ca-certificates, the packages `more`, and all libraries that the packages `keel` need."""
-    libraries = {name for deb in keel for name in dependency_names(deb.fields) if name.startswith(("lib", "zlib"))}
-    # With an empty status file, apt plans an installation on an empty system.
-    apt = ["apt-get", "-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache="]
-    plan = run(*apt, "--simulate", "--no-install-recommends", "install", *more, *sorted(libraries))
-    names = ["base-files", "ca-certificates", *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)]
-    # apt prints only the files that the current directory lacks, so it runs in an empty one.
-    with tempfile.TemporaryDirectory(prefix="keel_downloads_") as empty:
-        listed = run(*apt, "--print-uris", "download", *names, cwd=empty)
-    DOWNLOADS.mkdir(parents=True, exist_ok=True)
-    run(*apt, "download", *names, cwd=DOWNLOADS)
-    return [Deb(DOWNLOADS / name) for name in sorted(line.split()[1] for line in listed.splitlines())]

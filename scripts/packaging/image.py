@@ -1,6 +1,8 @@
-"""Makes the container image and its SBOM from Keel's Debian packages and those that they need.
+"""Makes the container image and its SBOM from keeld, keelctl and the Debian packages that they need.
 
-The packages are only unpacked: no maintainer script runs, so this needs neither root nor Docker."""
+The packages are only unpacked: no maintainer script runs, so this needs neither root nor Docker.
+
+The Dockerfile takes the same files from: python3 -m scripts.packaging.image ROOT.tar"""
 
 import gzip
 import io
@@ -9,12 +11,14 @@ import pathlib
 import posixpath
 import re
 import subprocess
+import sys
 import tarfile
 import tempfile
 import time
 
-from common import DOWNLOADS, Archive, download_packages, project_version, run, sha256, source_time_s
-from sbom import write_sbom
+from scripts.packaging.common import COPYRIGHT, DOWNLOADS, Archive, project_version, run, sha256, source_time_s
+from scripts.packaging.programs import Program, download_packages, native_architecture
+from scripts.packaging.sbom import write_sbom
 
 USER_ID = 65532
 DATA_DIRECTORY = "var/lib/keel"
@@ -22,7 +26,7 @@ DATA_DIRECTORY = "var/lib/keel"
 MERGED = ("bin", "sbin", "lib", "lib64")
 # The image needs no documents except the licenses, and no tables of character sets.
 UNUSED = re.compile(r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|lintian|gcc|gdb|initramfs-tools"
-                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)|etc/keel/")
+                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)")
 # The image takes two things from base-files: the release's name, which scanners read, and the licenses.
 USED_OF_BASE_FILES = re.compile(r"(etc|usr/lib)/os-release|etc/debian_version|usr/share/(common-licenses|doc)/")
 # From ca-certificates it takes only the license and the public CAs, which it joins into one file.
@@ -58,10 +62,11 @@ def unpack_package(deb, layer):
 
 
 def link_busybox_tools(layer):
+    """BusyBox has the same tools on all architectures, so the one that runs on this machine lists them."""
+    [deb] = download_packages(native_architecture(), alone=["busybox"])
     with tempfile.TemporaryDirectory(dir=DOWNLOADS) as directory:
-        busybox = pathlib.Path(directory, "busybox")
-        busybox.write_bytes(layer.entries["usr/bin/busybox"][1])
-        busybox.chmod(0o755)
+        run("dpkg-deb", "--extract", deb.path, directory)
+        [busybox] = pathlib.Path(directory).glob("**/bin/busybox")
         for tool in run(busybox, "--list").split():
             if f"usr/bin/{tool}" not in layer.entries:
                 layer.add_link(f"usr/bin/{tool}", "busybox")
@@ -73,8 +78,17 @@ def bundle_public_cas(layer):
     layer.add(CA_BUNDLE, b"".join(content.rstrip() + b"\n" for _, content in taken if content))
 
 
-def make_layer(debs):
-    layer = Archive()
+def make_layer(architecture, scratch):
+    """Returns the files of the image, and its packages as `write_sbom` takes them."""
+    programs = [Program(name, architecture) for name in ("keeld", "keelctl")]
+    debs = download_packages(architecture, ["busybox", *(name for each in programs for name in each.dependencies)],
+                             alone=["base-files", "ca-certificates"])
+    layer, packages = Archive(), [(deb.fields, deb.path) for deb in debs]
+    for program in programs:
+        copy = program.copy_to(scratch)
+        layer.add(f"usr/bin/{program.name}", copy.read_bytes(), mode=0o755)
+        layer.add(f"usr/share/doc/{program.fields['Package']}/copyright", COPYRIGHT.read_bytes())
+        packages.append((program.fields, copy))
     for deb in debs:
         unpack_package(deb, layer)
     link_busybox_tools(layer)
@@ -90,9 +104,9 @@ def make_layer(debs):
     for path, text in TEXT_FILES.items():
         layer.add(path, text.encode())
     # Scanners read the list of packages from dpkg's database.
-    status = "\n".join(deb.control.replace("\n", "\nStatus: install ok installed\n", 1) for deb in debs)
+    status = "\n".join(each.control.replace("\n", "\nStatus: install ok installed\n", 1) for each in programs + debs)
     layer.add("var/lib/dpkg/status", status.encode())
-    return layer
+    return layer, packages
 
 
 def make_config(layer_tar, architecture, time_s):
@@ -143,11 +157,23 @@ def make_image(layer_tar, architecture, time_s):
     return image
 
 
-def write_image(output, all_debs):
-    keel = [deb for deb in all_debs if deb.name in ("keel-client", "keel-server")]
-    debs = keel + download_packages(keel, "busybox")
+def write_image(output, architecture):
+    suffix = "" if architecture == "amd64" else f"-{architecture}"
+    archive = output / f"keel-{project_version()}-image{suffix}.tar"
+    with tempfile.TemporaryDirectory(prefix="keel_image_") as scratch:
+        layer, packages = make_layer(architecture, scratch)
+        write_sbom(archive.with_suffix(".cdx.json"), "container", packages)
     time_s = source_time_s()
-    image = make_image(make_layer(debs).serialize(time_s), keel[0].fields["Architecture"], time_s)
-    archive = output / f"keel-{project_version()}-image.tar"
-    archive.write_bytes(image.serialize(time_s))
-    write_sbom(archive.with_suffix(".cdx.json"), "container", [(deb.fields, deb.path) for deb in debs])
+    archive.write_bytes(make_image(layer.serialize(time_s), architecture, time_s).serialize(time_s))
+
+
+def write_root(path):
+    with tempfile.TemporaryDirectory(prefix="keel_image_") as scratch:
+        layer, _ = make_layer(native_architecture(), scratch)
+    path.write_bytes(layer.serialize(source_time_s()))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    write_root(pathlib.Path(sys.argv[1]))

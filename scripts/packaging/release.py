@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Makes parts of a release from the release build, and their checksums. `./run help release` lists the parts.
 
-Usage: release.py NEW_DIRECTORY PART..."""
+Usage: python3 -m scripts.packaging.release NEW_DIRECTORY PART..."""
 
 import os
 import pathlib
@@ -10,10 +9,11 @@ import sys
 import tempfile
 import time
 
-from common import ROOT, Archive, project_version, run, sha256, source_time_s
-from debs import write_debs
-from image import write_image
-from tarball import write_tarball
+from scripts.packaging.common import ROOT, Archive, project_version, run, sha256, source_time_s
+from scripts.packaging.debs import write_debs
+from scripts.packaging.image import write_image
+from scripts.packaging.programs import native_architecture
+from scripts.packaging.tarball import write_tarball
 
 JAVA_PROJECTS = {"keel-client": ROOT / "client" / "java", "keel-spring-boot-starter": ROOT / "client" / "spring"}
 # Maven builds both projects in one run, so that the starter finds the library without an installation.
@@ -61,12 +61,15 @@ def write_jars(output):
 def main(output, parts):
     os.umask(0o022)  # the jars record the modes of their files
     output.mkdir(parents=True)
-    # The tarball and the image take the programs from the Debian packages.
-    debs = write_debs(output) if parts & {"debs", "tarball", "image"} else []
+    if "debs" in parts:
+        write_debs(output)
     if "tarball" in parts:
-        write_tarball(output, debs)
+        write_tarball(output, native_architecture())
     if "image" in parts:
-        write_image(output, debs)
+        write_image(output, native_architecture())
+    if "arm64" in parts:
+        write_tarball(output, "arm64")
+        write_image(output, "arm64")
     if "chart" in parts:
         write_chart(output)
     if "python" in parts:

@@ -6,7 +6,7 @@ import re
 import time
 import urllib.parse
 
-from common import dependency_names, project_version, sha256, source_time_s
+from scripts.packaging.common import dependency_names, project_version, sha256, source_time_s
 
 KEEL_SOURCE = "keel"
 

@@ -1,29 +1,14 @@
-#!/usr/bin/env python3
 """Unpacks Debian's arm64 packages, and all that they depend on, into a directory for the cross compiler.
 
-Usage: sysroot.py DIRECTORY PACKAGE...
-
-apt works with lists of its own here, so this needs no root and changes no installed package."""
+Usage: python3 -m scripts.packaging.sysroot DIRECTORY PACKAGE..."""
 
 import os
 import pathlib
 import shutil
 import sys
-import tempfile
 
-from common import run
-
-
-def download_packages(scratch, names):
-    for name in ("lists", "archives"):
-        (scratch / name / "partial").mkdir(parents=True)
-    # With an empty status file, apt plans an installation on an empty system.
-    options = {"APT::Architecture": "arm64", "APT::Architectures": "arm64", "Dir::State::status": "/dev/null",
-               "Dir::State::lists": scratch / "lists", "Dir::Cache": scratch, "Debug::NoLocking": "true"}
-    apt = ["apt-get", *(f"--option={name}={value}" for name, value in options.items())]
-    run(*apt, "update")
-    run(*apt, "install", "--yes", "--download-only", "--no-install-recommends", *names)
-    return sorted(scratch.glob("archives/*.deb"))
+from scripts.packaging.common import run
+from scripts.packaging.programs import download_packages
 
 
 def make_links_relative(root):
@@ -42,9 +27,8 @@ def main(root, names):
     print(f"+ apt-get download of the libraries for arm64 (unpacked into {root}, not installed)", flush=True)
     shutil.rmtree(root, ignore_errors=True)
     root.mkdir(parents=True)
-    with tempfile.TemporaryDirectory(prefix="keel_sysroot_") as scratch:
-        for deb in download_packages(pathlib.Path(scratch), names):
-            run("dpkg-deb", "--extract", deb, root)
+    for deb in download_packages("arm64", names):
+        run("dpkg-deb", "--extract", deb.path, root)
     make_links_relative(root)
     listed.write_text("\n".join(names) + "\n")
 

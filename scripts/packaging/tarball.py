@@ -1,20 +1,22 @@
-"""Makes the tarball and its SBOM: the programs of Keel's Debian packages, with all their libraries except glibc."""
+"""Makes the tarball and its SBOM: the programs, with all their libraries except glibc and libgcc_s."""
 
 import pathlib
 import tempfile
 
-from common import ROOT, Archive, download_packages, project_version, run
-from sbom import write_sbom
+from scripts.packaging import glibc
+from scripts.packaging.common import COPYRIGHT, ROOT, Archive, project_version, run
+from scripts.packaging.programs import PACKAGE_OF, Program, download_packages, needed_libraries
+from scripts.packaging.sbom import write_sbom
 
-PROGRAMS = {"keeld": "keel-server", "keelctl": "keel-client", "keel-sandbox": "keel-sandbox"}
 TEXTS = ("LICENSE", "CHANGELOG.md", "deploy/keeld.service", "deploy/keeld.flags")
-README = """Keel {version}, for Linux with glibc {glibc} or later
+README = """Keel {version}, for Linux with glibc 2.34 or later
 
 The programs in bin/ load their libraries from lib/, so keep both folders together. Add bin/ to your
 PATH, or make symbolic links to the programs. `keelctl demo` gives a tour.
 
 keeld.service and keeld.flags are examples for systemd. licenses/ has the licenses of the libraries,
-which are unchanged files of Debian's packages.
+which come from Debian's packages. Two are changed: libstdc++ and libcrypt no longer ask for
+glibc 2.36, because libkeel-arc4random.so has the functions that they need of it.
 """
 
 
@@ -30,12 +32,12 @@ def unpack_packages(debs, root):
 
 
 def find_needed(files, libraries):
-    """Returns the libraries that the files load, directly or through others, except those of glibc."""
+    """Returns the libraries that the files load, directly or through others, except those of the system."""
     needed, waiting = {}, list(files)
     while waiting:
-        for name in run("patchelf", "--print-needed", waiting.pop()).split():
+        for name in needed_libraries(waiting.pop()):
             path, deb = libraries[name]
-            if name not in needed and deb.name != "libc6":
+            if name not in needed and deb.name not in glibc.SYSTEM_PACKAGES:
                 needed[name] = (path, deb)
                 waiting.append(path)
     return needed
@@ -45,31 +47,35 @@ def read_licenses(root, debs):
     # Debian's files refer to the full texts in common-licenses.
     paths = {f"common-licenses/{path.name}": path for path in (root / "usr/share/common-licenses").iterdir()}
     paths |= {deb.name: root / "usr/share/doc" / deb.name / "copyright" for deb in debs}
+    paths |= dict.fromkeys(PACKAGE_OF.values(), COPYRIGHT)
     return {name: path.read_bytes() for name, path in paths.items()}
 
 
-def write_tarball(output, all_debs):
-    keel = [deb for deb in all_debs if deb.name in PROGRAMS.values()]
-    others = download_packages(keel)
-    top = f"keel-{project_version()}-linux-{keel[0].fields['Architecture']}"
+def write_tarball(output, architecture):
+    programs = [Program(name, architecture) for name in PACKAGE_OF]
+    debs = download_packages(architecture, [name for each in programs for name in each.dependencies], alone=["base-files"])
+    top = f"keel-{project_version()}-linux-{architecture}"
     tarball = Archive()
     with tempfile.TemporaryDirectory(prefix="keel_tarball_") as scratch:
         root = pathlib.Path(scratch)
-        libraries = unpack_packages(keel + others, root)
-        programs = [root / "usr/bin" / name for name in PROGRAMS]
+        needed = find_needed([each.path for each in programs], unpack_packages(debs, root))
+        files = {f"lib/{name}": path for name, (path, _) in needed.items()}
+        files[f"lib/{glibc.BACKPORT_LIBRARY}"] = glibc.build_backport(architecture, root)
         for program in programs:
-            # Unlike RUNPATH, RPATH also applies to the libraries of libraries, so these stay unchanged.
-            run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib", program)
-            tarball.add(f"{top}/bin/{program.name}", program.read_bytes(), mode=0o755)
-        needed = find_needed(programs, libraries)
-        for name, (path, _) in needed.items():
-            tarball.add(f"{top}/lib/{name}", path.read_bytes())
-        used = keel + [deb for deb in others if any(deb is owner for _, owner in needed.values())]
+            copy = files[f"bin/{program.name}"] = program.copy_to(root)
+            run("patchelf", "--add-needed", glibc.BACKPORT_LIBRARY, copy)
+            # Unlike RUNPATH, RPATH also applies to the libraries of libraries.
+            run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib", copy)
+        for name, path in files.items():
+            glibc.use_backport(path)
+            tarball.add(f"{top}/{name}", path.read_bytes(), mode=0o755 if name.startswith("bin/") else 0o644)
+        glibc.check_versions(files.values())
+        used = {deb for _, deb in needed.values()}
         for name, text in read_licenses(root, used).items():
             tarball.add(f"{top}/licenses/{name}", text)
+        write_sbom(output / f"{top}.cdx.json", "application",
+                   [(each.fields, root / each.name) for each in programs] + [(deb.fields, deb.path) for deb in used])
     for path in (ROOT / name for name in TEXTS):
         tarball.add(f"{top}/{path.name}", path.read_bytes())
-    [glibc] = (deb.fields["Version"].partition("-")[0] for deb in others if deb.name == "libc6")
-    tarball.add(f"{top}/README", README.format(version=project_version(), glibc=glibc).encode())
+    tarball.add(f"{top}/README", README.format(version=project_version()).encode())
     tarball.write_compressed(output / f"{top}.tar.gz")
-    write_sbom(output / f"{top}.cdx.json", "application", [(deb.fields, deb.path) for deb in used])

@@ -1,12 +1,11 @@
-#!/usr/bin/env python3
 """Checks or changes the version in the files that cannot read it from CMakeLists.txt.
 
-Usage: version.py [NEW]"""
+Usage: python3 -m scripts.packaging.version [NEW]"""
 
 import re
 import sys
 
-from common import ROOT, project_version
+from scripts.packaging.common import ROOT, project_version
 
 PAGES = ("README*.md", "docs/**/*.md", "deploy/README.md", "client/*/README.md")
 POMS = ("client/**/pom.xml", "tests/system/clients/java/**/*.xml")

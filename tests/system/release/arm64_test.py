@@ -1,11 +1,10 @@
-"""Tests the programs for arm64 under qemu, together with those of this machine.
-
-Run it with `./run test --stage arm64`."""
+"""Tests the programs of the tarball for arm64 under qemu, together with those of this machine."""
 
 import pathlib
 import random
 import re
 import shlex
+import shutil
 import subprocess
 
 import pytest
@@ -14,10 +13,13 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client, equal_hashes, rpc
 from tests.support.cluster import ENVIRONMENT, PATIENT_CLIENT, STEADY_LEADER
 from tests.support.h2load import h2load
-from tests.support.settings import ROOT
+from tests.support.settings import BUILD
+from tests.system.release.tools import VERSION, unpack_tarball
 
-ARM64 = ROOT / "build" / "arm64" / "bin"
-SYSROOT = ROOT / "build" / "arm64-sysroot"
+UNPACKED = BUILD / "arm64-tarball"
+ARM64 = UNPACKED / f"keel-{VERSION}-linux-arm64" / "bin"
+# The cross compiler brings glibc and libgcc_s.
+SYSROOT = "/usr/aarch64-linux-gnu"
 # Kernels for arm64 have pages of 4, 16 or 64 KiB.
 PAGE_BYTES_MAX = 65536
 LOG_KEPT_BYTES = 4 << 20
@@ -25,11 +27,20 @@ LOG_KEPT_BYTES = 4 << 20
 CHAIN_HASH_ENTRIES = 16384
 TIMEOUT_S = 600
 
-pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, f"--log-kept-bytes={LOG_KEPT_BYTES}", "--log-level=debug"])
+pytestmark = [pytest.mark.xdist_group("arm64"),
+              pytest.mark.cluster(extra=[STEADY_LEADER, f"--log-kept-bytes={LOG_KEPT_BYTES}", "--log-level=debug"])]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def tarball():
+    UNPACKED.mkdir(exist_ok=True)
+    unpack_tarball(UNPACKED, "arm64")
+    yield
+    shutil.rmtree(UNPACKED)
 
 
 def emulate(program, *options):
-    return ["qemu-aarch64", "-L", str(SYSROOT), *options, str(ARM64 / program)]
+    return ["qemu-aarch64", "-L", SYSROOT, *options, str(ARM64 / program)]
 
 
 def move_to_arm64(member):
@@ -164,8 +175,7 @@ def test_the_same_works_with_encryption_at_rest(cluster):
     join_catch_up_and_lead(cluster)
 
 
-@pytest.mark.cluster(nodes=0)
-def test_the_programs_start_and_fit_the_largest_pages(_cluster):
+def test_the_programs_start_and_fit_the_largest_pages():
     """qemu cannot run Debian's libraries with larger pages than this machine has, so this checks only the settings."""
     for program in ("keeld", "keelctl", "keel-sandbox"):
         subprocess.run([*emulate(program), "--help"], stdout=subprocess.DEVNULL, check=True)

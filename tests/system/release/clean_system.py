@@ -10,29 +10,41 @@ import subprocess
 import tempfile
 
 from tests.support.adaptive_timeout import wait_for
+from tests.support.fetch import fetch
+from tests.system.release.tools import TIMEOUT_S, run
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
-# This limit only ends a test that hangs.
-TIMEOUT_S = 1200
+BOOTSTRAP = """mkdir "$0"; cd "$0"
+unshare --mount debootstrap --variant=minbase "$1" root "$2"
+printf %s "$3" >root/etc/apt/sources.list
+apt-config dump --no-empty Acquire::http Acquire::Check-Valid-Until Acquire::Check-Date >root/etc/apt/apt.conf.d/test
+echo force-unsafe-io >root/etc/dpkg/dpkg.cfg.d/test
+tar --create --file root.tar --exclude='*.deb' --exclude='./var/lib/apt/lists/*' --directory root .
+rm -r root
+"""
 
 
-def run(*command, **options):
-    """Returns the output of a command, which must succeed."""
-    ended = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
-                           timeout=TIMEOUT_S, **options)
-    assert ended.returncode == 0, (f"exit code {ended.returncode} of {command[-1]}: "
-                                   f"{ended.stdout[-2000:]}{ended.stderr[-2000:]}")
-    return ended.stdout
-
-
-def apt_sources():
-    """Returns the suites of Debian in this machine's apt configuration, with the mirror of each."""
+def apt_sources(suite):
+    """Returns the suite and those of its updates, each with its mirror in this machine's apt configuration."""
     lines = run("apt-get", "indextargets", "--format", "$(CODENAME) $(REPO_URI)", "Origin: Debian", "Component: main")
-    return dict(line.split() for line in lines.splitlines())
+    own = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    return {name.replace(own, suite): mirror for name, mirror in map(str.split, lines.splitlines()) if name.startswith(own)}
+
+
+def fetch_debian(suite):
+    """Returns a tar archive of a minimal system. Like Debian's container images, it has no lists of packages."""
+    def command(folder):
+        sources = apt_sources(suite)
+        assert suite in sources, "apt knows a mirror of Debian: run apt-get update"
+        lines = "".join(f"deb {mirror} {name} main\n" for name, mirror in sources.items())
+        return ["sh", "-ec", BOOTSTRAP, str(folder), suite, sources[suite], lines]
+
+    return fetch(f"debian-{suite}", command) / "root.tar"
 
 
 class CleanSystem:
-    def __init__(self):
+    def __init__(self, suite):
+        self.suite = suite
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="keel_system_"))
         self.root = self.directory / "system"
         self.nspawn = None
@@ -48,23 +60,19 @@ class CleanSystem:
         shutil.rmtree(self.directory)
 
     def bootstrap(self):
-        sources = apt_sources()
-        suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
-        assert suite in sources, f"apt knows a mirror of Debian {suite}: run apt-get update"
-        # Its own mount namespace keeps the mounts of debootstrap away from this machine.
-        run("unshare", "--mount", "debootstrap", "--variant=minbase", "--include=systemd-sysv,dbus",
-            suite, self.root, sources[suite])
-        self.path("/etc/apt/sources.list").write_text(
-            "".join(f"deb {mirror} {name} main\n" for name, mirror in sources.items()))
-        options = run("apt-config", "dump", "--no-empty", "Acquire::http", "Acquire::Check-Valid-Until",
-                      "Acquire::Check-Date")
-        self.path("/etc/apt/apt.conf.d/test").write_text(options + 'APT::Install-Recommends "false";\n')
-        self.path("/etc/dpkg/dpkg.cfg.d/test").write_text("force-unsafe-io\n")
+        self.root.mkdir()
+        run("tar", "--extract", "--numeric-owner", "--file", fetch_debian(self.suite), "--directory", self.root)
+        self.path("/etc/apt/apt.conf.d/minimal").write_text('APT::Install-Recommends "false";\n')
+        shutil.copy("/etc/resolv.conf", self.path("/etc"))
+        self.run_before_boot("apt-get update; apt-get install --yes systemd-sysv dbus")
+
+    def run_before_boot(self, script):
+        run("unshare", "--pid", "--kill-child", "--mount", "chroot", self.root, "sh", "-ec",
+            f"mount -t proc proc /proc; {script}", env=os.environ | ENVIRONMENT)
 
     def download(self, packages):
-        """Fills apt's cache before the boot, because the booted system cannot reach the mirror."""
-        run("chroot", self.root, "sh", "-ec", f"apt-get update; apt-get install --yes --download-only {packages}",
-            env=os.environ | ENVIRONMENT)
+        """Fills apt's cache, because the booted system cannot reach the mirror."""
+        self.run_before_boot(f"apt-get install --yes --download-only {packages}")
 
     def boot(self):
         # Without systemd on this machine, systemd-nspawn cannot create a unit for the system.
@@ -92,6 +100,5 @@ class CleanSystem:
         """Runs a shell script as root of the booted system, and returns its output."""
         return run("nsenter", "--all", "--target", self.init_pid, "sh", "-ec", script, env=ENVIRONMENT).strip()
 
-    def print_logs(self):
-        if self.init_pid:
-            print(self.run("journalctl --no-pager --lines=40"))
+    def log_ends(self):
+        return self.run("journalctl --no-pager --lines=40")

@@ -1,34 +1,27 @@
-"""Tests two parts of `./run release`: the Debian packages in a clean system, and the image.
+"""Installs the same Debian packages in clean systems of Debian 12 and 13.
 
-Run it as root with `./run test --stage packages`. The cases share the system and follow the life of
-an installation, so each needs those before it."""
+The cases share a system and follow the life of an installation, so each needs those before it."""
 
-import contextlib
 import io
 import json
 import os
 import re
 import shutil
-import ssl
 import subprocess
-import sys
 import tarfile
 
 import pytest
 
-from tests.support.settings import ROOT
-
-PACKAGING = ROOT / "scripts" / "packaging"
-
-from common import source_time_s
-
+from scripts.packaging.common import source_time_s
 from tests.support.adaptive_timeout import wait_for
 from tests.support.pages import shell_blocks
-from tests.system.release.clean_system import ENVIRONMENT, TIMEOUT_S, CleanSystem, run
+from tests.support.settings import ROOT
+from tests.system.release.clean_system import CleanSystem
+from tests.system.release.tools import RELEASE, TIMEOUT_S, make_release
 
-PACKAGES = ROOT / "build" / "release"
+# The SDK needs the Boost of the release on which it was built.
+SDK_SUITE = "bookworm"
 EXPOSURE_MAX = 2.0
-IMAGE_BYTES_MAX = 60_000_000
 SDK_TOOLS = "g++ cmake make pkg-config"
 
 # The service is member a; b and c run beside it.
@@ -58,21 +51,26 @@ add_executable(first first.cc)
 target_link_libraries(first PRIVATE Keel::keel)
 """
 
-
-@contextlib.contextmanager
-def boot_system(_server):
-    """Boots a system with the packages in /srv/old, and those of a later commit in /srv/new."""
-    with CleanSystem() as system:
-        system.bootstrap()
-        shutil.copytree(PACKAGES, system.path("/srv/old"))
-        run(sys.executable, "-B", PACKAGING / "release.py", system.path("/srv/new"), "debs",
-            env=os.environ | {"SOURCE_DATE_EPOCH": str(source_time_s() + 1)})
-        system.download(f"/srv/old/*.deb {SDK_TOOLS}")
-        system.boot()
-        yield system
+pytestmark = [pytest.mark.xdist_group("packages"), pytest.mark.timeout(2 * TIMEOUT_S)]
 
 
-pytestmark = pytest.mark.cluster(shared=True, make=boot_system)
+@pytest.fixture(scope="module")
+def later_packages(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("later") / "release"
+    make_release(folder, "debs", env=os.environ | {"SOURCE_DATE_EPOCH": str(source_time_s() + 1)})
+    return folder
+
+
+@pytest.fixture(scope="module", params=["bookworm", "trixie"])
+def system(request, later_packages):
+    """A booted system with the packages in /srv/old, and those of a later commit in /srv/new."""
+    with CleanSystem(request.param) as clean:
+        clean.bootstrap()
+        shutil.copytree(RELEASE, clean.path("/srv/old"))
+        shutil.copytree(later_packages, clean.path("/srv/new"))
+        clean.download(f"/srv/old/*.deb {SDK_TOOLS}" if clean.suite == SDK_SUITE else "/srv/old/keel-*.deb")
+        clean.boot()
+        yield clean
 
 
 def service_property(system, name):
@@ -105,8 +103,8 @@ def wait_for_writes(system, count):
     wait_for(f"{count} more writes succeed", lambda: acknowledged() >= goal, 300, 0.2)
 
 
-def test_all_files_have_the_time_of_the_commit(_system):
-    for deb in PACKAGES.glob("*.deb"):
+def test_all_files_have_the_time_of_the_commit():
+    for deb in RELEASE.glob("*.deb"):
         with tarfile.open(fileobj=io.BytesIO(subprocess.check_output(["dpkg-deb", "--fsys-tarfile", deb]))) as tar:
             assert {entry.mtime for entry in tar} == {source_time_s()}, deb.name
 
@@ -136,7 +134,10 @@ def test_the_service_serves_in_its_sandbox(system):
     assert exposure <= EXPOSURE_MAX, f"the exposure {exposure} is at most {EXPOSURE_MAX}"
 
 
-def test_a_program_builds_with_the_sdk(system):
+def test_a_program_builds_with_the_sdk_or_apt_refuses_another_boost(system):
+    if system.suite != SDK_SUITE:
+        assert "Depends: libboost1.81-dev" in system.run("! apt-get install --simulate /srv/old/libkeel-dev_*.deb 2>&1")
+        return
     blocks = dict(re.findall(r"^```(cpp|text) first\n(.*?)^```$", (ROOT / "docs" / "reference" / "sdk.md").read_text(), re.M | re.S))
     system.path("/srv/first.cc").write_text(blocks["cpp"])
     system.path("/srv/CMakeLists.txt").write_text(CMAKE_PROJECT)
@@ -167,7 +168,7 @@ def test_an_upgrade_of_the_leader_fails_no_write_and_keeps_the_flags(system):
     for writer in range(WRITERS):
         system.run(f"systemd-run --unit=writer-{writer} sh /srv/writer {writer}")
     wait_for_writes(system, 100)
-    system.run("apt-get install --yes /srv/new/*.deb")
+    system.run(f"apt-get install --yes /srv/new/{'*' if system.suite == SDK_SUITE else 'keel-*'}.deb")
     wait_until_healthy(system)
     wait_for_writes(system, 100)
     system.run("touch /srv/stop")
@@ -192,7 +193,7 @@ def test_a_removal_stops_the_service_and_keeps_the_flags(system):
 
 def test_a_purge_keeps_only_the_data_and_the_keys(system):
     system.run("systemctl stop member-b member-c; touch /etc/keel/server.key")
-    assert "/var/lib/keel was kept" in system.run("apt-get purge --yes keel-server keel-client libkeel-dev")
+    assert "/var/lib/keel was kept" in system.run("apt-get purge --yes '?installed?name(keel)'")
     assert system.run("find /etc /usr /var/lib -iname '*keel*' | sort").split() == ["/etc/keel", "/var/lib/keel"]
     assert system.run("ls /etc/keel") == "server.key"
     [install] = shell_blocks("docs/guides/packages.md", __file__)
@@ -200,57 +201,3 @@ def test_a_purge_keeps_only_the_data_and_the_keys(system):
     system.run(f'cd /srv/new; editor() {{ test -w "$1"; }}\n{install.script}')
     wait_until_healthy(system)
     assert "greeting" in system.run("keelctl get greeting")
-
-
-def unpack_image(directory):
-    """Unpacks the image into `directory`/files, and returns its configuration."""
-    [archive] = PACKAGES.glob("*-image.tar")
-    name = f"keel:{archive.name.split('-')[1]}"
-    for transport in ("docker-archive", "oci-archive"):
-        run("skopeo", "--insecure-policy", "copy", f"{transport}:{archive}:{name}", f"dir:{directory}/{transport}")
-    manifest = json.loads((directory / "oci-archive" / "manifest.json").read_text())
-    config, layer = (directory / "oci-archive" / blob["digest"].removeprefix("sha256:")
-                     for blob in (manifest["config"], *manifest["layers"]))
-    (directory / "files").mkdir(mode=0o755)
-    run("tar", "--extract", "--numeric-owner", "--file", layer, "--directory", directory / "files")
-    size_bytes = int(run("du", "--summarize", "--bytes", directory / "files").split()[0])
-    print(f"  archive_bytes={archive.stat().st_size} unpacked_bytes={size_bytes}")
-    assert size_bytes <= IMAGE_BYTES_MAX, f"the unpacked image has at most {IMAGE_BYTES_MAX} bytes"
-    return json.loads(config.read_text())["config"]
-
-
-def test_the_image_is_small_and_serves(system):
-    config = unpack_image(system.directory)
-    assert (config["User"], config["Entrypoint"]) == ("65532:65532", ["/usr/bin/keeld"])
-    files = system.directory / "files"
-    bundle = ssl.create_default_context(cafile=files / "etc/ssl/certs/ca-certificates.crt")
-    assert len(bundle.get_ca_certs()) > 50, "the image has the public CAs"
-    # The image uses the network of the clean system, in which the service must free the ports.
-    system.run("systemctl stop keeld || true")
-    enter = ["nsenter", "--net", "--target", system.init_pid, shutil.which("unshare"), f"--root={files}",
-             f"--wd={config['WorkingDir']}", "--setuid=65532", "--setgid=65532"]
-    environment = dict(each.split("=", 1) for each in config["Env"])
-    with subprocess.Popen(enter + config["Entrypoint"], env=environment, stderr=subprocess.PIPE, text=True) as keeld:
-        try:
-            assert any("ready to serve" in line for line in keeld.stderr), "keeld becomes ready"
-            script = "keelctl put user $(id -un) && keelctl get user --print-value-only && ls"
-            assert run(*enter, "/bin/sh", "-c", script, env=environment).split() == ["OK", "keel", "default.keel"]
-        finally:
-            keeld.terminate()
-            keeld.communicate()
-    assert keeld.returncode == 0, "exit code of keeld"
-
-
-def test_the_sbom_lists_every_package_of_the_image(system):
-    [sbom] = PACKAGES.glob("*-image.cdx.json")
-    listed = {f"{each['name']}={each['version']}" for each in json.loads(sbom.read_text())["components"]
-              if "hashes" in each}
-    installed = run("dpkg-query", f"--admindir={system.directory}/files/var/lib/dpkg", "--show",
-                    "--showformat=${Package}=${Version}\n", env=ENVIRONMENT)
-    assert listed == set(installed.split())
-
-
-if __name__ == "__main__":
-    if os.geteuid() != 0:
-        sys.exit("packages: this test boots a Debian system, so it needs root")
-    SUITE.main("debootstrap", "systemd-nspawn", "skopeo")

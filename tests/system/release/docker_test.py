@@ -1,0 +1,156 @@
+"""Builds the Dockerfile with Buildah, and runs compose.yaml with Docker Compose on Podman.
+
+No image is pulled: the base comes from debootstrap. Podman has its own storage, network and processes, so "the host"
+of the guide is a network namespace here."""
+
+import json
+import os
+import pathlib
+import platform
+import re
+import subprocess
+import tempfile
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.pages import shell_blocks
+from tests.support.settings import ROOT, program_path
+from tests.system.release.clean_system import fetch_debian
+from tests.system.release.tools import TIMEOUT_S, fetch_from_conda, run
+
+# Without hits in the compiler cache, the image takes as long as a first build.
+BUILD_TIMEOUT_S = 3 * TIMEOUT_S
+PORTS = {"keel1": 2379, "keel2": 22379, "keel3": 32379}
+STORAGE_CONF = """[storage]
+driver = "overlay"
+graphroot = "{0}/storage"
+runroot = "{0}/run"
+"""
+CONTAINERS_CONF = """[containers]
+cgroups = "disabled"
+default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
+log_driver = "k8s-file"
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "crun"
+[network]
+network_backend = "netavark"
+network_config_dir = "{0}/networks"
+"""
+# The namespaces end, with all containers, when the test closes the standard input of this script.
+SERVICE = """ip link set lo up
+for path in /run /dev/shm; do mount -t tmpfs tmpfs $path; done
+# crun refuses to start if it sees both versions of cgroups.
+if mountpoint --quiet /sys/fs/cgroup/unified; then umount /sys/fs/cgroup/unified; fi
+podman system service --time=0 "$DOCKER_HOST" &
+read -r _
+"""
+# Podman leaves the repetition of health checks to systemd, which does not run here.
+DOCKER = """docker() {
+  [ "$1" = compose ]
+  docker-compose "${@:2}" &
+  while [[ "$*" == *--wait* ]] && kill -0 $! 2>/dev/null; do
+    for id in $(podman ps --quiet); do podman healthcheck run "$id" >&2 || true; done
+    sleep 5
+  done
+  wait $!
+}
+"""
+
+pytestmark = [pytest.mark.xdist_group("docker"), pytest.mark.timeout(2 * BUILD_TIMEOUT_S)]
+
+
+def build_image(environment):
+    """The base has this machine's compiler, locale and path of the sources, so that its compiler cache has hits."""
+    def buildah(*arguments):
+        return run("unshare", "--mount", "buildah", *arguments, env=environment, timeout_s=BUILD_TIMEOUT_S).strip()
+
+    base = buildah("from", "scratch")
+    buildah("add", base, fetch_debian(platform.freedesktop_os_release()["VERSION_CODENAME"]), "/")
+    locale = [f"--env={name}={value}" for name, value in os.environ.items() if name.startswith(("LANG", "LC_"))]
+    buildah("config", "--env=CCACHE_DIR=/ccache", *locale, base)
+    buildah("commit", "--rm", base, "base")
+    # With these tags, Compose finds the images and does not build them again.
+    print(buildah("build", "--isolation=chroot", "--format=docker", "--pull-never", "--build-arg=BASE=base",
+                  f"--build-arg=SOURCE={ROOT}", f"--volume={run('ccache', '--get-config=cache_dir').strip()}:/ccache",
+                  *(f"--tag=keel-{name}" for name in PORTS), ROOT))
+
+
+@pytest.fixture(scope="module")
+def host():
+    """Gives a function that runs a script on the host of the containers."""
+    # The paths of pytest's folders are too long for Podman.
+    with tempfile.TemporaryDirectory(prefix="keel_") as directory:
+        folder = pathlib.Path(directory)
+        (folder / "storage.conf").write_text(STORAGE_CONF.format(folder))
+        (folder / "containers.conf").write_text(CONTAINERS_CONF.format(folder))
+        programs = [fetch_from_conda("docker-compose=2") / "bin", os.path.dirname(program_path("keelctl")), "/usr/sbin", "/usr/bin"]
+        environment = os.environ | {
+            "CONTAINERS_STORAGE_CONF": f"{folder}/storage.conf", "CONTAINERS_CONF": f"{folder}/containers.conf",
+            "DOCKER_HOST": f"unix://{folder}/socket", "DOCKER_CONFIG": directory, "KEELCTL_COMMAND_TIMEOUT": "120s",
+            "PATH": os.pathsep.join(map(str, programs))}
+        build_image(environment)
+        with subprocess.Popen(["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-ec", SERVICE],
+                              stdin=subprocess.PIPE, env=environment) as service:
+            wait_for("Podman listens", (folder / "socket").exists, 120)
+            enter = ["nsenter", f"--target={service.pid}", "--net", "--mount", "--wd", f"--pid=/proc/{service.pid}/ns/pid_for_children"]
+            yield lambda script: run(*enter, "bash", "-ec", DOCKER + script, env=environment).strip()
+
+
+def follow_guide(host, words):
+    [script] = [block.script for block in shell_blocks("docs/guides/docker.md", __file__) if words in block.script]
+    return host(script)
+
+
+@pytest.fixture
+def members(host):
+    try:
+        assert "hello" in follow_guide(host, "put greeting")
+        yield
+    finally:
+        print(host("docker compose logs --tail=30"))
+        follow_guide(host, "--volumes")
+    assert host("podman volume ls --quiet") == ""
+
+
+def read_addresses(host):
+    return [host(f"podman exec keel-{name}-1 hostname -i") for name in PORTS]
+
+
+def test_the_members_have_no_root_and_only_ports_on_loopback(host, members):
+    assert host("docker compose exec keel1 id -u") == "65532"
+    assert set(re.findall(r"([\d.]+:\d+)->", host("podman ps"))) == {f"127.0.0.1:{port}" for port in PORTS.values()}
+    assert int(host("podman image inspect --format={{.Size}} keel-keel1")) < 70_000_000
+
+
+def test_a_client_on_the_host_finds_all_members_from_one(host, members):
+    assert "true" in follow_guide(host, "curl")
+    assert "<html" in host("curl --fail --location http://127.0.0.1:22379/console")
+    replies = json.loads(host("keelctl endpoint status --cluster -w json"))
+    assert len({reply["Status"]["header"]["member_id"] for reply in replies}) == 3
+
+
+def test_two_members_serve_and_one_alone_is_unhealthy(host, members):
+    assert "hello" in follow_guide(host, "stop keel3")
+    host("docker compose stop keel2 keel3")
+    assert host("podman healthcheck run keel-keel1-1 || true") == "unhealthy"
+
+
+def test_new_containers_with_other_addresses_keep_the_data(host, members):
+    before = read_addresses(host)
+    host("docker compose up --wait --force-recreate keel2")
+    host("keelctl --endpoints=127.0.0.1:22379 put moved yes")
+    assert read_addresses(host)[1] not in before
+    # Another network takes the addresses, so now all members move at once.
+    host(f"docker compose down; podman network create --subnet={before[0].rpartition('.')[0]}.0/24 other")
+    host("docker compose up --wait")
+    assert not set(before) & set(read_addresses(host))
+    for port in PORTS.values():
+        assert host(f"keelctl --endpoints=127.0.0.1:{port} get --prefix '' --print-value-only").split() == ["hello", "yes"]
+
+
+def test_a_clone_on_windows_keeps_the_line_ends(tmp_path):
+    run("git", "-c", "core.autocrlf=true", "checkout-index", f"--prefix={tmp_path}/", "run", "scripts/common.sh")
+    assert b"\r" not in (tmp_path / "run").read_bytes() + (tmp_path / "scripts/common.sh").read_bytes()

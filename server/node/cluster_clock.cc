@@ -90,8 +90,17 @@ std::optional<ClusterClock::Bounds> ClusterClock::MajorityBounds(const raft::Con
 }
 
 uint64_t ClusterClock::LatestPossibleMs(const raft::Config& config, const ClockReport& own) const {
-  const std::optional<Bounds> majority = MajorityBounds(config, own);
-  uint64_t latest_ms = majority.has_value() ? majority->latest_ms : UINT64_MAX;
+  std::vector<uint64_t> limits_ms;
+  for (const raft::Member& member : config.members()) {
+    if (!config.IsVoter(member.id)) continue;
+    limits_ms.push_back(member.id == options_.self ? own.wall_ms : UINT64_MAX);
+    if (const Heard* const heard = FindRecent(member.id, own.monotonic_ms)) {
+      limits_ms.back() = heard->BoundsOf(heard->report.wall_ms, own.monotonic_ms).latest_ms;
+    }
+  }
+  // Half of the voters include a right clock. So the time is confirmed whenever all voters reply.
+  std::ranges::sort(limits_ms);
+  uint64_t latest_ms = limits_ms.empty() ? UINT64_MAX : limits_ms[(limits_ms.size() - 1) / 2];
   for (const auto& [peer, heard] : heard_) {
     if (!heard.report.is_confirmed) continue;
     latest_ms =

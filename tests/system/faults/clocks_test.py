@@ -90,9 +90,9 @@ def test_no_ttl_begins_while_the_only_two_clocks_disagree(cluster):
         member.start()
     wait_for("other writes succeed", lambda: right.put("order", "teapot"))
     for member in (slow, right):
-        body = json.dumps({"key": "YQ==", "ttl_ms": HOUR_S * 1000}).encode()
+        body = json.dumps({"success": [{"request_put": {"key": "YQ==", "ttl_ms": HOUR_S * 1000}}]}).encode()
         with pytest.raises(urllib.error.HTTPError) as refusal:
-            urllib.request.urlopen(f"{member.client_url}/v3/kv/put", body, CALL_TIMEOUT_S)
+            urllib.request.urlopen(f"{member.client_url}/v3/keel/txn", body, CALL_TIMEOUT_S)
         assert "correct the clocks" in refusal.value.read().decode()
     late.start()
     wait_for("the key is written", lambda: "OK" in keelctl(cluster, "put --ttl 1h login ann"))

@@ -131,6 +131,13 @@ TEST_F(ClusterClockTest, ASlowTimeIsNotConfirmedUntilAMajorityHasCorrectedIt) {
   EXPECT_TRUE(clock_->is_confirmed());
 }
 
+TEST_F(ClusterClockTest, TheTimeIsConfirmedWheneverAllVotersReply) {
+  for (const Clocks& clocks : {Clocks{kAhead, 0}, {kAhead, 0, kBehind}, {kAhead, kAhead, 0, 0}}) {
+    EXPECT_EQ(TimeAfterStart(clocks), 0);
+    EXPECT_TRUE(clock_->is_confirmed());
+  }
+}
+
 TEST_F(ClusterClockTest, LateMessagesDoNotConfirmTheTime) {
   EXPECT_EQ(TimeOf({0, 0, 0}, 20'000), -20'000);
   EXPECT_FALSE(clock_->is_confirmed());

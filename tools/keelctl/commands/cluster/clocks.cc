@@ -38,7 +38,8 @@ void CompareMemberClocks(const Survey& survey, const Thresholds& thresholds,
                  (ahead > 0 ? "ahead of " : "behind ") +
                  (with_clock.size() > 2 ? "most members' clocks" : "that of " + median.name()),
          .meaning = "certificates depend on it, and if half of the clocks are wrong, "
-                    "the timestamps of writes do too; leases do not",
+                    "the timestamps of writes do too; leases do not. After a restart of all "
+                    "members, writes with a TTL may be refused while a voter is missing",
          .advice = "run a time service such as chrony or systemd-timesyncd on every member"});
   }
 }

@@ -56,7 +56,7 @@ run_fuzzer() {
     return
   fi
   say "replay: build/fuzz/bin/fuzz_${target} ${findings}/*"
-  say "After the fix, move the input to tests/fuzz/corpus/${target}/, where CI runs it."
+  say "After the fix, move the input to tests/fuzz/corpus/${target}/, where the stage asan runs it."
   say "fuzz: runs=${runs} crashes=1"
   exit 1
 }

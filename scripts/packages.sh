@@ -183,6 +183,7 @@ unpack() {
 unpack_arm64_libraries() {
   local package
   local -a libraries=(libstdc++6)
+  ensure_package_lists busybox
   # shellcheck disable=SC2086
   for package in $(choose_packages ${PACKAGES_BUILD} ${PACKAGES_TEST_BUILD}); do
     if [[ "${package}" == lib* || "${package}" == *-dev ]]; then libraries+=("${package}"); fi

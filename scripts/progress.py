@@ -3,12 +3,14 @@
 
     scripts/progress.py DIRECTORY [NINJA ARGUMENTS]
 
-On a terminal it updates one line; otherwise it prints a line every 30 seconds. The compiler's output is passed on.
-The exit code is that of ninja.
+On a terminal it updates one line; otherwise it prints a line every 30 seconds. The compiler's output is passed on, and
+its warnings are repeated in later builds until their file compiles without them. The exit code is that of ninja.
 """
 
 import functools
+import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -99,15 +101,26 @@ def planned_steps(directory, arguments):
 def build(directory, arguments):
     steps = planned_steps(directory, arguments)
     progress = Progress("building", sum(units_of_step(directory, step) for step in steps))
+    record = pathlib.Path(directory, "warnings.json")
+    warnings = json.loads(record.read_text(encoding="utf-8")) if record.exists() else {}
+    rules = pathlib.Path(directory, "build.ninja").read_text(encoding="utf-8")
+    warnings = {step: line for step, line in warnings.items() if step not in steps and step.split()[-1] in rules}
+    print(*warnings.values(), sep="", end="")
+    step = None
 
     def on_line(line):
+        nonlocal step
+        if step and "warning: " in line:
+            warnings[step] = line
         if match := STEP.match(line):
-            progress.advance(units_of_step(directory, match.group(3)))
+            step = match.group(3)
+            progress.advance(units_of_step(directory, step))
         elif not line.startswith(("ninja: Entering", "ninja: no work")):
             progress.clear()
             print(line, end="", flush=True)
 
     code = run(["ninja", "-C", directory, *arguments], on_line)
+    record.write_text(json.dumps(warnings), encoding="utf-8")
     if code == 0 and steps:
         progress.end()
     return code

@@ -227,12 +227,17 @@ run_stages() {
     [[ -n "${row}" ]] || die_usage "unknown stage '${name}'; --stage help lists them"
     minutes=$((minutes + row))
     if [[ "${name}" =~ system|slow|release|kubernetes ]]; then require_root "the stage ${name}"; fi
-    if [[ "${name}" =~ slow|kubernetes ]] && ! command -v micromamba >/dev/null; then
+    if [[ "${name}" == release ]] && ! can_make_tarball; then
+      die "the stage release needs Debian 12, on which releases are made: choose the other stages with --stage"
+    fi
+    if [[ "${name}" =~ slow|release|kubernetes ]] && ! command -v micromamba >/dev/null; then
       die "the stage ${name} takes programs from conda-forge: install micromamba, and put it on the PATH"
     fi
   done
   say "On two cores, this takes about ${minutes} min."
   mkdir -p build/logs
+  # After a run with sudo, the owner of the clone must still be able to build and to clean.
+  if [[ "${SUDO_UID:-0}" != 0 ]]; then trap 'chown -R --from=root --reference=. .' EXIT; fi
   for name in "$@"; do
     say "-- ${name}: running (log: build/logs/${name}.log)"
     began=${SECONDS} result=passed

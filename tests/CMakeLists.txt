@@ -1,3 +1,4 @@
+find_package(GTest REQUIRED)
 add_custom_target(checks)
 
 foreach(folder support sim unit system bench fuzz)

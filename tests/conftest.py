@@ -12,6 +12,7 @@ import contextlib
 import os
 import re
 import shlex
+import signal
 import sys
 
 import pytest
@@ -33,6 +34,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the fixtures stop their servers
     for choice in config.getoption("program"):
         name, _, path = choice.partition("=")
         OPTIONS.programs[name] = os.path.abspath(path) if "/" in path else path
@@ -64,12 +66,21 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda test: (not test.get_closest_marker("heavy"), not test.get_closest_marker("xdist_group")))
 
 
+def refuse_skip(report):
+    if report.skipped:
+        report.outcome, report.longrepr = "failed", f"a test must not be skipped: {report.longrepr}"
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report():
+    refuse_skip((yield).get_result())
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item):
     """Adds the members' logs to the report of a failed test, and fails a test that was skipped."""
     report = (yield).get_result()
-    if report.skipped:
-        report.outcome, report.longrepr = "failed", f"a test must not be skipped: {report.longrepr}"
+    refuse_skip(report)
     if report.failed and report.when == "call":
         for value in item.funcargs.values():
             if hasattr(value, "log_ends"):

@@ -1,4 +1,4 @@
-"""Tests the plan of scripts/progress.py on a small project."""
+"""Tests scripts/progress.py on a small project."""
 
 import subprocess
 
@@ -19,3 +19,18 @@ def test_the_plan_of_a_new_directory_has_every_file(tmp_path):
     subprocess.run(["cmake", "-G", "Ninja", "-S", tmp_path, "-B", tmp_path / "build"], check=True)
     steps = progress.planned_steps(str(tmp_path / "build"), [])
     assert sum(" object " in step for step in steps) == 2, steps
+
+
+def test_a_warning_stops_no_build_and_is_repeated_until_it_is_gone(tmp_path, capsys):
+    (tmp_path / "CMakeLists.txt").write_text(PROJECT)
+    source = tmp_path / "main.c"
+    source.write_text("#warning careful\nint main(void) { return 0; }\n")
+    subprocess.run(["cmake", "-G", "Ninja", "-S", tmp_path, "-B", tmp_path / "build"], check=True)
+
+    def warns():
+        assert progress.build(str(tmp_path / "build"), []) == 0
+        return "careful" in capsys.readouterr().out
+
+    assert warns() and warns()
+    source.write_text("int main(void) { return 0; }\n")
+    assert not warns() and not warns()

@@ -1,23 +1,13 @@
-"""A real kube-apiserver on the loopback interface, which stores its objects in Keel or etcd.
-
-    with TlsCluster("build/bin/keeld") as cluster, ApiServer.on(cluster) as server:
-        server.call("POST", "/api/v1/namespaces/default/configmaps", {"metadata": {"name": "a"}})
-        server.kubectl("get", "configmaps")
-
-The caller puts tests/support on the module path. To change the store, call stop(), set `store` and
-call start(): the server keeps its port, its certificate and its token."""
+"""A client of Kubernetes' API, and a kube-apiserver without a node, which stores its objects in Keel or etcd."""
 
 import dataclasses
 import http.client
 import json
-import pathlib
 import secrets
-import shutil
 import ssl
 import subprocess
-import tempfile
 
-from tests.support.adaptive_timeout import wait_for, wait_for_end
+from tests.support.adaptive_timeout import wait_for
 from tests.support.ports import free_ports
 from tests.support.tls_cluster import Authority
 from tests.system.kubernetes import programs
@@ -42,15 +32,41 @@ class Store:
                    path("client.key"))
 
 
-class ApiServer:
-    """`with ApiServer(store)` starts the server, and deletes its files at the end. `extra` has more flags."""
+class ApiClient:
+    """A subclass says where the server is, and how to log in."""
 
-    def __init__(self, store, extra=()):
+    address = port = tls = token = None
+
+    def open(self, method, path, body=None, timeout_s=60):
+        """Sends a request and returns the open response. The response of a watch has one event per line."""
+        connection = http.client.HTTPSConnection(self.address, self.port, timeout=timeout_s, context=self.tls)
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        connection.request(method, path, None if body is None else json.dumps(body),
+                           {"Authorization": f"Bearer {self.token}", "Content-Type": kind, "Connection": "close"})
+        return connection.getresponse()
+
+    def request(self, method, path, body=None, timeout_s=60):
+        """Returns the status and the text of the response."""
+        with self.open(method, path, body, timeout_s) as response:
+            return response.status, response.read().decode()
+
+    def call(self, method, path, body=None):
+        """Returns the decoded response of a request that must succeed."""
+        status, text = self.request(method, path, body)
+        if status >= 300:
+            raise AssertionError(f"{method} {path}: {status} {text[:1000]}")
+        return json.loads(text)
+
+
+class ApiServer(ApiClient):
+    """`with ApiServer(store, directory)` runs the server. After a restart it has the same port, certificate and token."""
+
+    address = "127.0.0.1"
+
+    def __init__(self, store, directory):
         self.store = store
-        self.extra = list(extra)
-        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="keel-test-apiserver-"))
+        self.directory = directory
         self.log_path = self.directory / "apiserver.log"
-        self.kubeconfig = self.directory / "kubeconfig"
         self.port, = free_ports(1)
         self.token = secrets.token_hex(16)
         self.process = None
@@ -58,17 +74,6 @@ class ApiServer:
         self.authority.issue("apiserver")
         self.tls = ssl.create_default_context(cafile=self.authority.path("ca.pem"))
         (self.directory / "tokens.csv").write_text(f"{self.token},admin,admin,system:masters\n")
-        self.kubeconfig.touch(mode=0o600)
-        self.kubeconfig.write_text(json.dumps({
-            "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "clusters": [{"name": "test", "cluster": {"server": f"https://127.0.0.1:{self.port}",
-                                                      "certificate-authority": self.authority.path("ca.pem")}}],
-            "users": [{"name": "admin", "user": {"token": self.token}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}]}))
-
-    @classmethod
-    def on(cls, cluster, extra=()):
-        return cls(Store.of(cluster), extra)
 
     def __enter__(self):
         try:
@@ -97,12 +102,11 @@ class ApiServer:
             "token-auth-file": path("tokens.csv"), "authorization-mode": "RBAC",
             "service-account-issuer": "keel-test", "service-account-key-file": path("apiserver.pem"),
             "service-account-signing-key-file": path("apiserver.key"), "service-cluster-ip-range": "10.96.0.0/24",
-            # This plugin refuses pods until a controller has created the default service account.
-            "disable-admission-plugins": "ServiceAccount",
         }
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(  # pylint: disable=consider-using-with
-                [programs.find("kube-apiserver"), *(f"--{name}={value}" for name, value in flags.items()), *self.extra],
+                ["setpriv", "--pdeathsig=KILL", programs.find("kube-apiserver"),
+                 *(f"--{name}={value}" for name, value in flags.items())],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         wait_for("kube-apiserver is ready", self.is_ready, START_S, pause_s=0.25)
 
@@ -111,40 +115,9 @@ class ApiServer:
             raise AssertionError(f"kube-apiserver exited with {self.process.returncode}")
         return self.request("GET", "/readyz")[0] == 200 and self.request("GET", "/api/v1/namespaces/default")[0] == 200
 
-    def stop(self, timeout_s=120):
-        """Sends SIGTERM and waits for the exit. An open watch delays it by up to a minute."""
-        self.process.terminate()
-        if wait_for_end(self.process, timeout_s) is None:
-            raise AssertionError(f"kube-apiserver did not exit within {timeout_s} s after SIGTERM")
-
     def kill(self):
         self.process.kill()
         self.process.wait()
-
-    def open(self, method, path, body=None, timeout_s=60):
-        """Sends a request and returns the open response. The response of a watch has one event per line."""
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=timeout_s, context=self.tls)
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        connection.request(method, path, None if body is None else json.dumps(body),
-                           {"Authorization": f"Bearer {self.token}", "Content-Type": kind, "Connection": "close"})
-        return connection.getresponse()
-
-    def request(self, method, path, body=None, timeout_s=60):
-        """Returns the status and the text of the response."""
-        with self.open(method, path, body, timeout_s) as response:
-            return response.status, response.read().decode()
-
-    def call(self, method, path, body=None):
-        """Returns the decoded response of a request that must succeed."""
-        status, text = self.request(method, path, body)
-        if status >= 300:
-            raise AssertionError(f"{method} {path}: {status} {text[:1000]}")
-        return json.loads(text)
-
-    def kubectl(self, *arguments, stdin=None):
-        """Returns the output of a command that must succeed."""
-        return programs.run(programs.find("kubectl"), f"--kubeconfig={self.kubeconfig}",
-                            f"--cache-dir={self.directory / 'cache'}", *arguments, stdin=stdin)
 
     def print_log(self):
         lines = self.log_path.read_text(errors="replace").splitlines() if self.log_path.exists() else []
@@ -153,4 +126,3 @@ class ApiServer:
     def close(self):
         if self.process is not None:
             self.kill()
-        shutil.rmtree(self.directory, ignore_errors=True)

@@ -1,8 +1,4 @@
-"""Tests the Helm chart with the real helm, kube-apiserver and controllers. kubelet.py runs the pods.
-
-Usage: chart_suite.py [--server PATH/TO/keeld] [--only NAME]
-
-keelctl must be beside keeld. The suite needs root for its namespaces."""
+"""Tests the Helm chart on a real node. The tests share the node, and each has its own namespace."""
 
 import datetime
 import json
@@ -13,16 +9,16 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client
-from tests.support.network import enter_own_network
 from tests.support.pages import shell_blocks
+from tests.support.settings import program_path
 from tests.support.verdicts import check_healthy
 from tests.system.kubernetes import programs
-from tests.system.kubernetes.containers import VERSION
-from tests.system.kubernetes.kubelet import SERVICE_ADDRESS
-from tests.system.kubernetes.release import CHART, SERVICE, WAIT_S, new_release
+from tests.system.kubernetes.images import VERSION
+from tests.system.kubernetes.node import WAIT_S, Node, restart_count
+from tests.system.kubernetes.release import CHART, Release
 from tests.system.s3.s3_servers import BUCKET, REGION, USER, Moto
 
-pytestmark = pytest.mark.cluster(make=new_release)
+pytestmark = pytest.mark.xdist_group("kubernetes")
 AFFINITY = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0]"
 EVERY_OPTION = ("backup.claim=backups,backup.keySecret=key,storage.className=fast,priorityClassName=high,tls.create=false,"
                 "extraArgs={--log-format=json},nodeSelector.disk=ssd,tolerations[0].operator=Exists,podAnnotations.a=b,"
@@ -36,27 +32,33 @@ CLAIM = {"metadata": {"name": "backups"},
 
 
 class MotoForPods(Moto):
-    """Listens on all addresses of the suite's own network, because pods cannot reach its loopback."""
+    """Listens on all addresses of the node's network, because pods cannot reach its loopback."""
 
     def command(self):
         return [word.replace("--host=127.0.0.1", "--host=0.0.0.0") for word in super().command()]
+
+
+@pytest.fixture(scope="module")
+def node():
+    with Node(1) as started:
+        started.init()
+        started.start_addons()
+        yield started
+
+
+@pytest.fixture
+def release(node):
+    with Release(node) as prepared:
+        yield prepared
 
 
 def pods(count):
     return [f"keel-{ordinal}" for ordinal in range(count)]
 
 
-def member_urls(count):
-    return ",".join(f"https://{name}.keel-members.test.svc.cluster.local:2379" for name in pods(count))
-
-
 def fails_with(text, function, *arguments):
-    try:
+    with pytest.raises(AssertionError, match=re.escape(text)):
         function(*arguments)
-    except AssertionError as error:
-        assert text in str(error)
-    else:
-        raise AssertionError(f"{arguments} succeeded, want the error {text!r}")
 
 
 def test_the_api_server_accepts_every_manifest(release):
@@ -69,8 +71,8 @@ def test_the_api_server_accepts_every_manifest(release):
         assert accepted.count("(server dry run)") == manifests.count("\nkind: "), accepted
         assert "networkpolicy.networking.k8s.io/keel" in accepted
         assert ("ports: [{port: 2381}]" in manifests) == (settings == EVERY_OPTION), "the metrics port is open only on request"
-    release.server.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors",
-                           f"--filename={CHART.parent / 'kubeadm' / 'etcd.yaml'}")
+    release.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors",
+                    f"--filename={CHART.parent / 'kubeadm' / 'etcd.yaml'}")
     fails_with("invalid replicas 0", release.helm, "template", CHART, "--set=replicas=0")
     fails_with("needs replicas=1", release.helm, "template", CHART, "--set=backup.restore=a")
     fails_with("want s3://", release.helm, "template", CHART, "--set=archive.address=/archive")
@@ -79,15 +81,15 @@ def test_the_api_server_accepts_every_manifest(release):
 
 def test_helm_scales_the_cluster_under_writes(release):
     release.install("replicas=3")
-    check_healthy(release.container("keel-0").execute("keelctl", "status"))
+    check_healthy(release.kubectl("exec", "keel-0", "--", "keelctl", "status"))
     first = release.members()
-    workers = [release.kubelet.worker(name) for name in pods(3)]
+    uids = [release.pod(name)["metadata"]["uid"] for name in pods(3)]
     with release.under_load("3 to 5", pods(5)):
         release.upgrade("replicas=5")
     five = release.members()
     for name in ("keel-3", "keel-4"):
-        assert re.search(f'event=members .* learn [^"]*{five[name]}', workers[0].log()), f"{name} joins as a learner"
-    release.keelctl("move-leader", five["keel-4"], endpoints=member_urls(5))
+        assert re.search(f'event=members .* learn [^"]*{five[name]}', release.log("keel-0")), f"{name} joins as a learner"
+    release.keelctl("move-leader", five["keel-4"])
     with release.under_load("5 to 3, with the leader", pods(3)):
         release.upgrade("replicas=3")
     assert release.members() == first
@@ -95,7 +97,7 @@ def test_helm_scales_the_cluster_under_writes(release):
         release.helm("rollback", "keel")
         release.wait_ready()
     assert release.members()["keel-4"] != five["keel-4"], "a removed member comes back with a new id"
-    assert all(release.kubelet.worker(worker.name) is worker and worker.restarts == 0 for worker in workers), (
+    assert all(pod["metadata"]["uid"] in uids and restart_count(pod) == 0 for pod in map(release.pod, pods(3))), (
         "scaling restarts none of the first pods")
     with release.under_load("5 to 1", pods(1)):
         release.upgrade("replicas=1")
@@ -127,7 +129,7 @@ def test_a_pod_that_lost_its_volume_replaces_its_member(release):
         release.kubectl("delete", "pvc", "data-keel-0")
         release.wait_ready()
         release.kubectl("scale", "statefulset/keel", "--replicas=1")
-        wait_for("keel-0 tries a first start", lambda: "event=bootstrap_begins" in release.kubelet.worker("keel-0").log(), WAIT_S)
+        release.wait_log("keel-0", "event=bootstrap_begins")
         release.kubectl("scale", "statefulset/keel", "--replicas=3")
     assert [name for name, member in sorted(release.members().items()) if after[name] != member] == ["keel-0"]
 
@@ -138,18 +140,18 @@ def test_a_majority_of_empty_pods_starts_no_second_cluster(release):
     release.kubectl("delete", "pvc", "data-keel-1", "data-keel-2")
     release.kubectl("scale", "statefulset/keel", "--replicas=3")
     for name in ("keel-1", "keel-2"):
-        wait_for(f"{name} refuses to start", lambda: "already running" in release.kubelet.worker(name).log(), WAIT_S)
+        release.wait_log(name, "already running")
 
 
 def test_only_helm_changes_the_members(release):
     release.install("replicas=3")
     release.kubectl("scale", "statefulset/keel", "--replicas=4")
-    wait_for("keel-3 refuses to join", lambda: "scale with helm" in release.kubelet.worker("keel-3").log(), WAIT_S)
+    release.wait_log("keel-3", "scale with helm")
     release.kubectl("scale", "statefulset/keel", "--replicas=3")
     release.wait_ready()
     release.keelctl("member", "remove", release.members()["keel-2"])
-    wait_for("keel-2 stays out", lambda: "delete the pod" in release.kubelet.worker("keel-2").log(), WAIT_S)
-    wait_for("the service drops keel-2", lambda: len(release.kubelet.backends) == 2, WAIT_S)
+    release.wait_log("keel-2", "delete the pod")
+    wait_for("the service drops keel-2", lambda: release.count_backends() == 2, WAIT_S)
     assert sorted(release.members()) == pods(2)
     with release.replacing("keel-2"):
         release.kubectl("delete", "pod", "keel-2")
@@ -158,15 +160,14 @@ def test_only_helm_changes_the_members(release):
     assert sorted(release.members()) == pods(4)
     release.upgrade("replicas=3")
     release.kubectl("scale", "statefulset/keel", "--replicas=4")
-    wait_for("keel-3 refuses to join with its old volume",
-             lambda: "scale with helm" in release.kubelet.worker("keel-3").log(), WAIT_S)
+    release.wait_log("keel-3", "scale with helm")
     assert sorted(release.members()) == pods(3)
 
 
 def test_the_disruption_budget_allows_one_eviction(release):
     def evict(name, query=""):
-        return release.server.request("POST", f"{release.kubelet.prefix}/pods/{name}/eviction{query}",
-                                      {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})[0]
+        return release.node.request("POST", f"{release.prefix}/pods/{name}/eviction{query}",
+                                    {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})[0]
     release.install("replicas=3")
     wait_for("a pod may be evicted", lambda: evict("keel-0", "?dryRun=All") == 201, WAIT_S, pause_s=0.3)
     release.keelctl("member", "remove", release.members()["keel-2"])
@@ -182,13 +183,15 @@ def test_an_upgrade_renews_certificates_and_works_with_auth(release):
         release.keelctl(*command.split())
     with release.under_load("1 to 3 with auth", pods(3)):
         release.upgrade("replicas=3")
-    wait_for("keel-0 loads its new certificate", lambda: "event=tls_files_reloaded" in release.container("keel-0").log(), WAIT_S)
-    with Client([SERVICE], credentials=old_credentials) as client:
+    # The kubelet updates the secrets of a pod about once a minute, and whenever the pod changes.
+    release.kubectl("annotate", "pod", "keel-0", "changed=yes")
+    release.wait_log("keel-0", "event=tls_files_reloaded")
+    with release.reaching() as service, Client(service, credentials=old_credentials) as client:
         client.put("1", "the CA is the same")
 
 
 def test_a_backup_restores_a_new_release(release):
-    release.server.call("POST", f"{release.kubelet.prefix}/persistentvolumeclaims", CLAIM)
+    release.node.call("POST", f"{release.prefix}/persistentvolumeclaims", CLAIM)
     release.kubectl("create", "secret", "generic", "key", f"--from-literal=key={secrets.token_hex(32)}")
     # The schedule is February 31, so that only the jobs of this test run.
     settings = "backup.claim=backups,backup.keySecret=key,backup.keep=2,backup.schedule=0 0 31 2 *"
@@ -198,12 +201,12 @@ def test_a_backup_restores_a_new_release(release):
         release.keelctl("put", "backup", str(number))
         release.kubectl("create", "job", f"backup-{number}", "--from=cronjob/keel-backup")
         release.kubectl("wait", f"job/backup-{number}", "--for=condition=complete", f"--timeout={WAIT_S}s")
-        files = sorted(path.name for path in release.kubelet.claim_directory("backups").glob("*.keel*"))
+        files = sorted(path.name for path in release.claim_directory("backups").glob("*.keel*"))
         saved.append(files[-1])
         release.kubectl("delete", "job", f"backup-{number}")
     assert files == saved[1:], "the job keeps the newest two snapshots"
-    fails_with("encrypted", programs.run, release.kubelet.image / "usr/bin/keelctl", "snapshot", "verify",
-               release.kubelet.claim_directory("backups") / saved[-1])
+    fails_with("encrypted", programs.run, program_path("keelctl"), "snapshot", "verify",
+               release.claim_directory("backups") / saved[-1])
     release.uninstall()
     release.install(f"{settings},replicas=1,backup.restore={saved[-1]}")
     with release.under_load("1 to 3 after a restore", pods(3)):
@@ -223,11 +226,12 @@ def put_and_await_archive(release, value):
 
 def test_the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
     _, _, back_up, restore, _, _ = shell_blocks("docs/guides/kubernetes.md", __file__)
-    credentials = release.server.directory / "credentials"
+    credentials = release.node.path("/run/credentials")
     credentials.write_text(f"[default]\naws_access_key_id = {USER.access_key}\naws_secret_access_key = {USER.secret_key}\n")
-    with MotoForPods() as store:
-        variables = {"BUCKET": BUCKET, "REGION": REGION, "CREDENTIALS": str(credentials),
-                     "S3_URL": f"http://{SERVICE_ADDRESS}:{store.port}"}
+    store = MotoForPods()  # this may fetch moto, which the node's network cannot
+    with release.node.in_network(), store:
+        variables = {"BUCKET": BUCKET, "REGION": REGION, "CREDENTIALS": "/run/credentials",
+                     "S3_URL": f"http://{release.node.address}:{store.port}"}
         release.install("replicas=3")
         with release.replacing(*pods(3)):
             release.run_block(back_up, **variables)
@@ -253,19 +257,11 @@ def test_the_commands_of_the_documentation_work(release):
     release.wait_ready()
     assert sorted(release.members()) == pods(5)
     release.keelctl("put", "greeting", "hello")
-    release.server.call("POST", f"{release.kubelet.prefix}/persistentvolumeclaims", CLAIM)
+    release.node.call("POST", f"{release.prefix}/persistentvolumeclaims", CLAIM)
     release.run_block(back_up)
     release.kubectl("wait", "job/first-backup", "--for=condition=complete", f"--timeout={WAIT_S}s")
     release.keelctl("put", "greeting", "too late")
-    release.run_block(restore, FILE=max(release.kubelet.claim_directory("backups").glob("*.keel")).name)
+    release.run_block(restore, FILE=max(release.claim_directory("backups").glob("*.keel")).name)
     release.wait_ready()
     assert sorted(release.members()) == pods(3)
     assert release.keelctl("get", "greeting", "--print-value-only") == "hello\n"
-
-
-if __name__ == "__main__":
-    with Moto():  # this fetches moto while there is still a network
-        pass
-    programs.fetch_all()
-    enter_own_network()
-    SUITE.main("busybox", "curl", "openssl")

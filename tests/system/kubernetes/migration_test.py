@@ -1,35 +1,30 @@
 """Moves a running kube-apiserver from etcd to Keel, with TLS, while clients write and watch.
 
-    tests/system/kubernetes/migration_test.py --server build/bin/keeld [--etcd PATH] [--objects N]
-
-The server reaches its store through a proxy, which stands for a load balancer, and is not restarted. By default
-the suite builds the newest etcd."""
+The server reaches its store through a proxy, which stands for a load balancer, and is not restarted. The test builds
+the newest etcd, unless `--program etcd=PATH` names one."""
 
 import concurrent.futures
+import contextlib
+import http.client
 import itertools
 import json
-import pathlib
 import shutil
 import threading
 import time
 
 import pytest
 
-HERE = pathlib.Path(__file__).resolve().parent
-
 from tests.support.adaptive_timeout import wait_for
-from tests.support.proxy import Proxy
-from tests.support.suite import option
+from tests.support.settings import OPTIONS, TOOLS, program_path
 from tests.support.tls_cluster import TlsCluster
 from tests.system.conformance import newest
 from tests.system.kubernetes import programs
 from tests.system.kubernetes.apiserver import ApiServer, Store
 
-ETCD = option("--etcd", "")
-OBJECTS = int(option("--objects", "5000"))
+OBJECTS = 5000
 MAPS = "/api/v1/namespaces/default/configmaps"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
-pytestmark = pytest.mark.cluster(make=TlsCluster)
+pytestmark = pytest.mark.xdist_group("kubernetes")
 
 
 def config_map(name):
@@ -46,9 +41,15 @@ class Clients:
         self.renewals = []  # times
         self.events = []
         self.watch = server.open("GET", f"{MAPS}?watch=1&resourceVersion={version}&timeoutSeconds=1800", timeout_s=1800)
-        threading.Thread(target=lambda: self.events.extend(map(json.loads, self.watch)), daemon=True).start()
+        threading.Thread(target=self.read_events, daemon=True).start()
         pool = concurrent.futures.ThreadPoolExecutor()
         self.tasks = [pool.submit(self.create), pool.submit(self.renew)]
+        pool.shutdown(wait=False)
+
+    def read_events(self):
+        """Runs until the server is killed."""
+        with self.watch, contextlib.suppress(OSError, http.client.HTTPException):
+            self.events.extend(map(json.loads, self.watch))
 
     def create(self):
         while not self.is_ended.wait(0.02):
@@ -80,22 +81,24 @@ class Clients:
 
 def migrate(etcd, keel):
     return json.loads(programs.run(
-        pathlib.Path(keel.program).with_name("keelctl"), "migrate", "--switch", "--write-out=json", *keel.client_flags,
+        program_path("keelctl"), "migrate", "--switch", "--write-out=json", *keel.client_flags,
         f"--from={','.join(member.client_url for member in etcd.members)}", f"--work-dir={keel.directory}/work",
         f"--to={','.join(member.client_url for member in keel.members)}"))
 
 
-@pytest.mark.cluster(starts=False)
-def test_an_api_server_goes_on_with_every_object_and_event(keel):
-    tools = programs.ROOT / "build/tools"
-    with TlsCluster(ETCD or newest.etcd(newest.Go(tools), tools)[0]) as etcd:
+def test_an_api_server_goes_on_with_every_object_and_event(keeld, start_proxy, tmp_path):
+    program = program_path("etcd") if "etcd" in OPTIONS.programs else newest.etcd(newest.Go(TOOLS), TOOLS)[0]
+    with TlsCluster(program, starts=False) as etcd, TlsCluster(keeld, starts=False) as keel:
+        for member in (*etcd.members, *keel.members):
+            member.runner = ["setpriv", "--pdeathsig=KILL"]
+        etcd.start()
         shutil.copytree(etcd.authority.directory, keel.authority.directory, dirs_exist_ok=True)
         keel.tls = etcd.tls
         keel.start()
-        proxy = Proxy(etcd)
+        proxy = start_proxy(etcd)
         store = Store.of(etcd)
         store.urls = [f"https://127.0.0.1:{proxy.port}"]
-        with ApiServer(store) as server, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        with ApiServer(store, tmp_path) as server, concurrent.futures.ThreadPoolExecutor(8) as pool:
             list(pool.map(lambda number: server.call("POST", MAPS, config_map(f"early-{number}")), range(OBJECTS)))
             before = server.call("GET", MAPS)
             clients = Clients(server, before["metadata"]["resourceVersion"])

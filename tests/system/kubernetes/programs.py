@@ -1,31 +1,37 @@
-"""Finds the programs of Kubernetes, and fetches them with micromamba if they are missing."""
+"""Fetches the programs of Kubernetes and of a container runtime into build/tools. It installs none of them."""
 
+import os
 import shutil
 import subprocess
-import sys
 
-from tests.support.settings import ROOT
+from tests.support.fetch import fetch
 
-FETCHED = ROOT / "build" / "tools" / "kubernetes"
 # kubeadm changes the flags of its static pod between releases, and deploy/kubernetes follows this one.
-PACKAGES = ("kubernetes-server=1.34", "kubernetes-client=1.34", "kubernetes-helm=4")
+RELEASE = "1.34"
+CONDA_PACKAGES = (*(f"kubernetes-{part}={RELEASE}" for part in ("server", "node", "client")), "kubernetes-helm=4", "coredns")
+DEBIAN_PACKAGES = "busybox-static containerd containernetworking-plugins runc"
+
+
+def fetch_kubernetes(folder):
+    assert shutil.which("micromamba"), f"micromamba is missing: install it, so that it can fetch {', '.join(CONDA_PACKAGES)}"
+    return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", *CONDA_PACKAGES]
+
+
+def fetch_runtime(folder):
+    return ["sh", "-ec", f'mkdir "$0"; cd "$0"; apt-get -o APT::Sandbox::User="$(id -un)" download {DEBIAN_PACKAGES}; '
+            'for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done', str(folder)]
+
+
+def search_path():
+    """Returns a value for PATH in which the fetched programs come first."""
+    runtime = fetch("container-runtime", fetch_runtime)
+    folders = [fetch(f"kubernetes-{RELEASE}", fetch_kubernetes) / "bin",
+               *(runtime / name for name in ("bin", "usr/bin", "usr/sbin", "usr/lib/cni")), "/usr/sbin", "/usr/bin"]
+    return os.pathsep.join(map(str, folders))
 
 
 def find(name):
-    """Returns the path of a program in PACKAGES."""
-    if path := shutil.which(name) or shutil.which(name, path=FETCHED / "bin"):
-        return path
-    if shutil.which("micromamba"):
-        subprocess.run(["micromamba", "create", "--quiet", "--yes", "--prefix", FETCHED, "--channel", "conda-forge",
-                        *PACKAGES], stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False)
-    return shutil.which(name, path=FETCHED / "bin") or sys.exit(
-        f"{name} is missing: put it on the PATH, or install micromamba, which fetches {', '.join(PACKAGES)}")
-
-
-def fetch_all():
-    """A suite must call this before it enters its own network, which reaches no registry."""
-    for name in "kube-apiserver", "kube-controller-manager", "kubeadm", "kubectl", "helm":
-        find(name)
+    return shutil.which(name, path=search_path())
 
 
 def run(*command, stdin=None, timeout_s=300, **options):

@@ -56,7 +56,7 @@ def test_the_checksums_cover_every_file(folder):
 
 
 def test_helm_takes_the_chart_which_names_the_image_of_the_release(folder):
-    helm, chart = programs.find("helm"), folder / f"keel-{VERSION}.tgz"
+    helm, chart = shutil.which("helm") or programs.find("helm"), folder / f"keel-{VERSION}.tgz"
     run(helm, "lint", "--strict", chart)
     rendered = run(helm, "template", "keel", chart)
     # The stage `kubernetes` installs the chart from its folder.

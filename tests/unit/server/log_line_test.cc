@@ -83,7 +83,7 @@ TEST(LogLevels, AStatementBelowTheLevelIsNotEvaluated) {
 TEST(LogLevels, JsonHasTheLevelTheCallerAndTheFieldsOfAStatement) {
   const std::string log = LogAtLevel("debug", LogFormat::kJson);
   EXPECT_THAT(log, testing::StartsWith(R"({"level":"debug",)"));
-  EXPECT_THAT(log, testing::HasSubstr(R"("caller":"keeld/log_line_test.cc:)"));
+  EXPECT_THAT(log, testing::HasSubstr(R"("caller":"server/log_line_test.cc:)"));
   EXPECT_THAT(log, testing::HasSubstr(R"("msg":"d","event":"d","n":1})"));
 }
 

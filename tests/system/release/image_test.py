@@ -10,7 +10,7 @@ import pytest
 
 from tests.system.release.tools import RELEASE, VERSION, run
 
-IMAGE_BYTES_MAX = 70_000_000
+IMAGE_BYTES_MAX = 60_000_000
 
 
 @pytest.fixture(scope="module", params=["amd64", "arm64"])

@@ -193,7 +193,7 @@ def test_a_removal_stops_the_service_and_keeps_the_flags(system):
 
 def test_a_purge_keeps_only_the_data_and_the_keys(system):
     system.run("systemctl stop member-b member-c; touch /etc/keel/server.key")
-    assert "/var/lib/keel was kept" in system.run("apt-get purge --yes '?installed?name(keel)'")
+    assert "/var/lib/keel was kept" in system.run("apt-get purge --yes '?name(^keel-)' '?name(^libkeel-)'")
     assert system.run("find /etc /usr /var/lib -iname '*keel*' | sort").split() == ["/etc/keel", "/var/lib/keel"]
     assert system.run("ls /etc/keel") == "server.key"
     [install] = shell_blocks("docs/guides/packages.md", __file__)

@@ -76,8 +76,9 @@ def test_the_tarball_runs_a_cluster_in_a_root_that_has_only_glibc(tmp_path):
 
 def test_the_programs_for_arm64_start_on_the_old_glibc(tmp_path):
     old = fetch_old_glibc("linux-aarch64")
+    libgcc = fetch_from_conda("libgcc", "--platform=linux-aarch64") / "lib"
     for program in unpack_tarball(tmp_path, "arm64").glob("bin/*"):
-        run("qemu-aarch64", "-L", old, "-E", "LD_BIND_NOW=1", program, "--help")
+        run("qemu-aarch64", "-L", old, "-E", f"LD_BIND_NOW=1,LD_LIBRARY_PATH={libgcc}", program, "--help")
 
 
 def test_a_crash_of_the_released_server_names_its_functions(tmp_path):

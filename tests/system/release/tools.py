@@ -33,9 +33,9 @@ def unpack_tarball(folder, architecture="amd64"):
     return top
 
 
-def fetch_from_conda(package):
+def fetch_from_conda(package, *options):
     def command(folder):
         assert shutil.which("micromamba"), f"micromamba is missing: install it, so that it can fetch {package}"
-        return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", package]
+        return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", *options, package]
 
-    return fetch(package.replace("=", "-"), command)
+    return fetch("".join((package, *options)).replace("=", "-"), command)

@@ -29,8 +29,8 @@ readonly TOOLS_DIRECTORY="build/tools"
 # A browser, which tests the report pages of a chaos run, and the tools that create its network
 # namespaces.
 readonly PACKAGES_CHAOS="chromium-headless-shell iproute2 nftables"
-# The tests of Kubernetes run pods with these. tests/system/kubernetes/programs.py finds Kubernetes itself.
-readonly PACKAGES_KUBERNETES="busybox curl iproute2 python3-botocore python3-etcd3 python3-yaml"
+# The network of a Kubernetes node. tests/system/kubernetes/programs.py fetches Kubernetes itself.
+readonly PACKAGES_KUBERNETES="iproute2 nftables socat"
 readonly PACKAGES_DOCS="mkdocs-material doxygen protobuf-compiler libprotobuf-dev python3-protobuf"
 readonly PACKAGES_PACKAGING="build-essential debhelper patchelf"
 readonly PACKAGES_WHEEL="flit"

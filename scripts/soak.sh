@@ -24,7 +24,7 @@ HELP
 }
 
 command_soak() {
-  (($# == 1)) && declare -F "soak_$1" >/dev/null || die_usage "soak: name one check, such as seeds"
+  (($# == 1)) && declare -F "soak_$1" >/dev/null || die_usage "soak: name one check, such as seeds${1:+, not '$*'}"
   "soak_$1"
 }
 

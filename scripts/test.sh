@@ -76,8 +76,8 @@ Builds and installs everything that the system tests need, and runs pytest. For 
   --program NAME=PATH  Use another program, such as keeld=build/tsan/bin/keeld.
   --flags              List all flags.
 
-Paths are relative to the root of the repository. `/usr/bin/python3 -m pytest` takes the same
-arguments, and builds and installs nothing.
+Paths are relative to the root of the repository. `/usr/bin/python3 -m pytest` runs the tests too,
+but builds and installs nothing. Some tests need root, and say so.
 HELP
 }
 
@@ -117,7 +117,7 @@ side_by_side() {
 
 stage_basic() {
   local failed=0
-  say "On two cores, the first run after ./run up takes about 12 minutes, and later ones about 4."
+  say "On two cores, the first run after ./run up takes 10 to 20 minutes, and later ones about 3."
   ensure_packages build test-build pytest
   build release checks "${BASIC_PROGRAMS[@]}"
   run_ctest release --label-regex '^(unit|sim)$' || failed=1

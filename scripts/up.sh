@@ -34,6 +34,9 @@ builds keelctl, and then prints how to use both. Members that already run are no
 
   --nodes N  Start N members, 1 to 5 (default 3).
   --tls      Make certificates, and encrypt and authenticate all connections.
+
+If port 2379 is taken, set KEEL_CLUSTER_PORT=4000, for example: each member then takes two ports
+from that one on.
 HELP
 }
 
@@ -49,7 +52,7 @@ command_up() {
       *) die_usage "up: unknown option '$1'" ;;
     esac
   done
-  ((nodes >= 1 && nodes <= 5)) || die_usage "up: --nodes is between 1 and 5"
+  ((nodes >= 1 && nodes <= 5)) || die_usage "up: --nodes is between 1 and 5, not ${nodes}"
   check_cluster_size "${nodes}"
   use_cluster_port
   [[ -n "${KEEL_CLUSTER_PROGRAM:-}" ]] || build release keeld >&2
@@ -242,7 +245,7 @@ With Keel's command line:
 With etcd's own client (apt-get install etcd-client):
   etcdctl --endpoints=${endpoints}${tls_options} put greeting hello
   etcdctl --endpoints=${endpoints}${tls_options} get greeting
-Without a client:
+Without a client (apt-get install curl):
   curl${curl_options} $(url_of "$(client_port_of 1)")/health
 The logs are ${CLUSTER_DIRECTORY}/n*/log. ./run down stops the cluster; ./run down --wipe also deletes its data.
 NEXT

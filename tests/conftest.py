@@ -93,7 +93,8 @@ def pytest_terminal_summary(terminalreporter):
     options += [f"--{name}={value}" for name, value in vars(OPTIONS).items() if value != getattr(type(OPTIONS), name, value)]
     for report in (*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")):
         test = re.sub(r"@[\w-]+$", "", report.nodeid)  # without its group
-        terminalreporter.write_line("replay: " + shlex.join([sys.executable, "-m", "pytest", "-m", "", *options, test]))
+        if test:
+            terminalreporter.write_line("replay: " + shlex.join([sys.executable, "-m", "pytest", "-m", "", *options, test]))
 
 
 def pytest_assertrepr_compare(op, left, right):

@@ -22,7 +22,7 @@ body:
   - type: textarea
     attributes:
       label: Versions
-      description: Give the output of `keeld --version`, your client library, your system, and how you installed Keel.
+      description: Give the output of `keeld --version`, the commit if you built it, your client library, your system, and how you installed Keel.
     validations:
       required: true
   - type: textarea

@@ -186,7 +186,9 @@ class Instance:
             assert sorted(resolver.pick(2)) == [A, B]
 
     def check_return(self, returned_at):
-        """B was deleted, and then D was added. So a list that has D and lacks B has removed B."""
+        """B was deleted before D is added. So a list that has D and lacks B has removed B. A stale list keeps B anyway."""
+        wait_for("the lists are fresh", lambda: not any(resolver.is_stale() for resolver in self.resolvers))
+        announce(self.keys.gateway, self.service, D)
         for resolver in self.resolvers:
             wait_for("the list has the new instance", lambda: D in resolver.addresses())
             assert B in resolver.addresses() or time.monotonic() - returned_at > HOLD_S, "the list keeps its instances after an outage"
@@ -216,7 +218,6 @@ def outlast(cluster, drivers, members, stop, resume):
             resume(member)
         for driver in drivers:
             wait_for("the cluster takes writes", lambda: gateway.commit({f"services/{driver.name}/{B}": None}))
-            announce(gateway, driver.name, D)
         for_each(drivers, lambda driver: instances[driver.name].check_return(returned_at))
 
 

@@ -48,9 +48,11 @@ require_root() {
   ((EUID == 0)) || die "$1 needs root, because its tests make network namespaces and mounts: run it with sudo"
 }
 
-# ccache needs a home directory, and some machines that only run tests have none.
+# ccache and Go keep their caches in the home directory, and some machines that only run tests set none.
 if [[ -z "${HOME:-}" ]]; then
-  export CCACHE_DIR="${CCACHE_DIR:-${KEEL_ROOT}/build/ccache}"
+  unset HOME
+  export HOME=~
+  [[ -w "${HOME}" ]] || HOME="${KEEL_ROOT}/build"
 fi
 
 # build PRESET [TARGET...]: configures the preset if needed, then builds the given targets or all of

@@ -2,17 +2,17 @@
 # --full is a list of stages, each a process with its own log and its line in the table at the end.
 # Sourced by ./run.
 
-# name | minutes on two cores, after the stages above it | what it shows
+# name | estimated minutes on two slow cores, after the stages above it | what it shows
 readonly STAGES="\
-basic      | 18 | everything that ./run test runs
+basic      | 22 | everything that ./run test runs
 lint       |  1 | the format, the house rules, and the workflow for GitHub Actions
-system     | 20 | real members with etcd's clients, the libraries, faults, attacks, the shop and the docs
+system     | 35 | real members with etcd's clients, the libraries, faults, attacks, the shop and the docs
 asan       | 10 | real members under the address and undefined-behaviour sanitizers
 mutants    | 13 | the tests find every known bug that is put back in
 tsan       | 10 | real members under the thread sanitizer
 slow       | 15 | the larger cases of the system tests, and backups in a real S3 server
 release    | 25 | every file of ./run release installs and runs, and so does the Dockerfile
-kubernetes | 10 | Keel as the store of a real Kubernetes node, and the Helm chart on that node"
+kubernetes | 15 | Keel as the store of a real Kubernetes node, and the Helm chart on that node"
 
 # These tests show the four main jobs on real members: running a cluster, storing data through the SDK,
 # taking and restoring backups, and cutting the cluster apart. They need no root, and download nothing.

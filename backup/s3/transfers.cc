@@ -15,7 +15,8 @@ namespace keel::backup {
 namespace {
 
 constexpr size_t kParallelRequests = 4;
-constexpr size_t kPartBytes = size_t{16} << 20;
+constexpr size_t kPartBytesMin = size_t{16} << 20;
+constexpr size_t kPartBytesMax = size_t{1} << 30;
 constexpr size_t kPartsMax = 10'000;  // a limit of S3
 constexpr size_t kRangeBytes = size_t{8} << 20;
 // The first request of a download is small, because many readers want only a header.
@@ -135,12 +136,12 @@ class Upload final : public ObjectWriter {
   }
 
   Status Append(std::string_view bytes) override {
-    size_bytes_ += bytes.size();
     while (!bytes.empty()) {
-      if (part_.size() == kPartBytes) KEEL_RETURN_IF_ERROR(SendPart());
-      const size_t taken = std::min(bytes.size(), kPartBytes - part_.size());
-      part_.reserve(kPartBytes);
+      if (part_.size() == part_bytes_) KEEL_RETURN_IF_ERROR(SendPart());
+      const size_t taken = std::min(bytes.size(), part_bytes_ - part_.size());
+      part_.reserve(part_bytes_);
       part_.append(bytes.substr(0, taken));
+      size_bytes_ += taken;
       bytes.remove_prefix(taken);
     }
     return {};
@@ -187,11 +188,12 @@ class Upload final : public ObjectWriter {
 
   Status SendPart() {
     if (upload_id_.empty()) KEEL_RETURN_IF_ERROR(Begin());
-    if (running_.size() == kParallelRequests) KEEL_RETURN_IF_ERROR(AwaitPart());
+    const size_t running_max = std::max<size_t>(kParallelRequests * kPartBytesMin / part_bytes_, 1);
+    while (running_.size() >= running_max) KEEL_RETURN_IF_ERROR(AwaitPart());
     const size_t number = etags_.size() + running_.size() + 1;
     if (number > kPartsMax) {
       return ResourceExhausted(client_->AddressOf(key_) +
-                               " would be larger than 160 GiB: save it to a directory");
+                               " would be larger than 5 TiB: save it to a directory");
     }
     running_.push_back(
         std::async(std::launch::async, [this, number, part = std::exchange(part_, {})] {
@@ -202,6 +204,7 @@ class Upload final : public ObjectWriter {
                .body = part,
                .is_valid = HasEtag});
         }));
+    part_bytes_ = UploadPartBytes(size_bytes_);
     return {};
   }
 
@@ -238,12 +241,17 @@ class Upload final : public ObjectWriter {
   const std::string key_;
   std::string upload_id_;  // empty before the first part, and after the completion
   std::string part_;
+  size_t part_bytes_ = UploadPartBytes(0);  // the size at which `part_` is full
   uint64_t size_bytes_ = 0;
   std::vector<std::string> etags_;
   std::deque<std::future<Result<HttpReply>>> running_;  // their destructors wait
 };
 
 }  // namespace
+
+size_t UploadPartBytes(uint64_t offset) {
+  return std::clamp<uint64_t>(offset / 1024, kPartBytesMin, kPartBytesMax);
+}
 
 std::unique_ptr<ObjectWriter> StartUpload(std::shared_ptr<S3Client> client, std::string key) {
   return std::make_unique<Upload>(std::move(client), std::move(key));

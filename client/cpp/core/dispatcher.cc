@@ -39,6 +39,8 @@ Dispatcher::Dispatcher(Options options)
                          .executor = executor_.get(),
                          .clock = &clock_,
                          .refresh_us = ToUs(options_.refresh_interval),
+                         .connect_timeout_us = ToUs(options_.connect_timeout),
+                         .operation_timeout_us = ToUs(options_.timeout),
                          .discover = options_.discover,
                          .picks_first = options_.balance == Balance::kPickFirst,
                          .credentials = [this] { return Credentials(); },

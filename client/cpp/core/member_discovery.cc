@@ -1,5 +1,6 @@
 #include "client/cpp/core/member_discovery.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,7 +14,6 @@ namespace keel::client {
 namespace {
 
 constexpr uint64_t kRoundGapUs = 50'000;
-constexpr uint64_t kAnswerTimeoutUs = 1'000'000;
 
 }  // namespace
 
@@ -45,7 +45,16 @@ void MemberDiscovery::PickFirst() {
   if (running_ == 0) RefreshSoon();
 }
 
-void MemberDiscovery::Round() {
+// The calls that wait for a member have no timers, so both rounds must fit into their timeout.
+uint64_t MemberDiscovery::LongTimeoutUs() const {
+  const uint64_t total_us = environment_.operation_timeout_us;
+  if (total_us == 0) return environment_.connect_timeout_us;
+  return std::min(environment_.connect_timeout_us, total_us - std::min(total_us, kAnswerTimeoutUs));
+}
+
+void MemberDiscovery::Round(uint64_t answer_timeout_us) {
+  answer_timeout_us_ = answer_timeout_us;
+  has_timed_out_ = false;
   last_round_us_ = environment_.clock->MonotonicUs();
   again_ = false;
   listed_ = false;
@@ -68,7 +77,7 @@ void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Maintenance/Status",
                   .metadata = environment_.credentials(),
-                  .timeout_us = kAnswerTimeoutUs},
+                  .timeout_us = answer_timeout_us_},
                  Payload(), alive_.Guard([this, endpoint, now_us](const net::UnaryResult& result) {
                    OnStatus(endpoint, now_us, result);
                    OnAnswer();
@@ -85,6 +94,7 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   endpoint->refuses_tls = IsTlsRefusal(result.status);
   if (IsReplyOfMember(result.status)) pool->OnContact();
   if (!has_status) {
+    if (result.status.code() == Code::kDeadlineExceeded) has_timed_out_ = true;
     failures_ += (failures_.empty() ? "" : "; ") + endpoint->name + ": " +
                  std::string(result.status.message());
     if (result.status.code() == Code::kUnavailable ||
@@ -132,7 +142,7 @@ void MemberDiscovery::RequestMemberList(EndpointPool::Endpoint* endpoint) {
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Cluster/MemberList",
                   .metadata = environment_.credentials(),
-                  .timeout_us = kAnswerTimeoutUs},
+                  .timeout_us = answer_timeout_us_},
                  Payload(), alive_.Guard([this](const net::UnaryResult& result) {
                    etcdserverpb::MemberListResponse list;
                    if (result.status.ok() && list.ParseFromString(result.response)) {
@@ -160,7 +170,14 @@ void MemberDiscovery::OnAnswer() {
   // The waiting calls have no timers, and a watch asks for further rounds throughout an outage. So
   // the calls wait for the next round only if this one has found a suitable member.
   if (again_ && has_voter_) return RefreshSoon();
-  if (environment_.picks_first && environment_.pool->first() == nullptr) PickSecondBest();
+  if (environment_.picks_first && environment_.pool->first() == nullptr) {
+    // Rounds are short, so that a frozen member delays nobody for long. If no member has replied,
+    // they may all be slow, and get one longer round.
+    if (second_best_ == nullptr && has_timed_out_ && answer_timeout_us_ < LongTimeoutUs()) {
+      return Round(LongTimeoutUs());
+    }
+    PickSecondBest();
+  }
   if (again_) RefreshSoon();
 }
 

@@ -26,6 +26,8 @@ class MemberDiscovery {
     Executor* executor = nullptr;
     const Clock* clock = nullptr;
     uint64_t refresh_us = 10'000'000;
+    uint64_t connect_timeout_us = 0;
+    uint64_t operation_timeout_us = 0;  // 0: none
     bool discover = true;
     bool picks_first = false;  // Balance::kPickFirst
     std::function<net::Metadata()> credentials;
@@ -45,7 +47,10 @@ class MemberDiscovery {
   void PickFirst();
 
  private:
-  void Round();
+  static constexpr uint64_t kAnswerTimeoutUs = 1'000'000;
+
+  void Round(uint64_t answer_timeout_us = kAnswerTimeoutUs);
+  [[nodiscard]] uint64_t LongTimeoutUs() const;
   void RequestStatus(EndpointPool::Endpoint* endpoint);
   void OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_us,
                 const net::UnaryResult& result);
@@ -56,10 +61,12 @@ class MemberDiscovery {
   const Environment environment_;
   uint64_t running_ = 0;  // running calls of this round
   uint64_t last_round_us_ = 0;
+  uint64_t answer_timeout_us_ = 0;  // of this round
   bool again_ = false;
-  bool listed_ = false;      // this round has requested the member list
-  bool has_voter_ = false;   // a voter that knows a leader has replied in this round
-  uint64_t cluster_id_ = 0;  // of the last member list
+  bool has_timed_out_ = false;  // an endpoint has not replied in time in this round
+  bool listed_ = false;         // this round has requested the member list
+  bool has_voter_ = false;      // a voter that knows a leader has replied in this round
+  uint64_t cluster_id_ = 0;     // of the last member list
   uint64_t leader_term_ = 0;
   // A learner, or a member that knows no leader, that has replied in this round.
   EndpointPool::Endpoint* second_best_ = nullptr;

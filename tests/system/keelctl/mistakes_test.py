@@ -263,3 +263,8 @@ def test_a_wait_behind_data_is_explained(cluster):
         call(cluster, "del", "carts/1")
         assert "carts/" in waiter.stdout.readline()
         end_client(waiter)
+
+
+@pytest.mark.cluster(nodes=1)
+def test_a_long_dial_timeout_outlasts_a_member_that_needs_over_a_second_for_each_reply(cluster, start_proxy):
+    call(cluster, "get", "k", endpoints=[start_proxy(cluster, delay_s=0.6)])

@@ -56,6 +56,8 @@ class ReadableFile {
   virtual Result<size_t> ReadCachedAt(uint64_t offset, std::span<char> buffer) const {
     return ReadAt(offset, buffer);
   }
+  // Advises the system to begin reading these bytes into its cache, and does not wait for them.
+  virtual void Prefetch(uint64_t /*offset*/, size_t /*size_bytes*/) const {}
   virtual Result<uint64_t> SizeBytes() const = 0;
   // Returns an offset from which on the file has only zeros, such as space that was allocated and
   // never written. It may be later than the first such offset.

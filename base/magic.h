@@ -33,8 +33,8 @@ inline constexpr std::string_view kArchiveTip = "keel.tip";
 inline constexpr std::string_view kArchiveGap = "keel.gap";
 
 // ---- between members: it seeds the checksum of every frame ----
-inline constexpr std::string_view kPeerFrames = "keel.nt2";
-inline constexpr std::string_view kPrereleasePeerFrames = "keel.net";
+inline constexpr std::string_view kPeerFrames = "keel.nt3";
+inline constexpr std::string_view kPrereleasePeerFrames[] = {"keel.net", "keel.nt2"};
 
 // Returns whether the bytes begin with a magic number of a development build.
 [[nodiscard]] inline bool IsPrerelease(std::string_view bytes) { return bytes.starts_with("KEEL"); }

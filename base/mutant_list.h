@@ -65,6 +65,8 @@
   X(kWatchGap48, "a watcher that catches up starts at the oldest event in memory")               \
   X(kWatchTwice48, "the switch from disk to memory repeats the last revision")                   \
   X(kWatchHalfRevision48, "a read from the disk stops in the middle of a revision")              \
+  X(kDeadRangeHidesOldKey, "a reader of an earlier revision jumps over a key deleted since")     \
+  X(kKeepsHalfADelete, "a start does not undo the first steps of a huge delete")                 \
   X(kDeadRangeHidesNewKey, "a range counts as deleted although a key was created meanwhile")     \
   X(kStaleRevoke34, "a revoke by a leader of another term is applied")                           \
   X(kLateClearing57, "a renewal is acknowledged before the checkpoint is cleared")               \
@@ -83,7 +85,7 @@
   X(kDeletesBeforeSync, "a value file is deleted before the moved pointers are durable")         \
   X(kDeletesFileInUse, "a value file is deleted while a read or a snapshot uses it")             \
   X(kMoveUndoesCompaction, "moving a value brings back a version that a compaction has removed") \
-  X(kCountMissesChange, "a block's count misses the changes during its rebuilding")              \
+  X(kCountMissesChange, "a start does not add the newest changes to the saved key map")          \
   X(kCachesOldVersion, "a reader of an old view puts its version into the cache")                \
   X(kAddRepeated132, "a session does not keep the outcome of an Add, so a retry adds again")     \
   X(kKeyExpiresEarly133, "an expiry also deletes the keys that are due within two seconds")      \

@@ -60,6 +60,9 @@ class EncryptedReadable final : public ReadableFile {
     if (!cipher_.has_value()) return size_t{0};
     return ReadContent(*stored_, *cipher_, offset, buffer, &ReadableFile::ReadCachedAt);
   }
+  void Prefetch(uint64_t offset, size_t size_bytes) const override {
+    stored_->Prefetch(kHeaderBytes + offset, size_bytes);
+  }
   Result<uint64_t> SizeBytes() const override {
     if (!cipher_.has_value()) return uint64_t{0};
     return ContentBytesOf(*stored_);

@@ -56,6 +56,7 @@ void Raft::DeliverCommitted(std::vector<Entry> entries, size_t bytes) {
 }
 
 void Raft::OnApplied(const Applied& applied) {
+  if (applied.index.IsNone()) apply_.progress_at = now_;
   if (applied.index <= applied_ || applied.index > delivered_) return;
   applied_ = applied.index;
   apply_.progress_at = now_;

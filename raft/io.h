@@ -55,14 +55,14 @@ struct PersistDone {
   PersistId id;  // this write and all earlier ones have completed
 };
 
+// Without an index, it says that the driver is making progress within an entry that takes long.
 struct Applied {
   Index index;
 };
 
 // The driver has durable state up to `index` and has dropped, or will drop, its log up to there.
-// The index must not be beyond a snapshot that the driver is streaming to a peer. Otherwise the
-// entries after the snapshot would be missing when the peer installs it, and under load the peer
-// would never catch up. In that case the core asks for another snapshot.
+// The driver should keep the entries after a snapshot until its receiver has them. Otherwise the
+// core asks for another snapshot, and under load the peer would never catch up.
 struct Compact {
   Index index;
 };

@@ -210,6 +210,10 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
     peer->BecomeProbe(held.Next());
     peer->probing = peer->awaiting;
   }
+  // The peer is installing the snapshot. Another one would not help, however long that takes.
+  if (peer->snapshot_offer.has_value() && held >= peer->snapshot_index && !reply.is_disk_idle) {
+    peer->snapshot_requested_at = now_;
+  }
   if (KEEL_MUTANT(kHeartbeatResends59)) peer->probing = false;
   // The peer is reachable again, so messages that were lost with the connection are repeated at
   // once.

@@ -18,6 +18,8 @@ These measure Keel alone:
   --costs       Another user's latency beside the most expensive request of each method.
   --backup      With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
                 the rates and the memory of backups and restores. It needs micromamba.
+  --large       30 million keys of orders on a member with 2 GiB: everyday calls, a restart, a new
+                member, and a snapshot that is saved and restored. It needs root.
 HELP
 }
 
@@ -34,7 +36,7 @@ command_bench() {
       programs+=(steady-client slow-syncs)
       packages+=(chaos)
       ;;
-    backup) programs+=(keelctl data-load) ;;
+    backup | large) programs+=(keelctl data-load) ;;
     *) die_usage "bench: unknown benchmark '--${name}'" ;;
   esac
   if [[ " $* " != *" --flags "* ]]; then

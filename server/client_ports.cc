@@ -10,7 +10,6 @@
 #include "base/run_on.h"
 #include "net/io/url.h"
 #include "server/console/routes.h"
-#include "server/file_limit.h"
 #include "server/observe/log.h"
 #include "server/telemetry/debug_log.h"
 
@@ -26,6 +25,7 @@ constexpr uint64_t kDrainGraceUs = 2'000'000;
 server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
                                             TraceExporter* traces) {
   return {.max_request_bytes = config.request_bytes_max,
+          .max_key_bytes = config.key_bytes_max,
           .max_txn_ops = config.txn_ops_max,
           .max_txn_read_bytes = config.txn_read_bytes_max,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
@@ -45,7 +45,7 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* aud
 
 }  // namespace
 
-net::ServerOptions ClientServerOptionsOf(const Config& config, uint64_t memory_bytes) {
+net::ServerOptions ClientServerOptionsOf(const Config& config) {
   net::ServerOptions options;
   net::GrpcServerOptions& grpc = options.session.grpc;
   // A gRPC message may be somewhat larger than --max-request-bytes, because etcd allows that too.
@@ -58,9 +58,11 @@ net::ServerOptions ClientServerOptionsOf(const Config& config, uint64_t memory_b
   grpc.http2.keepalive_timeout_us = config.keepalive_timeout_ms * 1000;
   // Each address has its own share, so that the clients of one address cannot use up the
   // connections of another.
-  options.connections_max = std::max<size_t>(
-      config.connections_max / (config.client_addresses.size() + config.http_addresses.size()), 1);
-  options.held_bytes_max = std::min(config.buffered_bytes_max, memory_bytes / 2) /
+  options.connections_max =
+      std::max<size_t>(config.limits.client_connections /
+                           (config.client_addresses.size() + config.http_addresses.size()),
+                       1);
+  options.held_bytes_max = std::min(config.buffered_bytes_max, config.limits.buffered_bytes) /
                            (config.client_addresses.size() + config.http_addresses.size());
   return options;
 }
@@ -81,8 +83,11 @@ void ClientPorts::StartServices(const server_api::ConsoleSources& sources,
       port->http.SetAccess(config_.web_access);
       AddConsole(sources, port);
       if (config_.has_gateway) AddGateway(port);
-      port->health = std::make_unique<admin::Health>(admin::Health::Environment{
-          .node = environment_.node, .executor = port->loop, .is_ready = environment_.is_ready});
+      port->health = std::make_unique<admin::Health>(
+          admin::Health::Environment{.node = environment_.node,
+                                     .executor = port->loop,
+                                     .reader = environment_.threads->metrics.executor(),
+                                     .is_ready = environment_.is_ready});
       port->health->AddTo(&port->http);
       metrics->AddTo(&port->methods, port->loop);
       metrics->AddTo(&port->http, port->loop);
@@ -170,12 +175,13 @@ Status ClientPorts::ServeAddress(const net::Address& address, bool serves_grpc) 
 }
 
 net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
-  net::ServerOptions options = ClientServerOptionsOf(config_, MemoryBytes());
+  net::ServerOptions options = ClientServerOptionsOf(config_);
   options.address = address;
   if (IsLogged(LogLevel::kDebug)) LogConnections(&options);
   options.tls.contexts = environment_.tls;
   options.tls.on_failed = std::bind_front(&ConnectionFailures::OnTlsFailed, &failures_);
-  options.tls.handshakes_max = std::clamp<size_t>(config_.connections_max / 10, 10, 1'000);
+  options.tls.handshakes_max =
+      std::clamp<size_t>(config_.limits.client_connections / 10, 10, 1'000);
   options.on_accept_failed = [this](const Status& why) { failures_.OnAcceptFailed(why); };
   options.on_cut = [this](std::string_view peer, const net::Session::Cut& cut) {
     failures_.OnCut(peer, cut);
@@ -191,7 +197,7 @@ Status ClientPorts::ListenForMetrics(admin::Metrics* metrics) {
     for (const net::Address& address : MergeTls(config_.metrics_addresses)) {
       net::ServerOptions options = ServerOptions(address);
       options.session.http1 = {};  // no page takes a large body
-      options.connections_max = SidePortConnectionsMax(config_.connections_max);
+      options.connections_max = config_.limits.side_port_connections;
       options.held_bytes_max = std::min(options.held_bytes_max, kMetricsHeldBytesMax);
       auto server = net::Server::Start(port.loop, std::move(options),
                                        {.methods = &no_methods_, .http = &metrics_pages_});

@@ -29,7 +29,7 @@
 namespace keel::server {
 
 // Returns the limits and timeouts of the server on one client address.
-[[nodiscard]] net::ServerOptions ClientServerOptionsOf(const Config& config, uint64_t memory_bytes);
+[[nodiscard]] net::ServerOptions ClientServerOptionsOf(const Config& config);
 
 class ClientPorts {
  public:

@@ -67,7 +67,8 @@ Status FoundingRestore::Build(node::Bootstrap::Options* options) {
   KEEL_LOG(kInfo, "restore_begins").Text("from", config_.restore_from);
   restore::RestoreOptions member{.files = environment_.disk,
                                  .clock = environment_.clock,
-                                 .version_max = config_.release.version_max};
+                                 .version_max = config_.release.version_max,
+                                 .engine = EngineLimitsOf(config_.limits)};
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(member.key, backup::ReadKeyFile(member.files, config_.archive_key_file));
   }

@@ -22,7 +22,7 @@
 #include "server/config/config.h"
 #include "server/config/flags.h"
 #include "server/config/free_ports.h"
-#include "server/file_limit.h"
+#include "server/config/machine.h"
 #include "server/inbox.h"
 #include "server/member.h"
 #include "server/observe/async_log.h"
@@ -38,6 +38,7 @@ namespace {
 constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;  // systemd does not restart the member
 constexpr auto kLastLinesTimeout = std::chrono::seconds(5);
+constexpr uint64_t kFewFiles = 16'384;
 
 #ifdef KEEL_MUTANTS
 // Only in the build for the chaos tool: activates the bug that CHAOS_MUTANT names. Must run before
@@ -68,24 +69,25 @@ void TakeSignals(Inbox* inbox) {
   });
 }
 
-// If the limit cannot be raised, keeld continues with fewer client connections.
-void BoundConnections(const Result<FileLimit>& limit, Config* config) {
-  if (!limit.ok()) {
-    KEEL_LOG(kWarning, "file_limit_unknown").Text("reason", limit.status().message());
-    return;
-  }
-  const uint64_t wanted = config->connections_max;
-  // The reserve covers the default number of client threads.
-  const uint64_t thread_files = std::min(limit->now, kFilesPerThread * config->client_threads);
-  config->connections_max = ConnectionsMax(limit->now - thread_files, wanted);
-  KEEL_LOG(kInfo, "file_limit")
-      .Number("files", limit->now)
-      .Number("at_start", limit->at_start)
-      .Number("client_connections_max", config->connections_max);
-  if (config->connections_max == wanted) return;
+void FitToMachine(uint64_t files, Config* config) {
+  const uint64_t memory_bytes = MemoryBytes();
+  const uint64_t thread_files = kFilesPerThread * CountClientThreads(config->client_threads);
+  config->limits = ShareMachine({.memory_bytes = memory_bytes, .files = files - thread_files});
+  const MachineLimits& limits = config->limits;
+  KEEL_LOG(kInfo, "limits")
+      .Number("memory_bytes", memory_bytes)
+      .Number("files", files)
+      .Number("client_connections", limits.client_connections)
+      .Number("open_tables", limits.open_tables)
+      .Number("open_value_files", limits.open_value_files)
+      .Number("key_cache_bytes", limits.key_cache_bytes)
+      .Number("block_cache_bytes", limits.block_cache_bytes);
+  if (files >= kFewFiles) return;
   KEEL_LOG(kWarning, "few_files")
-      .Text("reason", "the limit of open files leaves fewer client connections than " +
-                          std::to_string(wanted) + ": raise it (LimitNOFILE, ulimit -Hn)");
+      .Text("reason", "the limit of open files allows only " +
+                          std::to_string(limits.client_connections) +
+                          " client connections, and slows down a large store: raise it "
+                          "(LimitNOFILE, ulimit -Hn)");
 }
 
 // The log and the audit log write their last lines when they are destroyed. A stalled reader must
@@ -103,7 +105,7 @@ int Fail(const Status& why) {
   return kExitFailed;
 }
 
-int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
+int Run(Config config, uint64_t file_limit, Inbox* inbox) {
   KEEL_LOG(kInfo, "starting")
       .Word("version", config.release.name)
       .Word("name", config.name)
@@ -120,7 +122,7 @@ int Run(Config config, const Result<FileLimit>& file_limit, Inbox* inbox) {
     KEEL_LOG(kWarning, "insecure")
         .Text("reason", "anyone who can reach the ports can read and write all data");
   }
-  BoundConnections(file_limit, &config);
+  FitToMachine(file_limit, &config);
   FreePorts ports;
   if (const Status chosen = ports.Choose(&config); !chosen.ok()) return ExitSoon(Fail(chosen));
   KEEL_LOG(kInfo, "addresses")
@@ -187,14 +189,14 @@ int Main(int count, char** arguments, const node::Release& release) {
   // Protobuf creates its tables at their first use, behind a guard that ThreadSanitizer cannot see.
   // So the first use comes before any other thread starts.
   (void)api::MemberReport::descriptor();
-  const Result<FileLimit> file_limit = RaiseFileLimit();
+  const uint64_t file_limit = RaiseFileLimit();
   const uint64_t files_min =
       kFilesMin + kFilesPerThread * CountClientThreads(config->client_threads);
-  if (file_limit.ok() && file_limit->now < files_min) {
+  if (file_limit < files_min) {
     std::fprintf(stderr,
                  "keeld: the process may open only %s files: raise the limit to 65536 "
                  "(LimitNOFILE, ulimit -Hn)\n",
-                 std::to_string(file_limit->now).c_str());
+                 std::to_string(file_limit).c_str());
     return kExitFailed;
   }
   // The Inbox is never destroyed, because the thread that waits for signals uses it until the

@@ -145,9 +145,9 @@ Status Member::OpenDirectory() {
 }
 
 Status Member::OpenNode() {
-  KEEL_ASSIGN_OR_RETURN(states_, node::LevelEngineStorage::Open(
-                                     EngineOptionsOf(config_.data_dir, directory_.files(), &clock_),
-                                     directory_.member_files()->kv_directory()));
+  KEEL_ASSIGN_OR_RETURN(
+      states_, node::LevelEngineStorage::Open(EngineOptionsOf(config_, directory_.files(), &clock_),
+                                              directory_.member_files()->kv_directory()));
   states_->OpenActiveInBackground();
   node::Node::Environment environment;
   environment.clock = &clock_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <random>
 
-#include "server/file_limit.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
 
@@ -41,7 +40,7 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   // may become the leader.
   options.raft.entry_bytes_max = kRequestBytesMax + kEntryOverheadBytesMax;
   options.seed = clock->WallUs();
-  options.key_cache_bytes_max = std::min<uint64_t>(options.key_cache_bytes_max, MemoryBytes() / 8);
+  options.key_cache_bytes_max = config.limits.key_cache_bytes;
   std::random_device device;
   for (uint64_t& half : options.key_cache_secret) half = uint64_t{device()} << 32 | device();
   options.reconfig = {.strict = config.strict_reconfig, .learners_max = config.learners_max};
@@ -55,9 +54,10 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   return options;
 }
 
-kv::LevelOptions EngineOptionsOf(const std::string& data_dir, FileSystem* files,
-                                 const Clock* clock) {
-  kv::LevelOptions options{.files = files, .clock = clock};
+kv::LevelOptions EngineOptionsOf(const Config& config, FileSystem* files, const Clock* clock) {
+  kv::LevelOptions options = EngineLimitsOf(config.limits);
+  options.files = files;
+  options.clock = clock;
   options.on_torn = [](const kv::TornTail& torn) {
     KEEL_LOG(kWarning, "store_truncated")
         .Word("path", torn.path)
@@ -66,7 +66,7 @@ kv::LevelOptions EngineOptionsOf(const std::string& data_dir, FileSystem* files,
         .Text("reason",
               torn.error_text + ": this is normal after a power failure; otherwise check the disk");
   };
-  if (const Result<DiskSpace> space = files->Space(data_dir); space.ok()) {
+  if (const Result<DiskSpace> space = files->Space(config.data_dir); space.ok()) {
     const DiskShares shares = ShareDisk(space->total_bytes);
     options.write_buffer_bytes = shares.write_buffer_bytes;
     options.sync_every_bytes =

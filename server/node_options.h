@@ -2,8 +2,6 @@
 // of the disk. These functions block; any thread may call them.
 #pragma once
 
-#include <string>
-
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "server/config/config.h"
@@ -14,7 +12,7 @@ namespace keel::server {
 
 [[nodiscard]] node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk,
                                               const Clock* clock);
-[[nodiscard]] kv::LevelOptions EngineOptionsOf(const std::string& data_dir, FileSystem* files,
+[[nodiscard]] kv::LevelOptions EngineOptionsOf(const Config& config, FileSystem* files,
                                                const Clock* clock);
 
 }  // namespace keel::server

@@ -4,7 +4,6 @@
 
 #include "base/run_on.h"
 #include "net/io/system_network.h"
-#include "server/file_limit.h"
 #include "server/observe/log.h"
 
 namespace keel::server {
@@ -25,7 +24,7 @@ Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
   options.peer_urls = config_.initial_advertise_peer_urls;
   options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
   options.seed = seed;
-  options.connections_max = SidePortConnectionsMax(config_.connections_max);
+  options.connections_max = config_.limits.side_port_connections;
   const peers::PeerTransport::Environment environment{
       .executor = environment_.core,
       .clock = environment_.clock,

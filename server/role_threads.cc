@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <string>
 
-#include "server/file_limit.h"
+#include "server/config/machine.h"
 #include "server/observe/crash_report.h"
 
 // jemalloc has this function. It is null with another allocator, such as that of a sanitizer.
@@ -62,6 +62,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       wal("keel-wal", clock),
       apply("keel-apply", clock),
       pool("keel-pool", clock),
+      transfer("keel-transfer", clock),
       reads("keel-reads", clock),
       logins("keel-logins", clock),
       renewals("keel-renewals", clock),
@@ -98,8 +99,8 @@ void RoleThreads::Stop() {
   logins.executor()->Stop();
   for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
-  for (RoleThread* thread :
-       {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &pool, &apply, &wal, &core}) {
+  for (RoleThread* thread : {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &transfer,
+                             &pool, &apply, &wal, &core}) {
     thread->Stop();
   }
 }

@@ -2,9 +2,10 @@
 //
 // core: the Raft core and the peers' sockets. clients: the clients' sockets, the services and the
 // health checks; each connection stays on one. wal: the log. apply: the state. pool: blocking work
-// of the node. reads: short blocking reads of clients. scans: long ranges and hashes, with low
-// priority. logins: the hashing of passwords. renewals: the permissions of lease renewals. schemas:
-// the checks of writes. metrics: the text of /metrics. bulk: snapshots for clients, large JSON
+// of the node. transfer: snapshots and old log entries for members that catch up. reads: short
+// blocking reads of clients. scans: long ranges and hashes, with low priority. logins: the hashing
+// of passwords. renewals: the permissions of lease renewals. schemas: the checks of writes.
+// metrics: the text of /metrics, and the reads of probes. bulk: snapshots for clients, large JSON
 // replies and the scrubber, with low priority. The member owns the threads; they start at once.
 //
 // Each role has its own thread and its own Asio loop, so a role that blocks delays no other.
@@ -79,7 +80,8 @@ struct RoleThreads {
   RoleThreads(const Clock* clock, size_t client_threads);
 
   [[nodiscard]] node::Roles roles() {
-    return {core.executor(), wal.executor(), apply.executor(), pool.executor()};
+    return {core.executor(), wal.executor(), apply.executor(), pool.executor(),
+            transfer.executor()};
   }
   // Rotates the list, so that each client thread prefers a different scan thread.
   [[nodiscard]] std::vector<Executor*> ScanExecutors(size_t client_thread);
@@ -92,6 +94,7 @@ struct RoleThreads {
   RoleThread wal;
   RoleThread apply;
   RoleThread pool;
+  RoleThread transfer;
   RoleThread reads;
   RoleThread logins;
   RoleThread renewals;

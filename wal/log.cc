@@ -352,6 +352,10 @@ Result<std::shared_ptr<const SegmentReader>> Log::ReaderOf(uint64_t sequence) {
       [sequence](const Segment& segment) { return segment.header.sequence == sequence; });
   KEEL_CHECK(found != segments_.end()) << "segment " << sequence << " is not part of the log";
   if (found->reader == nullptr) {
+    // A long log must not keep a file open for each segment that was once read.
+    for (Segment& segment : segments_) {
+      if (segment.reader.use_count() == 1) segment.reader.reset();
+    }
     auto reader = std::make_shared<SegmentReader>();
     reader->path = found->path;
     reader->incarnation = found->header.incarnation;

@@ -34,6 +34,11 @@ class PosixReadable final : public ReadableFile {
   Result<size_t> ReadCachedAt(uint64_t offset, std::span<char> buffer) const override {
     return file_.ReadCachedAt(offset, buffer);
   }
+  void Prefetch(uint64_t offset, size_t size_bytes) const override {
+    if (size_bytes == 0) return;  // the system would read the whole rest of the file
+    (void)::posix_fadvise(file_.descriptor(), static_cast<off_t>(offset),
+                          static_cast<off_t>(size_bytes), POSIX_FADV_WILLNEED);
+  }
   Result<uint64_t> SizeBytes() const override { return file_.SizeBytes(); }
   Result<uint64_t> FindEndOfData() const override {
     for (off_t end = 0;;) {

@@ -43,7 +43,7 @@ void Pages::Fetch() {
   GetRequest request = request_;
   if (left_ != 0) request.limit = std::min(left_, request.limit);
   // In a view, a range from "\0" includes the empty key, so the page after that key has it again.
-  const bool repeats_empty_key = count_ != 0 && request.order != GetRequest::Order::kDescend &&
+  const bool repeats_empty_key = has_fetched_ && request.order != GetRequest::Order::kDescend &&
                                  request.range.begin == KeyRange::All().begin;
   if (repeats_empty_key) ++request.limit;
   Result<GetResult> page = kv_.Get(std::move(request));
@@ -55,10 +55,9 @@ void Pages::Fetch() {
   page_ = std::move(*page);
   if (repeats_empty_key)
     std::erase_if(page_.kvs, [](const KeyValue& kv) { return kv.key.empty(); });
-  if (count_ == 0) {
-    count_ = page_.count;
-    if (request_.revision.IsNone()) request_.revision = page_.header.revision;
-  }
+  has_fetched_ = true;
+  if (std::exchange(request_.with_count, false)) count_ = page_.count;
+  if (request_.revision.IsNone()) request_.revision = page_.header.revision;
   last_page_ = !page_.more || request_.range.IsOne();
   if (left_ != 0) {
     left_ -= std::min<uint64_t>(left_, page_.kvs.size());

@@ -155,6 +155,9 @@ func (r read) request(revision int64) *pb.RangeRequest {
 	if r.isDescending {
 		request.SortOrder = pb.RangeRequest_DESCEND
 	}
+	if r.limit != 0 {
+		fields(nil).withInt(fieldSkipCount, 1).attachTo(request)
+	}
 	return request
 }
 

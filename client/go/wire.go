@@ -11,6 +11,7 @@ import (
 // compares the numbers with the .proto files.
 const (
 	fieldExpiresAt      = 1000 // mvccpb.KeyValue
+	fieldSkipCount      = 1000 // etcdserverpb.RangeRequest
 	fieldPutTTL         = 1000 // keel.api.PutRequest
 	fieldPutCreateOnly  = 1002
 	fieldRequestAdd     = 1000 // keel.api.RequestOp

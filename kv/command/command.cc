@@ -26,6 +26,7 @@ void Visit(Codec& a, Is<RangeRequest> auto& v) {
   a.Limited(v.sort_target, SortTarget::kValue);
   a(v.keys_only);
   a(v.count_only);
+  a(v.skip_count);
   a(v.min_mod);
   a(v.max_mod);
   a(v.min_create);

@@ -318,8 +318,8 @@ struct Command {
   // counts, sorts or copies. A command that reads more is refused and changes nothing. 0 means no
   // limit.
   uint64_t budget_bytes = 0;
-  // The proposer tries again with a larger budget if this one is too small. So deleted keys and
-  // searches count too, and a session does not store the refusal.
+  // The proposer tries again with a larger budget if this one is too small. So searches and the
+  // keys that it deletes count too, and a session does not store the refusal.
   bool is_trial = false;
 };
 

@@ -31,4 +31,15 @@ std::span<const EventView> TakeRevision(std::span<const EventView>* events) {
   return all.first(count);
 }
 
+void EventSummary::Add(std::span<const EventView> events) {
+  for (const EventView& event : events) {
+    const bool continues_range =
+        event.kind == EventKind::kDelete && event.kv.mod == last && event.kv.key >= keys.back().end;
+    if (!continues_range) keys.push_back({.begin = std::string(event.kv.key)});
+    keys.back().end.assign(event.kv.key).push_back('\0');
+    if (count++ == 0) first = event.kv.mod;
+    last = event.kv.mod;
+  }
+}
+
 }  // namespace keel::kv

@@ -51,6 +51,9 @@ struct KeyRange {
 // bytes, has no successor, so its range has no end.
 [[nodiscard]] KeyRange PrefixRange(std::string_view prefix);
 
+// The order in which keys are read.
+enum class Direction : uint8_t { kForward, kBackward };
+
 enum class SortOrder : uint8_t { kNone = 0, kAscend = 1, kDescend = 2 };
 enum class SortTarget : uint8_t { kKey = 0, kVersion = 1, kCreate = 2, kMod = 3, kValue = 4 };
 
@@ -70,6 +73,7 @@ struct RangeRequest {
   SortTarget sort_target = SortTarget::kKey;
   bool keys_only = false;
   bool count_only = false;
+  bool skip_count = false;  // only the returned keys are counted, unless `count_only` is set
   // These bounds remove keys from the result, but not from its count; 0 means no bound.
   Revision min_mod;
   Revision max_mod;
@@ -124,6 +128,17 @@ struct EventView {
   EventKind kind = EventKind::kPut;
   KeyValueView kv;
   Revision previous;
+};
+
+// Stands for events that were too many to keep in memory.
+struct EventSummary {
+  Revision first;
+  Revision last;
+  uint64_t count = 0;
+  std::vector<KeyRange> keys;  // they contain all changed keys, and perhaps others
+
+  // The events must follow those that the summary has.
+  void Add(std::span<const EventView> events);
 };
 
 [[nodiscard]] inline KeyValueView ViewOf(const KeyValue& kv) {

@@ -9,6 +9,7 @@
 
 #include "kv/command/counter.h"
 #include "kv/command/range.h"
+#include "kv/command/txn.h"
 
 namespace keel::kv {
 
@@ -172,6 +173,17 @@ KvError ValidateCommand(const Command& command, const CommandLimits& limits) {
     return open->id.IsNone() ? KvError::kBadCommand : KvError::kNone;
   }
   return KvError::kNone;
+}
+
+size_t LongestWrittenKeyBytes(const Operation& operation) {
+  if (const auto* put = std::get_if<PutOp>(&operation)) return put->key.size();
+  size_t longest = 0;
+  if (const auto* txn = std::get_if<TxnOp>(&operation)) {
+    ForEachOperation(*txn, [&longest](const RequestOp& op) {
+      if (const std::string* key = WrittenKey(op)) longest = std::max(longest, key->size());
+    });
+  }
+  return longest;
 }
 
 }  // namespace keel::kv

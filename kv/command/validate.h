@@ -3,6 +3,7 @@
 // server. These are pure functions, which any thread may call.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 
 #include "kv/command/command.h"
@@ -18,5 +19,9 @@ struct CommandLimits {
 [[nodiscard]] KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits);
 // ValidateTxn does this unless the transaction has placeholders. Those must be replaced first.
 [[nodiscard]] KvError CheckDuplicateKeys(const TxnOp& txn);
+
+// Returns the length of the longest key that a put or an Add in any branch names. Replacing the
+// placeholders does not change it. The keys that a standby copies do not count.
+[[nodiscard]] size_t LongestWrittenKeyBytes(const Operation& operation);
 
 }  // namespace keel::kv

@@ -16,6 +16,7 @@
 // the state on the disk.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -30,6 +31,11 @@ namespace keel::kv {
 
 // Returns whether the key belongs to the engine itself, and not to the state.
 [[nodiscard]] inline bool IsEngineKey(std::string_view key) { return key.starts_with('\xff'); }
+
+// Counts the records that the engines of this process have read, with an estimate of the hidden
+// ones. An iterator adds its records when it is destroyed.
+inline constinit std::atomic<uint64_t> records_visited = 0;
+[[nodiscard]] inline uint64_t RecordsVisited() { return records_visited; }
 
 class TableFiles;
 class ValueFiles;
@@ -57,7 +63,13 @@ class EngineIterator {
 
   // Moves to the first key at or after `key`.
   virtual void Seek(std::string_view key) = 0;
+  // Moves to the last key before `key`.
+  virtual void SeekBefore(std::string_view key) = 0;
+  // The direction changes only with a seek: Next follows Seek, and Prev follows SeekBefore.
   virtual void Next() = 0;
+  virtual void Prev() = 0;
+  // Estimates the deleted and overwritten records that the moves so far have had to pass.
+  [[nodiscard]] virtual uint64_t hidden() const { return 0; }
   [[nodiscard]] virtual bool Valid() const = 0;
   [[nodiscard]] virtual std::string_view key() const = 0;
   [[nodiscard]] virtual std::string_view value() const = 0;

@@ -64,22 +64,28 @@ class LevelEngine::Cursor final : public EngineIterator {
          std::unique_ptr<leveldb::Iterator> iterator)
       : engine_(engine), snapshot_(std::move(snapshot)), iterator_(std::move(iterator)) {}
 
+  ~Cursor() override { records_visited += moves_ + waste_.hidden(); }
+
   void Seek(std::string_view key) override {
     sought_ = key;
     steps_ = 0;
-    const uint64_t comparisons = CountingComparator::count();
-    iterator_->Seek(sought_);
-    NotePosition(/*may_have_failed=*/true);
-    Report(waste_.AddSeek(CountingComparator::count() - comparisons));
+    is_forward_ = true;
+    Search([this] { iterator_->Seek(sought_); });
+  }
+  void SeekBefore(std::string_view key) override {
+    Seek(key);
+    if (!iterator_->status().ok()) return;
+    is_forward_ = false;
+    // To change its direction, LevelDB searches all its tables again.
+    Search([this] { is_valid_ ? iterator_->Prev() : iterator_->SeekToLast(); });
   }
   void Next() override {
-    const uint64_t accesses = LevelEnv::TableAccesses();
-    const uint64_t comparisons = CountingComparator::count();
-    iterator_->Next();
-    NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
-    ++steps_;
-    Report(waste_.AddNext(CountingComparator::count() - comparisons));
+    Step([this] { iterator_->Next(); });
   }
+  void Prev() override {
+    Step([this] { iterator_->Prev(); });
+  }
+  [[nodiscard]] uint64_t hidden() const override { return waste_.hidden(); }
   [[nodiscard]] bool Valid() const override { return is_valid_; }
   [[nodiscard]] std::string_view key() const override { return {key_.data(), key_.size()}; }
   [[nodiscard]] std::string_view value() const override {
@@ -89,18 +95,34 @@ class LevelEngine::Cursor final : public EngineIterator {
   Status status() const override { return engine_->Translate(iterator_->status()); }
 
  private:
+  void Search(const auto& move) {
+    const uint64_t comparisons = CountingComparator::count();
+    move();
+    NotePosition(/*may_have_failed=*/true);
+    Report(waste_.AddSeek(CountingComparator::count() - comparisons));
+  }
+  void Step(const auto& move) {
+    const uint64_t accesses = LevelEnv::TableAccesses();
+    const uint64_t comparisons = CountingComparator::count();
+    move();
+    NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
+    ++steps_;
+    Report(waste_.AddNext(CountingComparator::count() - comparisons));
+  }
   // Callers ask for these several times at each position, and LevelDB answers through three layers.
   void NotePosition(bool may_have_failed) {
     // After a damaged block, LevelDB goes on with the next one as if no key were missing. Its
     // status asks every table, which takes as long as the step itself.
     is_valid_ = iterator_->Valid() && (!may_have_failed || iterator_->status().ok());
     if (is_valid_) key_ = iterator_->key();
+    ++moves_;
   }
   void Report(uint64_t wasted_comparisons) {
     if (wasted_comparisons == 0) return;
     const std::string_view end = is_valid_ ? key() : std::string_view();
     if (steps_ <= kPurgedStepsMax) {
-      engine_->NoteWaste(wasted_comparisons, sought_, end);
+      is_forward_ ? engine_->NoteWaste(wasted_comparisons, sought_, end)
+                  : engine_->NoteWaste(wasted_comparisons, end, sought_);
     } else if (is_valid_) {
       engine_->NoteWaste(wasted_comparisons, end, end);
     }
@@ -113,6 +135,8 @@ class LevelEngine::Cursor final : public EngineIterator {
   leveldb::Slice key_;
   std::string sought_;  // the key of the last Seek
   uint64_t steps_ = 0;  // since then
+  bool is_forward_ = true;
+  uint64_t moves_ = 0;
   WasteMeter waste_;
 };
 
@@ -121,7 +145,8 @@ LevelEngine::LevelEngine(const LevelOptions& options)
       values_({.files = options.files,
                .directory = options.directory,
                .inline_bytes_max = options.inline_bytes_max,
-               .file_bytes = options.value_file_bytes}),
+               .file_bytes = options.value_file_bytes,
+               .handles_max = options.open_value_files_max}),
       tables_({.files = options.files,
                .directory = options.directory,
                .manifest_slack_bytes = options.manifest_slack_bytes}) {
@@ -220,6 +245,7 @@ leveldb::ReadOptions LevelEngine::ReadOptionsFor(const EngineSnapshot* snapshot)
 
 Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
                               const EngineSnapshot* snapshot) {
+  ++records_visited;
   const auto runs = snapshot == nullptr ? waiting() : static_cast<const Held*>(snapshot)->waiting();
   if (const SortedRuns::Record* record = runs->Find(key)) {
     if (!record->is_deletion()) *value = record->value;

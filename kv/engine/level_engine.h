@@ -48,7 +48,9 @@ struct LevelOptions {
   size_t inline_bytes_max = 128;               // larger values go into value files
   uint64_t value_file_bytes = uint64_t{64} << 20;
   uint64_t manifest_slack_bytes = uint64_t{1} << 20;  // see table_files.h
-  int open_files_max = 500;
+  // These defaults fit the usual limit of 1024 open files.
+  int open_files_max = 500;  // of LevelDB
+  size_t open_value_files_max = 250;
   bool compress = true;
   std::shared_ptr<const void> token;  // released when the engine has closed its files
   std::function<void(const TornTail&)> on_torn = nullptr;  // Open has truncated a file

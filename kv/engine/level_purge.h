@@ -54,11 +54,16 @@ class WasteMeter {
     return Add(comparisons, kRecordsPerStepMax * per_record_);
   }
 
+  // Estimates the hidden records that have caused all such comparisons.
+  [[nodiscard]] uint64_t hidden() const { return excess_ / kComparisonsPerHidden; }
+
  private:
+  static constexpr uint64_t kComparisonsPerHidden = 4;
   static constexpr uint64_t kSeekMax = 500;
   static constexpr uint64_t kRecordsPerStepMax = 5;
 
   [[nodiscard]] uint64_t Add(uint64_t comparisons, uint64_t allowed) {
+    excess_ += std::max(comparisons, allowed) - allowed;
     wasted_ = std::max(wasted_ + comparisons, allowed) - allowed;
     return wasted_ < kReportedMin ? 0 : std::exchange(wasted_, 0);
   }
@@ -67,6 +72,7 @@ class WasteMeter {
   // tells.
   uint64_t per_record_ = 16;
   uint64_t wasted_ = 0;
+  uint64_t excess_ = 0;
 };
 
 class PurgeSchedule {

@@ -131,17 +131,19 @@ class SortedRuns::Iterator final : public EngineIterator {
  public:
   Iterator(std::vector<RunPtr> runs, std::unique_ptr<EngineIterator> older)
       : runs_(std::move(runs)), older_(std::move(older)), rests_(runs_.size()) {}
+  ~Iterator() override { records_visited += dropped_; }
 
   void Seek(std::string_view key) override {
     older_->Seek(key);
-    for (size_t i = 0; i < runs_.size(); ++i) rests_[i] = RecordsFrom(runs_[i]->records, key);
-    FindFirst();
-    Choose();
+    Begin(key, /*is_forward=*/true);
   }
-  void Next() override {
-    shows_first_ ? DropFirst() : older_->Next();
-    Choose();
+  void SeekBefore(std::string_view key) override {
+    older_->SeekBefore(key);
+    Begin(key, /*is_forward=*/false);
   }
+  void Next() override { Step(); }
+  void Prev() override { Step(); }
+  [[nodiscard]] uint64_t hidden() const override { return deletions_ + older_->hidden(); }
   [[nodiscard]] bool Valid() const override { return shows_first_ || older_->Valid(); }
   [[nodiscard]] std::string_view key() const override {
     return shows_first_ ? first_->key : older_->key();
@@ -152,17 +154,42 @@ class SortedRuns::Iterator final : public EngineIterator {
   Status status() const override { return older_->status(); }
 
  private:
+  void Begin(std::string_view key, bool is_forward) {
+    is_forward_ = is_forward;
+    for (size_t i = 0; i < runs_.size(); ++i) {
+      const SortedRecords all = runs_[i]->records;
+      const SortedRecords higher = RecordsFrom(all, key);
+      rests_[i] = is_forward ? higher : all.first(all.size() - higher.size());
+    }
+    FindFirst();
+    Choose();
+  }
+  void Step() {
+    shows_first_ ? DropFirst() : StepOlder();
+    Choose();
+  }
+  void StepOlder() { is_forward_ ? older_->Next() : older_->Prev(); }
+  [[nodiscard]] const Record& FirstOf(const SortedRecords& rest) const {
+    return is_forward_ ? rest.front() : rest.back();
+  }
+  // Returns a negative number if `a` comes first in the direction of reading.
+  [[nodiscard]] int Compare(std::string_view a, std::string_view b) const {
+    return is_forward_ ? a.compare(b) : b.compare(a);
+  }
   void FindFirst() {
     first_ = nullptr;
     for (const SortedRecords& rest : rests_) {
-      if (rest.empty() || (first_ != nullptr && first_->key < rest.front().key)) continue;
-      first_ = &rest.front();
+      if (rest.empty() || (first_ != nullptr && Compare(first_->key, FirstOf(rest).key) < 0))
+        continue;
+      first_ = &FirstOf(rest);
     }
   }
   void DropFirst() {
     for (SortedRecords& rest : rests_) {
-      if (!rest.empty() && rest.front().key == first_->key) rest = rest.subspan(1);
+      if (rest.empty() || FirstOf(rest).key != first_->key) continue;
+      rest = rest.subspan(is_forward_ ? 1 : 0, rest.size() - 1);
     }
+    ++dropped_;
     FindFirst();
   }
   // Skips what is hidden or deleted, and decides which of the two sides has the next key.
@@ -171,11 +198,12 @@ class SortedRuns::Iterator final : public EngineIterator {
     while (first_ != nullptr) {
       // After a failure, the keys that come before first_ are unknown.
       if (!older_->Valid() && !older_->status().ok()) return;
-      const int order = older_->Valid() ? older_->key().compare(first_->key) : 1;
+      const int order = older_->Valid() ? Compare(older_->key(), first_->key) : 1;
       if (order < 0) return;
       if (order == 0) {
-        older_->Next();
+        StepOlder();
       } else if (first_->is_deletion()) {
+        ++deletions_;
         DropFirst();
       } else {
         shows_first_ = true;
@@ -187,8 +215,11 @@ class SortedRuns::Iterator final : public EngineIterator {
   const std::vector<RunPtr> runs_;
   const std::unique_ptr<EngineIterator> older_;
   std::vector<SortedRecords> rests_;  // the unread records of each run
-  const Record* first_ = nullptr;     // the newest record of the lowest key in rests_
+  const Record* first_ = nullptr;     // the newest record of the next key in rests_
   bool shows_first_ = false;
+  bool is_forward_ = true;
+  uint64_t dropped_ = 0;    // the records of the runs that it has passed
+  uint64_t deletions_ = 0;  // among them
 };
 
 std::unique_ptr<EngineIterator> SortedRuns::Over(std::unique_ptr<EngineIterator> older) const {

@@ -13,8 +13,6 @@ namespace keel::kv {
 namespace {
 
 constexpr std::string_view kValueFileSuffix = ".values";
-// Beyond this number of open files, the one that was opened first is closed.
-constexpr size_t kHandlesMax = 500;
 // Limits of the queue of damaged values. Others are queued when they are read again.
 constexpr size_t kDamagedMax = 4096;
 constexpr uint64_t kDamagedBytesMax = uint64_t{4} << 20;
@@ -219,7 +217,7 @@ Result<std::shared_ptr<const ReadableFile>> ValueFiles::OpenHandle(uint64_t numb
   if (found == files_.end() || found->second.handle != nullptr) return handle;
   found->second.handle = handle;
   with_handle_.push_back(number);
-  if (with_handle_.size() > kHandlesMax) {
+  if (with_handle_.size() > options_.handles_max) {
     files_.at(with_handle_.front()).handle = nullptr;
     with_handle_.pop_front();
   }
@@ -405,16 +403,32 @@ bool ValueReader::Find(const ValuePointer& pointer, std::string_view* value) con
 Status ValueReader::Fill(const ValuePointer& pointer, bool may_wait) {
   const bool follows = pointer.file == file_ && pointer.offset - last_end_ <= kGapBytesMax;
   const size_t ahead_bytes = follows ? std::min(4 * filled_bytes_, kValueReadAheadBytesMax) : 0;
-  filled_bytes_ = 0;
-  if (pointer.file != file_) {
-    KEEL_ASSIGN_OR_RETURN(handle_, bypasses_caches_ ? values_->OpenUncached(pointer.file)
-                                                    : values_->OpenHandle(pointer.file));
-    file_ = pointer.file;
+  FileExtent extent{.file = pointer.file, .offset = pointer.offset, .size_bytes = ahead_bytes};
+  if (ahead_bytes > pointer.size_bytes) {
+    // A bad sector behind the value does not make the value damaged.
+    if (Status read = Load(extent, may_wait); read.code() != Code::kDataLoss) return read;
   }
-  const size_t wanted_bytes = std::max<size_t>(pointer.size_bytes, ahead_bytes);
-  if (buffer_.size() < wanted_bytes) buffer_.resize(wanted_bytes);
-  offset_ = pointer.offset;
-  const std::span into(buffer_.data(), wanted_bytes);
+  extent.size_bytes = pointer.size_bytes;
+  return Load(extent, may_wait);
+}
+
+void ValueReader::Prefetch(const FileExtent& extent) {
+  if (values_ == nullptr || bypasses_caches_) return;
+  const auto handle = values_->OpenHandle(extent.file);
+  if (handle.ok()) (*handle)->Prefetch(extent.offset, extent.size_bytes);
+}
+
+Status ValueReader::Load(const FileExtent& extent, bool may_wait) {
+  if (values_ == nullptr) return NotFound("the engine has no value files");
+  filled_bytes_ = 0;
+  if (extent.file != file_) {
+    KEEL_ASSIGN_OR_RETURN(handle_, bypasses_caches_ ? values_->OpenUncached(extent.file)
+                                                    : values_->OpenHandle(extent.file));
+    file_ = extent.file;
+  }
+  if (buffer_.size() < extent.size_bytes) buffer_.resize(extent.size_bytes);
+  offset_ = extent.offset;
+  const std::span into(buffer_.data(), extent.size_bytes);
   KEEL_ASSIGN_OR_RETURN(filled_bytes_, may_wait ? handle_->ReadAt(offset_, into)
                                                 : handle_->ReadCachedAt(offset_, into));
   return {};

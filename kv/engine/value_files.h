@@ -35,6 +35,7 @@ class ValueFiles {
     std::string directory;
     size_t inline_bytes_max = 0;  // values up to this size stay in their records
     uint64_t file_bytes = 0;      // a file of the engine's own is closed at this size
+    size_t handles_max = 0;       // beyond this many open files, the oldest handle is closed
   };
   explicit ValueFiles(Options options) : options_(std::move(options)) {}
 
@@ -198,6 +199,13 @@ class ValueWriter {
   std::vector<uint64_t> stopped_;
 };
 
+// Consecutive bytes of a value file.
+struct FileExtent {
+  uint64_t file = 0;
+  uint64_t offset = 0;
+  size_t size_bytes = 0;
+};
+
 // Reads values and verifies them. It reads ahead while they follow each other in one file.
 class ValueReader {
  public:
@@ -222,10 +230,16 @@ class ValueReader {
   // Like TryRead, but if the kernel has not cached the value, it only starts the read and fails.
   [[nodiscard]] bool ReadCached(const ValuePointer& pointer, std::string_view* value);
 
- private:
-  Status Fill(const ValuePointer& pointer, bool may_wait = true);
+  // Starts to read the extent into the kernel's cache, unless this reader bypasses that.
+  void Prefetch(const FileExtent& extent);
+  // Reads the extent into the buffer. A failure is not taken for damage.
+  Status Load(const FileExtent& extent, bool may_wait = true);
   // Returns whether the buffer has the value, undamaged.
   [[nodiscard]] bool Find(const ValuePointer& pointer, std::string_view* value) const;
+  [[nodiscard]] size_t held_bytes() const { return buffer_.capacity(); }
+
+ private:
+  Status Fill(const ValuePointer& pointer, bool may_wait = true);
 
   ValueFiles* const values_;
   bool bypasses_caches_ = false;

@@ -23,6 +23,11 @@ void WriteBatch::Delete(std::string_view key) {
   ++count_;
 }
 
+void WriteBatch::Append(const WriteBatch& other) {
+  updates_.Append(other.updates_);
+  count_ += other.count_;
+}
+
 void WriteBatch::Clear() {
   count_ = 0;
   if (size_bytes() <= kKeptBytesMax) {

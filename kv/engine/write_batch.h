@@ -20,6 +20,7 @@ class WriteBatch {
  public:
   void Put(std::string_view key, std::string_view value);
   void Delete(std::string_view key);
+  void Append(const WriteBatch& other);
   // Removes all operations. Keeps the memory unless it is large.
   void Clear();
 

@@ -4,133 +4,215 @@
 #include <iterator>
 
 #include "base/mutant.h"
+#include "kv/index/layout.h"
 
 namespace keel::kv {
 
 namespace {
 
 constexpr size_t kDeadRangeOverheadBytes = 128;
-// A set that would grow beyond this forgets its ranges.
-constexpr size_t kDeadRangeSetBytesMax = size_t{2} << 20;
-// This is enough for a few thousand keys. A reader that is further behind adds no range.
-constexpr size_t kCreatedKeysBytesMax = size_t{256} << 10;
-// A seek, or the tombstones before a stop, cost at least as much as passing this many keys.
-constexpr size_t kSeekCostKeys = 16;
-// Readers leave out the deletions of the last revisions, this many times `keys_min`. Otherwise each
-// would make the range useless for those whose view is a moment older.
-constexpr uint64_t kRecentRevisionsPerKey = 4;
+// Beyond this size, the shortest of a few ranges is forgotten.
+constexpr size_t kDeadRangesBytesMax = size_t{16} << 20;
+constexpr int kEvictionCandidates = 16;
+// An estimate is at most this many times `records_min`. A split halves it, so a part without any
+// records is noticed after a few splits.
+constexpr uint64_t kEstimateFactorMax = 128;
+// The remembered deletions take this many bytes times the square of `records_min`: 1 MiB by
+// default.
+constexpr size_t kDeletionBytesFactor = size_t{1} << 10;
 
 }  // namespace
 
-const DeadRanges::Range* DeadRanges::RangeSet::Find(std::string_view key) const {
-  const auto after = ranges_.upper_bound(key);
-  if (after == ranges_.begin()) return nullptr;
-  const Range& range = std::prev(after)->second;
-  return key < range.end ? &range : nullptr;
+DeadRanges::Map::const_iterator DeadRanges::FindFrom(std::string_view key) const {
+  const auto next = ranges_.upper_bound(key);
+  return next != ranges_.begin() && std::prev(next)->second.before > key ? std::prev(next) : next;
 }
 
-void DeadRanges::RangeSet::Insert(std::string begin, Range range) {
-  if (begin >= range.end) return;
-  size_bytes_ += kDeadRangeOverheadBytes + begin.size() + range.end.size();
-  ranges_.emplace(std::move(begin), std::move(range));
+void DeadRanges::Insert(Range range) {
+  size_bytes_ += kDeadRangeOverheadBytes + range.keys.after.size() + range.keys.before.size();
+  ranges_.emplace(
+      std::move(range.keys.after),
+      Entry{std::move(range.keys.before), range.since,
+            std::clamp(range.records, records_min_, kEstimateFactorMax * records_min_)});
 }
 
-DeadRanges::RangeSet::Map::node_type DeadRanges::RangeSet::Extract(Map::const_iterator at) {
-  size_bytes_ -= kDeadRangeOverheadBytes + at->first.size() + at->second.end.size();
-  return ranges_.extract(at);
+DeadRanges::Range DeadRanges::Extract(Map::const_iterator at) {
+  size_bytes_ -= kDeadRangeOverheadBytes + at->first.size() + at->second.before.size();
+  auto node = ranges_.extract(at);
+  Entry& entry = node.mapped();
+  return {{std::move(node.key()), std::move(entry.before)}, entry.since, entry.records};
 }
 
-void DeadRanges::RangeSet::Add(std::string begin, Range range) {
-  auto next = ranges_.upper_bound(begin);
-  if (next != ranges_.begin() && std::prev(next)->second.end >= begin) --next;
-  while (next != ranges_.end() && next->first <= range.end) {
-    const auto joined = Extract(next++);
-    begin = std::min(begin, joined.key());
-    range.end = std::max(range.end, joined.mapped().end);
-    range.since = std::max(range.since, joined.mapped().since);
-  }
-  if (size_bytes_ > kDeadRangeSetBytesMax) *this = {};
-  Insert(std::move(begin), std::move(range));
-}
-
-void DeadRanges::RangeSet::Exclude(std::string_view key) {
-  if (Find(key) == nullptr) return;
-  auto split = Extract(std::prev(ranges_.upper_bound(key)));
-  if (size_bytes_ > kDeadRangeSetBytesMax) return;
-  Insert(std::move(split.key()), {.end = std::string(key), .since = split.mapped().since});
-  Insert(std::string(key) + '\0', std::move(split.mapped()));
-}
-
-void DeadRanges::Update(std::span<const EventView> events) {
-  const MutexLock lock(&mutex_);
+std::set<std::string> DeadRanges::Update(std::span<const EventView> events) {
+  std::set<std::string> doubtful;
   for (const EventView& event : events) {
-    // A key with a previous version is in no range.
-    if (!event.previous.IsNone()) continue;
-    compacted_.Exclude(event.kv.key);
-    recent_.Exclude(event.kv.key);
-    created_.emplace_back(event.kv.mod, event.kv.key);
-    created_bytes_ += sizeof(created_.front()) + event.kv.key.size();
-    for (; created_bytes_ > kCreatedKeysBytesMax; created_.pop_front()) {
-      known_after_ = created_.front().first;
-      created_bytes_ -= sizeof(created_.front()) + created_.front().second.size();
+    const bool is_deletion = event.kind == EventKind::kDelete;
+    if (!is_deletion && !event.previous.IsNone()) continue;
+    // Readers need not wait for the whole batch.
+    const MutexLock lock(&mutex_);
+    if (is_deletion) {
+      AddDeletion(layout::DataPrefix(event.kv.key), event.kv.mod);
+    } else if (!ranges_.empty() && !KEEL_MUTANT(kDeadRangeHidesNewKey)) {
+      AddCreation(layout::DataPrefix(event.kv.key), &doubtful);
     }
   }
+  return doubtful;
 }
 
-DeadRun::DeadRun(DeadRanges* ranges, const Reader& reader)
-    : ranges_(*ranges),
-      reader_(reader),
-      deleted_max_(std::max(
-          reader.compacted,
-          Revision(reader.at.value() -
-                   std::min(reader.at.value(), kRecentRevisionsPerKey * ranges->keys_min_)))) {}
+void DeadRanges::AddCreation(const std::string& key, std::set<std::string>* doubtful) {
+  const auto found = FindFrom(key);
+  if (found == ranges_.end() || found->first >= key) return;
+  Range whole = Extract(found);
+  const uint64_t half = whole.records / 2;
+  if (half < records_min_) doubtful->insert({whole.keys.after, key});
+  Insert({{std::move(whole.keys.after), key}, whole.since, half});
+  Insert({{key, std::move(whole.keys.before)}, whole.since, half});
+  LimitMemory();
+}
 
-std::optional<std::string> DeadRun::Extend(std::string_view key, const DataRecord& record) {
-  if (cost_ == 0) {
-    begin_ = key;
-    range_.since = deleted_max_;
+void DeadRanges::AddDeletion(std::string key, Revision revision) {
+  const auto upper = ranges_.find(key);
+  if (upper != ranges_.end() && upper != ranges_.begin() &&
+      std::prev(upper)->second.before == key) {
+    Range low = Extract(std::prev(upper));
+    Range high = Extract(upper);
+    Insert({{std::move(low.keys.after), std::move(high.keys.before)},
+            std::max({low.since, high.since, revision}),
+            low.records + high.records + 2});
   }
-  range_.end.assign(key).push_back('\0');
-  bool jumps = false;
-  {
-    const MutexLock lock(&ranges_.mutex_);
-    for (const DeadRanges::RangeSet* set : {&ranges_.compacted_, &ranges_.recent_}) {
-      const DeadRanges::Range* known = set->Find(key);
-      if (known == nullptr || known->since > reader_.at || known->end <= range_.end) continue;
-      range_.end = known->end;
-      range_.since = std::max(range_.since, known->since);
-      jumps = true;
+  deletions_bytes_ += sizeof(deletions_.front()) + key.size();
+  deletions_.emplace_back(revision, std::move(key));
+  ++deletions_ever_;
+  const size_t bytes_max = kDeletionBytesFactor * records_min_ * records_min_;
+  for (; deletions_bytes_ > bytes_max; deletions_.pop_front()) {
+    known_after_ = std::max(known_after_, deletions_.front().first);
+    deletions_bytes_ -= sizeof(deletions_.front()) + deletions_.front().second.size();
+  }
+}
+
+void DeadRanges::Add(Range range) {
+  const MutexLock lock(&mutex_);
+  for (auto next = FindFrom(range.keys.after);
+       next != ranges_.end() && next->first < range.keys.before;) {
+    const Range joined = Extract(next++);
+    range.keys.after = std::min(range.keys.after, joined.keys.after);
+    range.keys.before = std::max(range.keys.before, joined.keys.before);
+    range.since = std::max(range.since, joined.since);
+    range.records += joined.records;
+  }
+  if (range.records >= records_min_) Insert(std::move(range));
+  LimitMemory();
+}
+
+void DeadRanges::Remove(std::string_view after) {
+  const MutexLock lock(&mutex_);
+  if (const auto found = ranges_.find(after); found != ranges_.end()) Extract(found);
+}
+
+DeadRanges::Map::const_iterator DeadRanges::TakeTurn() {
+  auto next = ranges_.upper_bound(turn_);
+  if (next == ranges_.end()) next = ranges_.begin();
+  turn_ = next->first;
+  return next;
+}
+
+void DeadRanges::LimitMemory() {
+  while (size_bytes_ > kDeadRangesBytesMax) {
+    auto shortest = TakeTurn();
+    for (int i = 1; i < kEvictionCandidates; ++i) {
+      const auto other = TakeTurn();
+      if (other->second.records < shortest->second.records) shortest = other;
     }
+    Extract(shortest);
   }
-  cost_ += jumps || record.is_stop() ? kSeekCostKeys : 1;
-  // A long run is saved in parts, because the reader may be too far behind at its end.
-  if (cost_ >= 2 * saved_cost_) Save();
-  return jumps ? std::optional(range_.end) : std::nullopt;
 }
 
-// A few revisions can delete any number of keys, which readers must not pass again and again.
-void DeadRun::CountRecentDeletion() {
-  if (++recent_deletions_ > 2 * kRecentRevisionsPerKey * ranges_.keys_min_)
-    deleted_max_ = reader_.at;
+std::optional<RecordRange> DeadRanges::Find(std::string_view after) const {
+  const MutexLock lock(&mutex_);
+  const auto found = ranges_.find(after);
+  if (found == ranges_.end()) return std::nullopt;
+  return RecordRange{found->first, found->second.before};
 }
 
-void DeadRun::Close() {
-  Save();
-  cost_ = saved_cost_ = 0;
+RecordRange DeadRanges::NextInTurn() {
+  const MutexLock lock(&mutex_);
+  const auto next = TakeTurn();
+  return {next->first, next->second.before};
 }
 
-void DeadRun::Save() {
-  if (cost_ < ranges_.keys_min_ || cost_ == saved_cost_) return;
-  saved_cost_ = cost_;
+bool DeadRanges::Covers(std::string_view key, Revision at) const {
+  const MutexLock lock(&mutex_);
+  const auto found = FindFrom(key);
+  return found != ranges_.end() && found->first < key && found->second.since <= at;
+}
+
+size_t DeadRanges::size() const {
+  const MutexLock lock(&mutex_);
+  return ranges_.size();
+}
+
+void DeadRanges::Encode(std::string* out) const {
+  const MutexLock lock(&mutex_);
+  AppendVarint64(out, ranges_.size());
+  std::string_view previous;
+  for (const auto& [after, entry] : ranges_) {
+    AppendNextKey(after, &previous, out);
+    AppendNextKey(entry.before, &previous, out);
+    AppendVarint64(out, entry.since.value());
+    AppendVarint64(out, entry.records);
+  }
+}
+
+bool DeadRanges::Decode(ByteReader* reader) {
+  uint64_t count = 0;
+  if (!reader->ReadVarint64(&count)) return false;
+  for (std::string key; count > 0; --count) {
+    Range range;
+    uint64_t since = 0;
+    for (std::string* bound : {&range.keys.after, &range.keys.before}) {
+      if (!ReadNextKey(reader, &key)) return false;
+      *bound = key;
+    }
+    if (!reader->ReadVarint64(&since) || !reader->ReadVarint64(&range.records)) return false;
+    range.since = Revision(since);
+    Add(std::move(range));
+  }
+  return true;
+}
+
+DeadRanges::Reader::Reader(const DeadRanges* ranges, const RecordRange* keys, Revision at,
+                           Direction direction)
+    : ranges_(*ranges), keys_(*keys), at_(at), is_forward_(direction == Direction::kForward) {}
+
+void DeadRanges::Reader::FindNextJump(const std::string& key) {
+  has_jump_ = true;
+  from_ = to_ = is_forward_ ? keys_.before : keys_.after;
   const MutexLock lock(&ranges_.mutex_);
-  if (reader_.newest < ranges_.known_after_) return;
-  DeadRanges::RangeSet& set =
-      range_.since <= reader_.compacted ? ranges_.compacted_ : ranges_.recent_;
-  set.Add(begin_, range_);
-  if (KEEL_MUTANT(kDeadRangeHidesNewKey)) return;
-  for (auto at = ranges_.created_.rbegin(); at != ranges_.created_.rend(); ++at) {
-    if (at->first <= reader_.newest) break;
-    if (at->second >= begin_ && at->second < range_.end) set.Exclude(at->second);
+  const Map& all = ranges_.ranges_;
+  auto found = is_forward_ ? ranges_.FindFrom(key) : all.lower_bound(key);
+  if (found == (is_forward_ ? all.end() : all.begin())) return;
+  if (!is_forward_) --found;
+  const auto& [after, entry] = *found;
+  if (after >= keys_.before || entry.before <= keys_.after) return;
+  from_ = is_forward_ ? std::max(after, key) : std::min(entry.before, key);
+  to_ = is_forward_ ? entry.before : after;
+  if (entry.since <= at_ || KEEL_MUTANT(kDeadRangeHidesOldKey)) return;
+  if (at_ < ranges_.known_after_) {
+    from_ = to_;
+    return;
+  }
+  CopyNewDeletions();
+  const auto nearest = is_forward_ ? deleted_.upper_bound(from_) : deleted_.lower_bound(from_);
+  if (nearest == (is_forward_ ? deleted_.end() : deleted_.begin())) return;
+  to_ = is_forward_ ? std::min(to_, *nearest) : std::max(to_, *std::prev(nearest));
+}
+
+void DeadRanges::Reader::CopyNewDeletions() {
+  const auto& all = ranges_.deletions_;
+  uint64_t count = ranges_.deletions_ever_ - copied_deletions_;
+  copied_deletions_ = ranges_.deletions_ever_;
+  for (auto at = all.rbegin(); count > 0 && at != all.rend() && at->first > at_; ++at, --count) {
+    if (at->second > keys_.after && at->second < keys_.before) deleted_.insert(at->second);
   }
 }
 

@@ -1,112 +1,127 @@
-// Remembers ranges in which all keys are deleted, so that a reader can jump over them. Without it,
-// each read of the head of a queue would pass all finished items, and LevelDB's tombstones of them.
+// The ranges in which all keys are deleted, so that a reader can jump over them. Without them, each
+// read of the head of a queue would pass all finished items, and LevelDB's tombstones of them.
 //
-// Readers find the ranges as they pass deleted keys (DeadRun), and Apply splits a range when a key
-// is created in it. A range has a revision `since`: none of its keys exists at that revision, and
-// none has a newer version. The ranges are only in memory, and forgetting one only costs time.
+// A range lies between two keys, which do not belong to it. No key inside it exists at its revision
+// `since` or at any later one. All keys here have the form of layout::DataPrefix. Forgetting a
+// range only costs time.
 //
-// Commands pay for each deletion that is not compacted, and must pay the same on all members. So
-// the ranges that have only compacted deletions are kept apart from those with newer ones.
-//
-// Any thread may use DeadRanges. A DeadRun belongs to one reader, and borrows them.
+// Only the KeyMap changes the ranges, on the apply role. Any thread may read them.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "base/coding.h"
 #include "base/mutex.h"
 #include "kv/command/types.h"
-#include "kv/index/layout.h"
 
 namespace keel::kv {
 
-class DeadRanges {
- public:
-  // `revision` is that of the store. A range is kept if it saves passing `keys_min` keys.
-  DeadRanges(Revision revision, size_t keys_min) : keys_min_(keys_min), known_after_(revision) {}
-
-  // Adds the changes of a batch: after the engine has them, and before a view shows them.
-  void Update(std::span<const EventView> events);
-
- private:
-  friend class DeadRun;
-
-  struct Range {
-    std::string end;
-    Revision since;
-  };
-
-  // Ranges that neither overlap nor touch.
-  class RangeSet {
-   public:
-    [[nodiscard]] const Range* Find(std::string_view key) const;
-    void Add(std::string begin, Range range);
-    void Exclude(std::string_view key);
-
-   private:
-    using Map = std::map<std::string, Range, std::less<>>;
-    void Insert(std::string begin, Range range);
-    Map::node_type Extract(Map::const_iterator at);
-
-    Map ranges_;  // by their first key
-    size_t size_bytes_ = 0;
-  };
-
-  const size_t keys_min_;
-  Mutex mutex_;
-  RangeSet compacted_ KEEL_GUARDED_BY(mutex_);
-  RangeSet recent_ KEEL_GUARDED_BY(mutex_);
-  // All keys that were created after `known_after_`, the oldest first. The reader that adds a range
-  // may not have seen them.
-  std::deque<std::pair<Revision, std::string>> created_ KEEL_GUARDED_BY(mutex_);
-  size_t created_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
-  Revision known_after_ KEEL_GUARDED_BY(mutex_);
+// The engine's keys between two bounds, which are both excluded.
+struct RecordRange {
+  std::string after;
+  std::string before;
 };
 
-// The deleted keys that a reader has passed since the last key that was not deleted.
-class DeadRun {
+class DeadRanges {
  public:
-  struct Reader {
-    Revision newest;     // the reader's iterator has all changes up to here
-    Revision compacted;  // at that moment
-    Revision at;         // the reader does not need the keys that were deleted up to here
+  struct Range {
+    RecordRange keys;
+    Revision since;
+    uint64_t records = 0;  // an estimate of the records that a jump saves
   };
-  DeadRun(DeadRanges* ranges, const Reader& reader);
 
-  // Takes the newest version of each key, in order. If that is a deletion in a known range, it
-  // returns the key at which the reader should go on.
-  [[nodiscard]] std::optional<std::string> Pass(std::string_view key, Revision mod,
-                                                const DataRecord& record) {
-    if (record.deleted && mod <= deleted_max_) return Extend(key, record);
-    End();
-    if (record.deleted && mod <= reader_.at) CountRecentDeletion();
-    return std::nullopt;
-  }
-  // Reports the end of the keys, or a key whose newest version the reader does not look at.
-  void End() {
-    if (cost_ != 0) Close();
-  }
+  // `revision` is that of the store. A range is kept if it has `records_min` records.
+  DeadRanges(Revision revision, uint64_t records_min)
+      : records_min_(records_min), known_after_(revision) {}
+
+  // Adds the changes of a batch, before a view shows them. Returns the places at which a range has
+  // been split into parts that may be too short to keep.
+  [[nodiscard]] std::set<std::string> Update(std::span<const EventView> events);
+  // Joins the range with those that it overlaps, unless they have too few records together.
+  void Add(Range range);
+  void Remove(std::string_view after);
+
+  // Returns the range that begins at this key.
+  [[nodiscard]] std::optional<RecordRange> Find(std::string_view after) const;
+  // Returns all ranges in turn, again and again. Requires that there is one.
+  [[nodiscard]] RecordRange NextInTurn();
+  // Returns true only if the key does not exist at the revision.
+  [[nodiscard]] bool Covers(std::string_view key, Revision at) const;
+  [[nodiscard]] size_t size() const;
+  [[nodiscard]] uint64_t records_min() const { return records_min_; }
+
+  void Encode(std::string* out) const;
+  [[nodiscard]] bool Decode(ByteReader* reader);
+
+  // Finds the jumps of one reader. It borrows the ranges and `keys`.
+  class Reader {
+   public:
+    Reader(const DeadRanges* ranges, const RecordRange* keys, Revision at, Direction direction);
+
+    // The reader is about to leave `key`. Returns the key at which it should go on instead of the
+    // next one, or null.
+    [[nodiscard]] const std::string* FindJump(const std::string& key) {
+      if (has_jump_ && Precedes(key, from_)) return nullptr;
+      if (!has_jump_ || !Precedes(key, to_)) FindNextJump(key);
+      return Precedes(key, from_) ? nullptr : &to_;
+    }
+
+   private:
+    [[nodiscard]] bool Precedes(const std::string& a, const std::string& b) const {
+      return is_forward_ ? a < b : b < a;
+    }
+    void FindNextJump(const std::string& key);
+    void CopyNewDeletions() KEEL_REQUIRES(ranges_.mutex_);
+
+    const DeadRanges& ranges_;
+    const RecordRange& keys_;
+    const Revision at_;
+    const bool is_forward_;
+    // No key exists between these two at `at_`, and no jump comes before them.
+    bool has_jump_ = false;
+    std::string from_;
+    std::string to_;
+    std::set<std::string> deleted_;  // the keys that were deleted after `at_`
+    uint64_t copied_deletions_ = 0;
+  };
 
  private:
-  [[nodiscard]] std::optional<std::string> Extend(std::string_view key, const DataRecord& record);
-  void CountRecentDeletion();
-  void Close();
-  void Save();
+  struct Entry {
+    std::string before;
+    Revision since;
+    uint64_t records = 0;
+  };
+  using Map = std::map<std::string, Entry, std::less<>>;
 
-  DeadRanges& ranges_;
-  const Reader reader_;
-  Revision deleted_max_;  // a newer deletion ends the run
-  size_t recent_deletions_ = 0;
-  std::string begin_;
-  DeadRanges::Range range_;
-  size_t cost_ = 0;  // of passing the run, in keys
-  size_t saved_cost_ = 0;
+  // Returns the first range that ends after the key.
+  [[nodiscard]] Map::const_iterator FindFrom(std::string_view key) const KEEL_REQUIRES(mutex_);
+  void Insert(Range range) KEEL_REQUIRES(mutex_);
+  Range Extract(Map::const_iterator at) KEEL_REQUIRES(mutex_);
+  void AddCreation(const std::string& key, std::set<std::string>* doubtful) KEEL_REQUIRES(mutex_);
+  void AddDeletion(std::string key, Revision revision) KEEL_REQUIRES(mutex_);
+  [[nodiscard]] Map::const_iterator TakeTurn() KEEL_REQUIRES(mutex_);
+  void LimitMemory() KEEL_REQUIRES(mutex_);
+
+  const uint64_t records_min_;
+  mutable Mutex mutex_;
+  Map ranges_ KEEL_GUARDED_BY(mutex_);  // by their lower bound; they do not overlap
+  size_t size_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  std::string turn_ KEEL_GUARDED_BY(mutex_);
+  // All deletions after `known_after_`, the oldest first. With them, a reader can use the ranges
+  // that are newer than its revision.
+  std::deque<std::pair<Revision, std::string>> deletions_ KEEL_GUARDED_BY(mutex_);
+  size_t deletions_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  uint64_t deletions_ever_ KEEL_GUARDED_BY(mutex_) = 0;
+  Revision known_after_ KEEL_GUARDED_BY(mutex_);
 };
 
 }  // namespace keel::kv

@@ -18,7 +18,8 @@
 
 namespace keel::kv {
 
-// In the budget of a command, each key that it copies counts as this much more than its size.
+// These prices in the budget of a command are part of the log's format (docs/design/growth.md).
+// Each key that it copies counts as this much more than its size.
 inline constexpr uint64_t kKeyCostBytes = 100;
 // Returns the cost of a key that a cursor only passes.
 [[nodiscard]] inline uint64_t PassCostBytes(std::string_view key) { return 32 + key.size() / 8; }
@@ -53,6 +54,7 @@ class KeyCursor {
 struct CountedKeys {
   uint64_t count = 0;
   std::vector<KeyRange> rest;  // the parts of the range that the caller must count itself
+  uint64_t cost_bytes = 0;     // of `count`, in the budget of a command
 };
 
 class KeySource {
@@ -70,11 +72,12 @@ class KeySource {
       std::string_view key, Revision at, bool with_value = true,
       ReadEffort effort = ReadEffort::kWait) const = 0;
   [[nodiscard]] virtual std::unique_ptr<KeyCursor> Walk(const KeyRange& keys, Revision at,
+                                                        Direction direction,
                                                         bool fill_cache) const = 0;
   // Returns the value of a version that a cursor has shown.
   [[nodiscard]] virtual Result<std::string> ValueAt(std::string_view key, Revision mod) const = 0;
   // Counts those keys of the range that can be counted without reading them.
-  [[nodiscard]] virtual CountedKeys Count(const KeyRange& keys, Revision at) const = 0;
+  [[nodiscard]] virtual Result<CountedKeys> Count(const KeyRange& keys, Revision at) const = 0;
 };
 
 }  // namespace keel::kv

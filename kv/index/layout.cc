@@ -68,6 +68,23 @@ uint64_t DecodeBigEndian64(std::string_view bytes) {
   return value;
 }
 
+void AppendNextKey(std::string_view key, std::string_view* previous, std::string* out) {
+  const size_t shared_bytes = std::ranges::mismatch(key, *previous).in1 - key.begin();
+  AppendVarint64(out, shared_bytes);
+  AppendLengthPrefixed(out, key.substr(shared_bytes));
+  *previous = key;
+}
+
+bool ReadNextKey(ByteReader* reader, std::string* key) {
+  uint64_t shared_bytes = 0;
+  std::string_view rest;
+  reader->ReadVarint64(&shared_bytes);
+  if (!reader->ReadLengthPrefixed(&rest) || shared_bytes > key->size()) return false;
+  key->resize(shared_bytes);
+  key->append(rest);
+  return true;
+}
+
 namespace layout {
 
 std::string Prefix(Family family) { return std::string(1, static_cast<char>(family)); }
@@ -91,6 +108,16 @@ std::string DataKey(std::string_view key, Revision revision) {
   out.reserve(kFamilyPrefixBytes + key.size() + 2 + kNumberBytes);
   SetDataKey(key, revision, &out);
   return out;
+}
+
+std::string BeforeVersions(std::string prefix) {
+  prefix.back() = kTerminator - 1;
+  return prefix;
+}
+
+std::string AfterVersions(std::string prefix) {
+  prefix.back() = kTerminator + 1;
+  return prefix;
 }
 
 std::string DataEnd(const KeyRange& keys) {
@@ -280,7 +307,8 @@ bool IsLocalRecord(std::string_view key, std::string_view record) {
   if (family == Family::kAttached || family == Family::kDeadlines) {
     return key.size() == kFamilyPrefixBytes + kNumberBytes;
   }
-  return family == Family::kDataEnd || family == Family::kStops || letter == kAfterAttached;
+  return family == Family::kDataEnd || family == Family::kStops || family == Family::kKeyMap ||
+         letter == kAfterAttached;
 }
 
 void SetRevision(const RevisionRecord& record, std::string* out) {

@@ -16,6 +16,7 @@
 //   c  chain:     log index                           -> chain hash there
 //   s  state:     a name                              -> the store's own numbers
 //   x  stops:     slot                                -> the key of a stop (compactor.h)
+//   y  key map:   part                                -> a part of the saved map (key_map.h)
 // The newest version of a key comes first among its data, so one seek finds the version at any
 // revision. All functions are pure, and any thread may call them.
 #pragma once
@@ -25,6 +26,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/coding.h"
 #include "base/ids.h"
 #include "base/status.h"
 #include "kv/command/types.h"
@@ -47,6 +49,7 @@ enum class Family : char {
   kChain = 'c',
   kState = 's',
   kStops = 'x',
+  kKeyMap = 'y',
 };
 
 namespace layout {
@@ -59,6 +62,10 @@ namespace layout {
 [[nodiscard]] std::string DataKey(std::string_view key, Revision revision);
 // Like DataKey, but it reuses the memory of *out.
 void SetDataKey(std::string_view key, Revision revision, std::string* out);
+// These two take a DataPrefix. They return a bound between that key and its neighbour, which is the
+// prefix of no key.
+[[nodiscard]] std::string BeforeVersions(std::string prefix);
+[[nodiscard]] std::string AfterVersions(std::string prefix);
 // Returns a bound that sorts after the versions of the keys in the range, and before later ones.
 [[nodiscard]] std::string DataEnd(const KeyRange& keys);
 [[nodiscard]] std::string RevisionKey(Revision revision, uint32_t sub);
@@ -82,6 +89,11 @@ inline constexpr size_t kFamilyPrefixBytes = 1;
 
 void AppendBigEndian64(std::string* out, uint64_t value);
 [[nodiscard]] uint64_t DecodeBigEndian64(std::string_view bytes);
+
+// Encodes a key of a sorted list without the bytes that it shares with *previous, and sets that.
+void AppendNextKey(std::string_view key, std::string_view* previous, std::string* out);
+// The reverse: it replaces the previous key in *key.
+[[nodiscard]] bool ReadNextKey(ByteReader* reader, std::string* key);
 
 // The metadata of a key's newest version, without the value.
 struct KeyMetadata {

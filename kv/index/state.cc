@@ -1,6 +1,7 @@
 #include "kv/index/state.h"
 
 #include "base/coding.h"
+#include "kv/index/layout.h"
 
 namespace keel::kv {
 
@@ -54,6 +55,15 @@ bool DecodeState(std::string_view bytes, StoreState* state) {
   state->auth_enabled = (flags & kAuthEnabled) != 0;
   state->has_compacted = !state->compacted.IsNone() || (flags & kCompactedAtZero) != 0;
   return true;
+}
+
+Result<StoreState> ReadStoreState(Engine* engine) {
+  const std::string key = layout::NameKey(Family::kState, kStateName);
+  std::string bytes;
+  StoreState state;
+  KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &bytes));
+  if (found && !DecodeState(bytes, &state)) return UndecodableRecord(key);
+  return state;
 }
 
 }  // namespace keel::kv

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "base/ids.h"
+#include "kv/engine/engine.h"
 #include "kv/index/log_time.h"
 
 namespace keel::kv {
@@ -38,6 +39,8 @@ struct StoreState {
 
 [[nodiscard]] std::string EncodeState(const StoreState& state);
 [[nodiscard]] bool DecodeState(std::string_view bytes, StoreState* state);
+// Returns the state of a new store if the engine has none.
+[[nodiscard]] Result<StoreState> ReadStoreState(Engine* engine);
 
 // The names of the records in the state family.
 inline constexpr std::string_view kStateName = "state";
@@ -49,6 +52,7 @@ inline constexpr std::string_view kKeepRulesName = "keep-rules";
 inline constexpr std::string_view kKeptQueuesName = "kept-queues";
 inline constexpr std::string_view kFencedName = "fenced";
 inline constexpr std::string_view kLeasesHeldName = "leases-held";
+inline constexpr std::string_view kUnfinishedName = "unfinished";
 inline constexpr std::string_view kStandbyName = "standby";  // also begins the names of its parts
 
 // Every entry at a multiple of this index stores its chain hash, so that members can be compared.

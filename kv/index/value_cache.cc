@@ -8,6 +8,8 @@ namespace keel::kv {
 namespace {
 
 constexpr size_t kRingBytesPerLine = 2'048;
+// Even a few keys touch all pages of the index, so it must not begin at the size of a huge ring.
+constexpr size_t kFirstLinesMax = size_t{64} << 10;
 constexpr uint64_t kUsedBytesMin = uint64_t{2} << 20;
 // For a larger value the system call hardly matters.
 constexpr size_t kCachedValueBytesMax = size_t{32} << 10;
@@ -18,13 +20,19 @@ uint16_t TagOf(const Bits128& key_hash) { return static_cast<uint16_t>(key_hash[
 
 ValueCache::ValueCache(size_t ring_bytes)
     : ring_bytes_(std::clamp<size_t>(ring_bytes, kRingBytesPerLine, UINT32_MAX)),
-      line_count_(ring_bytes_ / kRingBytesPerLine),
+      line_count_(std::min(ring_bytes_ / kRingBytesPerLine, kFirstLinesMax)),
       index_(MakeHugeArray<Line>(line_count_)),
       ring_(MakeHugeArray<char>(ring_bytes_)) {}
 
 void ValueCache::SetStoreBytes(uint64_t live_bytes) {
   used_bytes_max_.store(std::min<uint64_t>(std::max(4 * live_bytes, kUsedBytesMin), ring_bytes_),
                         std::memory_order_relaxed);
+  if (used_bytes_max_ / kRingBytesPerLine <= line_count_) return;
+  const size_t count = std::min(2 * used_bytes_max_, ring_bytes_) / kRingBytesPerLine;
+  HugeArray<Line> other = MakeHugeArray<Line>(count);
+  const MutexLock lock(&mutex_);
+  index_.swap(other);
+  line_count_ = count;
 }
 
 ValueCache::Slot& ValueCache::Touch(const Bits128& key_hash) {

@@ -28,7 +28,8 @@ class ValueCache {
   // The index takes another 3%.
   explicit ValueCache(size_t ring_bytes);
 
-  // A small store uses only a part of the ring, because old versions would fill the rest.
+  // A small store uses only a part of the ring, because old versions would fill the rest. The
+  // index grows with that part, which empties the cache. Only one thread may call this.
   void SetStoreBytes(uint64_t live_bytes);
 
   struct Id {
@@ -57,10 +58,10 @@ class ValueCache {
   void Append(const Id& id, std::string_view value, Slot* slot) KEEL_REQUIRES(mutex_);
 
   const size_t ring_bytes_;
-  const size_t line_count_;
+  std::atomic<size_t> line_count_;  // changes only with the mutex
   std::atomic<size_t> used_bytes_max_ = ring_bytes_;
   mutable Mutex mutex_;
-  const HugeArray<Line> index_ KEEL_GUARDED_BY(mutex_);
+  HugeArray<Line> index_ KEEL_GUARDED_BY(mutex_);
   const HugeArray<char> ring_ KEEL_GUARDED_BY(mutex_);
   size_t end_ KEEL_GUARDED_BY(mutex_) = 0;  // of the newest value
 };

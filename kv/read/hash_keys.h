@@ -6,9 +6,11 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "base/checksum.h"
 #include "base/result.h"
+#include "kv/read/bulk_reader.h"
 #include "kv/read/read_view.h"
 #include "kv/read/version_iterator.h"
 
@@ -31,17 +33,28 @@ class KeysHasher {
  public:
   KeysHasher(const ReadView& view, Revision at);
 
-  // Hashes one key, and returns the number of bytes that it has read. Requires !done().
+  // Finds one key, does one read of values, or hashes one key. Returns the size of that work in
+  // bytes. Requires !done().
   [[nodiscard]] Result<size_t> Step();
   [[nodiscard]] bool done() const { return done_; }
   // Requires done().
   [[nodiscard]] const KeysHash& result() const { return result_; }
+  // Returns the memory that the hasher keeps between steps.
+  [[nodiscard]] size_t held_bytes() const {
+    return window_.held_bytes() + values_.held_bytes() + record_.capacity();
+  }
 
  private:
+  // Returns the number of bytes that it has hashed.
+  size_t Hash(std::string_view record_key, const DataRecord& record);
+
   const ReadView& view_;
   const Revision at_;
   const KeyRange all_keys_ = PrefixRange("");
   VersionIterator iterator_;
+  bool has_more_keys_ = true;
+  BulkReader window_;
+  ValueReader values_;
   StreamingChecksum checksum_;
   std::string record_;  // kept to reuse its memory
   KeysHash result_;

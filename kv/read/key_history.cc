@@ -11,7 +11,8 @@ namespace keel::kv {
 
 namespace {
 
-// The most entries of the index that one step reads.
+// One step may read as many entries of the index as all earlier ones, within these bounds.
+constexpr size_t kWindowEntriesMin = 64;
 constexpr size_t kWindowEntriesMax = 4096;
 constexpr size_t kHistoryPageBytes = size_t{1} << 20;
 // Values that are cut must be read whole.
@@ -49,6 +50,7 @@ Result<HistoryExtent> HistoryExtent::Of(const ReadView& view, const KeyRange& ke
 ChangePageReader::ChangePageReader(const ReadView& view, Options options)
     : options_(std::move(options)),
       iterator_(view.Iterate(/*fill_cache=*/false)),
+      index_iterator_(view.Iterate(/*fill_cache=*/false)),
       records_end_(layout::DataEnd(options_.keys)),
       values_(view.engine()),
       searched_(options_.start) {
@@ -56,8 +58,16 @@ ChangePageReader::ChangePageReader(const ReadView& view, Options options)
 }
 
 Result<size_t> ChangePageReader::Step() {
-  if (phase_ == Phase::kSearchKeys) return SearchNextKey();
-  return phase_ == Phase::kSearchIndex ? SearchNextWindow() : LoadNextChange();
+  if (phase_ == Phase::kLoad) return LoadNextChange();
+  // Every page must advance, or the list would never end.
+  const bool may_search_index =
+      index_entries_ < options_.index_entries_max || !(options_.start < searched_);
+  const bool prefers_keys = options_.keys.IsSingle() || records_ < index_entries_;
+  if (records_ < options_.records_max && (prefers_keys || !may_search_index))
+    return SearchNextKey();
+  if (may_search_index) return SearchNextWindow();
+  phase_ = Phase::kLoad;
+  return size_t{0};
 }
 
 std::optional<ChangePosition> ChangePageReader::next() const {
@@ -82,10 +92,6 @@ Result<size_t> ChangePageReader::SearchNextKey() {
     phase_ = Phase::kLoad;
     return size_t{0};
   }
-  if (records_ >= options_.records_max) {
-    phase_ = Phase::kSearchIndex;
-    return size_t{0};
-  }
   std::string key;
   Revision newest;
   if (!ParseDataKey(iterator_->key(), &key, &newest)) return UndecodableRecord(iterator_->key());
@@ -107,7 +113,7 @@ Result<size_t> ChangePageReader::SearchNextKey() {
   return (records_ - records_before) * (kRecordWorkBytes + key.size());
 }
 
-// The engine iterates only forwards, so the search goes back in windows of revisions. If a window
+// Each revision is listed forwards, so the search goes back in windows of revisions. If a window
 // has too many entries, the next step tries a smaller one, down to a part of one revision.
 Result<size_t> ChangePageReader::SearchNextWindow() {
   const Revision last = searched_.revision;
@@ -117,24 +123,25 @@ Result<size_t> ChangePageReader::SearchNextWindow() {
   const uint64_t revisions = std::min(window_revisions_, last - after);
   const Revision first(last.value() - revisions + 1);
   const uint32_t first_sub = first == last ? searched_.sub : 0;
+  const size_t count_max = std::clamp(index_entries_, kWindowEntriesMin, kWindowEntriesMax);
   size_t count = 0;
   std::optional<ChangePosition> unread;
   const auto consider = [&](ChangePosition at, std::string_view key) {
-    if (++count > kWindowEntriesMax) {
+    if (++count > count_max) {
       unread = at;
     } else if (options_.keys.Contains(key)) {
       AddFound(at, key);
     }
   };
   if (is_queued) {
-    KeptIterator entries(iterator_.get(), {options_.extent.queue, first}, first_sub);
+    KeptIterator entries(index_iterator_.get(), {options_.extent.queue, first}, first_sub);
     while (!unread.has_value() && entries.Next() && entries.revision() <= last) {
       if (!entries.is_origin()) consider({entries.revision(), entries.sub()}, entries.change().key);
     }
     KEEL_RETURN_IF_ERROR(entries.status());
   } else {
-    ChangeIterator entries(iterator_.get(), first);
-    if (first == last) iterator_->Seek(layout::RevisionKey(last, first_sub));
+    ChangeIterator entries(index_iterator_.get(), first);
+    if (first == last) index_iterator_->Seek(layout::RevisionKey(last, first_sub));
     while (!unread.has_value() && entries.Next() && entries->revision() <= last) {
       consider({entries->revision(), entries->sub()}, entries->change().key);
     }
@@ -146,9 +153,8 @@ Result<size_t> ChangePageReader::SearchNextWindow() {
     return count * kEntryWorkBytes;
   }
   searched_ = unread.value_or(ChangePosition{.revision = first.Prev()});
-  if (count < kWindowEntriesMax / 2) window_revisions_ = 2 * revisions;
-  if (searched_.revision <= options_.after || index_entries_ >= options_.index_entries_max ||
-      (IsFull() && found_.rbegin()->first < searched_)) {
+  if (count < count_max / 2) window_revisions_ = 2 * revisions;
+  if (searched_.revision <= options_.after || (IsFull() && found_.rbegin()->first < searched_)) {
     phase_ = Phase::kLoad;
   }
   return count * kEntryWorkBytes;

@@ -1,9 +1,10 @@
 // Reads the history of keys from a view: their changes, newest first, and the revision at a time.
 //
-// A small range is searched in the versions of its keys, however many other keys have changed. A
-// large one is searched in the revision index, and then in the queue of its kept prefix. Both ways
-// give the same order, so each page may use either. One thread at a time uses a reader, and the
-// view must outlive it.
+// There are two searches. One reads the versions of the keys, which is cheap for a small range. The
+// other goes back through the revision index, and then through the queue of the kept prefix, which
+// is cheap for a range with recent changes. They take turns until one has found the page, so a page
+// costs a small multiple of the cheaper one. One thread at a time uses a reader, and the view must
+// outlive it.
 #pragma once
 
 #include <cstddef>
@@ -64,7 +65,7 @@ class ChangePageReader {
     HistoryExtent extent = {};
     size_t changes_max = 100;
     size_t value_bytes_max = SIZE_MAX;  // longer values are cut
-    // A range with more records than this is searched in the index.
+    // The limits of the two searches. The page ends early when both are reached.
     size_t records_max = 20'000;
     size_t index_entries_max = 1'000'000;
   };
@@ -81,7 +82,7 @@ class ChangePageReader {
   [[nodiscard]] std::optional<ChangePosition> next() const;
 
  private:
-  enum class Phase : uint8_t { kSearchKeys, kSearchIndex, kLoad, kDone };
+  enum class Phase : uint8_t { kSearch, kLoad, kDone };
 
   [[nodiscard]] Result<size_t> SearchNextKey();
   [[nodiscard]] Result<size_t> SearchNextWindow();
@@ -94,13 +95,14 @@ class ChangePageReader {
 
   const Options options_;
   const std::unique_ptr<EngineIterator> iterator_;
+  const std::unique_ptr<EngineIterator> index_iterator_;
   const std::string records_end_;
   ValueReader values_;
-  Phase phase_ = Phase::kSearchKeys;
+  Phase phase_ = Phase::kSearch;
   // The keys of the first changes that were found: one more than a page takes.
   std::map<ChangePosition, std::string> found_;
   ChangePosition searched_;  // every change before this position has been considered
-  uint64_t window_revisions_ = 64;
+  uint64_t window_revisions_ = 4;
   size_t records_ = 0;
   size_t index_entries_ = 0;
   size_t read_bytes_ = 0;

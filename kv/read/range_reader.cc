@@ -24,8 +24,9 @@ RangeReader::RangeReader(const KeySource& source, const RangeRequest& request, u
       request_(request),
       bytes_max_(bytes_max),
       at_(RevisionToRead(source, request)),
-      is_sorted_(request.sort_target != SortTarget::kKey ||
-                 request.sort_order == SortOrder::kDescend),
+      is_sorted_(request.sort_target != SortTarget::kKey),
+      direction_(!is_sorted_ && request.sort_order == SortOrder::kDescend ? Direction::kBackward
+                                                                          : Direction::kForward),
       has_bounds_(HasBounds(request)),
       error_(CheckRange(request)) {
   if (error_ == KvError::kNone) error_ = source.CheckRevision(at_);
@@ -58,7 +59,8 @@ RangeReader::Step RangeReader::Next() {
 }
 
 inline bool RangeReader::Advance() {
-  if (iterator_ == nullptr) iterator_ = source_.Walk(request_.keys, at_, /*fill_cache=*/true);
+  if (iterator_ == nullptr)
+    iterator_ = source_.Walk(request_.keys, at_, direction_, /*fill_cache=*/true);
   if (iterator_->Next()) {
     cost_bytes_ += PassCostBytes(iterator_->key());
     if (++seen_ == kCachedKeysMax) iterator_->StopFillingCache();
@@ -76,21 +78,26 @@ inline bool RangeReader::IsVisible() const {
 
 RangeReader::Step RangeReader::End() {
   phase_ = Phase::kEnded;
+  if (request_.skip_count && !request_.count_only) count_ = given_;
   if (count_.has_value() || !status_.ok() || error_ != KvError::kNone) return Step::kEnd;
   iterator_.reset();
-  counted_ = source_.Count(request_.keys, at_);
+  Result<CountedKeys> counted = source_.Count(request_.keys, at_);
+  status_ = counted.status();
+  if (!status_.ok()) return Step::kEnd;
+  counted_ = std::move(*counted);
+  cost_bytes_ += counted_.cost_bytes;
   phase_ = Phase::kCounting;
   return Step::kWorking;
 }
 
-// Walks over the keys that the blocks could not count. Right after a start, those may be all.
+// Walks over the keys that the blocks could not count.
 RangeReader::Step RangeReader::CountNext() {
   if (counted_.rest.empty()) {
     count_ = counted_.count;
     return End();
   }
   if (iterator_ == nullptr)
-    iterator_ = source_.Walk(counted_.rest.back(), at_, /*fill_cache=*/true);
+    iterator_ = source_.Walk(counted_.rest.back(), at_, Direction::kForward, /*fill_cache=*/true);
   if (iterator_->Next()) {
     cost_bytes_ += PassCostBytes(iterator_->key());
     ++counted_.count;
@@ -206,7 +213,9 @@ Result<std::string_view> RangeReader::ReadValue() {
 }
 
 void RangeReader::Mark() {
-  rest_ = {.begin = std::string(entry_.key), .end = request_.keys.end};
+  const std::string key(entry_.key);
+  rest_ = direction_ == Direction::kForward ? KeyRange{key, request_.keys.end}
+                                            : KeyRange{request_.keys.begin, key + '\0'};
   given_before_mark_ = given_ - 1;
 }
 
@@ -214,7 +223,7 @@ void RangeReader::Rewind() {
   given_ = given_before_mark_;
   phase_ = is_sorted_ ? Phase::kSorted : Phase::kInKeyOrder;
   // Only large results are read twice. They must not push everything else out of the cache.
-  if (!is_sorted_) iterator_ = source_.Walk(rest_, at_, /*fill_cache=*/false);
+  if (!is_sorted_) iterator_ = source_.Walk(rest_, at_, direction_, /*fill_cache=*/false);
 }
 
 Result<size_t> RangeCollector::Step() {

@@ -2,7 +2,7 @@
 // after each. Limits, bounds, sort order and count are those of etcd's executeRange.
 //
 // The reader walks the index, and reads a value only when the caller asks for it or the request
-// sorts by value. In the ascending order of keys it keeps nothing in memory; in any other order it
+// sorts by value. In either order of keys it keeps nothing in memory; in any other order it
 // keeps as many keys as the limit allows. It borrows the source and the request. One thread at a
 // time may use it.
 #pragma once
@@ -85,7 +85,8 @@ class RangeReader {
   const RangeRequest& request_;
   const uint64_t bytes_max_;
   const Revision at_;
-  const bool is_sorted_;  // the order is not the ascending order of keys
+  const bool is_sorted_;  // the order is not that of the keys
+  const Direction direction_;
   const bool has_bounds_;
   Phase phase_ = Phase::kEnded;
   KeyRange rest_;  // the keys from the mark on

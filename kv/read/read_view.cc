@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "base/check.h"
+#include "kv/index/key_blocks.h"
 #include "kv/index/key_cache.h"
 #include "kv/index/revision_index.h"
 #include "kv/index/value_cache.h"
-#include "kv/read/key_blocks.h"
 #include "kv/read/version_iterator.h"
 
 namespace keel::kv {
@@ -40,9 +40,9 @@ KvError ReadView::CheckRevision(Revision at) const {
   return at < compacted() ? KvError::kCompacted : KvError::kNone;
 }
 
-std::unique_ptr<KeyCursor> ReadView::Walk(const KeyRange& keys, Revision at,
+std::unique_ptr<KeyCursor> ReadView::Walk(const KeyRange& keys, Revision at, Direction direction,
                                           bool fill_cache) const {
-  return std::make_unique<VersionIterator>(*this, keys, at, fill_cache);
+  return std::make_unique<VersionIterator>(*this, keys, at, fill_cache, direction);
 }
 
 Result<std::string> ReadView::ValueAt(std::string_view key, Revision mod) const {
@@ -51,7 +51,7 @@ Result<std::string> ReadView::ValueAt(std::string_view key, Revision mod) const 
   return std::move(version->value);
 }
 
-CountedKeys ReadView::Count(const KeyRange& keys, Revision at) const {
+Result<CountedKeys> ReadView::Count(const KeyRange& keys, Revision at) const {
   return blocks().Count(keys, at);
 }
 
@@ -89,8 +89,9 @@ Result<bool> ReadView::GetInto(std::string_view key, Revision at, bool with_valu
   const bool may_search =
       !options_.key_cache->is_store_large() && options_.key_cache->fits_most_keys();
   if (effort == ReadEffort::kCached && !may_search) return NotCached();
-  const auto iterator = Iterate(true);
   const std::string prefix = layout::DataPrefix(key);
+  if (dead_ranges().Covers(prefix, at)) return false;
+  const auto iterator = Iterate(true);
   std::string target = prefix;
   AppendBigEndian64(&target, ~at.value());
   iterator->Seek(target);
@@ -128,6 +129,24 @@ Result<std::optional<KeyValue>> ReadView::VersionAt(std::string_view key, Revisi
   ValueReader values(engine());
   KEEL_ASSIGN_OR_RETURN(kv->value, ReadValue(&values, at, record));
   return kv;
+}
+
+Result<std::optional<std::string>> ReadView::FillKeyCache(const std::string& from,
+                                                          size_t keys_max) const {
+  // Unused keys would push the used ones out.
+  if (!options_.key_cache->fits_most_keys()) return std::optional<std::string>();
+  const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
+  VersionIterator keys(*this, rest, revision(), /*fill_cache=*/false);
+  std::vector<std::pair<Bits128, KeyMetadata>> found;
+  found.reserve(keys_max);
+  bool has_more = keys.Next();
+  for (; has_more && found.size() < keys_max; has_more = keys.Next()) {
+    found.emplace_back(options_.key_cache->HashOf(keys.key()),
+                       keys.record().MetadataAt(keys.mod()));
+  }
+  KEEL_RETURN_IF_ERROR(keys.status());
+  options_.key_cache->OfferAll(found, revision());
+  return has_more ? std::optional<std::string>(keys.key()) : std::nullopt;
 }
 
 Result<std::optional<RevisionOrigin>> ReadView::OriginOf(Revision revision) const {

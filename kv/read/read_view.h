@@ -22,6 +22,7 @@
 
 namespace keel::kv {
 
+class DeadRanges;
 class KeyBlocks;
 class KeyCache;
 class ValueCache;
@@ -45,6 +46,7 @@ class ReadView final : public KeySource {
     uint64_t archive_owner = 0;
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
+    std::shared_ptr<const DeadRanges> dead_ranges;
     std::shared_ptr<KeyCache> key_cache;
     std::shared_ptr<ValueCache> value_cache;
   };
@@ -69,6 +71,7 @@ class ReadView final : public KeySource {
   [[nodiscard]] const AuthState& auth() const { return *options_.auth; }
   [[nodiscard]] const EngineSnapshot* snapshot() const { return options_.snapshot.get(); }
   [[nodiscard]] const KeyBlocks& blocks() const { return *options_.blocks; }
+  [[nodiscard]] const DeadRanges& dead_ranges() const { return *options_.dead_ranges; }
   [[nodiscard]] Engine* engine() const { return options_.engine; }
   [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(bool fill_cache) const;
 
@@ -84,12 +87,18 @@ class ReadView final : public KeySource {
       std::string_view key, Revision at, bool with_value = true,
       ReadEffort effort = ReadEffort::kWait) const override;
   [[nodiscard]] std::unique_ptr<KeyCursor> Walk(const KeyRange& keys, Revision at,
+                                                Direction direction,
                                                 bool fill_cache) const override;
   [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod) const override;
-  [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision at) const override;
+  [[nodiscard]] Result<CountedKeys> Count(const KeyRange& keys, Revision at) const override;
 
   // Returns the version written at exactly `mod`, or nothing if it was compacted or was a deletion.
   [[nodiscard]] Result<std::optional<KeyValue>> VersionAt(std::string_view key, Revision mod) const;
+
+  // Reads up to `keys_max` keys from `from` on into the key cache, which is much faster than a
+  // search for each. Returns the key at which to continue, if any.
+  [[nodiscard]] Result<std::optional<std::string>> FillKeyCache(const std::string& from,
+                                                                size_t keys_max) const;
 
   // Returns when and by whom a revision was made, or nothing if this member has no record of it.
   [[nodiscard]] Result<std::optional<RevisionOrigin>> OriginOf(Revision revision) const;

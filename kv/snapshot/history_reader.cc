@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/file_system.h"
 #include "kv/index/layout.h"
 #include "kv/read/version_iterator.h"
 
@@ -18,7 +19,7 @@ HistoryReader::HistoryReader(std::shared_ptr<const ReadView> view, Options optio
     : view_(std::move(view)), options_(std::move(options)), values_(view_->engine()) {}
 
 Status HistoryReader::Step(const Visitor& visit) {
-  return scan_ == nullptr && !found_.empty() ? VisitSome(visit) : Scan();
+  return scan_ == nullptr && has_unvisited() ? VisitSome(visit) : Scan();
 }
 
 Status HistoryReader::Scan() {
@@ -72,20 +73,26 @@ Status HistoryReader::Consider(std::string_view record_key, std::string_view rec
 }
 
 Status HistoryReader::VisitSome(const Visitor& visit) {
-  for (size_t bytes = 0; bytes < kHistoryStepBytes && !found_.empty(); found_.pop_back()) {
-    const Found& found = found_.back();
-    const std::string_view record_key = std::string_view(found.bytes).substr(0, found.key_bytes);
-    Revision mod;
+  for (; !found_.empty() && window_.has_room(); found_.pop_back()) {
+    const std::string_view found = found_.back().bytes;
+    const std::string_view record_key = found.substr(0, found_.back().key_bytes);
     DataRecord data;
-    if (!ParseDataKey(record_key, &key_, &mod) ||
-        !DecodeData(std::string_view(found.bytes).substr(found.key_bytes), &data)) {
-      return UndecodableRecord(record_key);
+    if (!DecodeData(found.substr(record_key.size()), &data)) return UndecodableRecord(record_key);
+    window_.Add(record_key, data);
+  }
+  for (size_t bytes = 0; bytes < kHistoryStepBytes && !window_.empty();) {
+    if (window_.has_reads()) {
+      bytes += std::max<size_t>(window_.Read(&values_).total_bytes, kFilePageBytes);
+      continue;
     }
-    KeyValue version = MetadataOf(key_, data.MetadataAt(mod));
-    KEEL_ASSIGN_OR_RETURN(version.value, ReadValue(&values_, record_key, data));
-    bytes += found.cost_bytes() + version.value.size();
-    visited_ = found.at;
-    KEEL_RETURN_IF_ERROR(visit(std::move(version), data.sub));
+    const BulkReader::Record record = window_.Take(&values_);
+    Revision mod;
+    if (!ParseDataKey(record.key, &key_, &mod)) return UndecodableRecord(record.key);
+    KeyValue version = MetadataOf(key_, record.data.MetadataAt(mod));
+    KEEL_ASSIGN_OR_RETURN(version.value, record.ReadValue(&values_));
+    bytes += sizeof(Found) + record.key.size() + version.value.size();
+    visited_ = {mod, record.data.sub};
+    KEEL_RETURN_IF_ERROR(visit(std::move(version), record.data.sub));
   }
   return {};
 }

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "kv/engine/value_files.h"
+#include "kv/read/bulk_reader.h"
 #include "kv/read/read_view.h"
 
 namespace keel::kv {
@@ -28,9 +29,10 @@ class HistoryReader {
 
   // Version 0 stands for a deletion. `sub` is the number of the change within its revision.
   using Visitor = std::function<Status(KeyValue version, uint32_t sub)>;
-  // Works for a few milliseconds, and may visit no version. Requires !done().
+  // Works for a few milliseconds, and may visit no version. Requires !done(), and that no step has
+  // failed.
   Status Step(const Visitor& visit);
-  [[nodiscard]] bool done() const { return is_last_scan_ && scan_ == nullptr && found_.empty(); }
+  [[nodiscard]] bool done() const { return is_last_scan_ && scan_ == nullptr && !has_unvisited(); }
 
  private:
   using Position = std::pair<Revision, uint32_t>;
@@ -43,12 +45,14 @@ class HistoryReader {
     friend bool operator<(const Found& a, const Found& b) { return a.at < b.at; }
   };
 
+  [[nodiscard]] bool has_unvisited() const { return !found_.empty() || !window_.empty(); }
   Status Scan();
   Status Consider(std::string_view record_key, std::string_view record);
   Status VisitSome(const Visitor& visit);
 
   const std::shared_ptr<const ReadView> view_;
   const Options options_;
+  BulkReader window_;  // the versions that have left found_, and are visited next
   ValueReader values_;
   std::unique_ptr<EngineIterator> scan_;  // null between scans
   bool is_last_scan_ = false;

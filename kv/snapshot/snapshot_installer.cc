@@ -52,12 +52,15 @@ Status SnapshotInstaller::AddBody(const ChunkBody& body) {
 }
 
 Status SnapshotInstaller::AddRecord(const SnapshotRecord& record, WriteBatch* batch) {
-  if (IsEngineKey(record.key)) return DataLoss("a snapshot has a record that belongs to no store");
+  if (IsEngineKey(record.key) || record.key == layout::NameKey(Family::kState, kUnfinishedName)) {
+    return DataLoss("a snapshot has a record that belongs to no store");
+  }
   DataRecord data;
   const bool is_data = record.key.starts_with(static_cast<char>(Family::kData));
   if (is_data && (!DecodeData(record.value, &data) || data.has_pointer())) {
     return DataLoss("a version in a snapshot cannot be decoded");
   }
+  if (is_data) KEEL_RETURN_IF_ERROR(key_map_.AddRecord(record.key, data));
   if (!values_.Takes(data.value)) {
     batch->Put(record.key, record.value);
     return {};
@@ -87,6 +90,8 @@ Result<std::unique_ptr<Engine>> SnapshotInstaller::Finish() {
   if (!ended_) return FailedPrecondition("the snapshot is incomplete");
   KEEL_RETURN_IF_ERROR(CheckState());
   values_.CloseFiles();
+  key_map_.EndRecords();
+  KEEL_RETURN_IF_ERROR(key_map_.Save(header_.revision));
   if (!KEEL_MUTANT(kSnapshotUnsynced39)) {
     // An empty batch makes the snapshot's index the one that the engine reports as durable.
     KEEL_RETURN_IF_ERROR(options_.engine->Write(WriteBatch(), header_.applied));

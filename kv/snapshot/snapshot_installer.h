@@ -16,6 +16,7 @@
 #include "kv/engine/value_files.h"
 #include "kv/index/layout.h"
 #include "kv/snapshot/snapshot_format.h"
+#include "kv/store/key_map.h"
 
 namespace keel::kv {
 
@@ -46,6 +47,7 @@ class SnapshotInstaller {
 
   Options options_;
   ValueWriter values_;
+  KeyMap key_map_{{.engine = options_.engine.get()}};
   SnapshotHeader header_;
   uint64_t chain_ = 0;
   uint64_t chunk_count_ = 0;

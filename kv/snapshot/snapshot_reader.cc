@@ -47,18 +47,26 @@ Result<std::string> SnapshotReader::NextRecords(Mark* mark) {
     KEEL_ASSIGN_OR_RETURN(compacted_to_, ReadCompactorCursor(view_->engine(), view_->snapshot()));
     iterator_ = view_->Iterate(false);
     iterator_->Seek(mark->next_key);
+    window_ = {};
   }
   const size_t bytes_wanted = kChunkHeaderBytes + options_.chunk_bytes;
   // The last record usually makes the chunk a little larger than requested.
   std::string chunk = BeginRecords(options_.chunk_bytes + options_.chunk_bytes / 16);
-  bool more = false;
-  for (; iterator_->Valid() && !IsEngineKey(iterator_->key()); iterator_->Next()) {
-    more = chunk.size() >= bytes_wanted;
-    if (more) break;
-    KEEL_RETURN_IF_ERROR(AppendCurrent(&chunk, mark));
+  mark->next_key.clear();
+  while (!window_.empty() || (iterator_->Valid() && !IsEngineKey(iterator_->key()))) {
+    if (chunk.size() >= bytes_wanted) {
+      mark->next_key = window_.empty() ? iterator_->key() : window_.next_key();
+      break;
+    }
+    if (window_.empty() || (window_.has_room() && iterator_->Valid() &&
+                            iterator_->key().starts_with(static_cast<char>(Family::kData)))) {
+      KEEL_RETURN_IF_ERROR(AppendCurrent(&chunk, mark));
+      iterator_->Next();
+    } else {
+      KEEL_RETURN_IF_ERROR(AppendFromWindow(&chunk, mark));
+    }
   }
   KEEL_RETURN_IF_ERROR(iterator_->status());
-  mark->next_key = more ? std::string(iterator_->key()) : std::string();
   FinishChunk(&chunk, &mark->chain);
   return chunk;
 }
@@ -83,13 +91,20 @@ Status SnapshotReader::AppendCurrent(std::string* chunk, Mark* mark) {
   DataRecord data;
   if (family == Family::kData && !DecodeData(iterator_->value(), &data))
     return UndecodableRecord(key);
-  if (!data.has_pointer()) {
+  if (window_.empty() && !data.has_pointer()) {
     append(key, iterator_->value());
-    return {};
+  } else {
+    window_.Add(key, data);
   }
-  KEEL_ASSIGN_OR_RETURN(const std::string_view value, values_.Read(key, data.pointer));
-  SetData(data.With(value), &record_);
-  append(key, record_);
+  return {};
+}
+
+Status SnapshotReader::AppendFromWindow(std::string* chunk, Mark* mark) {
+  const BulkReader::Record record = window_.Take(&values_);
+  KEEL_ASSIGN_OR_RETURN(const std::string_view value, record.ReadValue(&values_));
+  SetData(record.data.With(value), &record_);
+  AppendRecord(chunk, {.key = record.key, .value = record_});
+  ++mark->record_count;
   return {};
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/result.h"
 #include "kv/engine/value_files.h"
+#include "kv/read/bulk_reader.h"
 #include "kv/read/read_view.h"
 #include "kv/snapshot/snapshot_format.h"
 
@@ -41,15 +42,18 @@ class SnapshotReader {
   };
 
   [[nodiscard]] Result<std::string> NextRecords(Mark* mark);
-  // Appends the iterator's record in the form that snapshots have: with its value in the place of a
-  // pointer, or as one record for each change.
+  // Appends the iterator's record, or one record for each of its changes. A data record that has a
+  // pointer, or must wait for one that has, goes into the window instead.
   Status AppendCurrent(std::string* chunk, Mark* mark);
+  // Appends the window's oldest record, with its value in the place of a pointer.
+  Status AppendFromWindow(std::string* chunk, Mark* mark);
 
   const std::shared_ptr<const ReadView> view_;
   const Options options_;
   std::vector<Mark> marks_;  // one for each chunk read, and one for the next
   std::unique_ptr<EngineIterator> iterator_;
   Revision compacted_to_;  // a packed record may still have earlier changes
+  BulkReader window_;      // the records that the iterator has passed, and that no chunk has yet
   ValueReader values_;
   std::string record_;
 };

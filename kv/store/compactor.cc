@@ -15,6 +15,8 @@ namespace {
 
 // Longer keys would make the stops take too much space.
 constexpr size_t kStopKeyBytesMax = 1'024;
+// A step writes a part of its work when that has this size, which only a huge revision reaches.
+constexpr size_t kCompactorBatchBytesMax = size_t{1} << 20;
 
 // Tells the collector about the value of a version that is about to be deleted. A search for each
 // would slow the compaction down, so one in kSampleEvery stands for the others.
@@ -26,15 +28,6 @@ void CountGarbageBytes(Engine* engine, const std::string& data_key) {
   const Result<bool> found = engine->Get(data_key, &bytes);
   if (!found.ok() || !*found || !DecodeData(bytes, &record)) return;
   engine->values()->CountGarbageBytes(kSampleEvery * record.pointer.size_bytes);
-}
-
-Result<StoreState> ReadStoreState(Engine* engine) {
-  const std::string key = layout::NameKey(Family::kState, kStateName);
-  std::string bytes;
-  StoreState state;
-  KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &bytes));
-  if (found && !DecodeState(bytes, &state)) return UndecodableRecord(key);
-  return state;
 }
 
 // `oldest` is at the origin of the queue's oldest revision.
@@ -71,6 +64,7 @@ Result<bool> Compactor::Step(Revision target, size_t records_max) {
     if (work.batch.empty()) return true;
   }
   KEEL_RETURN_IF_ERROR(Write(&work));
+  if (ValueFiles* values = engine_->values()) values->CountGarbage(work.records);
   return is_done;
 }
 
@@ -82,6 +76,8 @@ Result<Revision> Compactor::WalkIndex(Revision cursor, Revision target, const Ke
   const KeptQueues queued = work->queues;
   Revision reached = target;
   Revision last;
+  // These records go only with the cursor, so that a step can be repeated after a crash.
+  WriteBatch finished;
   ChangeIterator changes(iterator.get(), cursor);
   while (changes.Next()) {
     const Revision at = changes->revision();
@@ -94,7 +90,8 @@ Result<Revision> Compactor::WalkIndex(Revision cursor, Revision target, const Ke
     }
     last = at;
     // A reader or a watcher may still start at the target itself, so its records stay.
-    if (at != target && changes->is_at_end()) work->batch.Delete(iterator->key());
+    if (at != target && changes->is_at_end()) finished.Delete(iterator->key());
+    if (work->batch.size_bytes() >= kCompactorBatchBytesMax) KEEL_RETURN_IF_ERROR(Write(work));
     const KeepRule* const rule = rules.Find(changes->change().key);
     if (rule == nullptr) {
       DeleteVersionsOf(at, changes->change(), /*keeps_deletion=*/at == target, work);
@@ -110,6 +107,7 @@ Result<Revision> Compactor::WalkIndex(Revision cursor, Revision target, const Ke
     PutKeptChange({rule->queue, at}, changes->sub(), changes->change(), &work->batch);
   }
   KEEL_RETURN_IF_ERROR(changes.status());
+  work->batch.Append(finished);
   const std::string times_end = layout::TimesKey(reached);
   for (times->Seek(layout::TimesKey(cursor)); times->Valid() && times->key() < times_end;
        times->Next()) {
@@ -183,7 +181,8 @@ Status Compactor::Write(Work* work) const {
     work->batch.Put(key, EncodeData({.deleted = true, .sub = kStopSub}));
   }
   KEEL_RETURN_IF_ERROR(engine_->Write(work->batch, Index()));
-  if (ValueFiles* values = engine_->values()) values->CountGarbage(work->records);
+  work->batch.Clear();
+  work->stops.clear();
   return {};
 }
 

@@ -3,7 +3,7 @@
 // The log decides up to which revision the store is compacted, at once and on every member (Store).
 // The compactor then frees the space on this member's disk when the thread pool has time. It reads
 // the revision index, in which each record names the version that it replaced, so it needs no seeks
-// and little memory. Each step is one batch that also records the progress, so a crash repeats at
+// and little memory. The last batch of each step records the progress, so a crash repeats at
 // most one step. The current revision is stored separately and does not depend on the deleted
 // records (etcd 17780).
 //

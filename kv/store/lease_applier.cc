@@ -32,6 +32,19 @@ Outcome LeaseApplier::Grant(const LeaseGrantOp& op, uint64_t owner) {
   return {.answer = LeaseResult{.id = op.id, .ttl_s = op.ttl_s}};
 }
 
+Status LeaseApplier::DeleteKeysOf(LeaseId id) {
+  const auto at = parts_.engine->Iterate({});
+  const std::string prefix = layout::NumberKey(Family::kAttached, id.value());
+  for (at->Seek(layout::AttachedBegin(id)); at->Valid() && at->key().starts_with(prefix);
+       at->Next()) {
+    KEEL_ASSIGN_OR_RETURN(const bool deleted,
+                          parts_.pending->Delete(at->key().substr(prefix.size())));
+    KEEL_CHECK(deleted) << "a missing key is attached to a lease";
+    if (parts_.pending->is_step_full()) KEEL_RETURN_IF_ERROR(parts_.pending->WriteStep());
+  }
+  return at->status();
+}
+
 Result<KvError> LeaseApplier::Revoke(const LeaseRevokeOp& op, Term term) {
   const bool by_leader = !op.leader_term.IsNone();
   // A deposed leader may have used an outdated clock, and the lease may have been renewed since.
@@ -43,11 +56,7 @@ Result<KvError> LeaseApplier::Revoke(const LeaseRevokeOp& op, Term term) {
   }
   for (const LeaseId id : op.ids) {
     if (!parts_.leases->Contains(id)) continue;
-    KEEL_ASSIGN_OR_RETURN(const auto keys, AttachedKeys(parts_.engine, id));
-    for (const std::string& key : keys) {
-      KEEL_ASSIGN_OR_RETURN(const bool deleted, parts_.pending->Delete(key));
-      KEEL_CHECK(deleted) << "a missing key is attached to a lease";
-    }
+    KEEL_RETURN_IF_ERROR(DeleteKeysOf(id));
     Remove(id);
     if (parts_.counts != nullptr) parts_.counts->leases_revoked.Add();
     // The keys of each lease are deleted at a revision of their own, as if the leases had been

@@ -38,6 +38,7 @@ class LeaseApplier {
   void Remove(LeaseId id);
 
  private:
+  Status DeleteKeysOf(LeaseId id);
   void NotifyLeaseChange(LeaseId id) const;
 
   const Parts parts_;

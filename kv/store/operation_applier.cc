@@ -19,6 +19,9 @@ namespace {
 
 // A search takes as long as passing many keys, even if it finds none.
 constexpr uint64_t kCursorCostBytes = 2'000;
+// A range at an earlier revision may have to pass deleted keys, which are free. So a command can
+// afford only this many of them, and a trial none.
+constexpr uint64_t kEarlierRangesMax = 16;
 
 const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
   return success ? op.success : op.failure;
@@ -232,6 +235,11 @@ Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path,
   const auto* range = std::get_if<RangeRequest>(&op);
   KEEL_CHECK(range != nullptr) << "validation accepted an empty request";
   ++ranges_;
+  if (!range->keys.IsSingle() && !range->revision.IsNone() &&
+      range->revision < parts_.state->revision) {
+    spent_bytes_ +=
+        parts_.is_trial ? parts_.budget_bytes + 1 : parts_.budget_bytes / kEarlierRangesMax;
+  }
   KEEL_ASSIGN_OR_RETURN(RangeResult result, Read(*range));
   return OpResult(std::move(result));
 }
@@ -286,8 +294,9 @@ Result<AddResult> OperationApplier::PlanAdd(const AddOp& op) {
 
 // Deleting must always be possible, so except in a trial the keys that it removes cost nothing.
 Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) {
-  const Cost cost = op.prev_kv || parts_.is_trial ? Cost::kCharged : Cost::kFree;
+  const Cost cost = op.prev_kv ? Cost::kCharged : Cost::kFree;
   KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv}, cost));
+  if (parts_.is_trial && !op.prev_kv) spent_bytes_ += old.count * PassCostBytes({});
   keys_.PlanDelete(op.keys);
   planned_.emplace_back(&op);
   return DeleteRangeResult{.deleted = old.count, .previous = std::move(old.kvs)};
@@ -343,14 +352,19 @@ Result<uint64_t> OperationApplier::WriteDelete(const KeyRange& keys) {
   }
   // The cursor shows the keys from before the command, so an earlier delete may have taken some.
   const TxnKeys before(parts_.pending, *parts_.state);
-  const std::unique_ptr<KeyCursor> cursor = before.Walk(keys, before.revision(), true);
+  KeyRange rest = keys;
   uint64_t deleted = 0;
-  while (cursor->Next()) {
-    KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(*cursor));
-    deleted += has_existed ? 1 : 0;
+  while (true) {
+    const auto cursor = before.Walk(rest, before.revision(), Direction::kForward, true);
+    do {
+      if (!cursor->Next())
+        return cursor->status().ok() ? Result<uint64_t>(deleted) : cursor->status();
+      KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(*cursor));
+      deleted += has_existed ? 1 : 0;
+    } while (!parts_.pending->is_step_full());
+    rest.begin = std::string(cursor->key()) + '\0';
+    KEEL_RETURN_IF_ERROR(parts_.pending->WriteStep());
   }
-  KEEL_RETURN_IF_ERROR(cursor->status());
-  return deleted;
 }
 
 }  // namespace keel::kv

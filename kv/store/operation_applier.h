@@ -6,9 +6,9 @@
 // keys. So a refused command has no effect.
 //
 // Every member applies the command, so its reads are limited by its budget (command.h). The cost
-// depends only on the keys and their history, never on caches or on how much of the reply a member
-// keeps. So all members refuse the same commands. The object belongs to the apply role and lives
-// for one command.
+// depends only on the live keys, never on deleted ones, on caches or on how much of the reply a
+// member keeps. So all members refuse the same commands. The object belongs to the apply role and
+// lives for one command.
 #pragma once
 
 #include <cstdint>

@@ -31,6 +31,8 @@ struct OperationCounts {
   Tally keys_expired;  // keys that were deleted at their deadline
   Tally leases_granted;
   Tally leases_revoked;  // including expired leases
+  // Grows with each batch, and with each step of a huge command. It shows that apply is at work.
+  Tally apply_steps;
   // Only the leader counts these, because it measures the leases' time.
   Tally leases_renewed;
   Tally leases_expired;

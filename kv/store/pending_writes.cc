@@ -7,7 +7,6 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/mutant.h"
-#include "kv/read/key_blocks.h"
 #include "kv/read/version_iterator.h"
 
 namespace keel::kv {
@@ -57,8 +56,10 @@ Result<std::optional<KeyMetadata>> PendingWrites::FindHead(std::string_view key,
     return std::optional(heads_[found->second.head_at]);
   }
   if (auto cached = parts_.key_cache->Find(key_hash); cached.has_value()) return cached;
-  if (!parts_.blocks->MayExist(key)) return std::optional<KeyMetadata>();
-  return SeekHead(key, key_hash);
+  if (!parts_.key_map->MayExist(key)) return std::optional<KeyMetadata>();
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, SeekHead(key, key_hash));
+  if (!head.has_value()) parts_.key_map->CountMiss(key);
+  return head;
 }
 
 Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
@@ -95,15 +96,6 @@ Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
   ValueReader values(parts_.engine);
   KEEL_ASSIGN_OR_RETURN(const std::string_view value, ReadValue(&values, at, record));
   return std::string(value);
-}
-
-std::unique_ptr<KeyCursor> PendingWrites::WalkStored(const KeyRange& keys, Revision at) const {
-  const VersionIterator::Newest store{
-      .engine = parts_.engine,
-      .dead_ranges = parts_.blocks->dead_ranges(),
-      .revision = events_.empty() ? parts_.state->revision : events_.front().kv.mod.Prev(),
-      .compacted = parts_.state->compacted};
-  return std::make_unique<VersionIterator>(store, keys, at);
 }
 
 void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
@@ -214,7 +206,7 @@ void PendingWrites::SkipTo(Revision last) {
   if (last == parts_.state->revision) return;
   // These records count revisions one by one.
   changes_.Flush(&batch_);
-  times_.Flush(parts_.state->revision, &batch_);
+  times_.Flush(parts_.state->revision, &other_records_);
   parts_.state->revision = last;
 }
 
@@ -257,17 +249,38 @@ void PendingWrites::EndCommand() {
   sub_ = 0;
 }
 
+Status PendingWrites::WriteRecords(Index applied) {
+  changes_.Flush(&batch_);
+  ClearWritten();
+  KEEL_RETURN_IF_ERROR(values_.Write(batch_, applied));
+  batch_.Clear();
+  parts_.key_map->Update(events_, parts_.state->compacted);
+  if (parts_.counts != nullptr) parts_.counts->apply_steps.Add();
+  if (!summary_.has_value()) return {};
+  summary_->Add(events_);
+  ClearEvents();
+  return {};
+}
+
+Status PendingWrites::WriteStep() {
+  if (!summary_.has_value()) {
+    summary_.emplace();
+    const std::string marker = layout::NameKey(Family::kState, kUnfinishedName);
+    batch_.Put(marker, {});
+    other_records_.Delete(marker);
+  }
+  return WriteRecords(Index());
+}
+
 Status PendingWrites::Write() {
   KEEL_CHECK(!changed()) << "Write was called in the middle of a command";
-  changes_.Flush(&batch_);
+  batch_.Append(other_records_);
+  other_records_.Clear();
   times_.Flush(parts_.state->revision, &batch_);
   if (!KEEL_MUTANT(kAppliedApart40)) {
     batch_.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
   }
-  // A huge delete needs the most memory during this write, so everything else is freed early.
-  ClearWritten();
-  KEEL_RETURN_IF_ERROR(values_.Write(batch_, parts_.state->applied));
-  batch_.Clear();
+  KEEL_RETURN_IF_ERROR(WriteRecords(parts_.state->applied));
   if (KEEL_MUTANT(kAppliedApart40)) {
     WriteBatch late;
     late.Put(layout::NameKey(Family::kState, kStateName), EncodeState(*parts_.state));
@@ -287,6 +300,11 @@ void PendingWrites::ClearWritten() {
 }
 
 void PendingWrites::Clear() {
+  summary_.reset();
+  ClearEvents();
+}
+
+void PendingWrites::ClearEvents() {
   arena_.release();
   kept_bytes_ = 0;
   events_.clear();

@@ -1,5 +1,5 @@
 // The changes of one apply batch that are not yet in the engine. Reads see these changes, and the
-// engine gets them in one write.
+// engine gets them in one write, unless a command deletes very many keys.
 //
 // Every change of a key goes through Put and Delete, which write its records, keep its event and
 // update the byte counts. If a read of the engine fails, the batch is lost and the store becomes
@@ -7,6 +7,7 @@
 // entry and into an arena. The object belongs to the apply role.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <memory_resource>
@@ -29,18 +30,20 @@
 #include "kv/index/revision_times.h"
 #include "kv/index/state.h"
 #include "kv/store/deadlines.h"
+#include "kv/store/key_map.h"
+#include "kv/store/operation_counts.h"
 
 namespace keel::kv {
-
-class KeyBlocks;
 
 class PendingWrites {
  public:
   struct Parts {
     Engine* engine = nullptr;
     KeyCache* key_cache = nullptr;
-    KeyBlocks* blocks = nullptr;
+    KeyMap* key_map = nullptr;
     StoreState* state = nullptr;
+    OperationCounts* counts = nullptr;  // may be null
+    size_t step_changes_max = 0;
   };
   explicit PendingWrites(const Parts& parts) : parts_(parts), values_(parts.engine) {}
 
@@ -52,11 +55,10 @@ class PendingWrites {
   [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod);
 
   // ---- for reads of ranges: the engine's keys, and the changes that it lacks ----
-  // The cursor also shows the keys that do not exist at `at`; see VersionIterator.
-  [[nodiscard]] std::unique_ptr<KeyCursor> WalkStored(const KeyRange& keys, Revision at) const;
+  [[nodiscard]] const KeyMap& key_map() const { return *parts_.key_map; }
   // The changes of this batch before the current command. They are valid until the next change.
   [[nodiscard]] std::span<const EventView> earlier_events() const {
-    return events().first(events_.size() - sub_);
+    return events().first(events_.size() - std::min<size_t>(sub_, events_.size()));
   }
 
   // ---- changes: all changes of a command have one revision ----
@@ -84,28 +86,39 @@ class PendingWrites {
   void EndCommand();
 
   // Callers use the batch for records other than those of keys.
-  [[nodiscard]] WriteBatch& batch() { return batch_; }
+  [[nodiscard]] WriteBatch& batch() { return other_records_; }
   [[nodiscard]] Deadlines& deadlines() { return deadlines_; }
   // Returns the effects of the current command in canonical bytes, for the chain hash.
   [[nodiscard]] std::string& effects() { return effects_; }
 
-  // Writes everything to the engine. Only events() may be called between this and Clear, which
-  // starts an empty batch.
+  // A command that deletes many keys calls WriteStep when the step is full. That writes the changes
+  // of keys so far and frees their memory, so it invalidates earlier_events(). They take effect
+  // only with the next Write; a start before that undoes them (unfinished_command.h).
+  [[nodiscard]] bool is_step_full() const {
+    return events_.size() >= parts_.step_changes_max || kept_bytes_ > kArenaBytesMax;
+  }
+  Status WriteStep();
+
+  // Writes everything to the engine. Only events() and summary() may be called between this and
+  // Clear, which starts an empty batch.
   Status Write();
   void Clear();
   // The changes of this batch, in order. They are valid until Clear.
   [[nodiscard]] std::span<const EventView> events() const { return events_; }
-  [[nodiscard]] bool empty() const { return batch_.empty(); }
+  // If the batch was written in steps, this replaces events().
+  [[nodiscard]] const std::optional<EventSummary>& summary() const { return summary_; }
+  [[nodiscard]] bool empty() const { return batch_.empty() && other_records_.empty(); }
   // Returns whether the batch should be written before the next command. Each range looks at all
   // its changes, and a small command can copy large keys and values into it.
   [[nodiscard]] bool is_full() const {
-    return events_.size() > 4'096 || kept_bytes_ > size_t{16} << 20;
+    return events_.size() > 4'096 || kept_bytes_ > kArenaBytesMax || summary_.has_value();
   }
   // See ValueWriter::CloseFiles. Requires that no key has changed since the last Write.
   void CloseValueFiles() { values_.CloseFiles(); }
 
  private:
   static constexpr size_t kArenaStartBytes = size_t{128} << 10;
+  static constexpr size_t kArenaBytesMax = size_t{16} << 20;
 
   struct Written {
     size_t event_at = 0;  // position of the key's last change
@@ -132,7 +145,9 @@ class PendingWrites {
   // `kv.mod` is ignored. `value_offset` is as in PutOp.
   Status PutVersion(KeyValueView kv, size_t value_offset, const Bits128& key_hash,
                     const std::optional<KeyMetadata>& old);
+  Status WriteRecords(Index applied);
   void ClearWritten();
+  void ClearEvents();
   void DeleteVersion(std::string_view key, const KeyMetadata& old);
   void PutDeletion(std::string_view key, Revision previous);
   void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
@@ -143,7 +158,9 @@ class PendingWrites {
   void PutRecords(std::string_view key, const DataRecord& data, const RevisionRecord& revision);
 
   const Parts parts_;
-  WriteBatch batch_;
+  WriteBatch batch_;  // the records of keys
+  WriteBatch other_records_;
+  std::optional<EventSummary> summary_;
   Deadlines deadlines_{{.engine = parts_.engine, .batch = &batch_, .state = parts_.state}};
   ValueWriter values_;
   ChangePacker changes_;

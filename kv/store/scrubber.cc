@@ -1,5 +1,6 @@
 #include "kv/store/scrubber.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/checksum.h"
@@ -14,12 +15,19 @@ namespace keel::kv {
 namespace {
 
 constexpr uint64_t kScrubStepBytes = uint64_t{512} << 10;
-// Disks also limit the number of reads, and values are rarely stored in the order of their keys.
-constexpr uint64_t kScrubJumpCostBytes = uint64_t{16} << 10;
-constexpr uint64_t kScrubGapBytesMax = 512;
+// Disks also limit the number of reads. The gaps within a read cost them little.
+constexpr uint64_t kScrubReadCostBytes = uint64_t{8} << 10;
+constexpr uint64_t kScrubGapCostDivisor = 4;
+// The next window is larger if the average read had fewer bytes of values than this.
+constexpr uint64_t kScrubGoodReadBytes = uint64_t{32} << 10;
+constexpr uint64_t kScrubWindowGrowth = 8;
+// Damage is reported at the end of its window, and a restart repeats the window.
+constexpr uint64_t kScrubWindowStepsMax = 4'096;
+constexpr size_t kScrubWindowBytes = size_t{16} << 20;
 // The records come from tables that the pass has already paid for, so they cost a small part.
 constexpr uint64_t kScrubRecordCostBytes = 16;
 constexpr uint64_t kScrubRecordCostDivisor = 16;
+constexpr uint64_t kScrubLookupCostBytes = 256;
 
 }  // namespace
 
@@ -113,40 +121,95 @@ Status Scrubber::Continue(Engine* engine, Progress* progress) {
   }
   Status verified = VerifyValues(engine, progress);
   // If the records cannot be read, a new pass finds out which table is to blame.
-  if (!verified.ok()) position_ = {};
+  if (!verified.ok()) {
+    position_ = {};
+    window_.reset();
+  }
   return verified;
 }
 
+bool Scrubber::IsStepOver(const Progress& progress) const {
+  return window_steps_ > 1 && progress.cost_bytes + progress.verified_bytes >= kScrubStepBytes;
+}
+
 Status Scrubber::VerifyValues(Engine* engine, Progress* progress) {
-  const std::string family = layout::Prefix(Family::kData);
-  const auto at = engine->Iterate({.fill_cache = false});
+  if (!window_.has_value()) {
+    window_ =
+        Window{.records = BulkReader({.window_bytes = kScrubWindowBytes, .keeps_values = false}),
+               .end_key = position_.next_key};
+  }
+  Window& window = *window_;
+  if (!window.is_filled) KEEL_RETURN_IF_ERROR(FillWindow(engine, progress));
   ValueReader reader(engine);
   reader.BypassCaches();
-  ValuePointer last;
+  while (!window.records.empty()) {
+    if (IsStepOver(*progress)) return {};
+    if (window.records.has_reads()) {
+      const BulkReader::ReadSize read = window.records.Read(&reader);
+      const uint64_t gap_bytes = read.total_bytes - std::min(read.total_bytes, read.value_bytes);
+      progress->cost_bytes += kScrubReadCostBytes + gap_bytes / kScrubGapCostDivisor;
+      progress->verified_bytes += read.value_bytes;
+      window.value_bytes += read.value_bytes;
+      ++window.reads;
+    } else if (const auto record = window.records.Take(&reader); !record.is_verified) {
+      KEEL_RETURN_IF_ERROR(VerifyAgain(engine, record, progress));
+    }
+  }
+  if (window.value_bytes < window.reads * kScrubGoodReadBytes) {
+    window_steps_ = std::min(kScrubWindowGrowth * window_steps_, kScrubWindowStepsMax);
+  }
+  progress->has_ended_pass = window.end_key.empty();
+  position_.next_key = std::move(window.end_key);
+  window_.reset();
+  return {};
+}
+
+Status Scrubber::FillWindow(Engine* engine, Progress* progress) {
+  Window& window = *window_;
+  const std::string family = layout::Prefix(Family::kData);
+  const auto at = engine->Iterate({.fill_cache = false});
   DataRecord record;
-  for (at->Seek(position_.next_key); at->Valid() && at->key().starts_with(family); at->Next()) {
-    if (progress->cost_bytes + progress->verified_bytes >= kScrubStepBytes) {
-      position_.next_key = at->key();
+  for (at->Seek(window.end_key); at->Valid() && at->key().starts_with(family); at->Next()) {
+    window.is_filled =
+        !window.records.has_room() || window.worst_cost_bytes >= window_steps_ * kScrubStepBytes;
+    if (window.is_filled || IsStepOver(*progress)) {
+      window.end_key = at->key();
       return {};
     }
-    progress->cost_bytes +=
+    const uint64_t cost_bytes =
         kScrubRecordCostBytes + (at->key().size() + at->value().size()) / kScrubRecordCostDivisor;
+    progress->cost_bytes += cost_bytes;
+    window.worst_cost_bytes += cost_bytes;
     if (!DecodeData(at->value(), &record)) {
       return engine->tables()->NoteDamage(DirectoryOf(path_) + ": a record cannot be decoded");
     }
-    const ValuePointer& pointer = record.pointer;
-    if (!record.has_pointer() || pointer.file >= position_.end_value_file) continue;
-    const bool follows = pointer.file == last.file &&
-                         pointer.offset - (last.offset + last.size_bytes) <= kScrubGapBytesMax;
-    last = pointer;
-    progress->cost_bytes += follows ? 0 : kScrubJumpCostBytes;
-    progress->verified_bytes += pointer.size_bytes;
-    Status read = reader.Read(at->key(), pointer).status();
-    if (!read.ok() && read.code() != Code::kDataLoss) return read;
-    progress->damaged_values += read.ok() ? 0 : 1;
+    if (!record.has_pointer() || record.pointer.file >= position_.end_value_file) continue;
+    window.records.Add(at->key(), record);
+    window.worst_cost_bytes += kScrubReadCostBytes + record.pointer.size_bytes;
   }
-  progress->has_ended_pass = true;
+  window.is_filled = true;
+  window.end_key.clear();
   return at->status();
+}
+
+// Since the window was filled, the record may have been compacted or moved, and its file deleted.
+Status Scrubber::VerifyAgain(Engine* engine, const BulkReader::Record& record, Progress* progress) {
+  const EngineSnapshotPtr snapshot = engine->Snapshot();
+  std::string bytes;
+  KEEL_ASSIGN_OR_RETURN(const bool exists, engine->Get(record.key, &bytes, snapshot.get()));
+  progress->cost_bytes += kScrubLookupCostBytes;
+  DataRecord now;
+  if (!exists || !DecodeData(bytes, &now) || now.pointer != record.data.pointer) return {};
+  // If this is the first damage, the next start begins with it.
+  position_.next_key = record.key;
+  if (FindKnownDamage(engine).ok()) to_save_ = position_.Encode();
+  progress->cost_bytes += kScrubReadCostBytes + now.pointer.size_bytes;
+  ValueReader reader(engine);
+  reader.BypassCaches();
+  Status read = record.ReadValue(&reader).status();
+  if (read.code() != Code::kDataLoss) return read;
+  ++progress->damaged_values;
+  return {};
 }
 
 }  // namespace keel::kv

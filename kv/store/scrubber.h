@@ -5,6 +5,9 @@
 // A damaged value is queued for its repair, as after any read (value_files.h). A damaged table
 // cannot be repaired, so the scrubber stops there. No snapshot is held between two steps.
 //
+// Values are verified in windows (bulk_reader.h). The first window takes one step, so that even a
+// short run makes progress. While the values are scattered, the next ones grow and take many steps.
+//
 // The position is saved in the store's directory, so a pass continues after a restart. The saved
 // position never passes damage that is not repaired, so the next start finds that at once.
 //
@@ -13,11 +16,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/result.h"
 #include "kv/engine/engine.h"
+#include "kv/read/bulk_reader.h"
 
 namespace keel::kv {
 
@@ -28,7 +33,7 @@ namespace keel::kv {
 class Scrubber {
  public:
   struct Progress {
-    // The bytes of the step, plus a charge for each record and for each jump to another place.
+    // The bytes of the step, plus a charge for each record, each read, and the gaps in a read.
     uint64_t cost_bytes = 0;
     uint64_t verified_bytes = 0;
     uint64_t damaged_values = 0;
@@ -55,13 +60,29 @@ class Scrubber {
     [[nodiscard]] static Position Decode(std::string_view bytes);
   };
 
+  // The records from position_.next_key on whose values are being verified.
+  struct Window {
+    BulkReader records;
+    std::string end_key;  // empty if no data record follows
+    bool is_filled = false;
+    uint64_t worst_cost_bytes = 0;  // the cost if each value needs a read of its own
+    uint64_t reads = 0;
+    uint64_t value_bytes = 0;
+  };
+
   // Loads the position if the engine is new.
   void Attach(Engine* engine);
   Status Continue(Engine* engine, Progress* progress);
   Status VerifyValues(Engine* engine, Progress* progress);
+  [[nodiscard]] bool IsStepOver(const Progress& progress) const;
+  Status FillWindow(Engine* engine, Progress* progress);
+  // Finds out whether a value that the window could not verify is damaged.
+  Status VerifyAgain(Engine* engine, const BulkReader::Record& record, Progress* progress);
 
   std::string path_;  // of the saved position
   Position position_;
+  std::optional<Window> window_;
+  uint64_t window_steps_ = 1;  // a window ends when it may take this many steps
   bool is_at_damaged_table_ = false;
   std::string to_save_;
   std::string saved_;

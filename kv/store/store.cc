@@ -15,9 +15,9 @@
 #include "kv/command/validate.h"
 #include "kv/index/kept_history.h"
 #include "kv/index/layout.h"
-#include "kv/read/version_iterator.h"
 #include "kv/store/lease_applier.h"
 #include "kv/store/operation_applier.h"
+#include "kv/store/unfinished_command.h"
 
 namespace keel::kv {
 
@@ -65,12 +65,18 @@ Store::Store(StoreOptions options, const StoreState& state)
       key_cache_(
           std::make_shared<KeyCache>(options_.key_cache_bytes_max, options_.key_cache_secret)),
       value_cache_(std::make_shared<ValueCache>(options_.key_cache_bytes_max / 4)),
-      blocks_(std::make_shared<KeyBlocks>(state, options_.block_keys_min)),
+      key_map_({.engine = options_.engine,
+                .revision = state.revision,
+                .block_keys_min = options_.sizes.block_keys_min,
+                .filter_bytes_max = options_.key_cache_bytes_max / 4,
+                .secret = key_cache_->HashOf({})[0]}),
       sessions_(options_.sessions),
       pending_({.engine = options_.engine,
                 .key_cache = key_cache_.get(),
-                .blocks = blocks_.get(),
-                .state = &state_}),
+                .key_map = &key_map_,
+                .state = &state_,
+                .counts = options_.counts,
+                .step_changes_max = options_.sizes.step_changes_max}),
       standby_({.engine = options_.engine,
                 .pending = &pending_,
                 .store = &state_,
@@ -78,17 +84,15 @@ Store::Store(StoreOptions options, const StoreState& state)
                 .auth = &auth_}) {}
 
 Result<std::unique_ptr<Store>> Store::Open(StoreOptions options) {
-  const std::string key = layout::NameKey(Family::kState, kStateName);
-  std::string bytes;
-  StoreState state;
-  KEEL_ASSIGN_OR_RETURN(const bool found, options.engine->Get(key, &bytes));
-  if (found && !DecodeState(bytes, &state)) return UndecodableRecord(key);
+  KEEL_ASSIGN_OR_RETURN(const StoreState state, ReadStoreState(options.engine));
   std::unique_ptr<Store> store(new Store(std::move(options), state));
   KEEL_RETURN_IF_ERROR(store->Load());
   return store;
 }
 
 Status Store::Load() {
+  KEEL_RETURN_IF_ERROR(UndoUnfinishedCommand(options_.engine, state_.revision));
+  KEEL_RETURN_IF_ERROR(key_map_.Load(state_));
   if (KEEL_MUTANT(kCompactionLowersRevision41)) {
     const auto iterator = options_.engine->Iterate({});
     const std::string family = layout::Prefix(Family::kRevisions);
@@ -149,7 +153,8 @@ ReadView Store::MakeView() const {
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
        .archive_owner = state_.archive_owner,
        .auth = auth_,
-       .blocks = blocks_,
+       .blocks = key_map_.blocks(),
+       .dead_ranges = key_map_.dead_ranges(),
        .key_cache = key_cache_,
        .value_cache = value_cache_});
 }
@@ -169,24 +174,6 @@ std::shared_ptr<const ReadView> Store::view() const {
 
 void Store::EnlargeKeyCache() { key_cache_->Enlarge(); }
 
-Result<std::optional<std::string>> Store::FillKeyCache(const std::string& from,
-                                                       size_t keys_max) const {
-  // Unused keys would push the used ones out.
-  if (!key_cache_->fits_most_keys()) return std::optional<std::string>();
-  const std::shared_ptr<const ReadView> seen = view();
-  const KeyRange rest{.begin = from, .end = std::string(1, '\0')};
-  VersionIterator keys(*seen, rest, seen->revision(), /*fill_cache=*/false);
-  std::vector<std::pair<Bits128, KeyMetadata>> found;
-  found.reserve(keys_max);
-  bool has_more = keys.Next();
-  for (; has_more && found.size() < keys_max; has_more = keys.Next()) {
-    found.emplace_back(key_cache_->HashOf(keys.key()), keys.record().MetadataAt(keys.mod()));
-  }
-  KEEL_RETURN_IF_ERROR(keys.status());
-  key_cache_->OfferAll(found, seen->revision());
-  return has_more ? std::optional<std::string>(keys.key()) : std::nullopt;
-}
-
 SessionTable::Scope Store::SessionScope() {
   return {.batch = &pending_.batch(), .elapsed_ms = state_.clock.elapsed_ms};
 }
@@ -202,12 +189,17 @@ Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* out
 Status Store::Flush() {
   KEEL_RETURN_IF_ERROR(pending_.Write());
   const std::span<const EventView> events = pending_.events();
-  blocks_->Update(events, state_);
+  const std::optional<EventSummary>& summary = pending_.summary();
+  KEEL_RETURN_IF_ERROR(key_map_.SaveIfDue(state_));
+  if (summary.has_value() && KeySet(summary->keys).Overlaps(PrefixRange(kSchemaPrefix))) {
+    schemas_changed_ = summary->last;
+  }
   for (const EventView& event : events) {
     if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = event.kv.mod;
   }
   Publish();
   if (options_.on_events && !events.empty()) options_.on_events(events);
+  if (options_.on_many_events && summary.has_value()) options_.on_many_events(*summary);
   pending_.Clear();
   return Status::Ok();
 }

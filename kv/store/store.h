@@ -1,10 +1,11 @@
 // The replicated state: the result of applying the log's commands, stored in an engine.
 //
 // The state changes only through Apply. Each call applies a run of entries and writes one batch to
-// the engine (rarely more, but always whole entries). The batch also contains the applied index and
-// term, so the data on disk always corresponds to exactly one log position. Apply reads no clock
-// and no random numbers, and it refuses commands based only on the log and the state. So members
-// that have applied the same entries have equal states; the chain hash checks this.
+// the engine (rarely more, and a start undoes a part of an entry). The batch also contains the
+// applied index and term, so the data on disk always corresponds to exactly one log position. Apply
+// reads no clock and no random numbers, and it refuses commands based only on the log and the
+// state. So members that have applied the same entries have equal states; the chain hash checks
+// this.
 //
 // Threads: Apply and all functions without another note belong to the apply role. Any thread may
 // call view(), and all reads use the returned view. Failures: a Status from Apply is final; the
@@ -31,10 +32,10 @@
 #include "kv/index/state.h"
 #include "kv/index/value_cache.h"
 #include "kv/lease/lease_table.h"
-#include "kv/read/key_blocks.h"
 #include "kv/read/read_view.h"
 #include "kv/session/session_table.h"
 #include "kv/store/alarms.h"
+#include "kv/store/key_map.h"
 #include "kv/store/operation_counts.h"
 #include "kv/store/pending_writes.h"
 #include "kv/store/standby.h"
@@ -61,12 +62,18 @@ struct LogEntry {
 // Returns the error with which a member stops at a command that it does not understand.
 [[nodiscard]] Status UnknownCommand(const LogEntry& entry);
 
+// Tests lower these, so that a few keys reach all the code. No result depends on them.
+struct StoreSizes {
+  size_t block_keys_min = 256;       // see key_map.h
+  size_t step_changes_max = 65'536;  // see PendingWrites::WriteStep
+};
+
 struct StoreOptions {
   Engine* engine = nullptr;  // outlives the store
-  // See key_cache.h. The ValueCache gets a quarter of this size in addition.
+  // See key_cache.h. The ValueCache and the Bloom filters each get a quarter of this in addition.
   size_t key_cache_bytes_max = size_t{128} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};
-  size_t block_keys_min = 256;  // see key_blocks.h
+  StoreSizes sizes;
   SessionLimits sessions;
   // The most leases of a user who is not root. They take memory on every member, and need no
   // permission. It must be the same on all members.
@@ -75,6 +82,8 @@ struct StoreOptions {
   // Apply calls this with the events of new revisions, once they are in the engine and visible to
   // readers. The views are valid only during the call.
   std::function<void(std::span<const EventView>)> on_events;
+  // Apply calls this instead if it has written the revisions in steps.
+  std::function<void(const EventSummary&)> on_many_events;
   // Apply calls this for each change of a lease; a leader's LeaseClock needs it.
   std::function<void(LeaseId, const Lease*)> on_lease;
 };
@@ -95,13 +104,8 @@ class Store {
   // Gives the key cache room for all keys.
   void EnlargeKeyCache();
   [[nodiscard]] const KeyCache& key_cache() const { return *key_cache_; }
-  // Reads up to `keys_max` keys from `from` on into that cache, which is much faster than a search
-  // for each. Returns the key at which to continue, if any. Any thread may call it.
-  [[nodiscard]] Result<std::optional<std::string>> FillKeyCache(const std::string& from,
-                                                                size_t keys_max) const;
-  // These two are for background work; their headers name their threads.
+  // For background work; its header names its thread.
   [[nodiscard]] ValueCollector& collector() { return collector_; }
-  [[nodiscard]] KeyBlocks& blocks() const { return *blocks_; }
 
   // Returns a view of the state after the last Apply. Any thread may call it.
   [[nodiscard]] std::shared_ptr<const ReadView> view() const;
@@ -156,10 +160,10 @@ class Store {
   const StoreOptions options_;
   ThreadChecker thread_;
   StoreState state_;
-  // Views share these three.
+  // Views share these two.
   const std::shared_ptr<KeyCache> key_cache_;
   const std::shared_ptr<ValueCache> value_cache_;
-  const std::shared_ptr<KeyBlocks> blocks_;
+  KeyMap key_map_;
   LeaseTable leases_;
   SessionTable sessions_;
   std::shared_ptr<const AuthState> auth_;        // replaced by each change; views keep theirs

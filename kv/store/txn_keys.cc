@@ -1,18 +1,27 @@
 #include "kv/store/txn_keys.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "kv/read/version_iterator.h"
 
 namespace keel::kv {
 
+namespace {
+
+// A count reads keys only at the ends of its range, so it pays for this many at most.
+constexpr uint64_t kCountedKeysChargedMax = 1'000;
+
+}  // namespace
+
 // Merges the keys of the engine with the newer versions in memory.
 class TxnKeys::Cursor final : public KeyCursor {
  public:
-  Cursor(const TxnKeys* source, const KeyRange& keys, Revision at)
+  Cursor(const TxnKeys* source, const KeyRange& keys, Revision at, Direction direction)
       : source_(source),
         is_newest_(at == source->next_),
-        stored_(source->pending_->WalkStored(keys, at)) {
+        stored_(source->pending_->key_map().Walk(keys, at, direction)),
+        newer_(Order{direction}) {
     if (is_newest_) CollectNewer(keys);
     next_newer_ = newer_.begin();
   }
@@ -20,9 +29,9 @@ class TxnKeys::Cursor final : public KeyCursor {
   [[nodiscard]] bool Next() override {
     while (Advance()) {
       if (!record_.deleted && !(is_newest_ && source_->IsDeleted(key_))) return true;
-      // Each member removes compacted deletions in its own time, so they must not cost anything.
-      const bool is_free = record_.deleted && mod_ <= source_->compacted_;
-      if (!is_free) source_->skipped_bytes_ += PassCostBytes(key_);
+      // A key that an earlier command of the batch has deleted is free, like any deleted key.
+      if (record_.deleted && !is_stored_) continue;
+      source_->skipped_bytes_ += PassCostBytes(key_);
       if (source_->budget_bytes_ != 0 && source_->skipped_bytes_ > source_->budget_bytes_) break;
     }
     return false;
@@ -34,6 +43,14 @@ class TxnKeys::Cursor final : public KeyCursor {
   }
 
  private:
+  struct Order {
+    Direction direction;
+    bool operator()(std::string_view a, std::string_view b) const {
+      return direction == Direction::kForward ? a < b : b < a;
+    }
+  };
+  using Versions = std::map<std::string_view, KeyValueView, Order>;
+
   void CollectNewer(const KeyRange& keys) {
     for (const EventView& event : source_->pending_->earlier_events()) {
       if (keys.Contains(event.kv.key)) newer_[event.kv.key] = event.kv;
@@ -54,7 +71,8 @@ class TxnKeys::Cursor final : public KeyCursor {
     }
     const bool has_newer = next_newer_ != newer_.end();
     if (!failure_.ok() || (!has_stored_ && !has_newer)) return false;
-    is_stored_used_ = has_stored_ && (!has_newer || stored_->key() <= next_newer_->first);
+    is_stored_used_ =
+        has_stored_ && (!has_newer || !newer_.key_comp()(next_newer_->first, stored_->key()));
     is_stored_ = is_stored_used_ && (!has_newer || stored_->key() != next_newer_->first);
     if (is_stored_) {
       key_ = stored_->key();
@@ -77,8 +95,8 @@ class TxnKeys::Cursor final : public KeyCursor {
   const TxnKeys* const source_;
   const bool is_newest_;
   const std::unique_ptr<KeyCursor> stored_;
-  std::map<std::string_view, KeyValueView> newer_;
-  std::map<std::string_view, KeyValueView>::const_iterator next_newer_;
+  Versions newer_;
+  Versions::const_iterator next_newer_;
   bool has_stored_ = false;
   bool is_stored_used_ = true;  // `stored_` must move before it is read again
   bool is_stored_ = false;      // the current key comes from `stored_`
@@ -106,7 +124,8 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
                                              ReadEffort /*effort*/) const {
   std::optional<KeyValue> kv;
   if (at != next_) {
-    const std::unique_ptr<KeyCursor> cursor = Walk({.begin = std::string(key)}, at, true);
+    const std::unique_ptr<KeyCursor> cursor =
+        Walk({.begin = std::string(key)}, at, Direction::kForward, true);
     if (cursor->Next()) {
       with_value = with_value && MayRead(cursor->record().MetadataAt(cursor->mod()).value_bytes);
       KEEL_ASSIGN_OR_RETURN(kv, cursor->ToKeyValue(with_value));
@@ -128,10 +147,30 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
   return kv;
 }
 
-std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at,
+std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at, Direction direction,
                                          bool /*fill_cache*/) const {
   ++cursors_;
-  return std::make_unique<Cursor>(this, keys, at);
+  return std::make_unique<Cursor>(this, keys, at, direction);
+}
+
+// The members' blocks differ, so the price depends only on the result.
+Result<CountedKeys> TxnKeys::Count(const KeyRange& keys, Revision at) const {
+  if (at != next_ || !keys.Contains(keys.begin) || deleted_.Overlaps(keys)) {
+    return CountedKeys{.rest = {keys}};
+  }
+  ++cursors_;
+  KEEL_ASSIGN_OR_RETURN(uint64_t count, pending_->key_map().Count(keys));
+  for (const EventView& event : pending_->earlier_events()) {
+    if (!keys.Contains(event.kv.key)) continue;
+    count += (event.kind == EventKind::kPut ? 1 : 0) - (event.previous.IsNone() ? 0 : 1);
+  }
+  for (auto put = puts_.lower_bound(keys.begin); put != puts_.end() && keys.Contains(put->first);
+       ++put) {
+    KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, pending_->FindHead(put->first));
+    if (!old.has_value()) ++count;
+  }
+  return CountedKeys{.count = count,
+                     .cost_bytes = std::min(count, kCountedKeysChargedMax) * PassCostBytes({})};
 }
 
 Result<std::string> TxnKeys::ValueAt(std::string_view key, Revision mod) const {

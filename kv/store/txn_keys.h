@@ -25,17 +25,14 @@ class TxnKeys final : public KeySource {
  public:
   // Cursors end early once skipped_bytes() exceeds `budget_bytes`, unless that is 0.
   TxnKeys(PendingWrites* pending, const StoreState& state, uint64_t budget_bytes = 0)
-      : pending_(pending),
-        next_(state.revision.Next()),
-        compacted_(state.compacted),
-        budget_bytes_(budget_bytes) {}
+      : pending_(pending), next_(state.revision.Next()), budget_bytes_(budget_bytes) {}
 
   // `op` must outlive this object, and must have its final value, lease and deadline. A command
   // never puts a key twice, and never puts a key that it deletes.
   void PlanPut(const PutOp* op) { puts_.emplace(op->key, op); }
   void PlanDelete(const KeyRange& keys) { deleted_.Add(keys); }
-  // Returns the cost of the keys that cursors have skipped: deleted ones, and those that are
-  // newer than the revision that was read.
+  // Returns the cost of the keys that cursors have skipped although they exist: those that this
+  // command deletes, and those that are newer than the revision that was read.
   [[nodiscard]] uint64_t skipped_bytes() const { return skipped_bytes_; }
   // Returns the number of cursors so far.
   [[nodiscard]] uint64_t cursors() const { return cursors_; }
@@ -47,12 +44,10 @@ class TxnKeys final : public KeySource {
       std::string_view key, Revision at, bool with_value = true,
       ReadEffort effort = ReadEffort::kWait) const override;
   [[nodiscard]] std::unique_ptr<KeyCursor> Walk(const KeyRange& keys, Revision at,
+                                                Direction direction,
                                                 bool fill_cache) const override;
   [[nodiscard]] Result<std::string> ValueAt(std::string_view key, Revision mod) const override;
-  // The members' KeyBlocks differ, but a command must cost the same on all of them.
-  [[nodiscard]] CountedKeys Count(const KeyRange& keys, Revision /*at*/) const override {
-    return {.rest = {keys}};
-  }
+  [[nodiscard]] Result<CountedKeys> Count(const KeyRange& keys, Revision at) const override;
 
  private:
   class Cursor;
@@ -67,7 +62,6 @@ class TxnKeys final : public KeySource {
 
   PendingWrites* const pending_;
   const Revision next_;
-  const Revision compacted_;
   const uint64_t budget_bytes_;
   std::map<std::string_view, const PutOp*> puts_;
   KeySet deleted_;

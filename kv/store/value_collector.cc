@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/mutant.h"
+#include "kv/read/bulk_reader.h"
 
 namespace keel::kv {
 
@@ -16,7 +17,6 @@ constexpr uint64_t kRecordsPerIdleCall = 100;
 constexpr uint64_t kMeasuredBytesPerRecord = 64;
 // About five seconds.
 constexpr uint64_t kCallsBetweenRepairsMin = 100;
-constexpr uint64_t kCopiedBytesPerStep = uint64_t{1} << 20;
 // A round frees nothing before its end, so it copies at most this much, and at most a quarter of
 // the free space.
 constexpr uint64_t kCopiedBytesPerRound = uint64_t{1} << 30;
@@ -175,28 +175,26 @@ uint64_t ValueCollector::ChooseFiles() {
 }
 
 Result<bool> ValueCollector::Move(size_t records_max) {
-  WriteBatch batch;
-  ValueReader reader(engine_);
+  BulkReader window;
   size_t records = 0;
-  uint64_t copied_bytes = 0;
-  const auto is_full = [&] {
-    return records++ == records_max || copied_bytes >= kCopiedBytesPerStep;
-  };
-  const auto move = [&](std::string_view key, const DataRecord& record) -> Status {
-    const auto file = files_.find(record.pointer.file);
-    if (file == files_.end()) return {};
-    copied_bytes += record.pointer.size_bytes;
-    const Result<std::string_view> value = reader.Read(key, record.pointer);
-    // The file stays until the value is repaired.
-    file->second.has_unread_values |= !value.ok();
-    if (!value.ok()) return {};
-    KEEL_ASSIGN_OR_RETURN(const ValuePointer pointer, writer_.Add(*value));
-    batch.Put(key, EncodeData(record.With(pointer)));
-    return {};
+  const auto is_full = [&] { return records++ == records_max || !window.has_room(); };
+  const auto add = [&](std::string_view key, const DataRecord& record) {
+    if (files_.contains(record.pointer.file)) window.Add(key, record);
+    return Status();
   };
   const auto iterator = engine_->Iterate({.snapshot = stale_snapshot_, .fill_cache = false});
   KEEL_ASSIGN_OR_RETURN(const bool has_ended,
-                        VisitVersions(iterator.get(), &next_key_, is_full, move));
+                        VisitVersions(iterator.get(), &next_key_, is_full, add));
+  WriteBatch batch;
+  for (ValueReader reader(engine_); !window.empty();) {
+    const BulkReader::Record record = window.Take(&reader);
+    const Result<std::string_view> value = record.ReadValue(&reader);
+    // The file stays until the value is repaired.
+    files_.at(record.data.pointer.file).has_unread_values |= !value.ok();
+    if (!value.ok()) continue;
+    KEEL_ASSIGN_OR_RETURN(const ValuePointer pointer, writer_.Add(*value));
+    batch.Put(record.key, EncodeData(record.data.With(pointer)));
+  }
   if (!batch.empty()) KEEL_RETURN_IF_ERROR(writer_.Write(batch, Index()));
   return has_ended;
 }

@@ -100,7 +100,14 @@ WatchHub::WatchHub(const Options& options, Revision current)
       current_(current),
       index_(options.secret) {}
 
-void WatchHub::Reset(Revision current) {
+void WatchHub::Reset(Revision current) { SkipTo(current, nullptr); }
+
+void WatchHub::PublishSummary(const EventSummary& events) {
+  const KeySet changed(events.keys);
+  SkipTo(events.last, events.first == current().Next() ? &changed : nullptr);
+}
+
+void WatchHub::SkipTo(Revision current, const KeySet* changed) {
   const MutexLock lock(&mutex_);
   if (current == current_) return;
   ring_.clear();
@@ -109,6 +116,8 @@ void WatchHub::Reset(Revision current) {
   for (uint32_t i = 0; i < watchers_.size(); ++i) {
     Watcher& watcher = watchers_[i];
     if (!watcher.used) continue;
+    const KeyRange& keys = watcher.request.keys;
+    if (changed != nullptr && !(keys.Contains(keys.begin) && changed->Overlaps(keys))) continue;
     SkipIfUnconcerned(&watcher);
     watcher.last = current;
     if (!watcher.asleep || watcher.next > current) continue;

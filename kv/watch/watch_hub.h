@@ -29,6 +29,7 @@
 
 #include "base/mutex.h"
 #include "base/result.h"
+#include "kv/auth/key_set.h"
 #include "kv/read/read_view.h"
 #include "kv/watch/history_cache.h"
 #include "kv/watch/interval_index.h"
@@ -110,6 +111,8 @@ class WatchHub {
   // Adds whole revisions, and copies them if anybody watches. If revisions are skipped, as on a
   // standby, it acts like Reset.
   void Publish(std::span<const EventView> events);
+  // Acts like Reset, but wakes only the watchers whose keys may have changed.
+  void PublishSummary(const EventSummary& events);
   // Empties the ring after a snapshot has replaced the store, or its revision has jumped. The
   // idle watchers then read only the revisions that the hub has not seen.
   void Reset(Revision current);
@@ -168,6 +171,8 @@ class WatchHub {
     Pulled pulled = {};
   };
 
+  // Without `changed`, any key may have changed.
+  void SkipTo(Revision current, const KeySet* changed);
   void WakeWatchersOf(const SharedRevision& revision) KEEL_REQUIRES(mutex_);
   // Puts each watcher that the revision concerns into found_, once.
   void FindByWatcher(const SharedRevision& revision) KEEL_REQUIRES(mutex_);

@@ -96,6 +96,7 @@ nav:
       - Network: docs/design/net.md
       - Releases and services: docs/design/config_and_services.md
       - Values: docs/design/values.md
+      - Large and old stores: docs/design/growth.md
       - Formats:
           - The log: docs/design/wal_format.md
           - The store: docs/design/kv_layout.md

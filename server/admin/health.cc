@@ -14,22 +14,73 @@ namespace keel::admin {
 
 namespace {
 
+// Many probes give up after one second.
+constexpr uint64_t kSlowProbeReadUs = 500'000;
+constexpr uint64_t kProbeProgressPollUs = 50'000;
+
 // A health check that is still running. It ends when all parts have arrived or at its timeout. The
 // parts come from several roles and are combined on the client thread.
 struct HealthCheck {
+  node::Node* node = nullptr;
+  Executor* executor = nullptr;
   net::HttpCall call;
   std::function<net::HttpResponse(const Finding&)> format;
   Finding finding;
-  int parts_missing = 0;
+  bool awaits_state = true;
+  bool awaits_read = false;
   bool answered = false;
 
   void Answer() {
     if (!std::exchange(answered, true)) call.Respond(format(finding));
   }
-  void OnPart() {
-    if (--parts_missing == 0) Answer();
+  void OnRead(bool reads) {
+    if (!std::exchange(awaits_read, false)) return;
+    finding.reads = reads;
+    if (!awaits_state) Answer();
   }
 };
+using HealthCheckPtr = std::shared_ptr<HealthCheck>;
+
+// Lets the read pass once the apply role has the entry at `index`, and has made more than `steps`.
+void PassOnProgress(const HealthCheckPtr& check, Index index, uint64_t steps) {
+  if (check->answered) return;
+  if (check->node->status().delivered >= index &&
+      check->node->operations().apply_steps.value() > steps) {
+    return check->OnRead(true);
+  }
+  check->executor->PostAfter(kProbeProgressPollUs, [=] { PassOnProgress(check, index, steps); });
+}
+
+void CheckRead(const HealthCheckPtr& check, node::ReadWait wait) {
+  if (!check->awaits_read) return;
+  const auto done = [check, wait](const node::ReadOutcome& outcome, const node::ReadTimes& times) {
+    const bool is_confirmed = !std::holds_alternative<raft::ReadRefusal>(outcome);
+    check->executor->Post([check, wait, is_confirmed, index = times.index] {
+      if (wait == node::ReadWait::kForState) return check->OnRead(is_confirmed);
+      if (is_confirmed) PassOnProgress(check, index, check->node->operations().apply_steps.value());
+    });
+  };
+  check->node->Read(done, wait);
+}
+
+// Reads a key that need not exist, as etcd does. This shows whether the engine can be read.
+void CheckState(const HealthCheckPtr& check) {
+  const std::shared_ptr<const kv::ReadView> view = check->node->view();
+  const bool reads_locally = view->Get("health", view->revision()).ok();
+  const bool is_fenced = view->fence() != kv::Fence::kNone;
+  const bool is_damaged = !kv::FindKnownDamage(view->engine()).ok();
+  check->executor->Post([check, reads_locally, is_fenced, is_damaged] {
+    check->finding.reads_locally = reads_locally;
+    check->finding.is_fenced = is_fenced;
+    check->finding.is_damaged = is_damaged;
+    for (const auto& [kind, member] : check->node->alarms()) {
+      check->finding.is_corrupt |= kind == kv::AlarmKind::kCorrupt;
+      check->finding.is_full |= kind == kv::AlarmKind::kNoSpace;
+    }
+    check->awaits_state = false;
+    if (!check->awaits_read) check->Answer();
+  });
+}
 
 bool Excludes(const std::string& query, std::string_view alarm) {
   const std::vector<std::string> excluded = QueryValues(query, "exclude");
@@ -77,12 +128,6 @@ net::HttpResponse ChecksResponse(std::span<const Check> checks, const Finding& f
   }
   if (!all_pass) return {.status = 503, .body = body};
   return {.body = IsRequested(query, "verbose") ? body + "ok\n" : "ok\n"};
-}
-
-// Reads a key that need not exist, as etcd does. This shows whether the engine can be read.
-bool CanRead(const node::StateMachine& machine) {
-  const std::shared_ptr<const kv::ReadView> view = machine.view();
-  return view != nullptr && view->Get("health", view->revision()).ok();
 }
 
 // Returns the variables of etcd that do not describe Go's runtime, except the command line, which
@@ -206,41 +251,21 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
   const node::NodeStatus status = environment_.node->status();
   const raft::Member* self = status.config == nullptr ? nullptr : status.config->Find(status.id);
   auto check = std::make_shared<HealthCheck>();
+  check->node = environment_.node;
+  check->executor = environment_.executor;
   check->call = call;
   check->format = std::move(format);
   check->finding.has_leader = status.had_leader_lately;
   check->finding.is_learner = self != nullptr && self->learns;
   check->finding.is_unready = !environment_.is_ready();
   // Without a leader the read would only time out, so do not wait for it.
-  const bool needs_quorum = reach == Reach::kCluster && check->finding.has_leader;
-  check->parts_missing = needs_quorum ? 2 : 1;
-  Executor* const executor = environment_.executor;
-  executor->PostAfter(environment_.timeout_us, [check] { check->Answer(); });
-  if (needs_quorum) {
-    environment_.node->Read(
-        [check, executor](const node::ReadOutcome& outcome, const node::ReadTimes&) {
-          const bool reads = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
-          executor->Post([check, reads] {
-            check->finding.reads = reads;
-            check->OnPart();
-          });
-        });
-  }
-  environment_.node->RunOnApply([check, executor](const node::StateMachine& machine) {
-    const bool reads_locally = CanRead(machine);
-    const bool is_corrupt = machine.store().alarms().IsRaised(kv::AlarmKind::kCorrupt);
-    const bool is_full = machine.store().IsFull();
-    const bool is_fenced = machine.store().switchover().fence() != kv::Fence::kNone;
-    const bool is_damaged = !kv::FindKnownDamage(&machine.store().engine()).ok();
-    executor->Post([check, reads_locally, is_corrupt, is_full, is_fenced, is_damaged] {
-      check->finding.is_damaged = is_damaged;
-      check->finding.is_fenced = is_fenced;
-      check->finding.reads_locally = reads_locally;
-      check->finding.is_corrupt = is_corrupt;
-      check->finding.is_full = is_full;
-      check->OnPart();
-    });
-  });
+  check->awaits_read = reach == Reach::kCluster && check->finding.has_leader;
+  check->executor->PostAfter(environment_.timeout_us, [check] { check->Answer(); });
+  CheckRead(check, node::ReadWait::kForState);
+  check->executor->PostAfter(kSlowProbeReadUs,
+                             [check] { CheckRead(check, node::ReadWait::kForLeader); });
+  check->node->AwaitApplyProgress(
+      [check, reader = environment_.reader] { reader->Post([check] { CheckState(check); }); });
 }
 
 }  // namespace keel::admin

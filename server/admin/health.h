@@ -7,6 +7,10 @@
 // `/health?serializable=true` checks only this member. The names of the checks are etcd's, and each
 // check also has its own page. Every request is answered within `timeout_us`, even if the node
 // hangs. Each client thread has its own Health, which must outlive its HTTP table.
+//
+// A long command delays reads on all members alike, so neither a restart nor another member would
+// help. While the apply role makes progress, a linearizable read therefore also passes if a
+// majority has confirmed it and it waits only for entries that this role already has.
 #pragma once
 
 #include <cstdint>
@@ -51,6 +55,7 @@ class Health {
   struct Environment {
     node::Node* node = nullptr;
     Executor* executor = nullptr;  // of the client thread
+    Executor* reader = nullptr;    // reads the state, which may block
     std::function<bool()> is_ready;
     uint64_t timeout_us = 2'000'000;
   };

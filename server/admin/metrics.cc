@@ -16,6 +16,7 @@
 #include "api/keel/metrics.pb.h"
 #include "api/version.h"
 #include "base/numbers.h"
+#include "kv/engine/engine.h"
 #include "net/services/proto_call.h"
 #include "server/admin/health.h"
 
@@ -384,6 +385,9 @@ void Metrics::AddFromApply(const node::StateMachine& machine, Page* page) const 
   page->Add({"keel_live_bytes", "Size of the live keys and their newest values in bytes."},
             Of(state.live_bytes));
   page->Add({"etcd_debugging_mvcc_keys_total", "Number of live keys."}, Of(state.live_keys));
+  page->Add({"keel_store_records_visited_total", "Records that were read from the store's index.",
+             Page::Kind::kCounter},
+            Of(kv::RecordsVisited()));
   page->Add({"keel_expiring_keys", "Number of live keys with a TTL."}, Of(state.expiring_keys));
   const auto view = machine.view();
   const kv::TimeBreak* const jump = view->time_jumps().NewestJump();

@@ -21,6 +21,7 @@
 #include "server/api/call/audit_file.h"
 #include "server/api/call/rate_limits.h"
 #include "server/auth/jwt.h"
+#include "server/config/machine.h"
 #include "server/node/members/membership.h"
 #include "server/observe/log_line.h"
 #include "server/restore/target.h"
@@ -116,6 +117,7 @@ struct Config {
 
   // ---- requests ----
   uint64_t request_bytes_max = 0;
+  uint64_t key_bytes_max = 0;
   uint64_t txn_ops_max = 0;
   uint64_t txn_read_bytes_max = 0;
   uint64_t buffered_bytes_max = 0;
@@ -141,8 +143,8 @@ struct Config {
   // The socket on which systemd waits to hear that this member is ready; empty: there is none.
   std::string notify_socket;
 
-  // On all client addresses together; keeld lowers it to what the limit of open files allows.
-  uint64_t connections_max = 20'000;
+  // keeld replaces these by the limits of the machine on which it runs.
+  MachineLimits limits = ShareMachine({});
 
   // ---- derived from the above by CompleteConfig ----
   std::vector<net::Address> client_addresses;

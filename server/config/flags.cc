@@ -178,9 +178,9 @@ DEFINE_int64(quota_backend_bytes, 0,
              "Storage: Largest size of the stored data, history included, in bytes; at this size "
              "history is shortened, and if that is not enough, writes fail with NOSPACE. 0 is no "
              "limit.");
-DEFINE_uint64(log_kept_bytes, uint64_t{1} << 30,
-              "Storage: Bytes of log to keep for a member that is behind; if it needs more, it "
-              "receives a snapshot.");
+DEFINE_uint64(log_kept_bytes, uint64_t{8} << 30,
+              "Storage: Bytes of log to keep for a member that is down; if it needs more, it "
+              "receives a snapshot. For a member that is catching up, only the disk is the limit.");
 DEFINE_uint64(scrub_bytes_per_second, uint64_t{1} << 20,
               "Storage: Pace at which the member reads all its stored data again and again, to "
               "find damage early. 0 switches that off.");
@@ -219,7 +219,7 @@ DEFINE_duration(archive_rehearsal_interval, "24h",
                 "Archive: Time between two rehearsals, in which the leader restores the archive "
                 "and compares the result with its data; 0 turns them off.");
 DEFINE_uint64(
-    archive_hold_bytes, uint64_t{1} << 30,
+    archive_hold_bytes, uint64_t{8} << 30,
     "Archive: Bytes of log to keep for an archive that is behind, at least 1; if it needs "
     "more, the archive has a gap.");
 DEFINE_validator(archive_hold_bytes, IsPositive);
@@ -234,6 +234,8 @@ DEFINE_uint64(restore_to_revision, 0, "Archive: Revision for --restore-from, ins
 DEFINE_uint64(max_request_bytes, 1'572'864,
               "Requests: Largest request in bytes, from 1 to 16777216 (16 MiB).");
 DEFINE_validator(max_request_bytes, IsPositive);
+DEFINE_uint64(max_key_bytes, 16 << 10, "Requests: Longest key that clients may write, at least 1.");
+DEFINE_validator(max_key_bytes, IsPositive);
 DEFINE_uint64(max_txn_ops, 128,
               "Requests: Largest number of operations in a transaction, at least 1.");
 DEFINE_validator(max_txn_ops, IsPositive);
@@ -453,6 +455,7 @@ Result<Config> MakeConfig() {
       .log_kept_bytes = FLAGS_log_kept_bytes,
       .scrub_bytes_per_s = FLAGS_scrub_bytes_per_second,
       .request_bytes_max = FLAGS_max_request_bytes,
+      .key_bytes_max = FLAGS_max_key_bytes,
       .txn_ops_max = FLAGS_max_txn_ops,
       .txn_read_bytes_max = FLAGS_max_txn_read_bytes,
       .buffered_bytes_max = FLAGS_max_buffered_bytes,

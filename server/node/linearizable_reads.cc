@@ -30,6 +30,7 @@ void LinearizableReads::OnReady(const raft::ReadReady& ready, uint64_t now_ms) {
   const auto found = pending_.find(ready.id.sequence);
   if (found == pending_.end()) return;
   NoteIndexed(&found->second, now_ms);
+  found->second.times.index = ready.index;
   const Index awaited = found->second.wait == ReadWait::kForState ? ready.index : Index();
   waiting_.emplace(awaited, std::move(found->second));
   pending_.erase(found);

@@ -27,6 +27,7 @@ struct ReadTimes {
   uint64_t requested_ms = 0;
   uint64_t indexed_ms = 0;  // when the core returned the index, or refused the read
   uint64_t applied_ms = 0;  // when the node had applied that index
+  Index index = {};
 };
 using ReadDone = OnceCallback<ReadOutcome, ReadTimes>;
 enum class ReadWait : uint8_t {

@@ -71,7 +71,7 @@ Status MemberRecovery::Run() {
   KEEL_RETURN_IF_ERROR(RestoreCore());
   KEEL_RETURN_IF_ERROR(RestoreVoided());
   member_->cluster_id = files_->record().cluster_id;
-  member_->log_bytes = recovered_.report.bytes;
+  member_->log_sizes = reader_->sizes();
   member_->log_time_ms =
       reader_->last_stamped_ms().value_or(member_->machine->view()->clock().time_ms);
   member_->configs = reader_->configs();
@@ -132,6 +132,7 @@ Status MemberRecovery::OpenState() {
                                             .watch_ring_bytes_max = options_.watch_ring_bytes_max,
                                             .key_cache_bytes_max = options_.key_cache_bytes_max,
                                             .key_cache_secret = options_.key_cache_secret,
+                                            .sizes = options_.store_sizes,
                                             .sessions = options_.sessions},
                                            std::move(engine)));
   return {};

@@ -20,6 +20,7 @@
 #include "server/node/apply/voided_entries.h"
 #include "server/node/options.h"
 #include "server/node/storage/engine_storage.h"
+#include "server/node/storage/log_sizes.h"
 #include "server/node/storage/member_files.h"
 #include "server/node/storage/wal_writer.h"
 #include "wal/recovery.h"
@@ -32,7 +33,7 @@ struct RecoveredMember {
   std::unique_ptr<MemberFiles> files;
   std::unique_ptr<StateMachine> machine;
   WalWriter::Files log;
-  uint64_t log_bytes = 0;
+  LogSizes log_sizes{LogSizes::Start()};
   uint64_t log_time_ms = 0;  // of the last command
   raft::InitialState core = raft::InitialState();
   std::map<Index, raft::Entry> configs;  // the config entries in the log

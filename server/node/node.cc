@@ -28,8 +28,8 @@ void Node::Propose(Proposal proposal) {
   Post([this, proposal = std::move(proposal)]() mutable { TakeProposals({&proposal, 1}); });
 }
 
-void Node::Read(ReadDone done) {
-  Post([this, done = std::move(done)]() mutable { TakeRead(std::move(done)); });
+void Node::Read(ReadDone done, ReadWait wait) {
+  Post([this, wait, done = std::move(done)]() mutable { TakeRead(std::move(done), wait); });
 }
 
 void Node::Submit(RequestBatch batch) {
@@ -80,7 +80,7 @@ void Node::AwaitCompaction(OnceCallback<Status> done) {
 }
 
 void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
-  Post([this] { sender_.FreeStalled(Index(UINT64_MAX)); });
+  Post([this] { sender_.FreeStalled(); });
   auto rewrite = [this, executor, done = std::move(done)](const Status& status) mutable {
     if (!status.ok()) return std::move(done)(status);
     executor->Post([this, executor, done = std::move(done)]() mutable {
@@ -138,9 +138,7 @@ void Node::ConfirmLeader(LeaseManager::Confirmed done) {
                        !std::holds_alternative<raft::ReadRefusal>(outcome);
     std::move(done)(leads ? std::optional(core_.commit()) : std::nullopt);
   };
-  Post([this, on_read = std::move(on_read)]() mutable {
-    TakeRead(std::move(on_read), ReadWait::kForLeader);
-  });
+  Read(std::move(on_read), ReadWait::kForLeader);
 }
 
 void Node::Dispatch(NodeId from, PeerMessage* message) {
@@ -186,6 +184,9 @@ void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
         voided_.Follow(message.term, wrapped->voided, core_.log(), core_.commit());
     if (!has_changed.ok()) return OnFailed(has_changed.status());
     if (*has_changed) record_.SaveVoided(voided_.list());
+  }
+  if (!wrapped->log_needed_after.IsNone() && message.term >= core_.term()) {
+    retention_.SetNeededAfter(wrapped->log_needed_after);
   }
   if (installation_.MayPassToCore(message)) steps_.Add(std::move(message));
 }
@@ -325,6 +326,7 @@ void Node::UpdateLeadership() {
   if (!old.leader.IsNone()) members_.OnLeaderLost(old.leader, UnknownReason::kLeaderChanged);
   leases_.SetLeader(now.leader, leads ? now.term : Term());
   if (!leads) sender_.Clear();
+  retention_.ForgetFollowers();
   if (old.is_own && !leads) shutdown_.OnLeadershipLost(NowMs());
   if (!now.leader.IsNone()) RetryReads();
   if (proposals_.HasWaiting(NowMs())) steps_.ScheduleStep();
@@ -335,6 +337,7 @@ void Node::UpdateLeadership() {
 void Node::CompactLog() {
   const raft::Position base = core_.log().base();
   if (!retention_.MoveBase(base.index)) return;
+  sender_.OnLogCompacted(base.index);
   record_.SaveConfig(base, core_.configs().At(base.index)->Encode(members_.membership()->Encode()),
                      [this, base] {
                        if (!shutdown_.is_closed()) writer_.Compact(base);
@@ -351,6 +354,7 @@ void Node::PublishStatus() {
                .term = core_.term(),
                .last = core_.log().last().index,
                .commit = core_.commit(),
+               .delivered = core_.delivered(),
                .applied = core_.applied(),
                .log_base = core_.log().base().index,
                .archived = apply_.machine().archived(),
@@ -393,6 +397,8 @@ void Node::RunPeriodicTasks() {
   status_.SetTimeOffset(stamp.time_ms - stamp.monotonic_ms);
   expiry_.RunPeriodicTasks(stamp);
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
+  if (apply_.CheckProgress()) steps_.Add(raft::Applied{});
+  if (leadership_.is_own) retention_.TrackFollowers(core_.peers(), core_.applied(), now_ms);
   if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
   MaybeFinishStop();
 }
@@ -407,11 +413,8 @@ void Node::RefuseWaitingRequests() {
 void Node::RequestLogCompaction() {
   const Index durable = apply_.machine().durable();
   if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
-  sender_.FreeStalled(retention_.LowestKeptForFollowers());
-  const Index target = retention_.Target({.durable = durable,
-                                          .archived = apply_.machine().archived(),
-                                          .snapshot = sender_.Pinned(),
-                                          .followers = core_.peers()});
+  const Index target =
+      retention_.Target({.durable = durable, .archived = apply_.machine().archived()});
   if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
 }
 

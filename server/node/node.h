@@ -106,7 +106,7 @@ class Node final : public TransportSink {
 
   void Propose(Proposal proposal);
   // Returns a view that contains every write that any member acknowledged before the call.
-  void Read(ReadDone done);
+  void Read(ReadDone done, ReadWait wait = ReadWait::kForState);
   // Submits many proposals and reads at once, which wakes the node role only once.
   struct RequestBatch {
     std::vector<Proposal> proposals;
@@ -165,8 +165,17 @@ class Node final : public TransportSink {
   // `executor`, in tasks that block it for about a second each. All calls must pass the same
   // executor.
   void Defragment(Executor* executor, OnceCallback<Status> done);
-  // Runs `task` on the apply role. Leases, sessions, users and alarms can be read only there.
+  // Runs `task` on the apply role. Leases, sessions and users can be read only there.
   void RunOnApply(OnceCallback<const StateMachine&> task) { apply_.Run(std::move(task)); }
+  // Calls `done` once the apply role has shown that it does not hang, also in the middle of a long
+  // command. It runs on the node role or the apply role.
+  void AwaitApplyProgress(Task done) { apply_.AwaitProgress(std::move(done)); }
+  // The alarms that were raised after the last applied batch.
+  [[nodiscard]] kv::Alarms::Raised alarms() const { return apply_.machine().alarms(); }
+  // Sets how much log the disk has room for. The node keeps no more for members and the archive.
+  void SetLogRoom(uint64_t size_bytes) {
+    Post([this, size_bytes] { retention_.SetRoom(size_bytes); });
+  }
 
   // ---- TransportSink: any thread ----
   void OnPeerMessage(NodeId from, PeerMessage message) override;

@@ -61,10 +61,9 @@ Node::Node(Environment environment, RecoveredMember member)
       retention_({.every_ms = options_.retention_every_ms,
                   .kept_bytes_min = options_.log_kept_bytes_min,
                   .kept_bytes_max = options_.log_kept_bytes_max,
-                  .archive_hold_bytes_max = options_.archive_hold_bytes_max},
-                 {.base = core_.log().base().index,
-                  .last = core_.log().last().index,
-                  .size_bytes = member.log_bytes}),
+                  .archive_hold_bytes_max = options_.archive_hold_bytes_max,
+                  .patience_ms = options_.catch_up_patience_ms},
+                 std::move(member.log_sizes)),
       voided_(std::move(member.voided)),
       apply_(ApplyOptions(), std::move(member.machine)),
       apply_times_(options_.slow_apply_ms),
@@ -128,6 +127,7 @@ Outbox::Options Node::OutboxOptions() {
   return {.transport = environment_.transport,
           .clock = &cluster_clock_,
           .voided = &voided_,
+          .retention = &retention_,
           .version_max = options_.release.version_max,
           .on_persisted = [this](raft::PersistId id) {
             if (environment_.on_persisted) environment_.on_persisted(core_, id);
@@ -208,6 +208,8 @@ SnapshotSender::Options Node::SenderOptions() {
               [this](NodeId to, SnapshotChunk chunk) {
                 environment_.transport->Send(to, Traffic::kBulk, std::move(chunk));
               },
+          .on_progress = [this](NodeId peer,
+                                Index last) { retention_.OnSnapshotProgress(peer, last, NowMs()); },
           .on_arrived =
               [this](NodeId peer, const raft::SnapshotMeta& meta) {
                 steps_.Add(raft::SnapshotReady{.peer = peer, .meta = meta});

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "kv/session/session_table.h"
+#include "kv/store/store.h"
 #include "raft/options.h"
 #include "raft/types.h"
 #include "server/node/members/cluster_version.h"
@@ -52,10 +53,12 @@ struct NodeOptions {
   uint64_t full_disk_retry_us = 200'000;
   uint64_t retention_every_ms = 1'000;
   // How much of the log to keep after the part that is durable in the state, for members that are
-  // behind. While a follower needs it, up to log_kept_bytes_max is kept; after that the follower
-  // gets a snapshot.
+  // behind. For a member that makes no progress, up to log_kept_bytes_max is kept; after that it
+  // gets a snapshot. See server/node/storage/log_retention.h.
   uint64_t log_kept_bytes_min = uint64_t{64} << 20;
-  uint64_t log_kept_bytes_max = uint64_t{1} << 30;
+  uint64_t log_kept_bytes_max = uint64_t{8} << 30;
+  // A member that is far behind counts as catching up for this long after its last progress.
+  uint64_t catch_up_patience_ms = 30'000;
   // How much of the log to keep for the archive when the archive is behind. Beyond this, the log is
   // deleted and the archive gets a gap. 0: there is no archive.
   uint64_t archive_hold_bytes_max = 0;
@@ -69,6 +72,7 @@ struct NodeOptions {
   // See kv/index/key_cache.h. This size is enough for eleven million keys.
   size_t key_cache_bytes_max = size_t{512} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};
+  kv::StoreSizes store_sizes;
   kv::SessionLimits sessions;
   uint64_t lease_tick_ms = 500;
 

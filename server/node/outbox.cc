@@ -13,6 +13,9 @@ void Outbox::Send(raft::Message message) {
     core.version_max = options_.version_max;
   }
   if (CarriesVoided(core.message)) core.voided = options_.voided->list();
+  if (std::holds_alternative<raft::HeartbeatRequest>(core.message.body)) {
+    core.log_needed_after = options_.retention->needed_after();
+  }
   PeerMessage wrapped = std::move(core);
   const Traffic traffic = TrafficOf(wrapped);
   options_.transport->Send(to, traffic, std::move(wrapped));

@@ -2,8 +2,8 @@
 //
 // A message that confirms durability waits here until its write is on disk. The outbox also adds
 // what the nodes tell each other along with the core's messages: the clocks, the newest
-// supported cluster version, and the voided entries. The node owns it, and it belongs to the node
-// role.
+// supported cluster version, the voided entries, and which entries the members still need. The
+// node owns it, and it belongs to the node role.
 #pragma once
 
 #include <cstdint>
@@ -16,6 +16,7 @@
 #include "server/node/apply/voided_entries.h"
 #include "server/node/cluster_clock.h"
 #include "server/node/messages/transport.h"
+#include "server/node/storage/log_retention.h"
 
 namespace keel::node {
 
@@ -25,6 +26,7 @@ class Outbox {
     Transport* transport = nullptr;
     const ClusterClock* clock = nullptr;
     const VoidedEntries* voided = nullptr;
+    const LogRetention* retention = nullptr;
     uint32_t version_max = 0;
     // For observers: called with each durable write before the messages that waited for it are
     // sent. May be null.

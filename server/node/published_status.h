@@ -27,6 +27,7 @@ struct NodeStatus {
   Term term;
   Index last;
   Index commit;
+  Index delivered;  // the apply role has received the entries up to here
   Index applied;
   Index log_base;  // the log contains the entries after this one
   Index archived;  // the archive contains the log up to here

@@ -99,8 +99,11 @@ Status FrameReader::ReadBody(std::string_view* bytes) {
   if (const uint32_t stored = DecodeFixed32(header_.data() + 5);
       stored != ChecksumOf(kind, body_)) {
     const uint64_t seed = LengthAndKind(kind, body_.size());
-    if (stored == Checksum32(body_, seed) ||
-        stored == Checksum32(body_, seed ^ DecodeFixed64(magic::kPrereleasePeerFrames.data()))) {
+    bool is_prerelease = stored == Checksum32(body_, seed);
+    for (const std::string_view old : magic::kPrereleasePeerFrames) {
+      is_prerelease |= stored == Checksum32(body_, seed ^ DecodeFixed64(old.data()));
+    }
+    if (is_prerelease) {
       return FailedPrecondition(
           "the peer runs a build from before Keel's first release, with another protocol: install "
           "the same release on all members");

@@ -155,6 +155,7 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(Revision revision) {
       .clock = environment_.clock,
       .key = environment_.key,
       .version_max = config_.release.version_max,
+      .engine = EngineLimitsOf(config_.limits),
       .on_progress = [this](const restore::RestoreOptions::Progress& /*at*/) -> Status {
         KEEL_RETURN_IF_ERROR(CheckSpace(0));
         return Pause();

@@ -18,12 +18,13 @@ constexpr size_t kWriteBufferBytes = size_t{32} << 20;
 Result<std::unique_ptr<kv::Engine>> OpenState(const RestoreOptions& options,
                                               const std::string& root) {
   KEEL_ASSIGN_OR_RETURN(const auto directory, kv::StoreDirectory::Open(options.files, root));
-  KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine,
-                        kv::LevelEngine::Open({.files = options.files,
-                                               .directory = directory.active(),
-                                               .clock = options.clock,
-                                               .write_buffer_bytes = kWriteBufferBytes,
-                                               .sync_every_bytes = 2 * kWriteBufferBytes}));
+  kv::LevelOptions level = options.engine;
+  level.files = options.files;
+  level.directory = directory.active();
+  level.clock = options.clock;
+  level.write_buffer_bytes = kWriteBufferBytes;
+  level.sync_every_bytes = 2 * kWriteBufferBytes;
+  KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine, kv::LevelEngine::Open(level));
   return engine;
 }
 

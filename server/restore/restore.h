@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "base/result.h"
+#include "kv/engine/level_engine.h"
 #include "server/node/members/cluster_version.h"
 
 namespace keel::restore {
@@ -33,6 +34,8 @@ struct RestoreOptions {
   bool mark_compacted = true;
   // A backup of a later cluster version is refused.
   uint32_t version_max = node::kClusterVersionMax;
+  // The sizes of the caches and the limits of open files. The restore sets the rest.
+  kv::LevelOptions engine = {};
   // Called regularly with the number of bytes that have been read and their total. If it returns an
   // error, the restore ends and leaves nothing behind.
   struct Progress {

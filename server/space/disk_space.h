@@ -17,7 +17,7 @@ namespace keel::server {
 // The shares of a disk with `total_bytes`.
 struct DiskShares {
   uint64_t segment_bytes = 0;        // one segment of the log
-  uint64_t log_kept_bytes_max = 0;   // the log that is kept for members that are behind
+  uint64_t log_kept_bytes_max = 0;   // the log that is kept for members that are down
   uint64_t write_buffer_bytes = 0;   // LevelDB's write buffer
   uint64_t table_bytes = 0;          // one file of LevelDB
   uint64_t free_bytes_min = 0;       // with less free space, the disk is nearly full
@@ -31,6 +31,11 @@ struct DiskRoom {
   uint64_t free_bytes_min = 0;
 
   [[nodiscard]] bool IsLow() const { return available_bytes < free_bytes_min; }
+  // The log for members that are behind may be as large as the space that is still usable. So it
+  // takes at most half of that space, and is deleted before the disk is nearly full.
+  [[nodiscard]] uint64_t LogRoomBytes() const {
+    return IsLow() ? 0 : available_bytes - free_bytes_min;
+  }
 };
 // Returns the disk with the least space beyond its free_bytes_min; the directories may be on
 // different disks. Fails only if no disk can be queried.

@@ -102,7 +102,7 @@ class Quota {
     Executor* bulk = nullptr;  // frees the space, which blocks
     Executor* pool = nullptr;  // queries the disks, which may block
     uint64_t bytes = 0;        // 0: no quota
-    // The disks to watch; the first directory gets the reserve file for starts.
+    // The disks to watch. The first directory gets the reserve file, and the last has the log.
     FileSystem* files = nullptr;
     std::vector<std::string> directories;
     // Called when this member's disk becomes nearly full, and when it has room again.

@@ -12,11 +12,11 @@ namespace {
 
 constexpr uint64_t kReadyRetryUs = 20'000;
 
-// For a unit with Type=notify, such as etcd's, systemd needs this message. Otherwise it stops the
+// For a unit with Type=notify, such as etcd's, systemd needs these messages. Otherwise it stops the
 // process after a timeout.
-void NotifySystemd(net::EventLoop* loop, const std::string& notify_socket) {
+void NotifySystemd(net::EventLoop* loop, const std::string& notify_socket, const char* message) {
   if (notify_socket.empty()) return;
-  const Status sent = net::SendToUnixSocket(loop, notify_socket, "READY=1");
+  const Status sent = net::SendToUnixSocket(loop, notify_socket, message);
   if (!sent.ok()) {
     KEEL_LOG(kWarning, "systemd_not_notified").Text("reason", sent.message());
   }
@@ -32,10 +32,14 @@ bool IsJoining(const node::NodeStatus& status) {
 }
 
 void Readiness::Start(node::Node* node, net::EventLoop* loop, const std::string& notify_socket) {
+  const uint64_t steps = node->operations().apply_steps.value();
   node->Read([=, this](const node::ReadOutcome& outcome, const node::ReadTimes&) {
     const bool has_read = std::holds_alternative<std::shared_ptr<const kv::ReadView>>(outcome);
     loop->Post([=, this] {
       const node::NodeStatus status = node->status();
+      if (!has_read && node->operations().apply_steps.value() > steps) {
+        NotifySystemd(loop, notify_socket, "EXTEND_TIMEOUT_USEC=90000000");
+      }
       if (!has_read || !node->holds_state() || !status.had_leader_lately || IsJoining(status)) {
         loop->PostAfter(kReadyRetryUs, [=, this] { Start(node, loop, notify_socket); });
         return;
@@ -43,7 +47,7 @@ void Readiness::Start(node::Node* node, net::EventLoop* loop, const std::string&
       Phase starting = Phase::kStarting;
       if (!phase_.compare_exchange_strong(starting, Phase::kReady)) return;
       KEEL_LOG(kInfo, "ready").Text("msg", "ready to serve client requests");
-      NotifySystemd(loop, notify_socket);
+      NotifySystemd(loop, notify_socket, "READY=1");
     });
   });
 }

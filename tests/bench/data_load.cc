@@ -16,14 +16,14 @@ DEFINE_string(url, "http://127.0.0.1:2379", "client URL of the member");
 DEFINE_string(mode, "put",
               "put, get, watch (puts and their events), count, page, keys, read (--read_keys at a "
               "time), list (all pages, beside writes), or one of data_workloads.h: "
-              "fanout, grant, renew");
+              "fanout, grant, renew, orders");
 DEFINE_uint64(keys, 1'000'000, "number of keys");
 DEFINE_uint64(value_bytes, 1024, "size of each value");
 DEFINE_uint64(connections, 8, "number of connections, which the calls use in turn");
 DEFINE_string(order, "uniform",
               "uniform, hot (1 % of the keys get 90 % of the calls), or each key once: shuffled or "
               "sorted");
-DEFINE_uint64(first, 0, "shuffled, sorted and grant: number of keys or leases to skip");
+DEFINE_uint64(first, 0, "number of keys (shuffled, sorted), leases or orders to skip");
 DEFINE_uint64(count, 0, "number of puts or reads; 0 is no limit");
 DEFINE_double(seconds, 600, "time after which no more calls start");
 DEFINE_uint64(in_flight, 512, "largest number of open puts or gets");
@@ -301,7 +301,7 @@ void RunMode() {
       {"keys", &DataLoad::ReadKeys},   {"page", &DataLoad::ReadFirstPage},
       {"read", &DataLoad::ReadValues}, {"list", &DataLoad::List}};
   const std::map<std::string, Results (*)(Client*)> workloads = {
-      {"fanout", FanOut}, {"grant", GrantLeases}, {"renew", RenewLeases}};
+      {"fanout", FanOut}, {"grant", GrantLeases}, {"renew", RenewLeases}, {"orders", PlaceOrders}};
   if (!modes.contains(FLAGS_mode) && !workloads.contains(FLAGS_mode))
     Fail("unknown --mode " + FLAGS_mode + "; see --help");
   if (FLAGS_batch > 1 && FLAGS_count == 0) Fail("--batch needs --count");

@@ -101,6 +101,22 @@ class Watchers {
   std::unordered_map<uint64_t, uint64_t> missing_;  // events that each open put waits for
 };
 
+// The keys are those of docs/guides/users_and_orders.md. A user has about ten orders.
+void AddOrder(uint64_t number, etcdserverpb::TxnRequest* txn) {
+  constexpr uint64_t kItems = 10'000;
+  const auto put = [txn](std::string key, std::string value) {
+    etcdserverpb::PutRequest* request = txn->add_success()->mutable_request_put();
+    request->set_key(std::move(key));
+    request->set_value(std::move(value));
+  };
+  Prng prng(number);
+  std::string id = std::to_string(number);
+  id.insert(0, 20 - id.size(), '0');
+  put("orders/" + id, MakeValue({.key_number = number}, &prng));
+  put("orders.user/user" + std::to_string(prng.Below(FLAGS_keys / 30 + 1)) + "/" + id, id);
+  put("orders.item/item" + std::to_string(prng.Below(kItems)) + "/" + id, id);
+}
+
 }  // namespace
 
 Results FanOut(Client* client) {
@@ -139,6 +155,16 @@ Results RenewLeases(Client* client) {
     request.set_id(LeaseOf(number));
     open.emplace(request.id(), step);
     streams[number % streams.size()].Write(SerializeMessage(request));
+  });
+}
+
+Results PlaceOrders(Client* client) {
+  return RunLoad(client, [client](Load* load, Load::Step step) {
+    etcdserverpb::TxnRequest txn;
+    const uint64_t end = std::min((step.number + 1) * FLAGS_batch, FLAGS_count);
+    for (uint64_t i = step.number * FLAGS_batch; i < end; ++i) AddOrder(FLAGS_first + i, &txn);
+    client->Call(client->NextChannel(), "/etcdserverpb.KV/Txn", SerializeMessage(txn),
+                 [load, step](std::string_view /*reply*/) { load->Finish(step); });
   });
 }
 

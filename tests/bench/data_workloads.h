@@ -21,4 +21,8 @@ Results GrantLeases(Client* client);
 // Renews the first --leases in turn, with one stream on each connection.
 Results RenewLeases(Client* client);
 
+// Writes --count orders from the number --first on, --batch in each transaction. An order is a row
+// of --value_bytes, and a key in each of two indexes: by its user and by its item.
+Results PlaceOrders(Client* client);
+
 }  // namespace keel::bench

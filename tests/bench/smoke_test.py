@@ -90,6 +90,15 @@ def test_the_aged_store_has_all_its_figures(steady_leader):
         assert row in output
 
 
+def test_the_large_store_has_all_its_figures():
+    output = bench("large", f"--client={program_path('data-load')}", f"--keelctl={program_path('keelctl')}", "--keys=3000",
+                   "--finished=100", "--memory-mib=0", "--seconds=0", "--write-mb=0.1")
+    for row in ("the newest 20 orders, with the count", "a random page of 20  ", "claiming a task", "etcd's mutex"):
+        assert output.count(row) == 4, f"each section has {row}"
+    for row in ("snapshot transfers", "keelctl snapshot restore", "restored: resident MiB"):
+        assert row in output
+
+
 def test_the_scenarios_have_all_their_figures(steady_leader):
     output = compare("scenarios", "--rounds=1 --seconds=0.02 --watchers=150 --leases=200 --lease-seconds=0.1")
     for row in ("ms to the last watcher", "grants a second", "disk, MB", "gets a second"):

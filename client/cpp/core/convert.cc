@@ -87,6 +87,7 @@ etcdserverpb::RangeRequest Encode(const GetEncoding& how, const GetRequest& requ
   to.set_serializable(how.serializable);
   to.set_keys_only(request.keys_only);
   to.set_count_only(request.count_only);
+  to.set_skip_count(request.limit != 0 && !request.with_count);
   to.set_min_mod_revision(Signed(request.mod_revision_min.value()));
   to.set_max_mod_revision(Signed(request.mod_revision_max.value()));
   to.set_min_create_revision(Signed(request.create_revision_min.value()));

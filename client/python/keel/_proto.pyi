@@ -89,6 +89,7 @@ class RangeRequest(Message):
     max_mod_revision: int
     min_create_revision: int
     max_create_revision: int
+    skip_count: bool
 
 class RangeResponse(Message):
     header: ResponseHeader

@@ -26,6 +26,7 @@ def make_range_request(keys: Range, reverse: bool, limit: int, revision: int) ->
         limit=limit,
         revision=revision,
         sort_order=_DESCEND if reverse else 0,
+        skip_count=True,
     )
 
 

@@ -118,6 +118,7 @@ class SchemaOutcomes {
     Result<kv::RangeResult> stored =
         view.Range({.keys = keys_,
                     .limit = schema::kTreeKeysMax,
+                    .skip_count = true,
                     .bytes_max = schema::kTreeBytesMax + schema::kTreeKeysMax * prefix_.size()});
     if (!stored.ok()) return ReadFailure(stored.status());
     is_too_large_ = stored->more || stored->error == kv::KvError::kAnswerTooLarge;

@@ -57,6 +57,7 @@ void FindFirstKey(const PartsPtr& parts, const Caller& caller,
                 done = std::move(done)]() mutable {
     std::optional<kv::RangeRequest> request = make_request();
     if (!request.has_value()) return parts->shared->user_turns.Leave(turn);
+    request->skip_count = true;
     const ViewPtr view = parts->context->view();
     Status why = CheckCurrent(view);
     if (why.ok())

@@ -104,8 +104,9 @@ void AddErrors(const node::NodeStatus& status, const Raised& raised, pb::StatusR
 
 void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
                const Caller& /*caller*/, const Reply& reply) {
-  FindAlarms(parts->context, [reply](const Raised& raised) {
-    reply.context().pool().Post([reply, raised] {
+  // Clients and tools use this call as a probe, so a long command must not delay it.
+  parts->context->node().AwaitApplyProgress([reply] {
+    reply.context().pool().Post([reply] {
       const Context& context = reply.context();
       const node::NodeStatus status = context.node().status();
       pb::StatusResponse response;
@@ -131,7 +132,7 @@ void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
       const raft::Member* self =
           status.config == nullptr ? nullptr : status.config->Find(status.id);
       response.set_islearner(self != nullptr && self->learns && !self->votes);
-      AddErrors(status, raised, &response);
+      AddErrors(status, context.node().alarms(), &response);
       reply.Send(response);
     });
   });
@@ -192,6 +193,9 @@ class HashScan final : public Scan {
     KEEL_RETURN_IF_ERROR(StatusOf(hasher_->result().error));
     output->EndWith(encode_(hasher_->result(), header_));
     return {};
+  }
+  [[nodiscard]] size_t held_bytes() const override {
+    return hasher_.has_value() ? hasher_->held_bytes() : 0;
   }
 
  private:

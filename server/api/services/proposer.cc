@@ -37,6 +37,16 @@ bool NeedsSpace(const kv::Operation& operation) {
   return std::holds_alternative<kv::PutOp>(operation);
 }
 
+// Members may have different limits, so this check must never be part of applying a command.
+Status CheckKeyLengths(const kv::Operation& operation, size_t bytes_max) {
+  const size_t key_bytes = kv::LongestWrittenKeyBytes(operation);
+  if (key_bytes <= bytes_max) return {};
+  return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
+                         std::to_string(bytes_max) +
+                         ": shorten it, or raise the server's --max-key-bytes")
+      .WithContext(StatusOf(ApiError::kKeyTooLong).message());
+}
+
 bool MayReadMuch(const kv::Operation& operation) {
   if (const auto* put = std::get_if<kv::PutOp>(&operation))
     return put->prev_kv || put->ignore_value;
@@ -117,6 +127,9 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   shared->Encode();
   if (shared->encoded.size() > options.max_request_bytes) {
     return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
+  }
+  if (Status fits = CheckKeyLengths(command.operation, options.max_key_bytes); !fits.ok()) {
+    return std::move(done)(std::move(fits));
   }
   if (!command.origin.session.IsNone())
     done = RefuseOtherAnswers(command.operation, std::move(done));

@@ -31,6 +31,7 @@ namespace keel::server_api {
   X(kTooManyLearners, kFailedPrecondition, "too many learner members in cluster")               \
   X(kUnhealthy, kUnavailable, "unhealthy cluster")                                              \
   X(kRequestTooLarge, kInvalidArgument, "request is too large")                                 \
+  X(kKeyTooLong, kInvalidArgument, "key is too long")                                           \
   X(kTooManyRequests, kResourceExhausted, "too many requests")                                  \
   X(kTooManyLogins, kResourceExhausted, "too many wrong passwords: try again in a second")      \
   X(kAuthFailed, kInvalidArgument, "authentication failed, invalid user ID or password")        \

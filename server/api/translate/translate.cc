@@ -237,6 +237,7 @@ Status ToRange(pb::RangeRequest* from, kv::RangeRequest* to) {
   to->sort_target = static_cast<kv::SortTarget>(from->sort_target());
   to->keys_only = from->keys_only();
   to->count_only = from->count_only();
+  to->skip_count = from->skip_count() && !from->count_only();
   to->min_mod = ToBound(from->min_mod_revision());
   to->max_mod = ToBound(from->max_mod_revision());
   to->min_create = ToBound(from->min_create_revision());

@@ -2,13 +2,13 @@
 //
 // It never loads more than it shows. A listing skips over large folders, and a search reads only
 // names and pauses after each batch.
-import { encodeRange, rangeOfKey, rangeOfPrefix } from './api.js';
+import { encodeRange, rangeOfKey } from './api.js';
 import { cluster, loadPermissions, mayWrite, mayWriteAnything, onCluster, readableRanges, readKeys } from './cluster.js';
 import { addToCounter, deleteKey, editKey, isNumber } from './editor.js';
 import { describeFolder } from './folder.js';
 import { historyOf } from './history.js';
-import { readNames } from './records.js';
-import { escapeBytes, formatBytes, formatCount, formatId, formatTime, fromBase64, number, t, unescapeBytes } from './text.js';
+import { listFolder, readNames } from './records.js';
+import { escapeBytes, formatBytes, formatCount, formatId, formatTime, fromBase64, t, unescapeBytes } from './text.js';
 import { button, card, empty, facts, failure, fill, folderOf, h, heading, icon, input, link, note, patch, renewable, show } from './ui.js';
 import { valueCard } from './value.js';
 
@@ -20,31 +20,6 @@ const TYPING_PAUSE_MS = 150;
 
 const linkTo = ({ folder, key = '', find = '' }) =>
   link('keys', { folder: escapeBytes(folder), key: escapeBytes(key), find: escapeBytes(find) });
-
-async function countKeys(prefix, signal) {
-  const counts = await Promise.all(readableRanges(prefix).map((range) => readKeys({ ...encodeRange(range), count_only: true }, signal)));
-  return counts.reduce((total, { count }) => total + number(count), 0);
-}
-
-// Yields lists of rows: { key } for a key, and { folder, count } for a folder.
-async function* listFolder(folder, signal) {
-  const ranges = readableRanges(folder);
-  for await (const page of readNames(ranges, LISTED_PER_REQUEST, signal)) {
-    const rows = [];
-    for (const key of page.keys) {
-      const child = key.slice(0, key.indexOf('/', folder.length) + 1);
-      if (!child) rows.push({ key });
-      else if (rows.at(-1)?.folder === child) rows.at(-1).count += 1;
-      else rows.push({ folder: child, count: 1 });
-    }
-    const last = rows.at(-1);
-    if (last?.folder && (page.isFull || ranges.length > 1)) {
-      last.count = await countKeys(last.folder, signal);
-      page.next = rangeOfPrefix(last.folder).to;
-    }
-    yield { rows };
-  }
-}
 
 // Yields the keys that begin with the text, which is fast, and then those that contain it.
 async function* searchFolder(folder, text, signal) {
@@ -69,7 +44,7 @@ class KeyList {
   // Until it is loaded, the new list leaves the old one on the screen.
   open(place) {
     const signal = this.nextSignal();
-    const source = place.find ? searchFolder(place.folder, place.find, signal) : listFolder(place.folder, signal);
+    const source = place.find ? searchFolder(place.folder, place.find, signal) : listFolder(place.folder, LISTED_PER_REQUEST, signal);
     this.place = place;
     this.list = { source, signal, rows: [], shown: 0, requests: 0 };
     return this.loadMore(this.list);

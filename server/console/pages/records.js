@@ -1,8 +1,8 @@
 // Reads ranges of keys, and the JSON records that other programs keep in them.
 //
 // Anybody who may write such a key chooses its contents, so each field is checked for its type.
-import { encodeRange } from './api.js';
-import { readKeys } from './cluster.js';
+import { encodeRange, rangeOfPrefix } from './api.js';
+import { readableRanges, readKeys } from './cluster.js';
 import { decodeUtf8, formatCount, fromBase64, number, t } from './text.js';
 
 const KEYS_PER_REQUEST = 2000;
@@ -13,12 +13,37 @@ export async function* readNames(ranges, limit, signal) {
   let next = '';
   for (const range of ranges) {
     for (let from = next > range.from ? next : range.from; from < range.to; from = next) {
-      const response = await readKeys({ ...encodeRange({ from, to: range.to }), keys_only: true, limit }, signal);
+      const response = await readKeys({ ...encodeRange({ from, to: range.to }), keys_only: true, skip_count: true, limit }, signal);
       const keys = (response.kvs ?? []).map(({ key }) => fromBase64(key));
       const page = { keys, isFull: Boolean(response.more), next: response.more ? `${keys.at(-1)}\0` : range.to };
       yield page;
       next = page.next;
     }
+  }
+}
+
+async function countKeys(prefix, signal) {
+  const counts = await Promise.all(readableRanges(prefix).map((range) => readKeys({ ...encodeRange(range), count_only: true }, signal)));
+  return counts.reduce((total, { count }) => total + number(count), 0);
+}
+
+// Yields lists of rows: { key } for a key, and { folder, count } for a folder.
+export async function* listFolder(folder, limit, signal) {
+  const ranges = readableRanges(folder);
+  for await (const page of readNames(ranges, limit, signal)) {
+    const rows = [];
+    for (const key of page.keys) {
+      const child = key.slice(0, key.indexOf('/', folder.length) + 1);
+      if (!child) rows.push({ key });
+      else if (rows.at(-1)?.folder === child) rows.at(-1).count += 1;
+      else rows.push({ folder: child, count: 1 });
+    }
+    const last = rows.at(-1);
+    if (last?.folder && (page.isFull || ranges.length > 1)) {
+      last.count = await countKeys(last.folder, signal);
+      page.next = rangeOfPrefix(last.folder).to;
+    }
+    yield { rows };
   }
 }
 
@@ -29,7 +54,7 @@ export async function readAll(range, { revision, known, countMax = 100_000, sign
   const changed = [];
   let count;
   for (let from = range.from; from !== null;) {
-    const bounds = { revision, min_mod_revision: known && known.revision + 1, limit: KEYS_PER_REQUEST };
+    const bounds = { revision, min_mod_revision: known && known.revision + 1, limit: KEYS_PER_REQUEST, skip_count: count !== undefined };
     const page = await readKeys({ ...encodeRange({ from, to: range.to }), ...bounds }, signal);
     revision ??= number(page.header.revision);
     count ??= number(page.count);

@@ -1,7 +1,7 @@
 // Shows the services and their instances as a resolver sees them (docs/design/config_and_services.md).
 import { readableRanges } from './cluster.js';
 import { follow, instanceTable, labelChips, labelTexts, listPage } from './live.js';
-import { asLabels, asText, asWhole, expect, memoize, parseRecord, readAll, readNames } from './records.js';
+import { asLabels, asText, asWhole, expect, listFolder, memoize, parseRecord, readAll } from './records.js';
 import { escapeBytes, formatCount, formatRate, printable, t } from './text.js';
 import { badge, empty, facts, fill, h, heading, link, meter, note, patch } from './ui.js';
 
@@ -16,12 +16,11 @@ const instanceOf = memoize((kv) => parseRecord(kv, ({ Op, Addr, Weight, Labels }
 }));
 
 async function listServices(signal) {
-  const counts = new Map();
-  for await (const { keys } of readNames(readableRanges(SERVICES), 5000, signal)) {
-    const names = keys.map((key) => /^[^/]+(?=\/)/.exec(key.slice(SERVICES.length))?.[0]);
-    for (const name of names.filter(Boolean)) counts.set(name, (counts.get(name) ?? 0) + 1);
+  const services = [];
+  for await (const { rows } of listFolder(SERVICES, 1000, signal)) {
+    for (const { folder, count } of rows) services.push({ name: folder?.slice(SERVICES.length, -1), count });
   }
-  return [...counts].map(([name, count]) => ({ name, extra: h('small', formatCount(count)) }));
+  return services.filter(({ name }) => name).map(({ name, count }) => ({ name, extra: h('small', formatCount(count)) }));
 }
 
 function showService(parent, name, signal) {

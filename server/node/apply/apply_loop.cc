@@ -27,9 +27,7 @@ void ApplyLoop::Apply(std::vector<raft::Entry> entries) {
     } else {
       std::ranges::move(entries, std::back_inserter(queue_));
     }
-    if (scheduled_ || ended_) return;
-    scheduled_ = true;
-    options_.roles.apply->Post([this] { Drain(); });
+    Schedule();
   });
 }
 
@@ -37,6 +35,7 @@ void ApplyLoop::Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::st
   options_.roles.apply->Post([this, engine = std::move(engine), done = std::move(done)]() mutable {
     if (ended_) return;
     queue_.clear();  // the core has overtaken them
+    applied_count_ = 0;
     const Status status = machine_->Install(std::move(engine));
     if (!status.ok()) return OnFailure(status);
     options_.roles.node->Post(
@@ -71,7 +70,38 @@ void ApplyLoop::Run(OnceCallback<const StateMachine&> task) {
       [this, task = std::move(task)]() mutable { std::move(task)(*machine_); });
 }
 
+void ApplyLoop::AwaitProgress(Task done) {
+  {
+    const MutexLock lock(&mutex_);
+    progress_waiters_.push_back(std::move(done));
+  }
+  options_.roles.apply->Post([this] { ReportProgress(); });
+}
+
+bool ApplyLoop::CheckProgress() {
+  const uint64_t steps = machine_->counts().apply_steps.value();
+  // Each retry of an entry that waits for a repair makes the same steps again.
+  if (std::exchange(checked_steps_, steps) == steps || awaits_repair_) return false;
+  ReportProgress();
+  return true;
+}
+
+void ApplyLoop::ReportProgress() {
+  std::vector<Task> waiters;
+  {
+    const MutexLock lock(&mutex_);
+    waiters.swap(progress_waiters_);
+  }
+  for (Task& done : waiters) std::move(done)();
+}
+
 // ---- on the apply role ----
+
+void ApplyLoop::Schedule() {
+  if (scheduled_ || ended_ || queue_.empty()) return;
+  scheduled_ = true;
+  options_.roles.apply->Post([this] { ApplyNextBatch(); });
+}
 
 std::span<const raft::Entry> ApplyLoop::NextBatch(std::span<const raft::Entry> waiting) const {
   if (options_.marker != nullptr) waiting = waiting.first(options_.marker->CountNext(waiting));
@@ -83,29 +113,32 @@ std::span<const raft::Entry> ApplyLoop::NextBatch(std::span<const raft::Entry> w
   return waiting.first(count);
 }
 
-void ApplyLoop::Drain() {
+void ApplyLoop::ApplyNextBatch() {
   scheduled_ = false;
-  std::span<const raft::Entry> rest = queue_;
-  Status damage;
-  while (!rest.empty() && !ended_ && damage.ok()) {
-    const std::span<const raft::Entry> batch = NextBatch(rest);
-    if (options_.marker != nullptr) options_.marker->Begin(batch);
-    const uint64_t began_us = options_.clock->MonotonicUs();
-    Result<AppliedBatch> applied = machine_->Apply(batch, options_.places->Take(batch));
-    if (!applied.ok()) return OnFailure(applied.status());
-    if (options_.marker != nullptr) options_.marker->End(applied->through);
-    damage = applied->damage;
-    rest = rest.subspan(applied->entries);
-    if (applied->entries != 0) {
-      damage_ = Status();
-      applied->took_us = options_.clock->MonotonicUs() - began_us;
-      options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
-        options_.on_applied(std::move(applied));
-      });
-    }
+  if (ended_ || queue_.empty()) return;
+  const std::span<const raft::Entry> batch = NextBatch(std::span(queue_).subspan(applied_count_));
+  if (options_.marker != nullptr) options_.marker->Begin(batch);
+  const uint64_t began_us = options_.clock->MonotonicUs();
+  Result<AppliedBatch> applied = machine_->Apply(batch, options_.places->Take(batch));
+  if (!applied.ok()) return OnFailure(applied.status());
+  if (options_.marker != nullptr) options_.marker->End(applied->through);
+  const Status damage = applied->damage;
+  const size_t count = applied->entries;
+  if (count != 0) {
+    damage_ = Status();
+    applied->took_us = options_.clock->MonotonicUs() - began_us;
+    options_.roles.node->Post([this, applied = std::move(*applied)]() mutable {
+      options_.on_applied(std::move(applied));
+    });
   }
-  queue_.erase(queue_.begin(), queue_.end() - static_cast<ptrdiff_t>(rest.size()));
-  if (!damage.ok()) RetryLater(damage);
+  // The payloads are freed at once, but a long queue is not moved after each batch.
+  for (size_t i = 0; i < count; ++i) queue_[applied_count_++].payload = Payload();
+  if (applied_count_ >= queue_.size() / 8 || !damage.ok()) {
+    queue_.erase(queue_.begin(), queue_.begin() + static_cast<ptrdiff_t>(applied_count_));
+    applied_count_ = 0;
+  }
+  awaits_repair_ = !damage.ok();
+  damage.ok() ? Schedule() : RetryLater(damage);
 }
 
 void ApplyLoop::RetryLater(const Status& damage) {
@@ -125,7 +158,7 @@ void ApplyLoop::RetryLater(const Status& damage) {
                  ", which refuses the write that needs the value (docs/reference/recovery.md)"));
   }
   scheduled_ = true;
-  options_.roles.apply->PostAfter(kRepairRetryUs, [this] { Drain(); });
+  options_.roles.apply->PostAfter(kRepairRetryUs, [this] { ApplyNextBatch(); });
 }
 
 void ApplyLoop::OnFailure(const Status& status) {

@@ -2,17 +2,21 @@
 // node role.
 //
 // Entries that arrive while one batch is being applied form the next batch, up to a limit in bytes.
+// Other tasks of the role run between two batches.
+//
 // ApplyLoop owns the StateMachine. Its public methods are called on the node role and only post
 // tasks; the callbacks run on the node role. After a failure, which is reported once, it applies
 // nothing more. If an entry needs a damaged value, the loop waits for its repair.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <span>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "server/node/apply/apply_marker.h"
 #include "server/node/apply/state_machine.h"
 #include "server/node/messages/roles.h"
@@ -42,20 +46,34 @@ class ApplyLoop {
   void Close(OnceCallback<Status> done);
   // Runs `task` on the apply role, so that it can read the state machine's data.
   void Run(OnceCallback<const StateMachine&> task);
+  // Any thread may call this. Calls `done` when the apply role is between two batches, or when
+  // CheckProgress finds that it advances within one.
+  void AwaitProgress(Task done);
+  // Returns whether the work has advanced since the last call. The node calls it periodically.
+  [[nodiscard]] bool CheckProgress();
 
   // Any thread may call view(), hub() and durable() of the result.
   [[nodiscard]] StateMachine& machine() { return *machine_; }
   [[nodiscard]] const StateMachine& machine() const { return *machine_; }
 
  private:
-  void Drain();
+  void ReportProgress();
+  void Schedule();
+  void ApplyNextBatch();
   [[nodiscard]] std::span<const raft::Entry> NextBatch(std::span<const raft::Entry> waiting) const;
   void RetryLater(const Status& damage);
   void OnFailure(const Status& status);
 
   const Options options_;
   const std::unique_ptr<StateMachine> machine_;
+  Mutex mutex_;
+  std::vector<Task> progress_waiters_ KEEL_GUARDED_BY(mutex_);
+  std::atomic<bool> awaits_repair_ = false;
+  uint64_t checked_steps_ = 0;  // belongs to the node role
+
+  // These belong to the apply role.
   std::vector<raft::Entry> queue_;
+  size_t applied_count_ = 0;  // entries at the front of queue_ that are applied
   bool scheduled_ = false;
   Status damage_;    // not OK while the next entry waits for a repair
   int retries_ = 0;  // for that damage

@@ -81,8 +81,8 @@ void MaintenanceLoop::StartCleanup() {
   const std::shared_ptr<kv::Store> store = options_.machine->ShareStore();
   Cleanup job{.store = store, .is_thorough = !next_waiters_.empty()};
   job.must_begin = job.is_thorough || store->collector().IsDue();
-  const bool has_work = job.must_begin || store->blocks().needs_rebuild() ||
-                        store->key_cache().wants_enlarging() || CanDeleteFiles(*store);
+  const bool has_work =
+      job.must_begin || store->key_cache().wants_enlarging() || CanDeleteFiles(*store);
   if (!has_work) return;
   has_cleanup_ = true;
   current_waiters_ = std::exchange(next_waiters_, {});
@@ -203,7 +203,7 @@ void MaintenanceLoop::StepCleanup() {
   if (std::exchange(job.must_renew_view, false)) {
     return ContinueAfter([this] { options_.machine->RenewView(); }, std::move(job));
   }
-  // Rebuilding may go on for as long as keys are created, so a round can become due meanwhile.
+  // Filling the key cache takes a while, so a round can become due meanwhile.
   kv::ValueCollector& collector = job.store->collector();
   job.must_begin |= !job.is_thorough && !collector.is_running() && collector.IsDue();
   cleanup_ = std::move(job);
@@ -217,10 +217,9 @@ Result<bool> MaintenanceLoop::Work(Cleanup* job) const {
   }
   kv::Store& store = *job->store;
   kv::ValueCollector& collector = store.collector();
-  if (store.blocks().needs_rebuild()) KEEL_RETURN_IF_ERROR(store.blocks().Rebuild(&store.engine()));
   if (job->fill_from.has_value()) {
     KEEL_ASSIGN_OR_RETURN(job->fill_from,
-                          store.FillKeyCache(*job->fill_from, kMaintenanceStepRecords));
+                          store.view()->FillKeyCache(*job->fill_from, kMaintenanceStepRecords));
   }
   if (CanDeleteFiles(store)) {
     KEEL_RETURN_IF_ERROR(store.engine().values()->DeleteRetired());
@@ -229,9 +228,7 @@ Result<bool> MaintenanceLoop::Work(Cleanup* job) const {
   if (std::exchange(job->must_begin, false) || collector.wants_another_round()) {
     KEEL_RETURN_IF_ERROR(collector.Begin(job->is_thorough ? Effort::kThorough : Effort::kOrdinary));
   }
-  if (!collector.is_running()) {
-    return job->fill_from.has_value() || (!job->is_thorough && store.blocks().needs_rebuild());
-  }
+  if (!collector.is_running()) return job->fill_from.has_value();
   KEEL_RETURN_IF_ERROR(collector.Step(kMaintenanceStepRecords));
   job->must_renew_view = !collector.is_running();
   return true;

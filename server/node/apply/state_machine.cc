@@ -36,11 +36,16 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
   options.engine = engine.get();
   options.key_cache_bytes_max = options_.key_cache_bytes_max;
   options.key_cache_secret = options_.key_cache_secret;
+  options.sizes = options_.sizes;
   options.sessions = options_.sessions;
   options.counts = &counts_;
   options.on_events = [this](std::span<const kv::EventView> events) {
     changes_.fetch_add(events.size(), std::memory_order_relaxed);
     hub_->Publish(events);
+  };
+  options.on_many_events = [this](const kv::EventSummary& events) {
+    changes_.fetch_add(events.count, std::memory_order_relaxed);
+    hub_->PublishSummary(events);
   };
   options.on_lease = [this](kv::LeaseId id, const kv::Lease* lease) {
     lease_changes_.push_back({id, lease == nullptr ? std::nullopt : std::optional(*lease)});
@@ -51,6 +56,7 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
   {
     const MutexLock lock(&mutex_);
     store_.swap(other);
+    alarms_ = store_->alarms().raised();
   }
   engine_ = std::move(engine);
   archived_.store(store().archived().value(), std::memory_order_relaxed);
@@ -79,6 +85,11 @@ std::shared_ptr<const kv::ReadView> StateMachine::view() const {
   held->view = held->store->view();
   const kv::ReadView* view = held->view.get();
   return {std::move(held), view};
+}
+
+kv::Alarms::Raised StateMachine::alarms() const {
+  const MutexLock lock(&mutex_);
+  return alarms_;
 }
 
 Status StateMachine::Defragment(std::string* from) {
@@ -207,6 +218,8 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
     KEEL_ASSIGN_OR_RETURN(const uint64_t hash, store().ChainHashAt(Index(at)));
     batch.chain.push_back({.index = Index(at), .hash = hash});
   }
+  const MutexLock lock(&mutex_);
+  alarms_ = batch.alarms;
   return batch;
 }
 

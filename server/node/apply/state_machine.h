@@ -56,6 +56,7 @@ class StateMachine {
     size_t watch_ring_bytes_max = size_t{16} << 20;
     size_t key_cache_bytes_max = size_t{128} << 20;
     std::array<uint64_t, 2> key_cache_secret = {};
+    kv::StoreSizes sizes;
     kv::SessionLimits sessions;
   };
   [[nodiscard]] static Result<std::unique_ptr<StateMachine>> Open(
@@ -80,6 +81,8 @@ class StateMachine {
   [[nodiscard]] uint64_t changes() const { return changes_.load(std::memory_order_relaxed); }
   // Any thread. The archive contains the log up to here.
   [[nodiscard]] Index archived() const { return Index(archived_.load(std::memory_order_relaxed)); }
+  // Any thread. The alarms that were raised after the last batch.
+  [[nodiscard]] kv::Alarms::Raised alarms() const;
   // Any thread. The approximate size of the state on disk.
   [[nodiscard]] uint64_t SizeBytes() const;
   // Any thread. See kv::Engine::Defragment.
@@ -113,6 +116,7 @@ class StateMachine {
   std::shared_ptr<kv::Engine> engine_;
   mutable Mutex mutex_;
   std::shared_ptr<kv::Store> store_ KEEL_GUARDED_BY(mutex_);  // also owns engine_
+  kv::Alarms::Raised alarms_ KEEL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> archived_ = 0;
   std::atomic<uint64_t> changes_ = 0;
   std::unique_ptr<kv::WatchHub> hub_;

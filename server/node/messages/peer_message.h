@@ -38,6 +38,8 @@ struct CoreMessage {
   uint32_t version_max = 0;
   // In a leader's messages: see server/node/apply/voided_entries.h.
   std::vector<raft::Position> voided = {};
+  // In heartbeats: see server/node/storage/log_retention.h.
+  Index log_needed_after = {};
 };
 
 // Commands that a follower forwards to the leader. Each command is forwarded at most once under its

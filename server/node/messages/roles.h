@@ -10,10 +10,11 @@
 namespace keel::node {
 
 struct Roles {
-  Executor* node = nullptr;   // the Raft core and all bookkeeping; never blocks
-  Executor* wal = nullptr;    // the log and the vote file
-  Executor* apply = nullptr;  // the replicated state
-  Executor* pool = nullptr;   // blocking work such as reading snapshots and old log entries
+  Executor* node = nullptr;      // the Raft core and all bookkeeping; never blocks
+  Executor* wal = nullptr;       // the log and the vote file
+  Executor* apply = nullptr;     // the replicated state
+  Executor* pool = nullptr;      // blocking work on the state, such as compaction
+  Executor* transfer = nullptr;  // reads and writes snapshots, and reads old log entries
 };
 
 }  // namespace keel::node

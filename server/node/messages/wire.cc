@@ -110,6 +110,7 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_is_time_confirmed(from.clock.is_confirmed);
   core->set_echo_ms(from.clock.echo_ms);
   core->set_version_max(from.version_max);
+  core->set_log_needed_after(from.log_needed_after.value());
   for (const raft::Position& entry : from.voided) Write(entry, core->add_voided());
   std::visit([core](const auto& body) { Write(body, core); }, m.body);
 }

@@ -159,7 +159,8 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                                .echo_ms = core->echo_ms(),
                                .is_confirmed = core->is_time_confirmed()},
                      .version_max = core->version_max(),
-                     .voided = std::move(voided)};
+                     .voided = std::move(voided),
+                     .log_needed_after = Index(core->log_needed_after())};
 }
 
 std::optional<PeerMessage> Message(peer::Forward* from) {

@@ -75,7 +75,7 @@ void SnapshotInstallation::RestartLog() {
 
 // Readers may still use the old state. If it cannot be removed, the next start does that.
 void SnapshotInstallation::RemoveOldStateLater() {
-  options_.receiver.roles.pool->PostAfter(kUsPerSecond, [this] {
+  options_.receiver.roles.transfer->PostAfter(kUsPerSecond, [this] {
     const Result<bool> is_removed = options_.receiver.states->RemoveReplaced();
     if (is_removed.ok() && !*is_removed) RemoveOldStateLater();
   });

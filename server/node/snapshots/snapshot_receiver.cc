@@ -37,8 +37,8 @@ void SnapshotReceiver::Begin(NodeId from, const SnapshotChunk& chunk, Index appl
   adding_ = false;
   silent_since_ms_.reset();
   queue_.clear();
-  // Destroy the previous engine on the pool, where it was used.
-  options_.roles.pool->Post([before = std::move(incoming_)]() mutable { before.reset(); });
+  // Destroy the previous engine on the transfer role, where it was used.
+  options_.roles.transfer->Post([before = std::move(incoming_)]() mutable { before.reset(); });
   incoming_ = std::make_shared<Incoming>();
   incoming_->applied = applied;
 }
@@ -57,7 +57,7 @@ void SnapshotReceiver::RunPeriodicTasks(const Now& now) {
 void SnapshotReceiver::Discard() {
   transfer_ = 0;
   queue_.clear();
-  options_.roles.pool->Post([this, incoming = std::move(incoming_)] {
+  options_.roles.transfer->Post([this, incoming = std::move(incoming_)] {
     incoming->installer.reset();
     (void)options_.states->RemoveIncoming();
   });
@@ -68,7 +68,7 @@ void SnapshotReceiver::Discard() {
 void SnapshotReceiver::AddNext() {
   if (adding_ || queue_.empty()) return;
   adding_ = true;
-  options_.roles.pool->Post(
+  options_.roles.transfer->Post(
       [this, transfer = transfer_, incoming = incoming_, bytes = queue_.front()] {
         Status status;
         if (incoming->installer == nullptr) {
@@ -118,8 +118,8 @@ void SnapshotReceiver::Finish(OnceCallback<Result<std::unique_ptr<kv::Engine>>> 
   finishing_ = true;
   held_ = false;
   transfer_ = 0;
-  options_.roles.pool->Post([this, incoming = std::move(incoming_),
-                             done = std::move(done)]() mutable {
+  options_.roles.transfer->Post([this, incoming = std::move(incoming_),
+                                 done = std::move(done)]() mutable {
     Result<std::unique_ptr<kv::Engine>> engine = incoming->installer->Finish();
     incoming.reset();
     options_.roles.node->Post([this, engine = std::move(engine), done = std::move(done)]() mutable {

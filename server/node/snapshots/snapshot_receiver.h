@@ -2,8 +2,8 @@
 //
 // It receives one snapshot at a time; a new one replaces an unfinished one. A complete snapshot
 // waits until the core accepts it. It takes effect only when Finish() has made it durable and
-// active (pitfall 39). The class belongs to the node role; the pool creates the engine and writes
-// to it. A snapshot that cannot be written, or that its sender has abandoned, is deleted.
+// active (pitfall 39). The class belongs to the node role; the transfer role creates the engine and
+// writes to it. A snapshot that cannot be written, or that its sender has abandoned, is deleted.
 #pragma once
 
 #include <deque>
@@ -60,7 +60,7 @@ class SnapshotReceiver {
   void OnAdded(uint64_t transfer, const Status& status, bool complete);
   [[nodiscard]] SnapshotAck ProgressOf(uint64_t transfer) const;
 
-  // Created and used only by tasks on the pool.
+  // Created and used only by tasks on the transfer role.
   struct Incoming {
     std::unique_ptr<kv::SnapshotInstaller> installer;
     Index applied;

@@ -41,6 +41,7 @@ void SnapshotSender::Begin(NodeId peer, const raft::SnapshotMeta& meta,
   stream.heard_ms = stream.progress_ms = options_.clock->MonotonicMs();
   stream.resend_wait_ms = options_.resume_ms;
   streams_[peer] = std::move(stream);
+  options_.on_progress(peer, meta.last.index);
   Pump(peer);
 }
 
@@ -65,8 +66,8 @@ void SnapshotSender::Pump(NodeId peer) {
 }
 
 void SnapshotSender::ReadNext(NodeId peer, const Stream& stream) {
-  options_.roles.pool->Post([this, peer, transfer = stream.transfer, number = stream.next,
-                             reader = stream.reader] {
+  options_.roles.transfer->Post([this, peer, transfer = stream.transfer, number = stream.next,
+                                 reader = stream.reader] {
     Status status;
     if (reader->next_chunk() != number) status = reader->ResumeAt(number);
     Result<std::string> chunk = status.ok() ? reader->Next() : Result<std::string>(status);
@@ -103,16 +104,17 @@ void SnapshotSender::OnAck(NodeId peer, const SnapshotAck& ack) {
   Stream& stream = found->second;
   stream.heard_ms = options_.clock->MonotonicMs();
   if (ack.refused) return Fail(peer);
+  // A receiver that crashes again and again makes no progress, and must not keep the log for ever.
+  if (ack.chunk_count > stream.acknowledged_max) {
+    stream.acknowledged_max = ack.chunk_count;
+    stream.progress_ms = stream.heard_ms;
+    options_.on_progress(peer, stream.meta.last.index);
+  }
   if (ack.complete) {
     const raft::SnapshotMeta meta = stream.meta;
     streams_.erase(found);
     ++counts_[peer].arrived;
     return options_.on_arrived(peer, meta);
-  }
-  // A receiver that crashes again and again makes no progress, and must not keep the log for ever.
-  if (ack.chunk_count > stream.acknowledged_max) {
-    stream.acknowledged_max = ack.chunk_count;
-    stream.progress_ms = stream.heard_ms;
   }
   if (ack.chunk_count > stream.acknowledged) {
     stream.resend_wait_ms = options_.resume_ms;
@@ -159,15 +161,6 @@ std::map<NodeId, SnapshotSender::Counts> SnapshotSender::counts() const {
   std::map<NodeId, Counts> counts = counts_;
   for (const auto& [peer, stream] : streams_) counts[peer].is_under_way = true;
   return counts;
-}
-
-Index SnapshotSender::Pinned() const {
-  Index lowest;
-  for (const auto& [peer, stream] : streams_) {
-    const Index index = stream.meta.last.index;
-    if (lowest.IsNone() || index < lowest) lowest = index;
-  }
-  return lowest;
 }
 
 }  // namespace keel::node

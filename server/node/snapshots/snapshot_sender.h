@@ -1,10 +1,10 @@
 // Sends snapshots to members that the log can no longer bring up to date, while writes continue.
 //
-// There is one stream per such member. The pool reads the chunks; the sender keeps a few of them in
-// flight and limits the bandwidth. If no acknowledgement arrives, it asks the receiver for its
-// progress, and sends only lost chunks again. So a stream continues after a long network failure.
-// The sender gives up a stalled stream if the log or the old state behind it takes too much disk
-// space; the core then requests a new snapshot. The class belongs to the node role.
+// There is one stream per such member. The transfer role reads the chunks; the sender keeps a few
+// of them in flight and limits the bandwidth. If no acknowledgement arrives, it asks the receiver
+// for its progress, and sends only lost chunks again. So a stream continues after a long network
+// failure. The sender gives up a stalled stream if the log or the old state behind it takes too
+// much disk space; the core then requests a new snapshot. The class belongs to the node role.
 #pragma once
 
 #include <functional>
@@ -36,6 +36,8 @@ class SnapshotSender {
     // After this long without progress, a stream may be given up to free disk space.
     uint64_t stalled_ms = 30'000;
     std::function<void(NodeId, SnapshotChunk)> send;
+    // Called with the snapshot's last index when a stream begins, advances or arrives.
+    std::function<void(NodeId, Index)> on_progress;
     std::function<void(NodeId, const raft::SnapshotMeta&)> on_arrived;
     std::function<void(NodeId)> on_failed;
   };
@@ -54,8 +56,10 @@ class SnapshotSender {
   // Asks silent receivers for their progress, and gives up streams without progress. The node calls
   // it periodically.
   void RunPeriodicTasks();
-  // Gives up stalled streams of snapshots before this index, so that their disk space can be freed.
-  void FreeStalled(Index before) { FailStalled(options_.stalled_ms, before); }
+  // Gives up stalled streams, so that the disk space of their old states can be freed.
+  void FreeStalled() { FailStalled(options_.stalled_ms, Index(UINT64_MAX)); }
+  // Gives up the snapshots that the log can no longer continue, because it begins after `base`.
+  void OnLogCompacted(Index base) { FailStalled(0, base); }
   // Must be called when this node loses the leadership: the new leader sends the snapshots.
   void Clear() {
     wanted_.clear();
@@ -70,15 +74,11 @@ class SnapshotSender {
   // Counts for each member to which a snapshot was sent.
   [[nodiscard]] std::map<NodeId, Counts> counts() const;
 
-  // The lowest index after which the log must be kept for the running transfers; none: no transfer
-  // is running.
-  [[nodiscard]] Index Pinned() const;
-
  private:
   struct Stream {
     uint64_t transfer = 0;
     raft::SnapshotMeta meta;
-    std::shared_ptr<kv::SnapshotReader> reader;  // used by the pool while `reading`
+    std::shared_ptr<kv::SnapshotReader> reader;  // used by the transfer role while `reading`
     uint64_t next = 0;                           // number of the chunk to read next
     uint64_t acknowledged = 0;
     uint64_t acknowledged_max = 0;  // a receiver that restarts begins again

@@ -2,9 +2,9 @@
 // snapshot.
 //
 // All calls block. Only one role calls them at a time: first the one that opens the node, then the
-// pool. An engine must outlive its views, and EngineStorage its engines. LevelEngineStorage
-// (level_engine_storage.h) is the implementation for production. The simulation uses engines in
-// memory, which lose in a crash what a disk would lose.
+// transfer role. An engine must outlive its views, and EngineStorage its engines.
+// LevelEngineStorage (level_engine_storage.h) is the implementation for production. The simulation
+// uses engines in memory, which lose in a crash what a disk would lose.
 #pragma once
 
 #include <memory>

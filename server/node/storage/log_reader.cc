@@ -16,7 +16,10 @@ Status LogReader::OnEntry(const wal::EntryView& view) {
                               "the newer version that wrote it");
   }
   const bool has_gap = view.index <= log_.base().index || view.index > log_.last().index.Next();
-  if (has_gap) log_.Reset({view.index.Prev(), Term()});
+  if (has_gap) {
+    log_.Reset({view.index.Prev(), Term()});
+    sizes_.Reset(view.index.Prev());
+  }
   if (view.index <= log_.last().index) log_.TruncateFrom(view.index);
   if (!configs_.empty()) configs_.erase(configs_.lower_bound(view.index), configs_.end());
   if (view.kind == static_cast<uint8_t>(raft::EntryKind::kConfig)) {
@@ -28,6 +31,7 @@ Status LogReader::OnEntry(const wal::EntryView& view) {
     last_stamped_ms_ = envelope->stamped_ms;
   }
   log_.AppendUncached({view.index, view.term});
+  sizes_.Append(view.index, view.payload.size() + raft::kEntryOverheadBytes);
   return {};
 }
 
@@ -38,12 +42,14 @@ void LogReader::OnBase(const wal::Position& base) {
   } else if (base.index > log_.base().index) {
     log_.CompactTo(base.index);
   }
+  sizes_.CompactTo(base.index);
   configs_.erase(configs_.begin(), configs_.upper_bound(base.index));
 }
 
 void LogReader::OnCleared(const wal::Position& base) {
   base_ = {base.index, base.term};
   log_.Reset(base_);
+  sizes_.Reset(base.index);
   configs_.clear();
   last_stamped_ms_.reset();
 }

@@ -10,6 +10,7 @@
 
 #include "raft/initial_state.h"
 #include "raft/log.h"
+#include "server/node/storage/log_sizes.h"
 #include "wal/types.h"
 
 namespace keel::node {
@@ -24,6 +25,7 @@ class LogReader final : public wal::LogVisitor {
   [[nodiscard]] const std::map<Index, raft::Entry>& configs() const { return configs_; }
   // The time in the last command that was read.
   [[nodiscard]] std::optional<uint64_t> last_stamped_ms() const { return last_stamped_ms_; }
+  [[nodiscard]] const LogSizes& sizes() const { return sizes_; }
   // `config` is the config at the base of the log, or null.
   [[nodiscard]] raft::InitialState Finish(std::shared_ptr<const raft::Config> config) const;
 
@@ -33,6 +35,7 @@ class LogReader final : public wal::LogVisitor {
   // Until that record is read, log_ begins after base_, and the term before its first entry is
   // unknown.
   raft::Log log_;
+  LogSizes sizes_{LogSizes::Start()};
   std::map<Index, raft::Entry> configs_;
   std::optional<uint64_t> last_stamped_ms_;
 };

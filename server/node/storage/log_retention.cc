@@ -5,6 +5,12 @@
 
 namespace keel::node {
 
+LogRetention::LogRetention(const Options& options, LogSizes log)
+    : options_(options),
+      sizes_(std::move(log)),
+      base_(sizes_.base()),
+      size_after_check_bytes_(sizes_.size_bytes()) {}
+
 void LogRetention::OnWrite(const raft::Persist& persist) {
   if (persist.snapshot.has_value()) {
     base_ = persist.snapshot->last.index;  // this write already cuts the log
@@ -17,12 +23,54 @@ bool LogRetention::MoveBase(Index base_of_core) {
   if (base_of_core <= base_) return false;
   base_ = base_of_core;
   sizes_.CompactTo(base_);
+  size_after_check_bytes_ = sizes_.size_bytes();
   return true;
+}
+
+void LogRetention::OnSnapshotProgress(NodeId peer, Index last, uint64_t now_ms) {
+  followers_[peer] = {.position = last, .catches_up_until_ms = now_ms + options_.patience_ms};
+}
+
+// At half of the limit, a slow follower is recognised well before it would lose its entries.
+Index LogRetention::FindFarBehind() const {
+  return sizes_.LowestKeeping(options_.kept_bytes_max / 2);
+}
+
+void LogRetention::ForgetFollowers() {
+  followers_.clear();
+  far_behind_ = FindFarBehind();
+}
+
+void LogRetention::TrackFollowers(std::span<const raft::Progress> peers, Index own,
+                                  uint64_t now_ms) {
+  const auto advance_to = [&](Index position) {
+    return Follower{position, position < far_behind_ ? now_ms + options_.patience_ms : 0};
+  };
+  // A follower that has not replied to this leader may be the one that the last leader waited for.
+  const Follower unknown = advance_to(std::max(needed_after_, base_));
+  needed_after_ = own;
+  for (const raft::Progress& peer : peers) {
+    Follower& follower = followers_.try_emplace(peer.id, unknown).first->second;
+    // The core forgets the match of a follower that restarts, so the last position stays then.
+    const bool follows_log =
+        peer.state != raft::FlowState::kSnapshot && !peer.match.IsNone() && peer.match >= base_;
+    if (follows_log && peer.match != follower.position) follower = advance_to(peer.match);
+    const uint64_t limit_bytes = now_ms < follower.catches_up_until_ms
+                                     ? room_bytes_
+                                     : std::min(room_bytes_, options_.kept_bytes_max);
+    // A follower beyond its limit needs a snapshot, so a part of its entries would be of no use.
+    if (follower.position >= sizes_.LowestKeeping(std::max(limit_bytes, options_.kept_bytes_min))) {
+      needed_after_ = std::min(needed_after_, follower.position);
+    }
+  }
+  far_behind_ = FindFarBehind();
 }
 
 bool LogRetention::BeginCheck(uint64_t now_ms) {
   if (now_ms < checked_ms_ + options_.every_ms) return false;
   checked_ms_ = now_ms;
+  const uint64_t last_bytes = std::exchange(size_after_check_bytes_, sizes_.size_bytes());
+  shrinks_to_bytes_ = last_bytes - std::min(last_bytes, options_.shrink_bytes_max);
   return true;
 }
 
@@ -32,17 +80,13 @@ bool LogRetention::NeedsSync(const State& state) {
 }
 
 Index LogRetention::Target(const Users& users) const {
-  Index target = std::min(users.durable, sizes_.LowestKeeping(options_.kept_bytes_min));
+  Index needed = needed_after_;
   // All members keep these entries, because the next leader continues the archive.
   if (const uint64_t hold = options_.archive_hold_bytes_max; hold != 0) {
-    target = std::min(target, std::max(users.archived, sizes_.LowestKeeping(hold)));
+    needed = std::min(needed, std::max(users.archived, sizes_.LowestKeeping(hold)));
   }
-  if (!users.snapshot.IsNone()) target = std::min(target, users.snapshot);
-  const Index lowest = LowestKeptForFollowers();
-  for (const raft::Progress& follower : users.followers) {
-    target = std::min(target, std::max(follower.match, lowest));
-  }
-  return target;
+  return std::min({users.durable, std::max(needed, sizes_.LowestKeeping(room_bytes_)),
+                   sizes_.LowestKeeping(std::max(options_.kept_bytes_min, shrinks_to_bytes_))});
 }
 
 }  // namespace keel::node

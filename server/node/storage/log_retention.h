@@ -1,13 +1,18 @@
 // Decides how much of the log a member keeps.
 //
-// An entry may go when the state has it durably, and when neither a member that is behind nor the
-// archive needs it. Members and the archive can hold only a limited number of bytes back; beyond
-// that a member gets a snapshot, and the archive a gap.
+// An entry may go when the state has it durably, and when neither another member nor the archive
+// needs it. The leader knows which entries the members need, and tells the followers, because any
+// of them may lead next. A member that has not been told since its start keeps all entries.
+//
+// For a member that is catching up, only the disk limits the log. A member that makes no progress
+// and the archive also have a limit in bytes, because each start reads the whole log. Beyond the
+// limits a member gets a snapshot, and the archive a gap.
 //
 // This class decides and does no I/O. The node owns it, and it belongs to the node role.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <span>
 
 #include "raft/io.h"
@@ -24,15 +29,30 @@ class LogRetention {
     uint64_t kept_bytes_min = 0;
     uint64_t kept_bytes_max = 0;
     uint64_t archive_hold_bytes_max = 0;
+    uint64_t patience_ms = 0;
+    // The log shrinks by at most this much in a period, because writes wait for the deletion.
+    uint64_t shrink_bytes_max = uint64_t{256} << 20;
   };
-  LogRetention(const Options& options, const LogSizes::Start& log)
-      : options_(options), sizes_(log), base_(log.base) {}
+  LogRetention(const Options& options, LogSizes log);
 
   // Must be called with each write of the core.
   void OnWrite(const raft::Persist& persist);
   // Must be called after each step. Returns whether the core has dropped entries that are still on
   // disk.
   [[nodiscard]] bool MoveBase(Index base_of_core);
+
+  // Sets the size of the log that the disk has room for.
+  void SetRoom(uint64_t size_bytes) { room_bytes_ = size_bytes; }
+
+  // Must be called when a snapshot that ends at `last` begins, advances or arrives.
+  void OnSnapshotProgress(NodeId peer, Index last, uint64_t now_ms);
+  // The leader calls this many times in each period. `own` is durable in its own log.
+  void TrackFollowers(std::span<const raft::Progress> peers, Index own, uint64_t now_ms);
+  // Must be called when the leader or the term changes.
+  void ForgetFollowers();
+  // The members need the entries after this index. A follower gets it from the leader.
+  [[nodiscard]] Index needed_after() const { return needed_after_; }
+  void SetNeededAfter(Index index) { needed_after_ = index; }
 
   // Returns true once in each period.
   [[nodiscard]] bool BeginCheck(uint64_t now_ms);
@@ -47,22 +67,28 @@ class LogRetention {
   struct Users {
     Index durable;   // the state has the entries up to here
     Index archived;  // the archive has them up to here
-    Index snapshot;  // the oldest snapshot that is being sent ends here; none: there is none
-    std::span<const raft::Progress> followers;  // empty unless this member leads
   };
   // Returns the index up to which the log can be deleted.
   [[nodiscard]] Index Target(const Users& users) const;
-  // A follower that is further behind holds no entries back.
-  [[nodiscard]] Index LowestKeptForFollowers() const {
-    return sizes_.LowestKeeping(options_.kept_bytes_max);
-  }
 
  private:
+  struct Follower {
+    Index position;  // it has, or is receiving, everything up to here
+    uint64_t catches_up_until_ms = 0;
+  };
+  [[nodiscard]] Index FindFarBehind() const;
+
   const Options options_;
   LogSizes sizes_;
   Index base_;  // the entries up to here are deleted on disk, or about to be
   uint64_t checked_ms_ = 0;
   Index last_durable_;
+  uint64_t room_bytes_ = UINT64_MAX;
+  uint64_t size_after_check_bytes_;
+  uint64_t shrinks_to_bytes_ = 0;  // the lowest size for this period
+  Index needed_after_;
+  std::map<NodeId, Follower> followers_;  // empty unless this member leads
+  Index far_behind_;  // a follower that advances below this index is catching up
 };
 
 }  // namespace keel::node

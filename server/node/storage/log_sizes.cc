@@ -10,22 +10,23 @@ LogSizes::LogSizes(const Start& start) {
 }
 
 void LogSizes::Append(std::span<const raft::Entry> entries) {
-  if (entries.empty()) return;
-  const Index before = entries.front().index.Prev();
+  for (const raft::Entry& entry : entries) Append(entry.index, raft::CostBytes(entry));
+}
+
+void LogSizes::Append(Index index, uint64_t size_bytes) {
+  const Index before = index.Prev();
   if (before < marks_.back().index) {
     const uint64_t offset = OffsetAt(before);
     while (marks_.size() > 1 && marks_.back().index >= before) marks_.pop_back();
     marks_.push_back({before, offset});
   }
-  for (const raft::Entry& entry : entries) {
-    const Mark next{entry.index, marks_.back().offset + raft::CostBytes(entry)};
-    const bool extends =
-        marks_.size() > 1 && next.offset - marks_[marks_.size() - 2].offset <= kStepBytes;
-    if (extends) {
-      marks_.back() = next;
-    } else {
-      marks_.push_back(next);
-    }
+  const Mark next{index, marks_.back().offset + size_bytes};
+  const bool extends =
+      marks_.size() > 1 && next.offset - marks_[marks_.size() - 2].offset <= kStepBytes;
+  if (extends) {
+    marks_.back() = next;
+  } else {
+    marks_.push_back(next);
   }
 }
 

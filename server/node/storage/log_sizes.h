@@ -27,9 +27,12 @@ class LogSizes {
   // Adds entries. If the first one replaces an existing entry, all entries from there on are
   // dropped first.
   void Append(std::span<const raft::Entry> entries);
+  void Append(Index index, uint64_t size_bytes);
   void Reset(Index base);
   void CompactTo(Index base);
 
+  [[nodiscard]] Index base() const { return marks_.front().index; }
+  [[nodiscard]] uint64_t size_bytes() const { return marks_.back().offset - marks_.front().offset; }
   // Returns the lowest index that is followed by at most `size_bytes` of entries.
   [[nodiscard]] Index LowestKeeping(uint64_t size_bytes) const;
 

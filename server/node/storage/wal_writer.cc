@@ -224,7 +224,7 @@ void WalWriter::Plan(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> 
     OnReadFailed(fetch, plan.status());
     return answer(std::move(done), {});
   }
-  options_.roles.pool->Post(
+  options_.roles.transfer->Post(
       [this, fetch, answer, plan = std::move(*plan), done = std::move(done)]() mutable {
         std::vector<raft::Entry> entries;
         size_t size_bytes = 0;

@@ -38,6 +38,9 @@ node::NodeOptions PickOptions(Prng& prng) {
   options.watch_ring_bytes_max = prng.OneIn(2) ? prng.Between(1'000, 8'000) : 1u << 20;
   options.snapshot_chunk_bytes = prng.OneIn(2) ? 1u << 10 : 8u << 10;
   options.snapshot_chunks_in_flight_max = prng.Between(1, 4);
+  options.catch_up_patience_ms = prng.Between(100, 3'000);
+  options.store_sizes = {.block_keys_min = size_t{2} << prng.Below(5),
+                         .step_changes_max = size_t{1} << prng.Below(8)};
   return options;
 }
 

@@ -83,6 +83,16 @@ class FailingEngine : public Engine {
       status_ = engine_->Call();
       inner_->Next();
     }
+    void SeekBefore(std::string_view key) override {
+      if (status_.ok()) status_ = engine_->Call();
+      inner_->SeekBefore(key);
+    }
+    void Prev() override {
+      KEEL_CHECK(Valid());
+      status_ = engine_->Call();
+      inner_->Prev();
+    }
+    [[nodiscard]] uint64_t hidden() const override { return inner_->hidden(); }
     [[nodiscard]] bool Valid() const override { return status_.ok() && inner_->Valid(); }
     [[nodiscard]] std::string_view key() const override {
       KEEL_CHECK(Valid());

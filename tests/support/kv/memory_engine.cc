@@ -1,6 +1,7 @@
 #include "tests/support/kv/memory_engine.h"
 
 #include <algorithm>
+#include <iterator>
 
 namespace keel::kv {
 
@@ -25,13 +26,20 @@ class MemoryEngine::Cursor final : public EngineIterator {
 
   void Seek(std::string_view key) override {
     const std::lock_guard lock(engine_->mutex_);
-    Settle(engine_->map_.lower_bound(key));
+    Settle(engine_->map_.lower_bound(key), engine_->map_.end());
+  }
+
+  void SeekBefore(std::string_view key) override {
+    const std::lock_guard lock(engine_->mutex_);
+    Settle(std::reverse_iterator(engine_->map_.lower_bound(key)), engine_->map_.rend());
   }
 
   void Next() override {
     const std::lock_guard lock(engine_->mutex_);
-    Settle(engine_->map_.upper_bound(key_));
+    Settle(engine_->map_.upper_bound(key_), engine_->map_.end());
   }
+
+  void Prev() override { SeekBefore(key_); }
 
   [[nodiscard]] bool Valid() const override { return value_ != nullptr; }
   [[nodiscard]] std::string_view key() const override { return key_; }
@@ -39,9 +47,9 @@ class MemoryEngine::Cursor final : public EngineIterator {
   Status status() const override { return Status::Ok(); }
 
  private:
-  void Settle(Map::const_iterator at) {
+  void Settle(auto at, auto end) {
     value_ = nullptr;
-    for (; at != engine_->map_.end(); ++at) {
+    for (; at != end; ++at) {
       const Version* version = Visible(at->second, held_->sequence());
       if (version == nullptr || version->value == nullptr) continue;
       key_ = at->first;

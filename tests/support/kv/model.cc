@@ -246,6 +246,7 @@ RangeResult Model::RangeOver(const Keys& keys, const RangeRequest& request) {
   for (KeyValue& kv : shown) {
     if (request.keys_only) kv.value.clear();
   }
+  if (request.skip_count) result.count = shown.size();
   result.kvs = std::move(shown);
   return result;
 }

@@ -1,5 +1,4 @@
 // The part of ModelWorld that runs the store's background work between the other operations.
-#include <functional>
 #include <utility>
 
 #include "kv/snapshot/snapshot_reader.h"
@@ -9,62 +8,9 @@ namespace keel::kv {
 
 namespace {
 
-// Calls a function at the first Seek, so that the store changes while a reader is at work.
-class InterruptedIterator final : public EngineIterator {
- public:
-  InterruptedIterator(std::unique_ptr<EngineIterator> inner, std::function<void()>* interrupt)
-      : inner_(std::move(inner)), interrupt_(interrupt) {}
-
-  void Seek(std::string_view key) override {
-    if (*interrupt_) std::exchange(*interrupt_, nullptr)();
-    inner_->Seek(key);
-  }
-  void Next() override { inner_->Next(); }
-  [[nodiscard]] bool Valid() const override { return inner_->Valid(); }
-  [[nodiscard]] std::string_view key() const override { return inner_->key(); }
-  [[nodiscard]] std::string_view value() const override { return inner_->value(); }
-  Status status() const override { return inner_->status(); }
-
- private:
-  const std::unique_ptr<EngineIterator> inner_;
-  std::function<void()>* const interrupt_;
-};
-
-// Only its iterators may be used.
-class InterruptedEngine final : public Engine {
- public:
-  explicit InterruptedEngine(Engine* inner) : inner_(inner) {}
-
-  std::unique_ptr<EngineIterator> Iterate(const IterateOptions& options) override {
-    return std::make_unique<InterruptedIterator>(inner_->Iterate(options), &interrupt);
-  }
-  Result<bool> Get(std::string_view, std::string*, const EngineSnapshot*) override {
-    return Sync();
-  }
-  Status Write(const WriteBatch&, Index) override { return Sync(); }
-  Status Sync() override { return Unimplemented("only iterators"); }
-  EngineSnapshotPtr Snapshot() override { return nullptr; }
-  [[nodiscard]] Index durable() const override { return {}; }
-  uint64_t SizeBytes() override { return 0; }
-
-  std::function<void()> interrupt;
-
- private:
-  Engine* const inner_;
-};
-
 std::string TextOf(const Status& status) { return status.ok() ? "" : status.ToString(); }
 
 }  // namespace
-
-std::string ModelWorld::RebuildSome() {
-  std::string failure;
-  InterruptedEngine engine(&world_.engine());
-  engine.interrupt = [&] { failure = ApplyBatch(); };
-  const Status rebuilt = store_->blocks().Rebuild(&engine);
-  if (engine.interrupt) engine.interrupt();
-  return failure.empty() ? TextOf(rebuilt) : failure;
-}
 
 std::string ModelWorld::CollectSome() {
   ValueFiles* const values = world_.engine().values();
@@ -98,6 +44,12 @@ std::string ModelWorld::CheckOldView() {
   const auto range = view->Range(all);
   if (!range.ok()) return "an old view: " + range.status().ToString();
   if (*range != old_range_) return "an old view has changed";
+  RangeRequest descending = all;
+  descending.sort_order = SortOrder::kDescend;
+  const auto reversed = view->Range(descending);
+  if (!reversed.ok() || reversed->kvs != std::vector(range->kvs.rbegin(), range->kvs.rend())) {
+    return "an old view has changed in descending order";
+  }
   for (const KeyValue& kv : old_range_.kvs) {
     const auto found = view->Get(kv.key, view->revision());
     if (!found.ok() || *found != kv) return "a key of an old view has changed";

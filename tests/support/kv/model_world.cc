@@ -53,9 +53,15 @@ void ModelWorld::DropStore() {
 }
 
 std::string ModelWorld::OpenStore() {
-  StoreOptions options{
-      .engine = &world_.engine(), .key_cache_bytes_max = 2'000, .block_keys_min = 3};
+  // No result may depend on these sizes, so each start has others.
+  const StoreSizes sizes{.block_keys_min = size_t{3} << crashes_.Below(4),
+                         .step_changes_max = size_t{1} << crashes_.Below(8)};
+  StoreOptions options{.engine = &world_.engine(),
+                       .key_cache_bytes_max = 2'000,
+                       .key_cache_secret = {crashes_.Next()},
+                       .sizes = sizes};
   options.on_events = [this](auto events) { hub_->Publish(events); };
+  options.on_many_events = [this](const EventSummary& events) { hub_->PublishSummary(events); };
   auto store = Store::Open(std::move(options));
   if (!store.ok()) return store.status().ToString();
   store_ = std::move(store).value();
@@ -82,11 +88,10 @@ LogEntry ModelWorld::EntryOf(const Logged& logged) const {
 std::string ModelWorld::Run(uint64_t operations) {
   // Each round takes each of these steps with a chance of one in so many.
   const std::pair<uint64_t, std::string (ModelWorld::*)()> steps[] = {
-      {1, &ModelWorld::ApplyBatch},   {1, &ModelWorld::CheckReads},
-      {1, &ModelWorld::CheckCount},   {3, &ModelWorld::CheckWatches},
-      {10, &ModelWorld::CompactSome}, {3, &ModelWorld::RebuildSome},
-      {2, &ModelWorld::CollectSome},  {12, &ModelWorld::CheckOldView},
-      {40, &ModelWorld::Restart}};
+      {1, &ModelWorld::ApplyBatch},    {1, &ModelWorld::CheckReads},
+      {1, &ModelWorld::CheckCount},    {3, &ModelWorld::CheckWatches},
+      {10, &ModelWorld::CompactSome},  {2, &ModelWorld::CollectSome},
+      {12, &ModelWorld::CheckOldView}, {40, &ModelWorld::Restart}};
   while (log_.size() < operations) {
     if (random_.prng().OneIn(4)) Watch();
     for (const auto& [one_in, step] : steps) {
@@ -260,7 +265,7 @@ std::string ModelWorld::CheckWatch(Watched* watched) {
   const Revision from = watched->next;
   std::vector<WatchedRevision> given;
   while (true) {
-    const size_t bytes_max = random_.prng().Below(200);
+    const size_t bytes_max = crashes_.Below(200);
     std::optional<Pulled> quick;
     if (bytes_max % 2 == 0) quick = hub_->PullFromMemory(watched->id, *store_->view(), bytes_max);
     auto pulled = quick.has_value() ? Result<Pulled>(std::move(*quick))

@@ -52,8 +52,7 @@ class ModelWorld {
   [[nodiscard]] std::string Restart();
   [[nodiscard]] std::string Replay();
   [[nodiscard]] std::string OpenStore();
-  // These five are in model_maintenance.cc.
-  [[nodiscard]] std::string RebuildSome();
+  // These four are in model_maintenance.cc.
   [[nodiscard]] std::string CollectSome();
   [[nodiscard]] std::string CheckOldView();
   [[nodiscard]] std::string CheckCount();
@@ -64,7 +63,7 @@ class ModelWorld {
   [[nodiscard]] RandomCommands::Hints hints() const;
 
   RandomCommands random_;
-  Prng crashes_;  // a separate generator, because crashes differ between the engines
+  Prng crashes_;  // for crashes, and all else that differs between the engines
   EngineWorld world_;
   LogSegments segments_{&world_.disk(), 3'000};
   Model model_;

@@ -116,9 +116,10 @@ RangeRequest RandomCommands::NextRange(const Hints& hints) {
   if (prng_.OneIn(2)) range.revision = NextRevision(hints);
   if (prng_.OneIn(3)) range.limit = prng_.Below(6);
   range.sort_order = static_cast<SortOrder>(prng_.Below(3));
-  range.sort_target = static_cast<SortTarget>(prng_.Below(5));
+  if (prng_.OneIn(2)) range.sort_target = static_cast<SortTarget>(prng_.Below(5));
   range.keys_only = prng_.OneIn(5);
   range.count_only = prng_.OneIn(6);
+  range.skip_count = prng_.OneIn(3);
   if (prng_.OneIn(6)) range.min_mod = NextRevision(hints);
   if (prng_.OneIn(6)) range.max_mod = NextRevision(hints);
   if (prng_.OneIn(6)) range.min_create = NextRevision(hints);

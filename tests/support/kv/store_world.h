@@ -48,6 +48,7 @@ class StoreWorld {
   void Restart() {
     store_.reset();
     StoreOptions options{.engine = &engine_,
+                         .sizes = sizes,
                          .sessions = limits_,
                          .user_leases_max = user_leases_max,
                          .counts = &counts};
@@ -68,7 +69,9 @@ class StoreWorld {
   int64_t ahead_ms = 0;  // the error of the cluster's time; the monotonic clock shows now_ms
   uint64_t now_ms = 1'000;
   bool is_awaited = true;
-  size_t user_leases_max = StoreOptions().user_leases_max;  // takes effect at the next Restart
+  // These two take effect at the next Restart.
+  size_t user_leases_max = StoreOptions().user_leases_max;
+  StoreSizes sizes;
   std::vector<Event> events;
   OperationCounts counts;
   std::function<void(LeaseId, const Lease*)> on_lease;

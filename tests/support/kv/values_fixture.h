@@ -25,13 +25,14 @@ class ValuesTest : public testing::Test {
 
   ValuesTest() { Open(); }
 
-  void Open() {
+  void Open(size_t open_value_files_max = 500) {
     store_.reset();
     engine_.reset();
     engine_ = LevelEngine::Open({.files = &disk_,
                                  .directory = "/kv",
                                  .deterministic = true,
-                                 .value_file_bytes = kSegmentBytes})
+                                 .value_file_bytes = kSegmentBytes,
+                                 .open_value_files_max = open_value_files_max})
                   .value();
     store_ = Store::Open({.engine = engine_.get()}).value();
     log_.Restart();

@@ -41,6 +41,7 @@ node::NodeOptions SimCluster::SmallOptions() {
   options.proposal_timeout_ms = 3'000;
   options.log_kept_bytes_min = 8 << 10;
   options.log_kept_bytes_max = 64 << 10;
+  options.catch_up_patience_ms = 1'000;
   options.retention_every_ms = 100;
   options.snapshot_chunk_bytes = 4 << 10;
   options.snapshot_resume_ms = 100;

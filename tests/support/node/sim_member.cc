@@ -91,6 +91,7 @@ Status SimMember::Start() {
   wal_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{20, 1'500});
   apply_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{0, 300});
   pool_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{0, 1'000});
+  transfer_role_ = std::make_unique<SimExecutor>(options_.world, SimExecutor::Pace{0, 1'000});
   const Status opened = OpenNode();
   if (!opened.ok()) {
     EndRoles();
@@ -111,7 +112,8 @@ Status SimMember::OpenNode() {
   id_ = files->record().member;
   node::Node::Environment environment;
   environment.clock = &clock_;
-  environment.roles = {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get()};
+  environment.roles = {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get(),
+                       transfer_role_.get()};
   environment.files = &files_;
   environment.states = &states_;
   if (options_.level_engine) {
@@ -169,6 +171,7 @@ bool SimMember::IsRefusedAsRemoved() const {
 void SimMember::EndRoles() {
   if (tcp_transport_ != nullptr) options_.tcp->EndProcess(id_, /*loses_power=*/false);
   tcp_transport_.reset();
+  transfer_role_.reset();
   pool_role_.reset();
   apply_role_.reset();
   wal_role_.reset();
@@ -222,8 +225,8 @@ void SimMember::EndStopped() {
 
 void SimMember::SetPaused(bool paused) {
   is_paused_ = paused;
-  for (SimExecutor* role :
-       {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get()}) {
+  for (SimExecutor* role : {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get(),
+                            transfer_role_.get()}) {
     role->SetStalled(paused);
   }
 }

@@ -100,6 +100,7 @@ class SimMember {
   // Deletes the whole state, as an operator would. The member must be down.
   Status LoseState();
   void SetApplyStalled(bool stalled) { apply_role_->SetStalled(stalled); }
+  void SetPoolStalled(bool stalled) { pool_role_->SetStalled(stalled); }
 
  private:
   [[nodiscard]] Status OpenNode();
@@ -127,6 +128,7 @@ class SimMember {
   std::unique_ptr<SimExecutor> wal_role_;
   std::unique_ptr<SimExecutor> apply_role_;
   std::unique_ptr<SimExecutor> pool_role_;
+  std::unique_ptr<SimExecutor> transfer_role_;
   std::unique_ptr<SimTransport> transport_;
   std::unique_ptr<TcpTransport> tcp_transport_;
   std::unique_ptr<node::Node> node_;

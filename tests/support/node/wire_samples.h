@@ -69,6 +69,9 @@ inline std::vector<PeerMessage> EveryKind() {
   all.emplace_back(ValueRequest{{{"a", Revision(1)}, {std::string(1, 0), Revision(UINT64_MAX)}}});
   all.emplace_back(ValueReply{{"a", Revision(2)}, Payload::Of("value")});
   all.emplace_back(ChainHashes{{{Index(1024), UINT64_MAX}, {Index(UINT64_MAX), 0}}});
+  CoreMessage heartbeat = Core(raft::HeartbeatRequest{Index(4), 5, raft::BootId(6), Index(7)});
+  heartbeat.log_needed_after = Index(3);
+  all.emplace_back(std::move(heartbeat));
   return all;
 }
 

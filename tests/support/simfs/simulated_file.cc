@@ -43,6 +43,13 @@ Result<size_t> SimulatedFile::ReadAt(uint64_t offset, std::span<char> buffer) co
   return size;
 }
 
+void SimulatedFile::Prefetch(uint64_t offset, size_t size_bytes) const {
+  std::unique_lock lock(state_->mutex);
+  const auto hook = state_->prefetch_hook;
+  lock.unlock();
+  if (hook) hook({OperationKind::kRead, path_, offset, size_bytes});
+}
+
 Result<uint64_t> SimulatedFile::SizeBytes() const {
   const std::lock_guard lock(state_->mutex);
   KEEL_RETURN_IF_ERROR(CheckAlive());

@@ -28,6 +28,9 @@ class Readable final : public ReadableFile {
     if (std::popcount(offset) % 2 == 1) return Unavailable("the bytes are not cached");
     return ReadAt(offset, buffer);
   }
+  void Prefetch(uint64_t offset, size_t size_bytes) const override {
+    file_.Prefetch(offset, size_bytes);
+  }
   Result<uint64_t> SizeBytes() const override { return file_.SizeBytes(); }
 
  private:
@@ -101,6 +104,11 @@ SimulatedFileSystem::~SimulatedFileSystem() = default;
 void SimulatedFileSystem::SetHook(OperationHook hook) {
   const std::lock_guard lock(state_->mutex);
   state_->hook = std::move(hook);
+}
+
+void SimulatedFileSystem::SetPrefetchHook(std::function<void(const Operation&)> hook) {
+  const std::lock_guard lock(state_->mutex);
+  state_->prefetch_hook = std::move(hook);
 }
 
 void SimulatedFileSystem::SetCapacity(uint64_t capacity_bytes) {

@@ -81,6 +81,8 @@ class SimulatedFileSystem final : public FileSystem {
 
   // An empty hook removes the current one.
   void SetHook(OperationHook hook);
+  // Observes prefetches, as reads. They cannot fail or wait, so the other hook does not see them.
+  void SetPrefetchHook(std::function<void(const Operation&)> hook);
   // Limits the total size of all files. Operations that would exceed the limit fail with
   // RESOURCE_EXHAUSTED. 0 means no limit.
   void SetCapacity(uint64_t capacity_bytes);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -21,6 +22,7 @@ struct SimulatedFileSystem::State {
   mutable std::mutex mutex;
   Disk disk;
   OperationHook hook;
+  std::function<void(const Operation&)> prefetch_hook;
   uint64_t capacity_bytes = 0;
   uint64_t generation = 1;  // increases with each crash
   std::set<std::string> locks;
@@ -51,6 +53,7 @@ class SimulatedFile {
   SimulatedFile(std::shared_ptr<State> state, NodeRef node, std::string path);
 
   [[nodiscard]] Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const;
+  void Prefetch(uint64_t offset, size_t size_bytes) const;
   [[nodiscard]] Result<uint64_t> SizeBytes() const;
   Status WriteAt(uint64_t offset, std::string bytes);
   Status Append(std::string bytes);

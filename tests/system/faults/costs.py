@@ -18,6 +18,7 @@ from tests.system.faults.calls import KV, call, log_in, parts
 KEYS = 20_000
 LEASE = 1
 LONG = b"data/" + b"x" * 1_400_000
+LONG_KEY = LONG[:16_000]  # nearly the longest that can be written
 LONG_FIELD = field(15, LONG)
 FRAME_BYTES = 16_384
 HTTP_PATH_OPTION = 50501  # of api/keel/http.proto
@@ -62,8 +63,8 @@ def put_for_a_moment(key):
     return rpc.PutRequest.FromString(field(1, key) + b"\xc0\x3e\x01")
 
 
-def with_placeholders(placeholders, put):
-    return txn(*(add(b"data/n%d" % number, each) for number, each in enumerate(placeholders)), put)
+def with_placeholders(placeholders, *puts):
+    return txn(*(add(b"data/n%d" % number, each) for number, each in enumerate(placeholders)), *puts)
 
 
 def nest(operations, width=26):
@@ -94,6 +95,7 @@ GET_LARGE = rpc.RangeRequest(key=b"data/large/0")
 PUT = rpc.PutRequest(key=b"data/written")
 BY_VALUE = rpc.RangeRequest(**MANY, sort_target=rpc.RangeRequest.VALUE, sort_order=rpc.RangeRequest.DESCEND)
 NEAR_MISSES = [b"x" * 30 + bytes([letter]) + b"x" for letter in b"ABCDEFGH"]
+PUTS_OF_LONG_KEYS = [rpc.PutRequest(key=LONG_KEY + b"%d" % number) for number in range(88)]
 COUNT_MANY = rpc.Compare(**MANY, target=1001, result=rpc.Compare.NOT_EQUAL).SerializeToString() + b"\xc8\x3e\xff\xff\x7f"
 LEASE_ID = b"\x08\x01"
 ROOT_ONLY = {
@@ -148,10 +150,12 @@ TABLE = {
     # Each lease costs a seek, which takes up to twenty times as long in some states of LevelDB. The calls must fit then too.
     "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 2)],
     "/v3lockpb.Lock/Lock": [Attack("a long queue", field(1, b"data/many"), 5, result=WAITS),
-                            Attack("a long name", field(1, LONG[:400_000]), 3, leaves_long_key=True)],
+                            Attack("a long name", field(1, LONG_KEY), 3, leaves_long_key=True),
+                            Attack("too long a name", field(1, LONG[:400_000]), 3, result="UNKNOWN")],
     "/v3lockpb.Lock/Unlock": [Attack("a long key", field(1, LONG), 1)],
     "/v3electionpb.Election/Campaign": [Attack("a long value", field(1, b"data/many") + field(3, LONG), 3, result=WAITS)],
-    "/v3electionpb.Election/Proclaim": [Attack("a long key", field(1, field(2, LONG[:700_000])), 1)],
+    "/v3electionpb.Election/Proclaim": [Attack("a long key", field(1, field(2, LONG_KEY)), 1),
+                                        Attack("too long a key", field(1, field(2, LONG[:700_000])), 1, result="UNKNOWN")],
     "/v3electionpb.Election/Resign": [Attack("a long key", field(1, field(2, LONG[:700_000])), 1)],
     "/v3electionpb.Election/Leader": [Attack("a long queue", field(1, b"data/many"), 5)],
     "/v3electionpb.Election/Observe": [Attack("a long queue", field(1, b"data/many"), 5),
@@ -159,8 +163,7 @@ TABLE = {
     "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
                          Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
                          Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
-                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, rpc.PutRequest(key=LONG)), 1,
-                                leaves_long_key=True),
+                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, *PUTS_OF_LONG_KEYS), 1, leaves_long_key=True),
                          Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
 }
 ROWS = sorted(((path, attack) for path, attacks in TABLE.items() for attack in attacks), key=lambda row: row[1].leaves_long_key)

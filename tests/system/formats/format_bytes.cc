@@ -85,6 +85,7 @@ void PrintKeyCommands() {
                kv::TxnOp{.compares = {compare},
                          .success = {range, put, add},
                          .failure = {std::monostate(), kv::NestedTxn{{{.success = {remove}}}}}});
+  PrintCommand("command/txn", kv::TxnOp{.success = {kv::RangeRequest{.skip_count = true}}});
   PrintCommand("command/compact", kv::CompactOp{.revision = Revision(1)});
   PrintCommand("command/keep", kv::KeepHistoryOp{.prefix = "p", .for_ms = 1, .versions = 2});
   PrintCommand("command/expire", kv::ExpireKeysOp());

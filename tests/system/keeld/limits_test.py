@@ -1,12 +1,17 @@
-"""Tests real members near the limits of --max-request-bytes and --quota-backend-bytes."""
+"""Tests real members near the limits of their machine, --max-request-bytes, --max-key-bytes and --quota-backend-bytes."""
 
 import base64
+import json
 import random
+import re
+import urllib.error
+import urllib.request
 
+import grpc
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.calls import Client
+from tests.support.calls import Client, rpc
 from tests.support.cluster import STEADY_LEADER
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
@@ -55,3 +60,62 @@ def test_overwriting_one_key_does_not_fill_the_quota(cluster):
         file.stat().st_size for file in member.data_dir.rglob("*.ldb")) <= 2 * QUOTA_BYTES, TIMEOUT_S)
     assert "event=quota_reached" in member.log()
     assert member.metric("keel_forced_compactions_total", 30) > 0, "a metric counts the compactions"
+
+
+def writes_of(key):
+    """Returns the path and the JSON of each kind of request that writes a key as long as `key`."""
+    def encode(data):
+        return base64.b64encode(data).decode()
+    plain, name = {"key": encode(key)}, {"name": encode(key[:-len("/1")]), "lease": 1}
+    numbered = [{"request_add": {"key": encode(b"n"), "delta": 1, "placeholder": encode(b"###")}},
+                {"request_put": {"key": encode(key[:-3] + b"###")}}]
+    return [("election/proclaim", {"leader": {"key": encode(key.upper()), "lease": 1}}),
+            ("keel/txn", {"success": [{"request_add": {**plain, "delta": 1}}]}),
+            ("keel/txn", {"success": numbered}),
+            ("kv/put", plain),
+            ("kv/txn", {"success": [{"request_put": plain}]}),
+            ("kv/txn", {"success": [{"request_txn": {"failure": [{"request_put": plain}]}}]}),
+            ("lock/lock", name),
+            ("election/campaign", name)]
+
+
+@pytest.mark.cluster(nodes=1)
+def test_no_request_writes_a_key_above_16_kib(cluster):
+    def post(path, request):
+        urllib.request.urlopen(f"{cluster.members[0].client_url}/v3/{path}", json.dumps(request).encode(), TIMEOUT_S).close()
+    post("lease/grant", {"ID": 1, "TTL": 3600})
+    for write in writes_of(b"k" * 16_385):
+        with pytest.raises(urllib.error.HTTPError) as refused:
+            post(*write)
+        assert json.load(refused.value)["message"] == (
+            "etcdserver: key is too long: it has 16385 bytes, and the limit is 16384: shorten it, or raise the server's --max-key-bytes")
+    for write in writes_of(b"k" * 16_384):
+        post(*write)
+
+
+@pytest.mark.cluster(nodes=2, starts=False)
+def test_a_member_applies_reads_and_deletes_keys_above_its_own_limit(cluster):
+    (lenient, strict), key = cluster.members, "k" * 20_000
+    lenient.start(max_key_bytes=len(key))
+    strict.start()
+    cluster.wait_healthy()
+    with Client([lenient]) as writer, Client([strict]) as client:
+        put(writer, key, "old")
+        with pytest.raises(grpc.RpcError, match="key is too long") as refused:
+            client.put(key, "new")
+        assert refused.value.code() == grpc.StatusCode.INVALID_ARGUMENT
+        assert client.get(key) == "old"
+        delete = rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key.encode()))
+        client.kv.Txn(rpc.TxnRequest(compare=[rpc.Compare(key=key.encode(), version=1)], success=[delete]), timeout=TIMEOUT_S)
+        assert writer.get(key) is None
+
+
+@pytest.mark.cluster(nodes=1, starts=False)
+def test_a_member_logs_the_limits_of_its_machine(cluster):
+    member = cluster.members[0]
+    member.runner = ["prlimit", "--nofile=1024:2404"]
+    cluster.start(client_threads=1)
+    line = wait_for("the line in the log", lambda: re.search(r"event=limits (.*)\n", member.log()))[1]
+    limits = {name: int(number) for name, number in re.findall(r"(\w+)=(\d+)", line)}
+    assert (limits["files"], limits["open_tables"], limits["open_value_files"]) == (2404, 200, 100)
+    assert limits["key_cache_bytes"] == limits["memory_bytes"] // 8

@@ -177,6 +177,8 @@ def fill(client, keys, is_etcd=True):
     for begin in range(0, keys, 100):
         client.call("Txn", success=[put_op(key_of(number), choose.randbytes(1000)) for number in numbers[begin:begin + 100]])
     client.put(b"\0\xff binary \0", choose.randbytes(1_400_000))
+    if is_etcd:
+        client.put(b"above --max-key-bytes " * 1_000, b"is copied too")
     for _ in range(100):
         churn(client, choose, keys, leases)
     compacted = client.revision()

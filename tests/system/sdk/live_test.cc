@@ -92,7 +92,7 @@ TEST_F(Live, ListReadsAllPagesAtOneRevision) {
   }
   ASSERT_TRUE(pipeline.Flush().ok());
   EXPECT_EQ(pipeline.done(), 250U);
-  Pages pages = kv.List({.range = KeyRange::All()}, 100);
+  Pages pages = kv.List({.range = KeyRange::All(), .with_count = true}, 100);
   int seen = 0;
   for (const KeyValue& each : pages) {
     EXPECT_EQ(each.key, "k" + std::to_string(1000 + seen));

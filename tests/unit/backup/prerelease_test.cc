@@ -54,7 +54,7 @@ class PrereleaseTest : public testing::Test {
 
 TEST_F(PrereleaseTest, ADataDirectoryIsRefusedBeforeItIsLocked) {
   Write("/d/member", OldFile("keel member\n"));
-  for (const char* version : {"keel 1\n", "keel 2\n", "keel 3\n", "keel.dir 1\n"}) {
+  for (const char* version : {"keel 1\n", "keel 2\n", "keel 3\n", "keel.dir 1\n", "keel.dir 2\n"}) {
     Write("/d/VERSION", version);
     ExpectRefused(node::MemberFiles::Open(&files_, {.directory = "/d"}).status(), "/d");
   }

@@ -2,12 +2,14 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <deque>
 #include <string>
 #include <vector>
 
 #include "base/prng.h"
 #include "kv/auth/key_set.h"
 #include "kv/store/compactor.h"
+#include "tests/support/kv/random_commands.h"
 #include "tests/support/kv/store_world.h"
 
 namespace keel::kv {
@@ -46,6 +48,22 @@ class BudgetTest : public testing::Test {
     const Revision before = world_.store().state().revision;
     EXPECT_EQ(Apply(operation, budget_bytes).error, KvError::kOverBudget);
     EXPECT_EQ(world_.store().state().revision, before);
+  }
+  // Adds deleted keys, which only the other member removes, and further live ones. Returns the
+  // revision before the last put.
+  Revision AddOldHistory() {
+    for (int i = 0; i < 1'500; ++i) {
+      Apply(PutOp{.key = "many/" + std::to_string(i)});
+      Apply(PutOp{.key = "k" + std::to_string(i) + "-gone"});
+      Apply(DeleteRangeOp{.keys = {"k" + std::to_string(i) + "-gone"}});
+    }
+    Apply(PutOp{.key = std::string(800, 'l')});
+    const Revision earlier = world_.store().state().revision;
+    Apply(CompactOp{earlier});
+    EXPECT_TRUE(Compactor(&other_.engine()).Step(earlier, SIZE_MAX).value());
+    other_.Restart();
+    Apply(PutOp{.key = "later"});
+    return earlier;
   }
 
   const KeyRange all_ = PrefixRange("k");
@@ -91,16 +109,73 @@ TEST_F(BudgetTest, CountersAndTheirConditionsCountToo) {
   EXPECT_EQ(Apply(Repeat(AddOp{.key = "k1"}, 1), 500).error, KvError::kNotANumber);
 }
 
-TEST_F(BudgetTest, KeysThatAreSkippedCountUntilTheyAreCompacted) {
-  ExpectRefused(Repeat(RangeRequest{.keys = all_, .revision = Revision(1)}, 100));
-  const Revision deleted = Apply(DeleteRangeOp{.keys = all_}).revision;
-  const TxnOp txn = Repeat(RangeRequest{.keys = all_}, 100);
-  ExpectRefused(txn);
-  Apply(PutOp{.key = "later"});
-  Apply(CompactOp{deleted.Next()});
-  // Only one of the members has removed the records yet.
-  ASSERT_TRUE(Compactor(&other_.engine()).Step(deleted.Next(), SIZE_MAX).value());
-  EXPECT_EQ(Apply(txn, 1).error, KvError::kNone);
+TEST_F(BudgetTest, DeletedKeysAreFree) {
+  Apply(DeleteRangeOp{.keys = all_});
+  EXPECT_EQ(Apply(Repeat(RangeRequest{.keys = all_}, 100), 1).error, KvError::kNone);
+}
+
+// A log has commands that were refused, and proposed again. With a lower price, its replay would
+// apply both. So a change of these numbers needs a new cluster version (docs/design/growth.md).
+TEST_F(BudgetTest, ThePricesAreFrozen) {
+  const Revision earlier = AddOldHistory();
+  const auto with = [this](RangeRequest range) {
+    range.keys = all_;
+    return Repeat(range, 1);
+  };
+  const auto sorted_by = [&](SortTarget target) {
+    return with(
+        {.limit = 3, .sort_order = SortOrder::kAscend, .sort_target = target, .keys_only = true});
+  };
+  // Each key has 2 bytes, and its value 1,000.
+  constexpr uint64_t kPassed = 32;
+  constexpr uint64_t kReturned = 100 + 2 + 1'000;
+  constexpr uint64_t kSorted = 10 * (kPassed + 2) + 3 * 100 + 3 * (100 + 2);
+  constexpr uint64_t kSearch = 2'000;
+  const struct {
+    Operation operation;
+    uint64_t price = 0;
+    bool is_trial = false;
+  } prices[] = {
+      {Repeat(RangeRequest{.keys = {"k1"}}, 1), kReturned},
+      {with({}), 10 * (kPassed + kReturned)},
+      {with({}), 10 * (kPassed + kReturned) + kSearch, true},
+      {with({.keys_only = true}), 10 * (kPassed + 100 + 2)},
+      {with({.limit = 3, .skip_count = true}), 4 * kPassed + 3 * kReturned},
+      {with({.limit = 3, .sort_order = SortOrder::kDescend, .skip_count = true}),
+       4 * kPassed + 3 * kReturned},
+      {with({.limit = 3}), (4 + 10) * kPassed + 3 * kReturned},
+      {with({.count_only = true}), 10 * kPassed},
+      {with({.min_mod = earlier}), 10 * kPassed},
+      {sorted_by(SortTarget::kMod), kSorted},
+      {sorted_by(SortTarget::kValue), kSorted + 10 * 1'000},
+      {Repeat(RangeRequest{.keys = PrefixRange("many/"), .count_only = true}, 1), 1'000 * kPassed},
+      {Repeat(RangeRequest{.keys = PrefixRange("ll"), .min_mod = earlier.Next()}, 1),
+       kPassed + 800 / 8},
+      // A sixteenth of this price is 10, and the count passes the long key and the later one.
+      {Repeat(RangeRequest{.keys = PrefixRange("l"), .revision = earlier, .count_only = true}, 1),
+       10 + 2 * kPassed + 800 / 8},
+      {TxnOp{.compares = {{.keys = {"k1"}, .target = CompareTarget::kValue}},
+             .failure = {PutOp{.key = "a"}}},
+       kReturned},
+      {TxnOp{.success = {AddOp{.key = "n"}}}, 100},
+      {PutOp{.key = "k1", .ignore_value = true}, 1'000},
+      {TxnOp{.success = {DeleteRangeOp{.keys = {"k8", "l"}},
+                         RangeRequest{.keys = all_, .count_only = true}}},
+       10 * kPassed},
+      {DeleteRangeOp{.keys = {"k6", "l"}, .prev_kv = true}, 2 * (kPassed + kReturned)},
+      {DeleteRangeOp{.keys = all_}, 6 * kPassed + kSearch, true},
+  };
+  for (const auto& [operation, price, is_trial] : prices) {
+    for (const uint64_t budget_bytes : {price - 1, price}) {
+      const std::string command = EncodeCommand(
+          {.operation = operation, .budget_bytes = budget_bytes, .is_trial = is_trial});
+      for (StoreWorld* member : {&world_, &other_}) {
+        EXPECT_EQ(member->ApplyBytes(command).error,
+                  budget_bytes < price ? KvError::kOverBudget : KvError::kNone)
+            << "the price " << price;
+      }
+    }
+  }
 }
 
 TEST_F(BudgetTest, TheRepliesOfOneBatchAreLimitedTogether) {
@@ -140,7 +215,7 @@ TEST_F(BudgetTest, OnlyThePreviousValuesOfADeleteCount) {
   EXPECT_EQ(std::get<DeleteRangeResult>(Apply(DeleteRangeOp{.keys = all_}, 1).answer).deleted, 5u);
 }
 
-TEST_F(BudgetTest, ATrialCountsDeletedKeysAndLeavesNoRefusalInItsSession) {
+TEST_F(BudgetTest, ATrialCountsTheKeysThatItDeletesAndLeavesNoRefusalInItsSession) {
   Apply(SessionOpenOp{.id = SessionId(7)});
   Command remove{.origin = {.session = SessionId(7), .sequence = 1},
                  .operation = DeleteRangeOp{.keys = all_},
@@ -206,6 +281,42 @@ TEST_F(BudgetTest, TheCostDoesNotDependOnTheBatch) {
   EXPECT_EQ(together, one_by_one);
   EXPECT_EQ(together[2].error, KvError::kOverBudget);
   EXPECT_EQ(together.back().error, KvError::kNone);
+}
+
+// One member applies each entry alone. The other has batches and tiny sizes, compacts and restarts.
+TEST(Budget, AResultDependsOnlyOnTheLogicalState) {
+  RandomCommands random(1);
+  Prng& prng = random.prng();
+  StoreWorld plain;
+  StoreWorld busy;
+  size_t refused = 0;
+  for (int round = 0; round < 2'000; ++round) {
+    std::deque<std::string> commands;
+    std::vector<LogEntry> entries;
+    std::vector<Outcome> expected;
+    for (uint64_t i = prng.Between(1, 12); i > 0; --i) {
+      const StoreState& state = plain.store().state();
+      Command command = random.Next({state.revision, state.compacted, plain.term, ++plain.now_ms});
+      command.is_trial = prng.OneIn(3);
+      command.budget_bytes = prng.Between(1, command.is_trial ? 7'000 : 1'500);
+      expected.push_back(plain.ApplyBytes(commands.emplace_back(EncodeCommand(command))));
+      refused += expected.back().error == KvError::kOverBudget ? 1 : 0;
+      entries.push_back({.index = state.applied,
+                         .term = plain.term,
+                         .stamped_ms = plain.now_ms,
+                         .monotonic_ms = plain.now_ms,
+                         .payload = commands.back()});
+    }
+    std::vector<Outcome> outcomes;
+    ASSERT_TRUE(busy.store().Apply(entries, &outcomes).ok());
+    ASSERT_EQ(outcomes, expected) << "round " << round;
+    ASSERT_EQ(busy.store().state().chain_hash, plain.store().state().chain_hash);
+    Compactor compactor(&busy.engine(), {.one_in = 2, .slots = 16});
+    ASSERT_TRUE(compactor.Step(busy.store().state().compacted, prng.Below(30)).ok());
+    busy.sizes = {.block_keys_min = prng.Between(2, 30), .step_changes_max = prng.Between(1, 30)};
+    if (prng.OneIn(20)) busy.Restart();
+  }
+  EXPECT_GT(refused, 300u);
 }
 
 TEST(KeySet, HasExactlyTheKeysThatWereAdded) {

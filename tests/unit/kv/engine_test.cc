@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <iterator>
 #include <map>
 #include <optional>
 #include <string>
@@ -38,6 +39,16 @@ class EngineTest : public testing::TestWithParam<EngineKind> {
     const auto iterator = engine().Iterate({.snapshot = std::move(at)});
     for (iterator->Seek(from); iterator->Valid(); iterator->Next()) {
       all.emplace(iterator->key(), iterator->value());
+    }
+    EXPECT_TRUE(iterator->status().ok());
+    return all;
+  }
+  using Records = std::vector<std::pair<const std::string, std::string>>;
+  Records AllBefore(const std::string& end) {
+    Records all;
+    const auto iterator = engine().Iterate({});
+    for (iterator->SeekBefore(end); iterator->Valid(); iterator->Prev()) {
+      all.emplace_back(iterator->key(), iterator->value());
     }
     EXPECT_TRUE(iterator->status().ok());
     return all;
@@ -135,6 +146,10 @@ TEST_P(EngineTest, AgreesWithAMapAfterRandomWritesAndReopens) {
     ASSERT_EQ(Get(probe), expected.contains(probe) ? std::optional(expected[probe]) : std::nullopt);
     if (prng.OneIn(10)) {
       ASSERT_EQ(All(nullptr, probe), (std::map(expected.lower_bound(probe), expected.end())));
+      for (const std::string& end : {probe, std::string("z")}) {
+        ASSERT_EQ(AllBefore(end),
+                  Records(std::reverse_iterator(expected.lower_bound(end)), expected.rend()));
+      }
     }
     if (prng.OneIn(40)) snapshots.emplace_back(engine().Snapshot(), expected);
     if (prng.OneIn(100) && !snapshots.empty()) {

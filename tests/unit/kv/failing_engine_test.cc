@@ -42,6 +42,8 @@ class DryRunEngine final : public FailingEngine {
     batch.ForEach([&](std::string_view key,
                       std::string_view value) { text.append("+").append(key).append(value); },
                   [&](std::string_view key) { text.append("-").append(key); });
+    // The key map goes on after a failed read, and then knows less.
+    if (text.starts_with("+" + layout::Prefix(Family::kKeyMap))) batches_.pop_back();
     return {};
   }
   ValueFiles* values() override { return &values_; }
@@ -60,7 +62,8 @@ class FailingEngineTest : public testing::TestWithParam<EngineFault::Kind> {
 
   // The store is new, so its caches are empty and it must ask the engine.
   static Result<std::unique_ptr<Store>> Open(Engine* engine) {
-    return Store::Open({.engine = engine, .key_cache_bytes_max = 2'000, .block_keys_min = 3});
+    return Store::Open(
+        {.engine = engine, .key_cache_bytes_max = 2'000, .sizes = {.block_keys_min = 3}});
   }
 
   // Runs the action once for each place at which the fault can occur.
@@ -107,6 +110,9 @@ class FailingEngineTest : public testing::TestWithParam<EngineFault::Kind> {
     return world_.ApplyBytes(payload).error;
   }
   void SweepOpen() {
+    // With a current key map, a start needs every record that it reads.
+    KeyMap map({.engine = &world_.engine(), .revision = hints().revision});
+    ASSERT_TRUE(map.Load(world_.store().state()).ok() && map.Save(hints().revision).ok());
     for (uint64_t count = 0;; ++count) {
       DryRunEngine engine(&world_.engine());
       engine.SetFault(EngineFault{.kind = GetParam(), .after = count});
@@ -251,13 +257,20 @@ TEST_P(FailingEngineTest, AReadFailsOrIsComplete) {
   });
 }
 
+TEST_P(FailingEngineTest, AKeyMapThatCouldNotReadEverythingHidesNoKey) {
+  WriteHistory();
+  Sweep("start", [](Store* store) -> Result<std::string> {
+    KEEL_ASSIGN_OR_RETURN(const auto started, Open(&store->engine()));
+    KEEL_ASSIGN_OR_RETURN(RangeResult first,
+                          started->view()->Range({.keys = PrefixRange(""), .limit = 3}));
+    return EncodeOutcome({.answer = TxnResult{.results = {std::move(first)}}});
+  });
+}
+
 TEST_P(FailingEngineTest, NoCacheIsFilledWithAPartOfTheKeys) {
   WriteHistory();
   Sweep("caches", [](Store* store) -> Result<std::string> {
-    while (store->blocks().needs_rebuild()) {
-      KEEL_RETURN_IF_ERROR(store->blocks().Rebuild(&store->engine()));
-    }
-    KEEL_RETURN_IF_ERROR(store->FillKeyCache("", 100).status());
+    KEEL_RETURN_IF_ERROR(store->view()->FillKeyCache("", 100).status());
     const RangeRequest count{.keys = PrefixRange(""), .count_only = true};
     KEEL_ASSIGN_OR_RETURN(const RangeResult all, store->view()->Range(count));
     KEEL_ASSIGN_OR_RETURN(const RangeResult one, store->view()->Range({.keys = {.begin = "hot"}}));
@@ -307,7 +320,8 @@ TEST_P(FailingEngineTest, AHistoryFailsOrIsComplete) {
                                       .start = {view->revision()},
                                       .after = view->compacted(),
                                       .changes_max = 16,
-                                      .records_max = records_max});
+                                      .records_max = records_max,
+                                      .index_entries_max = records_max == 0 ? SIZE_MAX : 1});
       while (!reader.done()) KEEL_RETURN_IF_ERROR(reader.Step().status());
       std::string text;
       for (const PastChange& change : reader.changes()) {

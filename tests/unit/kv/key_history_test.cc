@@ -235,6 +235,32 @@ TEST_F(KeyHistory, PagesEndWithinAHugeRevisionAndTheirWorkIsBounded) {
   EXPECT_EQ(ListAllPages(*view, options).empty_pages, 0U);
 }
 
+TEST_F(KeyHistory, APageOfABusyRangeOrOfASmallOneCostsTheSameInALargeStore) {
+  const auto measure = [&](const std::string& prefix) {
+    const auto view = world_.store().view();
+    ChangePageReader page(*view, {.keys = PrefixRange(prefix),
+                                  .start = {view->revision()},
+                                  .after = Revision(1),
+                                  .changes_max = 20});
+    size_t work_bytes = 0;
+    while (!page.done()) work_bytes += page.Step().value();
+    EXPECT_EQ(page.changes().size(), 20U);
+    return work_bytes;
+  };
+  const auto put = [&](const std::string& prefix, int count) {
+    for (int i = 0; i < count; ++i) Apply(PutOp{.key = prefix + std::to_string(i)});
+  };
+  put("quiet/", 30);
+  put("busy/", 100);
+  const size_t quiet_bytes = measure("quiet/");
+  const size_t busy_bytes = measure("busy/");
+  put("busy/", 5'000);
+  EXPECT_LE(measure("quiet/"), 2 * quiet_bytes);
+  EXPECT_LE(measure("busy/"), 2 * busy_bytes);
+  Apply(DeleteRangeOp{.keys = PrefixRange("busy/")});
+  EXPECT_LE(measure("busy/"), 2 * busy_bytes);
+}
+
 TEST_F(KeyHistory, CutsValuesAndEndsAPageOfLargeOnes) {
   for (int i = 0; i < 10; ++i) Apply(PutOp{.key = "k", .value = std::string(300'000, 'x')});
   const auto view = world_.store().view();

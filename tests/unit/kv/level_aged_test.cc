@@ -45,7 +45,7 @@ class AgedStoreTest : public testing::Test, public WatchListener {
   void Restart() {
     store_.reset();
     engine_.reset();
-    engine_ = OpenEngine("/kv");
+    engine_ = OpenEngine(directory_);
     store_ = Store::Open({.engine = engine_.get()}).value();
   }
   // No batch waits outside LevelDB, where its keys would be compared without being counted.
@@ -57,7 +57,7 @@ class AgedStoreTest : public testing::Test, public WatchListener {
         .value();
   }
   void InstallOwnSnapshot() {
-    SnapshotInstaller installer({.engine = OpenEngine("/copy")});
+    SnapshotInstaller installer({.engine = OpenEngine(directory_ = "/copy")});
     {
       SnapshotReader reader(store_->view(), {});
       for (std::string chunk; !(chunk = reader.Next().value()).empty();) {
@@ -103,14 +103,29 @@ class AgedStoreTest : public testing::Test, public WatchListener {
     }
     store_->RenewView();
   }
-  void RebuildBlocks() {
-    while (store_->blocks().needs_rebuild())
-      ASSERT_TRUE(store_->blocks().Rebuild(engine_.get()).ok());
-  }
   uint64_t CostOfRange(const RangeRequest& request, uint64_t count) {
     return ComparisonsOf([&] { EXPECT_EQ(store_->view()->Range(request).value().count, count); });
   }
-  uint64_t CostOfHead() { return CostOfRange({.keys = PrefixRange("queue/"), .limit = 1}, 1); }
+  // Expects that the first and the last key are cheap to find, for a read and for a transaction.
+  void ExpectCheapEnds(uint64_t count, const char* moment) {
+    for (const SortOrder order : {SortOrder::kAscend, SortOrder::kDescend}) {
+      const RangeRequest end{.keys = PrefixRange("queue/"), .limit = 1, .sort_order = order};
+      EXPECT_LT(CostOfRange(end, count), kShortComparisons) << moment;
+      const TxnOp txn{.success = {end, PutOp{.key = "other"}}};
+      EXPECT_LT(ComparisonsOf([&] { Apply(txn); }), kShortComparisons) << moment;
+    }
+  }
+  void ExpectCheapEndsAtAllMoments(uint64_t count) {
+    ExpectCheapEnds(count, "at once");
+    Restart();
+    ExpectCheapEnds(count, "after a restart");
+    InstallOwnSnapshot();
+    ExpectCheapEnds(count, "after a snapshot");
+    Compact();
+    ExpectCheapEnds(count, "after a compaction");
+    Restart();
+    ExpectCheapEnds(count, "after a compaction and a restart");
+  }
   // Pulls for all watchers in turn, and returns the number of their events.
   size_t CatchUp(WatchHub* hub, std::vector<WatcherId> watchers) {
     size_t events = 0;
@@ -125,6 +140,7 @@ class AgedStoreTest : public testing::Test, public WatchListener {
   }
 
   uint64_t now_ms_ = 0;
+  std::string directory_ = "/kv";
   simfs::SimulatedFileSystem disk_;
   std::unique_ptr<Engine> engine_;
   std::unique_ptr<Store> store_;
@@ -158,28 +174,48 @@ TEST_F(AgedStoreTest, SearchesBesideAndAmongDeletedKeysAreShortEvenAfterARestart
   }
 }
 
-TEST_F(AgedStoreTest, EvenTheFirstReadOfAQueuesHeadIsShortOnceTheBlocksAreRead) {
+TEST_F(AgedStoreTest, NobodyPassesTheItemsOfOneDelete) {
   FinishItems();
-  Compact();
-  for (int start = 0; start < 2; ++start) {
-    RebuildBlocks();
-    EXPECT_LT(CostOfHead(), kShortComparisons);
-    TxnOp txn;
-    txn.success.emplace_back(RangeRequest{.keys = PrefixRange("queue/"), .limit = 1});
-    txn.success.emplace_back(PutOp{.key = "other"});
-    EXPECT_LT(ComparisonsOf([&] { Apply(txn); }), kShortComparisons);
-    Restart();
-  }
+  Apply(PutOp{.key = AgedItem(5'000)});
+  ExpectCheapEndsAtAllMoments(2);
 }
 
-TEST_F(AgedStoreTest, OnlyOneReadPassesFinishedItemsThatAreNotCompacted) {
+TEST_F(AgedStoreTest, NobodyPassesItemsThatWereDeletedInRandomOrder) {
+  PutItems();
+  for (int i = 1; i < kAgedItems; ++i) {
+    Apply(DeleteRangeOp{.keys = {AgedItem((kAgedItems / 2 + i * 7919) % kAgedItems)}});
+  }
+  ExpectCheapEndsAtAllMoments(1);
+}
+
+TEST_F(AgedStoreTest, NobodyPassesTheFormerHoldersOfALockWithLongNames) {
+  const auto holder = [](int i) {
+    return AgedItem(i * 7919 % kAgedItems) + std::string(2'000, 'x');
+  };
+  Apply(PutOp{.key = holder(0)});
+  for (int i = 1; i < kAgedItems / 4; ++i) {
+    Apply(PutOp{.key = holder(i)});
+    Apply(DeleteRangeOp{.keys = {holder(i - 1)}});
+  }
+  ExpectCheapEndsAtAllMoments(1);
+}
+
+TEST_F(AgedStoreTest, AReadOfARecentRevisionPassesOnlyTheItemsThatItSees) {
   FinishItems();
-  for (int i = 0; i < 300; ++i) Apply(PutOp{.key = "other"});
-  EXPECT_GT(CostOfHead(), kShortComparisons);
-  EXPECT_LT(CostOfHead(), kShortComparisons);
-  EXPECT_GT(CostOfRange({.keys = PrefixRange("queue/"), .revision = Revision(2)}, 100), 0u);
-  Apply(PutOp{.key = AgedItem(5'000)});
-  EXPECT_LT(CostOfRange({.keys = PrefixRange("queue/")}, 2), kShortComparisons);
+  const Revision before = store_->state().revision;
+  Apply(DeleteRangeOp{.keys = PrefixRange("queue/")});
+  const RangeRequest range{.keys = PrefixRange("queue/"), .revision = before};
+  EXPECT_LT(CostOfRange(range, 1), kShortComparisons);
+}
+
+TEST_F(AgedStoreTest, APageCostsItsSizeInBothDirections) {
+  PutItems();
+  Restart();
+  for (const SortOrder order : {SortOrder::kAscend, SortOrder::kDescend}) {
+    const RangeRequest page{
+        .keys = PrefixRange("queue/"), .limit = 20, .sort_order = order, .skip_count = true};
+    EXPECT_LT(CostOfRange(page, 20), 1'000u);
+  }
 }
 
 TEST_F(AgedStoreTest, AListDoesNotPassTheCompactedVersionsOfAHotKey) {

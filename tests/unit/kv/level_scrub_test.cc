@@ -86,7 +86,7 @@ TEST_F(ScrubTest, AStartFindsUnrepairedDamageAtItsFirstStep) {
 TEST_F(ScrubTest, ADamagedTableIsFoundBehindTheCachesAndAgainAfterARestart) {
   Load(2'000);
   Open();
-  ExpectSameKeys();
+  ASSERT_TRUE(store_->view()->Range({.keys = PrefixRange("")}).ok()) << "this fills the cache";
   const std::string table = FindFile(".ldb");
   ASSERT_TRUE(disk_.FlipBit(table, 8 * 9'000).ok());
   ExpectSameKeys();
@@ -94,6 +94,7 @@ TEST_F(ScrubTest, ADamagedTableIsFoundBehindTheCachesAndAgainAfterARestart) {
   EXPECT_NE(FindKnownDamage(engine_.get()).message().find("delete kv/"), std::string::npos);
   Restart();
   EXPECT_EQ(scrubber_.Step(engine_.get()).status().code(), Code::kDataLoss);
+  Put(999);  // the keys in the other blocks can still be written
 }
 
 TEST_F(ScrubTest, EveryFlippedByteOfATableIsFoundOrHarmless) {

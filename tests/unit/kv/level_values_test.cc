@@ -29,6 +29,23 @@ TEST_F(ValuesTest, ValuesInTheLogAreNotWrittenAgain) {
   ExpectSameKeys();
 }
 
+TEST_F(ValuesTest, FilesStayOpenUpToTheLimit) {
+  Load(500);
+  for (const size_t limit : {2, 100}) {
+    Open(limit);
+    ExpectSameKeys();
+    bool has_opened = false;
+    disk_.SetHook([&](const simfs::Operation& operation) {
+      has_opened |=
+          operation.kind == simfs::OperationKind::kOpen && operation.path.ends_with(".values");
+      return simfs::Fault();
+    });
+    ExpectSameKeys();
+    disk_.SetHook(nullptr);
+    EXPECT_EQ(has_opened, limit == 2);
+  }
+}
+
 TEST_F(ValuesTest, ALargeValueKeepsItsNumberAndItsDeadlineWhenItMoves) {
   const std::string text(kValueBytes, 'v');
   Apply(TxnOp{.success = {AddOp{.key = "next", .delta = 7, .placeholder = "###"},

@@ -163,19 +163,6 @@ std::string RevisionHunt() {
   return world.store().state().revision < before ? "the revision went back" : "";
 }
 
-// A reader with an old view finds a dead range after a key was created in it.
-std::string DeadRangeHunt() {
-  StoreWorld world;
-  for (int i = 100; i < 300; ++i) world.Put("k" + std::to_string(i), "v");
-  world.Apply(DeleteRangeOp{.keys = PrefixRange("k")});
-  world.Apply(CompactOp{.revision = world.store().state().revision});
-  const auto old_view = world.store().view();
-  world.Put("k200", "new");
-  const RangeRequest all{.keys = PrefixRange("k")};
-  if (!old_view->Range(all).ok()) return "the read failed";
-  return world.store().view()->Range(all).value().kvs.empty() ? "the new key is missing" : "";
-}
-
 std::string StaleRevokeHunt() {
   StoreWorld world;
   world.Apply(LeaseGrantOp{.id = LeaseId(1), .ttl_s = 60});
@@ -402,7 +389,9 @@ std::vector<HuntTarget> AllHuntTargets() {
       {Mutant::kWatchGap48, "kWatchGap48", model},
       {Mutant::kWatchTwice48, "kWatchTwice48", model},
       {Mutant::kWatchHalfRevision48, "kWatchHalfRevision48", model},
-      {Mutant::kDeadRangeHidesNewKey, "kDeadRangeHidesNewKey", DeadRangeHunt},
+      {Mutant::kDeadRangeHidesNewKey, "kDeadRangeHidesNewKey", model},
+      {Mutant::kDeadRangeHidesOldKey, "kDeadRangeHidesOldKey", model},
+      {Mutant::kKeepsHalfADelete, "kKeepsHalfADelete", level},
       {Mutant::kStaleRevoke34, "kStaleRevoke34", StaleRevokeHunt},
       {Mutant::kLateClearing57, "kLateClearing57", LeaseClockHunt},
       {Mutant::kRenewsWhileRevoking57, "kRenewsWhileRevoking57", LeaseClockHunt},

@@ -82,7 +82,6 @@ void CopyHistory(StoreWorld* source, StoreWorld* standby, Prng* prng) {
     ASSERT_EQ(SendUpdate(standby, update), KvError::kStandbyHasMoved);
     if (prng->Below(8) == 0) standby->Restart();
     ASSERT_TRUE(Compactor(&standby->engine()).Step(standby->store().state().compacted, 3).ok());
-    ASSERT_TRUE(standby->store().blocks().Rebuild(&standby->engine()).ok());
   }
 }
 
@@ -206,11 +205,13 @@ TEST(Standby, CountsAKeyOnceThatWasCreatedAgainWithoutADeletion) {
   for (int i = 0; i < 2'000; ++i) changes.push_back(Created(std::to_string(i), 2));
   for (int i = 0; i < 2'000; ++i) changes.push_back(Created(std::to_string(i), 3));
   ASSERT_EQ(SendUpdate(&world, UpdateOf(&world, changes)), KvError::kNone);
-  world.Restart();
-  for (int i = 0; i < 100; ++i) ASSERT_TRUE(world.store().blocks().Rebuild(&world.engine()).ok());
-  for (const uint64_t at : {1, 2, 3}) {
-    const RangeRequest count{.keys = PrefixRange(""), .revision = Revision(at), .count_only = true};
-    EXPECT_EQ(world.store().view()->Range(count)->count, at == 1 ? 0u : 2'000u);
+  for (int start = 0; start < 2; ++start) {
+    for (const uint64_t at : {1, 2, 3}) {
+      const RangeRequest count{
+          .keys = PrefixRange(""), .revision = Revision(at), .count_only = true};
+      EXPECT_EQ(world.store().view()->Range(count)->count, at == 1 ? 0u : 2'000u);
+    }
+    world.Restart();
   }
 }
 

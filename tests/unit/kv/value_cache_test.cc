@@ -34,6 +34,17 @@ class ValueCacheTest : public testing::Test {
   ValueCache cache_{kRingBytes};
 };
 
+TEST_F(ValueCacheTest, TheIndexOfAHugeRingGrowsWithTheStore) {
+  constexpr uint64_t kKeys = 600'000;  // more than the first index has slots
+  ValueCache cache(size_t{512} << 20);
+  cache.SetStoreBytes(uint64_t{1} << 30);
+  for (uint64_t read = 0; read < 2 * kKeys; ++read) cache.Offer(IdOf(read / 2), "v");
+  std::string value;
+  uint64_t found = 0;
+  for (uint64_t key = 0; key < 1'000; ++key) found += cache.Find(IdOf(key), &value);
+  EXPECT_GT(found, 950u);
+}
+
 TEST_F(ValueCacheTest, AVersionEntersAtItsSecondRead) {
   for (const uint64_t mod : {5, 6}) {
     EXPECT_FALSE(Read(IdOf(1, mod), 100));

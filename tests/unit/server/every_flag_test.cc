@@ -77,6 +77,7 @@ const Example kExamples[] = {
     {"restore-to-time", "2026-11-21T12:00:00Z", "noon", "--restore-from=/a"},
     {"restore-to-revision", "7", "-1", "--restore-from=/a"},
     {"max-request-bytes", "1", "0"},
+    {"max-key-bytes", "1", "0"},
     {"max-txn-ops", "1", "0"},
     {"max-txn-read-bytes", "1", "0"},
     {"max-buffered-bytes", "1", "0"},

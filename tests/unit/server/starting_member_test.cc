@@ -121,7 +121,7 @@ class FirstStartTest : public testing::Test, public node::MemberProber {
     return FirstStart(config_, {.clock = &clock_,
                                 .inbox = &inbox_,
                                 .disk = &disk_,
-                                .roles = {role, role, role, role},
+                                .roles = {role, role, role, role, role},
                                 .prober = this,
                                 .start_bootstrap = refuse})
         .BecomeMember(files_.get());
@@ -233,22 +233,36 @@ TEST(NodeOptionsOf, ASmallDiskLimitsTheLogAndTheEngine) {
   const node::NodeOptions options = NodeOptionsOf(config, &disk, &clock);
   EXPECT_EQ(options.log_kept_bytes_max, kDiskBytes / 8);
   EXPECT_EQ(options.archive_hold_bytes_max, kDiskBytes / 8);
-  EXPECT_EQ(EngineOptionsOf("/data", &disk, &clock).value_file_bytes, options.segment_bytes);
+  EXPECT_EQ(EngineOptionsOf(config, &disk, &clock).value_file_bytes, options.segment_bytes);
   config.log_kept_bytes = 1'000;
   EXPECT_EQ(NodeOptionsOf(config, &disk, &clock).log_kept_bytes_min, 1'000u);
+}
+
+TEST(NodeOptionsOf, TheStoreGetsItsShareOfALargeMachine) {
+  const net::SystemClock clock;
+  simfs::SimulatedFileSystem disk;
+  Config config;
+  config.data_dir = "/data";
+  config.limits = ShareMachine({.memory_bytes = uint64_t{64} << 30, .files = 240'000});
+  EXPECT_EQ(NodeOptionsOf(config, &disk, &clock).key_cache_bytes_max, uint64_t{8} << 30);
+  const kv::LevelOptions engine = EngineOptionsOf(config, &disk, &clock);
+  EXPECT_EQ(engine.cache_bytes, uint64_t{512} << 20);
+  EXPECT_EQ(engine.open_files_max, 20'000);
+  EXPECT_EQ(engine.open_value_files_max, 10'000u);
 }
 
 TEST(ClientPorts, EachAddressGetsAShareOfTheLimits) {
   Config config;
   config.client_addresses.resize(3);
   config.http_addresses.resize(1);
-  config.connections_max = 100;
+  config.limits.client_connections = 100;
   config.buffered_bytes_max = 4'000;
-  EXPECT_EQ(ClientServerOptionsOf(config, 1'000'000).connections_max, 25u);
-  EXPECT_EQ(ClientServerOptionsOf(config, 1'000'000).held_bytes_max, 1'000u);
-  EXPECT_EQ(ClientServerOptionsOf(config, 800).held_bytes_max, 100u);
-  config.connections_max = 2;
-  EXPECT_EQ(ClientServerOptionsOf(config, 800).connections_max, 1u);
+  EXPECT_EQ(ClientServerOptionsOf(config).connections_max, 25u);
+  EXPECT_EQ(ClientServerOptionsOf(config).held_bytes_max, 1'000u);
+  config.limits.buffered_bytes = 400;
+  EXPECT_EQ(ClientServerOptionsOf(config).held_bytes_max, 100u);
+  config.limits.client_connections = 2;
+  EXPECT_EQ(ClientServerOptionsOf(config).connections_max, 1u);
 }
 
 }  // namespace

@@ -58,6 +58,7 @@ std::vector<std::string> KeysFrom(Context& context, const std::string& prefix) {
   request.set_keys_only(true);
   request.set_serializable(true);
   request.set_limit(kKeysMax);
+  request.set_skip_count(true);
   const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, request,
                                                              {.timeout_us = kWaitTimeoutUs});
   std::vector<std::string> keys;

@@ -36,6 +36,7 @@ Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
     }
     if (!page->more() || page->kvs().empty()) return walked;
     request.set_revision(walked.revision);
+    request.set_skip_count(true);
     request.set_key(page->kvs().rbegin()->key() + std::string(1, '\0'));
     // Request as many keys as fit on a page, judging by the size of the last ones.
     const size_t bytes = std::max<size_t>(page->ByteSizeLong(), 1);

@@ -57,7 +57,7 @@ class Pages {
   [[nodiscard]] const Status& status() const { return status_; }
   // The revision at which all pages are read; none before the first page.
   [[nodiscard]] Revision revision() const { return request_.revision; }
-  // Number of keys in the whole range, known after the first page.
+  // Number of keys in the whole range, known after the first page; 0 without `with_count`.
   [[nodiscard]] uint64_t count() const { return count_; }
 
  private:
@@ -70,6 +70,7 @@ class Pages {
   GetResult page_;
   size_t position_ = 0;
   uint64_t count_ = 0;
+  bool has_fetched_ = false;
   bool last_page_ = false;
   bool finished_ = false;
   Status status_;

@@ -26,6 +26,7 @@ struct GetRequest {
   Target order_by = Target::kKey;
   bool keys_only = false;
   bool count_only = false;
+  bool with_count = false;  // also count the keys beyond the limit, which costs more than a page
   // Bounds on the revisions of the returned keys, both ends included; none: no bound.
   Revision mod_revision_min;
   Revision mod_revision_max;
@@ -35,8 +36,9 @@ struct GetRequest {
 struct GetResult {
   Header header;
   std::vector<KeyValue> kvs;
-  bool more = false;   // the limit has cut off further keys
-  uint64_t count = 0;  // keys in the range, regardless of the limit and the bounds
+  bool more = false;  // the limit has cut off further keys
+  // Keys in the range, regardless of the bounds. With a limit, it needs with_count or count_only.
+  uint64_t count = 0;
 };
 
 // A put has at most one of `lease`, `ttl`, `expires_at_ms` and `ignore_lease`. Without any, the key

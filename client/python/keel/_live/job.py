@@ -217,7 +217,11 @@ class Job:
         values: dict[bytes, bytes] = {}
         while True:
             request = pb.RangeRequest(
-                key=keys.begin, range_end=keys.end, limit=_PAGE_SIZE, revision=revision
+                key=keys.begin,
+                range_end=keys.end,
+                limit=_PAGE_SIZE,
+                revision=revision,
+                skip_count=True,
             )
             reply = await self.engine.call(ASYNCIO, SCAN, request, self.engine.settings.timeout_s)
             self.forget_outage()

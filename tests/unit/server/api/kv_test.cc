@@ -390,6 +390,8 @@ TEST_F(KvTest, TheLimitOfASortCountsMoreThanTheKeys) {
   };
   EXPECT_EQ(call().response.kvs_size(), 50);
   request.set_sort_order(pb::RangeRequest::DESCEND);
+  EXPECT_EQ(call().response.kvs_size(), 50) << "the order of the keys needs no sort";
+  request.set_sort_target(pb::RangeRequest::MOD);
   EXPECT_EQ(call().status.code(), Code::kResourceExhausted);
   request.set_limit(10);
   EXPECT_EQ(call().response.kvs_size(), 10);

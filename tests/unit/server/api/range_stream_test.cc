@@ -120,6 +120,19 @@ TEST_F(RangeStreamTest, SortsByATargetWithoutAnOrderAsRangeDoes) {
   ExpectAsRange(request);
 }
 
+TEST_F(RangeStreamTest, SkipCountCountsOnlyTheReturnedKeysUnlessCountOnlyIsSet) {
+  PutMany(30);
+  pb::RangeRequest request = Everything();
+  request.set_limit(7);
+  request.set_skip_count(true);
+  ExpectAsRange(request);
+  EXPECT_EQ(SendRequest(request).pieces.back().count(), 7);
+  EXPECT_TRUE(SendRequest(request).pieces.back().more());
+  request.set_count_only(true);
+  ExpectAsRange(request);
+  EXPECT_EQ(SendRequest(request).pieces.back().count(), 30);
+}
+
 TEST_F(RangeStreamTest, LimitsEachMessageAndSendsTheHeaderInTheLastOne) {
   PutMany(60);
   const Answer answer = SendRequest(Everything());

@@ -108,7 +108,7 @@ class ScanTest : public testing::Test {
   }
 
   std::deque<PartsCall> calls_;
-  ApiCluster cluster_;
+  ApiCluster cluster_{{.services = {.max_key_bytes = 100'000}}};
 };
 
 pb::RangeRequest RandomScan(Prng* prng, int64_t revision) {

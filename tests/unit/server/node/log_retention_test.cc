@@ -7,35 +7,89 @@
 namespace keel::node_test {
 namespace {
 
+constexpr Index kLogEnd{1'000};
+constexpr uint64_t kPatienceMs = 500;
+
 // Returns the retention of a log of 1,000 entries with 100 bytes each. LogSizes rounds up, so a
 // limit of 9,950 bytes keeps the entries after 901.
-node::LogRetention RetentionOfLog(uint64_t archive_hold_bytes_max = 0) {
+node::LogRetention RetentionOfLog(uint64_t archive_hold_bytes_max = 0,
+                                  uint64_t shrink_bytes_max = UINT64_MAX) {
   return node::LogRetention({.every_ms = 100,
                              .kept_bytes_min = 9'950,
                              .kept_bytes_max = 49'950,
-                             .archive_hold_bytes_max = archive_hold_bytes_max},
-                            {.last = Index(1'000), .size_bytes = 100'000});
+                             .archive_hold_bytes_max = archive_hold_bytes_max,
+                             .patience_ms = kPatienceMs,
+                             .shrink_bytes_max = shrink_bytes_max},
+                            node::LogSizes({.last = kLogEnd, .size_bytes = 100'000}));
 }
 
-TEST(LogRetention, KeepsAMinimumAndAllThatTheStateOrASnapshotNeeds) {
-  const node::LogRetention retention = RetentionOfLog();
-  EXPECT_EQ(retention.Target({.durable = Index(1'000)}), Index(901));
+// Returns the target of a leader whose follower has the entries up to `match`.
+Index TargetFor(node::LogRetention* retention, uint64_t match, uint64_t now_ms) {
+  const raft::Progress peers[] = {{.id = NodeId(2), .match = Index(match)},
+                                  {.id = NodeId(3), .match = kLogEnd}};
+  retention->TrackFollowers(peers, kLogEnd, now_ms);
+  return retention->Target({.durable = kLogEnd});
+}
+
+TEST(LogRetention, AFollowerKeepsAllUntilItKnowsWhatTheOthersNeed) {
+  node::LogRetention retention = RetentionOfLog();
+  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index());
+  retention.SetNeededAfter(Index(40));
+  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index(40));
   EXPECT_EQ(retention.Target({.durable = Index(30)}), Index(30));
-  EXPECT_EQ(retention.Target({.durable = Index(1'000), .snapshot = Index(40)}), Index(40));
+  retention.SetNeededAfter(kLogEnd);
+  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index(901));
 }
 
-TEST(LogRetention, AFollowerHoldsEntriesBackUpToALimit) {
-  std::vector<raft::Progress> followers{{.match = Index(1'000)}, {.match = Index(700)}};
-  const node::LogRetention::Users users{.durable = Index(1'000), .followers = followers};
-  EXPECT_EQ(RetentionOfLog().Target(users), Index(700));
-  followers[0].match = Index(10);
-  EXPECT_EQ(RetentionOfLog().Target(users), Index(501));
+TEST(LogRetention, AMemberWithoutProgressHoldsEntriesBackUpToALimit) {
+  node::LogRetention retention = RetentionOfLog();
+  retention.ForgetFollowers();
+  EXPECT_EQ(TargetFor(&retention, 10, 0), Index(10));
+  EXPECT_EQ(TargetFor(&retention, 10, kPatienceMs), Index(901));
+  EXPECT_EQ(TargetFor(&retention, 600, kPatienceMs), Index(600));
+  EXPECT_EQ(TargetFor(&retention, 600, 100 * kPatienceMs), Index(600));
 }
 
-TEST(LogRetention, TheArchiveHoldsEntriesBackUpToALimit) {
-  const node::LogRetention retention = RetentionOfLog(79'950);
-  EXPECT_EQ(retention.Target({.durable = Index(1'000), .archived = Index(300)}), Index(300));
-  EXPECT_EQ(retention.Target({.durable = Index(1'000), .archived = Index(10)}), Index(201));
+TEST(LogRetention, OnlyTheDiskLimitsTheLogOfAMemberThatIsCatchingUp) {
+  node::LogRetention retention = RetentionOfLog();
+  retention.ForgetFollowers();
+  uint64_t now_ms = 0;
+  for (int chunk = 0; chunk < 10; ++chunk, now_ms += kPatienceMs - 1) {
+    retention.OnSnapshotProgress(NodeId(2), Index(40), now_ms);
+    EXPECT_EQ(TargetFor(&retention, 0, now_ms + kPatienceMs - 1), Index(40));
+  }
+  for (uint64_t match = 41; match < 50; ++match, now_ms += kPatienceMs - 1) {
+    EXPECT_EQ(TargetFor(&retention, match, now_ms), Index(match));
+  }
+  retention.SetRoom(80'000);
+  EXPECT_EQ(TargetFor(&retention, 50, now_ms), Index(901));
+}
+
+TEST(LogRetention, ANewLeaderWaitsForTheMemberThatTheLastOneWaitedFor) {
+  node::LogRetention retention = RetentionOfLog();
+  retention.SetNeededAfter(Index(600));
+  retention.ForgetFollowers();
+  EXPECT_EQ(TargetFor(&retention, 0, 0), Index(600));
+  EXPECT_EQ(TargetFor(&retention, 0, 100 * kPatienceMs), Index(600));
+}
+
+TEST(LogRetention, TheArchiveHoldsEntriesBackUpToALimitAndTheRoomOnTheDisk) {
+  node::LogRetention retention = RetentionOfLog(79'950);
+  retention.SetNeededAfter(kLogEnd);
+  EXPECT_EQ(retention.Target({.durable = kLogEnd, .archived = Index(300)}), Index(300));
+  EXPECT_EQ(retention.Target({.durable = kLogEnd, .archived = Index(10)}), Index(201));
+  retention.SetRoom(29'950);
+  EXPECT_EQ(retention.Target({.durable = kLogEnd, .archived = Index(10)}), Index(701));
+}
+
+TEST(LogRetention, ALongLogIsDeletedOverSeveralPeriods) {
+  node::LogRetention retention = RetentionOfLog(0, /*shrink_bytes_max=*/30'050);
+  retention.SetNeededAfter(kLogEnd);
+  ASSERT_TRUE(retention.BeginCheck(100));
+  ASSERT_EQ(retention.Target({.durable = kLogEnd}), Index(301));
+  ASSERT_TRUE(retention.MoveBase(Index(301)));
+  ASSERT_TRUE(retention.BeginCheck(200));
+  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index(602));
 }
 
 TEST(LogRetention, TheWriteOfASnapshotAlreadyCutsTheLog) {

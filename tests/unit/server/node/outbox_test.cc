@@ -24,8 +24,12 @@ class OutboxTest : public testing::Test {
   node::ClusterClock cluster_clock_{{.clock = &clock_}};
   RecordingTransport transport_;
   node::VoidedEntries voided_{{raft::Position{Index(5), Term(1)}}, {}};
-  node::Outbox outbox_{
-      {.transport = &transport_, .clock = &cluster_clock_, .voided = &voided_, .version_max = 3}};
+  node::LogRetention retention_{{}, node::LogSizes({})};
+  node::Outbox outbox_{{.transport = &transport_,
+                        .clock = &cluster_clock_,
+                        .voided = &voided_,
+                        .retention = &retention_,
+                        .version_max = 3}};
 };
 
 TEST_F(OutboxTest, AMessageThatConfirmsDurabilityWaitsForItsWrite) {

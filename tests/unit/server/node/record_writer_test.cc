@@ -20,7 +20,7 @@ class RecordWriterTest : public testing::Test {
 
   World world_{1};
   SimExecutor role_{&world_, {}};
-  const node::Roles roles_{&role_, &role_, &role_, &role_};
+  const node::Roles roles_{&role_, &role_, &role_, &role_, &role_};
   BootstrappedDirectory directory_;
   node::RecoveredMember member_ = directory_.Recover().value();
   const node::MemberFiles& files_ = *member_.files;

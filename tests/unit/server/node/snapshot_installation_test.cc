@@ -54,7 +54,8 @@ class SnapshotInstallationTest : public testing::Test {
   World world_{1};
   SimExecutor role_{&world_, {}};
   SimExecutor apply_role_{&world_, {}};
-  const node::Roles roles_{.node = &role_, .wal = &role_, .apply = &apply_role_, .pool = &role_};
+  const node::Roles roles_{
+      .node = &role_, .wal = &role_, .apply = &apply_role_, .pool = &role_, .transfer = &role_};
   BootstrappedDirectory directory_;
   node::RecoveredMember member_ = directory_.Recover().value();
   const node::MemberFiles& files_ = *member_.files;

@@ -52,7 +52,7 @@ class SnapshotReceiverTest : public testing::Test {
   World world_{1};
   SimExecutor role_{&world_, {}};
   SimEngineStorage states_{{}};
-  node::SnapshotReceiver receiver_{{.roles = {&role_, &role_, &role_, &role_},
+  node::SnapshotReceiver receiver_{{.roles = {.node = &role_, .transfer = &role_},
                                     .states = &states_,
                                     .answer = [](NodeId, const node::SnapshotAck&) {}}};
 };

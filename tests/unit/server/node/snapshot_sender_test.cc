@@ -67,11 +67,12 @@ class SnapshotSenderTest : public testing::Test {
 
   bool is_connected_ = true;
   uint64_t chunks_sent_ = 0;
+  uint64_t progress_reports_ = 0;
   bool has_arrived_ = false;
   bool has_failed_ = false;
 
   SimEngineStorage states_{{}};
-  node::SnapshotReceiver receiver_{{.roles = {&role_, &role_, &role_, &follower_disk_},
+  node::SnapshotReceiver receiver_{{.roles = {.node = &role_, .transfer = &follower_disk_},
                                     .states = &states_,
                                     .answer = [this](NodeId, const node::SnapshotAck& ack) {
                                       role_.PostAfter(1'000, [this, ack] {
@@ -79,7 +80,7 @@ class SnapshotSenderTest : public testing::Test {
                                       });
                                     }}};
   node::SnapshotSender sender_{
-      {.roles = {&role_, &role_, &role_, &role_},
+      {.roles = {.node = &role_, .transfer = &role_},
        .clock = &clock_,
        .chunk_bytes = kChunkBytes,
        .chunks_in_flight_max = kInFlightMax,
@@ -90,6 +91,7 @@ class SnapshotSenderTest : public testing::Test {
                if (is_connected_) receiver_.OnChunk(NodeId(1), chunk, Index());
              });
            },
+       .on_progress = [this](NodeId, Index) { ++progress_reports_; },
        .on_arrived = [this](NodeId, const raft::SnapshotMeta&) { has_arrived_ = true; },
        .on_failed = [this](NodeId) { has_failed_ = true; }}};
 };
@@ -136,12 +138,19 @@ TEST_F(SnapshotSenderTest, OnlyAStalledTransferIsGivenUpForTheRoomThatItTakes) {
   Begin();
   RunUntilSent(kInFlightMax);
   is_connected_ = false;
-  sender_.FreeStalled(kLast.index.Next());
+  sender_.FreeStalled();
   EXPECT_FALSE(has_failed_) << "it has just made progress";
   RunFor(kMinuteUs);
-  sender_.FreeStalled(kLast.index);
-  EXPECT_FALSE(has_failed_) << "the log behind it is short";
-  sender_.FreeStalled(kLast.index.Next());
+  sender_.FreeStalled();
+  EXPECT_TRUE(has_failed_);
+}
+
+TEST_F(SnapshotSenderTest, ATransferIsGivenUpOnceTheLogCannotContinueIt) {
+  Begin();
+  RunUntilSent(kInFlightMax);
+  sender_.OnLogCompacted(kLast.index);
+  EXPECT_FALSE(has_failed_);
+  sender_.OnLogCompacted(kLast.index.Next());
   EXPECT_TRUE(has_failed_);
 }
 
@@ -154,7 +163,8 @@ TEST_F(SnapshotSenderTest, AReceiverThatBeginsAgainAndAgainMakesNoProgress) {
     }
     RunFor(5 * kSecondUs);
   }
-  sender_.FreeStalled(kLast.index.Next());
+  EXPECT_EQ(progress_reports_, 1 + kInFlightMax);
+  sender_.FreeStalled();
   EXPECT_TRUE(has_failed_);
 }
 

@@ -121,6 +121,7 @@ bool IsFree(Context& context, const std::string& prefix, ExitCode* code) {
   request.set_key(prefix);
   request.set_range_end(PrefixEnd(prefix));
   request.set_limit(1);
+  request.set_skip_count(true);
   const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, request);
   if (!answer.ok()) {
     *code = context.Fail(answer.status());

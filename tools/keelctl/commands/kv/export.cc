@@ -70,6 +70,7 @@ class Export {
     while (true) {
       if (interrupt::StopRequested())
         return Cancelled("interrupted; run the same command again to continue");
+      request.set_skip_count(position_.revision != 0);  // only Begin needs the count
       const auto page = context_.calls().Any<pb::RangeResponse>(method::kRange, request);
       if (!page.ok()) {
         const bool too_large = page.status().code() == Code::kResourceExhausted;

@@ -76,6 +76,7 @@ ExitCode RunGet(Context& context) {
   const auto revision = FindRevisionAt(context, context.flags().Text("rev"));
   if (!revision.ok()) return context.Fail(revision.status());
   request->set_revision(std::max<int64_t>(0, *revision));
+  request->set_skip_count(simple);  // the other formats print the count
   const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, *request);
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintGet(context.style(), *answer));

@@ -44,6 +44,7 @@ Result<pb::RangeResponse> ReadQueue(Context& context, const std::string& queue, 
   read.set_key(queue + "/");
   read.set_range_end(PrefixEnd(read.key()));
   read.set_limit(limit);
+  read.set_skip_count(true);
   read.set_keys_only(true);
   return context.calls().Any<pb::RangeResponse>(method::kRange, read);
 }

@@ -94,6 +94,7 @@ class KeyCursor {
     request_.set_key(prefix.empty() ? std::string(1, '\0') : prefix);
     request_.set_range_end(PrefixEnd(prefix));
     request_.set_limit(kPageKeys);
+    request_.set_skip_count(true);
     request_.set_keys_only(true);
   }
 

@@ -48,6 +48,7 @@ Result<api::RequestOp> RequestOf(const std::string& line, Context& context) {
     if (!range.ok()) return range.status();
     KEEL_ASSIGN_OR_RETURN(const int64_t revision, FindRevisionAt(context, flags.Text("rev")));
     range->set_revision(std::max<int64_t>(0, revision));
+    range->set_skip_count(context.style().format == Format::kSimple);
     *op.mutable_request_range() = *std::move(range);
   } else if (name == "add") {
     KEEL_ASSIGN_OR_RETURN(*op.mutable_request_add(), AddRequestOf(flags, arguments->words));

@@ -32,7 +32,10 @@ public final class Range {
 
   private Range(ByteString begin, ByteString end) {
     this(
-        RangeRequest.newBuilder().setKey(begin.isEmpty() ? ZERO : begin).setRangeEnd(end),
+        RangeRequest.newBuilder()
+            .setKey(begin.isEmpty() ? ZERO : begin)
+            .setRangeEnd(end)
+            .setSkipCount(!end.isEmpty()),
         ByteString.EMPTY,
         PAGE_SIZE);
   }

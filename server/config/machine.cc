@@ -1,4 +1,4 @@
-#include "server/file_limit.h"
+#include "server/config/machine.h"
 
 #include <fcntl.h>
 #include <sched.h>
@@ -6,17 +6,31 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <fstream>
 #include <sstream>
 #include <thread>
 #include <vector>
+
+#include "base/check.h"
+#include "kv/engine/level_engine.h"
 
 namespace keel::server {
 
 namespace {
 
 constexpr char kCgroupRoot[] = "/sys/fs/cgroup";
+// For the log, the archive, the peers, and the smallest limits of the side ports.
+constexpr uint64_t kOtherFiles = 512;
+// LevelDB keeps the index and the Bloom filter of each open table in memory, outside its cache.
+// This is their size in a table of short keys with small values.
+constexpr uint64_t kOpenTableBytes = uint64_t{320} << 10;
+// LevelDB accepts no limit outside this range.
+constexpr uint64_t kOpenTablesMin = 74;
+constexpr uint64_t kOpenTablesMax = 50'000;
+// A second store is open while a snapshot arrives, and during a rehearsal.
+constexpr uint64_t kOpenStores = 2;
+// The memory of a connection that does not count towards --max-buffered-bytes.
+constexpr uint64_t kIdleConnectionBytes = uint64_t{32} << 10;
 
 std::string ReadOwnCgroups() {
   std::string cgroups;
@@ -52,26 +66,43 @@ std::vector<Cgroup> FindCgroups(const std::string& cgroups, const char* controll
 
 }  // namespace
 
-Result<FileLimit> RaiseFileLimit() {
-  rlimit limit{};
-  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return ErrnoStatus(errno, "getrlimit");
-  const uint64_t at_start = limit.rlim_cur;
-  limit.rlim_cur = limit.rlim_max;
-  if (at_start != limit.rlim_max && ::setrlimit(RLIMIT_NOFILE, &limit) != 0) {
-    return ErrnoStatus(errno, "setrlimit");
-  }
-  // While Linux enlarges the table of files of a process with several threads, every thread that
-  // opens a file or accepts a connection waits for tens of milliseconds. The table never shrinks.
-  constexpr uint64_t kTableFiles = 32 * 1024;
-  const int last = static_cast<int>(std::min<uint64_t>(limit.rlim_cur, kTableFiles) - 1);
-  if (const int copy = ::fcntl(STDERR_FILENO, F_DUPFD, last); copy >= 0) ::close(copy);
-  return FileLimit{.at_start = at_start, .now = limit.rlim_cur};
+MachineLimits ShareMachine(const Machine& machine) {
+  const auto [memory_bytes, files] = machine;
+  const uint64_t tables = std::clamp(std::min(files / 12, memory_bytes / 8 / kOpenTableBytes),
+                                     kOpenTablesMin, kOpenTablesMax);
+  // Opening a value file again is cheap, because it has no index.
+  const uint64_t value_files = files / 24;
+  const uint64_t sockets =
+      files - std::min(files, kOtherFiles + kOpenStores * (tables + value_files));
+  // A fifth is for the side ports, and for the overflow areas (net/transport/connection_limit.h).
+  const uint64_t connections =
+      std::min(std::max(sockets / 5 * 4, files / 4), memory_bytes / 4 / kIdleConnectionBytes);
+  return {.key_cache_bytes = memory_bytes / 8,
+          .block_cache_bytes = memory_bytes / 128,
+          .open_tables = static_cast<int>(tables),
+          .open_value_files = value_files,
+          .client_connections = connections,
+          .side_port_connections = std::max<size_t>(connections / 20, 64),
+          .buffered_bytes = memory_bytes / 2};
 }
 
-size_t ConnectionsMax(uint64_t files_max, size_t wanted) {
-  const uint64_t left = files_max > kFilesReserved ? files_max - kFilesReserved : 0;
-  // Each port has an overflow area of an eighth (net/transport/connection_limit.h).
-  return std::min<uint64_t>(wanted, std::max(left - left / 9, files_max / 4));
+kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
+  return {.cache_bytes = limits.block_cache_bytes,
+          .open_files_max = limits.open_tables,
+          .open_value_files_max = limits.open_value_files};
+}
+
+uint64_t RaiseFileLimit() {
+  rlimit limit{};
+  KEEL_CHECK(::getrlimit(RLIMIT_NOFILE, &limit) == 0);
+  const rlimit raised{.rlim_cur = limit.rlim_max, .rlim_max = limit.rlim_max};
+  if (::setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
+  // While Linux enlarges the table of files of a process with several threads, every thread that
+  // opens a file or accepts a connection waits for tens of milliseconds. The table never shrinks.
+  constexpr uint64_t kTableFiles = 128 * 1024;
+  const int last = static_cast<int>(std::min<uint64_t>(limit.rlim_cur, kTableFiles) - 1);
+  if (const int copy = ::fcntl(STDERR_FILENO, F_DUPFD, last); copy >= 0) ::close(copy);
+  return limit.rlim_cur;
 }
 
 uint64_t MemoryLimitBytes(const MemorySources& sources) {

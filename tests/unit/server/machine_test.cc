@@ -1,4 +1,4 @@
-#include "server/file_limit.h"
+#include "server/config/machine.h"
 
 #include <gtest/gtest.h>
 
@@ -50,15 +50,29 @@ TEST(CoreLimit, IsTheLowestOfTheMachineAndAllControlGroups) {
   std::filesystem::remove_all(root);
 }
 
-TEST(FileLimit, ReservesFilesForTheStateTheLogAndThePeers) {
-  EXPECT_EQ(ConnectionsMax(1'000'000, 20'000), 20'000u);
-  EXPECT_EQ(ConnectionsMax(kFilesReserved + 9'000, 20'000), 8'000u);
-  EXPECT_EQ(ConnectionsMax(kFilesReserved + 2'700, 20'000), 2'400u);
+TEST(ShareMachine, TwoStoresAndAllPortsFitIntoTheOpenFiles) {
+  for (const uint64_t files : {1'024, 2'048, 4'096, 20'000, 65'536, 524'288, 1 << 30}) {
+    for (const uint64_t memory_mib : {256, 2'048, 65'536, 1 << 20}) {
+      const MachineLimits limits = ShareMachine({.memory_bytes = memory_mib << 20, .files = files});
+      const uint64_t store = limits.open_tables + limits.open_value_files;
+      const uint64_t ports = limits.client_connections + 2 * limits.side_port_connections;
+      EXPECT_LE(2 * store + ports * 9 / 8 + 200, files) << memory_mib << " MiB";
+    }
+  }
 }
 
-TEST(FileLimit, GivesClientsAQuarterOfALowLimit) {
-  EXPECT_EQ(ConnectionsMax(800, 20'000), 200u);
-  EXPECT_EQ(ConnectionsMax(100, 20'000), 25u);
+TEST(ShareMachine, TheMemoryLimitsConnectionsAndTablesIfFilesArePlenty) {
+  const MachineLimits small = ShareMachine({.memory_bytes = uint64_t{512} << 20, .files = 524'288});
+  EXPECT_EQ(small.client_connections, 4'096u);
+  EXPECT_LT(small.open_tables, 300);
+  const MachineLimits large = ShareMachine({.memory_bytes = uint64_t{16} << 30, .files = 524'288});
+  EXPECT_EQ(large.client_connections, 131'072u);
+  EXPECT_GT(large.open_tables, 5'000);
+}
+
+TEST(ShareMachine, GivesClientsAQuarterOfALowLimit) {
+  EXPECT_EQ(ShareMachine({.files = 800}).client_connections, 200u);
+  EXPECT_EQ(ShareMachine({.files = 100}).client_connections, 25u);
 }
 
 TEST(FileLimit, RaisesTheSoftLimitToTheHardLimit) {
@@ -66,10 +80,7 @@ TEST(FileLimit, RaisesTheSoftLimitToTheHardLimit) {
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
   const rlimit low{.rlim_cur = 512, .rlim_max = before.rlim_max};
   ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &low), 0);
-  const Result<FileLimit> raised = RaiseFileLimit();
-  ASSERT_TRUE(raised.ok()) << raised.status();
-  EXPECT_EQ(raised->at_start, 512u);
-  EXPECT_EQ(raised->now, before.rlim_max);
+  EXPECT_EQ(RaiseFileLimit(), before.rlim_max);
   rlimit after{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &after), 0);
   EXPECT_EQ(after.rlim_cur, before.rlim_max);
@@ -77,14 +88,13 @@ TEST(FileLimit, RaisesTheSoftLimitToTheHardLimit) {
 }
 
 TEST(FileLimit, GrowsTheTableOfFilesInAdvance) {
-  const Result<FileLimit> raised = RaiseFileLimit();
-  ASSERT_TRUE(raised.ok()) << raised.status();
+  const uint64_t files = RaiseFileLimit();
   std::ifstream status("/proc/self/status");
   std::string word;
   while (status >> word && word != "FDSize:") continue;
   uint64_t slots = 0;
   status >> slots;
-  EXPECT_GE(slots, std::min<uint64_t>(raised->now, 20'000 + kFilesReserved));
+  EXPECT_GE(slots, std::min<uint64_t>(files, 100'000));
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
 // Tests that counts are cheap for many keys. The model test checks that they are right.
-#include "kv/read/key_blocks.h"
+#include "kv/store/key_map.h"
 
 #include <gtest/gtest.h>
 
@@ -13,63 +13,78 @@
 namespace keel::kv {
 namespace {
 
-class KeyBlocksTest : public testing::Test {
+class KeyMapTest : public testing::Test {
  protected:
   static constexpr uint64_t kKeys = 20'000;
 
-  KeyBlocksTest() {
-    for (uint64_t i = 0; i < kKeys; ++i) {
-      world_.Put(KeyOf(i * 7919 % kKeys), "v");
-      if (i % 500 == 0) Rebuild();
-    }
-    Rebuild();
+  KeyMapTest() {
+    for (uint64_t i = 0; i < kKeys; ++i) world_.Put(KeyOf(i * 7919 % kKeys), "v");
   }
   static std::string KeyOf(uint64_t number) { return "k" + std::to_string(100'000 + number); }
   uint64_t Count(const KeyRange& keys, Revision at) {
     return world_.store().view()->Range({.keys = keys, .revision = at, .count_only = true})->count;
   }
-  KeyBlocks& blocks() { return world_.store().blocks(); }
-  void Rebuild() {
-    while (blocks().needs_rebuild()) ASSERT_TRUE(blocks().Rebuild(&world_.engine()).ok());
+  // Expects that the blocks know all keys but those at the two ends of the range.
+  void ExpectCheapCount(const KeyRange& keys, Revision at, uint64_t count) {
+    EXPECT_EQ(Count(keys, at), count);
+    EXPECT_GE(blocks().Count(keys, at).count, count - 2 * 3 * 256);
   }
+  const KeyBlocks& blocks() { return world_.store().view()->blocks(); }
 
   StoreWorld world_;
 };
 
-TEST_F(KeyBlocksTest, ACountWalksOnlyTheEndsOfItsRangeAtEveryRevision) {
+TEST_F(KeyMapTest, ACountWalksOnlyTheEndsOfItsRangeAtEveryRevision) {
   const Revision loaded = world_.store().state().revision;
   for (uint64_t i = 0; i < kKeys; i += 4) world_.Apply(DeleteRangeOp{{KeyOf(i)}});
   const Revision now = world_.store().state().revision;
   const KeyRange keys{KeyOf(1'000), KeyOf(19'000)};
-  for (int start = 0; start < 2; ++start) {
-    // The first count has the large blocks at its ends split.
-    EXPECT_EQ(Count(keys, now), 13'500u);
-    Rebuild();
-    for (const auto& [at, count] : {std::pair(loaded, 18'000u), std::pair(now, 13'500u)}) {
-      EXPECT_EQ(Count(keys, at), count);
-      EXPECT_GE(blocks().Count(keys, at).count, count - 4 * 256);
-    }
-    world_.Restart();
-  }
+  ExpectCheapCount(keys, loaded, 18'000);
+  ExpectCheapCount(keys, now, 13'500);
+  world_.Restart();
+  ExpectCheapCount(keys, now, 13'500);
+  EXPECT_EQ(Count(keys, loaded), 18'000u);
 }
 
-TEST_F(KeyBlocksTest, FiltersKnowMostMissingKeys) {
-  size_t wrong = 0;
+TEST_F(KeyMapTest, AMapThatIsMissingIsBuiltFromTheKeys) {
+  WriteBatch batch;
+  batch.Delete(layout::NumberKey(Family::kKeyMap, 0));
+  ASSERT_TRUE(world_.engine().Write(batch, Index()).ok());
+  world_.Restart();
+  ExpectCheapCount(PrefixRange("k"), world_.store().state().revision, kKeys);
+}
+
+TEST_F(KeyMapTest, AMapThatIsDamagedIsNotUsed) {
+  const std::string key = layout::NumberKey(Family::kKeyMap, 1);
+  std::string part;
+  ASSERT_TRUE(world_.engine().Get(key, &part, nullptr).value());
+  ++part[part.size() / 2];
+  WriteBatch batch;
+  batch.Put(key, part);
+  ASSERT_TRUE(world_.engine().Write(batch, Index()).ok());
+  EXPECT_EQ(Store::Open({.engine = &world_.engine()}).status().code(), Code::kDataLoss);
+}
+
+TEST_F(KeyMapTest, FiltersKnowMostMissingKeysOnceTheyAreWorthBuilding) {
+  const StoreState& state = world_.store().state();
+  KeyMap map({.engine = &world_.engine(), .revision = state.revision, .filter_bytes_max = 1 << 20});
+  ASSERT_TRUE(map.Load(state).ok());
+  size_t searches = 0;
   for (uint64_t i = 0; i < kKeys; ++i) {
-    ASSERT_TRUE(blocks().MayExist(KeyOf(i)));
-    wrong += blocks().MayExist(KeyOf(i) + "x");
+    ASSERT_TRUE(map.MayExist(KeyOf(i)));
+    if (!map.MayExist(KeyOf(i) + "x")) continue;
+    ++searches;
+    map.CountMiss(KeyOf(i) + "x");
   }
-  EXPECT_LT(wrong, kKeys / 50);
+  EXPECT_LT(searches, kKeys / 16);
 }
 
-TEST_F(KeyBlocksTest, BlocksOfCompactedKeysAreMerged) {
-  EXPECT_GT(blocks().block_count(), kKeys / (8 * 256));
+TEST_F(KeyMapTest, BlocksOfCompactedKeysAreMerged) {
+  EXPECT_GT(blocks().size(), kKeys / (3 * 256));
   world_.Apply(DeleteRangeOp{.keys = {KeyOf(10), KeyOf(kKeys)}});
   world_.Put("other", "v");
   world_.Apply(CompactOp{world_.store().state().revision});
-  ASSERT_TRUE(Compactor(&world_.engine()).Step(world_.store().state().compacted, SIZE_MAX).ok());
-  Rebuild();
-  EXPECT_EQ(blocks().block_count(), 1u);
+  EXPECT_EQ(blocks().size(), 1u);
   EXPECT_EQ(Count({"a", "z"}, Revision()), 11u);
 }
 

@@ -57,8 +57,7 @@ def make_calls(recipes, client):
 
 def main():
     recipes, names = load_recipes()
-    # A second copy of a late request would be counted too.
-    with recipes.keel.Client(timeout=120, attempt_timeout=120) as client:
+    with recipes.keel.Client(timeout=120) as client:
         calls = make_calls(recipes, client)
         assert set(calls) == names, f"every recipe needs a row in make_calls: {names ^ set(calls)}"
         endpoint, repetitions = os.environ["KEELCTL_ENDPOINTS"], int(sys.argv[1])

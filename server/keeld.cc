@@ -39,6 +39,7 @@ constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;  // systemd does not restart the member
 constexpr auto kLastLinesTimeout = std::chrono::seconds(5);
 constexpr uint64_t kFewFiles = 16'384;
+constexpr uint64_t kFewConnections = 8'000;
 
 #ifdef KEEL_MUTANTS
 // Only in the build for the chaos tool: activates the bug that CHAOS_MUTANT names. Must run before
@@ -82,6 +83,11 @@ void FitToMachine(uint64_t files, Config* config) {
       .Number("open_value_files", limits.open_value_files)
       .Number("key_cache_bytes", limits.key_cache_bytes)
       .Number("block_cache_bytes", limits.block_cache_bytes);
+  if (files >= kFewFiles && limits.client_connections < kFewConnections) {
+    KEEL_LOG(kWarning, "little_memory")
+        .Text("reason", "the memory allows only " + std::to_string(limits.client_connections) +
+                            " client connections: give the member more if it has more clients");
+  }
   if (files >= kFewFiles) return;
   KEEL_LOG(kWarning, "few_files")
       .Text("reason", "the limit of open files allows only " +

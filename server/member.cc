@@ -300,7 +300,10 @@ Status Member::StopNode() {
   const auto answer = std::make_shared<std::promise<Status>>();
   std::future<Status> future = answer->get_future();
   node_->Stop([answer](Status status) { answer->set_value(std::move(status)); });
-  if (future.wait_for(kStopTimeout) == std::future_status::ready) return future.get();
+  const kv::Tally& steps = node_->operations().long_command_steps;
+  for (uint64_t before = UINT64_MAX; std::exchange(before, steps.value()) != steps.value();) {
+    if (future.wait_for(kStopTimeout) == std::future_status::ready) return future.get();
+  }
   return DeadlineExceeded("the node did not stop within 20 s");
 }
 

@@ -58,6 +58,23 @@ bool KeySet::Overlaps(const KeyRange& keys) const {
   return first != intervals_.end() && (first->begin <= keys.begin || keys.Contains(first->begin));
 }
 
+std::vector<KeyRange> KeySet::RemoveFrom(const KeyRange& keys) const {
+  std::vector<KeyRange> parts;
+  if (Covers(keys)) return parts;
+  auto next = std::ranges::partition_point(intervals_, [&](const Interval& interval) {
+    return interval.end.has_value() && *interval.end <= keys.begin;
+  });
+  KeyRange rest = keys;
+  for (; next != intervals_.end() && (next->begin <= rest.begin || rest.Contains(next->begin));
+       ++next) {
+    if (rest.begin < next->begin) parts.push_back({rest.begin, next->begin});
+    if (!next->end.has_value()) return parts;
+    rest.begin = *next->end;
+  }
+  if (rest.Contains(rest.begin)) parts.push_back(std::move(rest));
+  return parts;
+}
+
 std::optional<KeyRange> KeySet::FindRangeFrom(std::string_view key) const {
   const Interval* const found = Find(key);
   if (found == nullptr) return std::nullopt;

@@ -23,6 +23,8 @@ class KeySet {
   [[nodiscard]] bool Covers(const KeyRange& keys) const;
   // Returns whether any key of the range is in the set. The range must not be empty.
   [[nodiscard]] bool Overlaps(const KeyRange& keys) const;
+  // Returns the parts of the range that the set lacks, in order.
+  [[nodiscard]] std::vector<KeyRange> RemoveFrom(const KeyRange& keys) const;
   // Returns the longest range in the set that begins at `key`, or nothing if the set lacks the key.
   [[nodiscard]] std::optional<KeyRange> FindRangeFrom(std::string_view key) const;
 

@@ -29,8 +29,8 @@ namespace keel::kv {
   X(kAnswerTooLarge, 12, kResourceExhausted, "the answer is too large: ask with a limit")         \
   X(kBadCommand, 13, kInvalidArgument, "malformed request")                                       \
   X(kOverBudget, 14, kResourceExhausted,                                                          \
-    "the request reads too much to be a write: use smaller ranges or no prev_kv, compact "        \
-    "deleted keys, or raise --max-txn-read-bytes if all members have the memory")                 \
+    "the request reads too much to be a write: use smaller ranges or no prev_kv, or "             \
+    "raise --max-txn-read-bytes if all members have the memory")                                  \
   X(kVoided, 15, kFailedPrecondition,                                                             \
     "an operator has voided this request, because it stopped the members: do not repeat it")      \
   X(kLeaseNotFound, 20, kNotFound, "requested lease not found")                                   \

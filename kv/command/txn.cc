@@ -99,6 +99,13 @@ TxnReadSummary SummarizeReads(const TxnOp& txn) {
 
 bool Puts(const TxnOp& txn) { return AnyOf(txn, IsPut); }
 
+bool IsRangeAtRevision(const RequestOp& op) {
+  const auto* range = std::get_if<RangeRequest>(&op);
+  return range != nullptr && !range->keys.IsSingle() && !range->revision.IsNone();
+}
+
+bool HasRangeAtRevision(const TxnOp& txn) { return AnyOf(txn, IsRangeAtRevision); }
+
 bool ReadsOldRevision(const TxnOp& txn) {
   return AnyOf(txn, [](const RequestOp& op) {
     const auto* range = std::get_if<RangeRequest>(&op);

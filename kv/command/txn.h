@@ -45,6 +45,10 @@ struct TxnReadSummary {
 // alarm is raised.
 [[nodiscard]] bool Puts(const TxnOp& txn);
 
+// Returns whether the operation reads more than a single key, at a revision that it names.
+[[nodiscard]] bool IsRangeAtRevision(const RequestOp& op);
+// Returns whether any branch has such an operation.
+[[nodiscard]] bool HasRangeAtRevision(const TxnOp& txn);
 // Returns whether any range names its own revision. Then all earlier commands must be in the
 // engine.
 [[nodiscard]] bool ReadsOldRevision(const TxnOp& txn);

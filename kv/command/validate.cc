@@ -177,6 +177,10 @@ KvError ValidateCommand(const Command& command, const CommandLimits& limits) {
 
 size_t LongestWrittenKeyBytes(const Operation& operation) {
   if (const auto* put = std::get_if<PutOp>(&operation)) return put->key.size();
+  if (const auto* auth = std::get_if<AuthOp>(&operation)) {
+    if (auth->action == AuthAction::kUserAdd) return auth->user.size();
+    if (auth->action == AuthAction::kRoleAdd) return auth->role.size();
+  }
   size_t longest = 0;
   if (const auto* txn = std::get_if<TxnOp>(&operation)) {
     ForEachOperation(*txn, [&longest](const RequestOp& op) {

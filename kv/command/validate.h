@@ -21,7 +21,8 @@ struct CommandLimits {
 [[nodiscard]] KvError CheckDuplicateKeys(const TxnOp& txn);
 
 // Returns the length of the longest key that a put or an Add in any branch names. Replacing the
-// placeholders does not change it. The keys that a standby copies do not count.
+// placeholders does not change it. The name of a new user or role is a key in the store too. The
+// keys that a standby copies do not count.
 [[nodiscard]] size_t LongestWrittenKeyBytes(const Operation& operation);
 
 }  // namespace keel::kv

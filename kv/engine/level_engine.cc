@@ -64,7 +64,11 @@ class LevelEngine::Cursor final : public EngineIterator {
          std::unique_ptr<leveldb::Iterator> iterator)
       : engine_(engine), snapshot_(std::move(snapshot)), iterator_(std::move(iterator)) {}
 
-  ~Cursor() override { records_visited += moves_ + waste_.hidden(); }
+  ~Cursor() override {
+    // A smaller estimate says more about the number of LevelDB's tables than about hidden records.
+    constexpr uint64_t kHiddenCountedMin = 1'000;
+    records_visited += moves_ + (waste_.hidden() < kHiddenCountedMin ? 0 : waste_.hidden());
+  }
 
   void Seek(std::string_view key) override {
     sought_ = key;
@@ -107,7 +111,8 @@ class LevelEngine::Cursor final : public EngineIterator {
     move();
     NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
     ++steps_;
-    Report(waste_.AddNext(CountingComparator::count() - comparisons));
+    const uint64_t used = CountingComparator::count() - comparisons;
+    Report(is_forward_ ? waste_.AddNext(used) : waste_.AddPrev(used));
   }
   // Callers ask for these several times at each position, and LevelDB answers through three layers.
   void NotePosition(bool may_have_failed) {
@@ -373,8 +378,10 @@ std::unique_ptr<EngineIterator> LevelEngine::Iterate(const IterateOptions& optio
   const SortedRuns& runs = *static_cast<const Held&>(*snapshot).waiting();
   leveldb::ReadOptions read = ReadOptionsFor(snapshot.get());
   read.fill_cache = options.fill_cache;
-  std::unique_ptr<leveldb::Iterator> iterator(database_->NewIterator(read));
-  return runs.Over(std::make_unique<Cursor>(this, std::move(snapshot), std::move(iterator)));
+  return runs.Over([this, snapshot, read] {
+    return std::make_unique<Cursor>(
+        this, snapshot, std::unique_ptr<leveldb::Iterator>(database_->NewIterator(read)));
+  });
 }
 
 uint64_t LevelEngine::SizeBytes() {

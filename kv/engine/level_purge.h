@@ -42,13 +42,17 @@ class CountingComparator final : public leveldb::Comparator {
 };
 
 // Adds up the comparisons of an iterator beyond those that a few hidden records for each step
-// would explain. Both functions return that sum once it is worth reporting, and 0 otherwise.
+// would explain. The Add functions return that sum once it is worth reporting, and 0 otherwise.
 class WasteMeter {
  public:
   // These take a few hundred microseconds.
   static constexpr uint64_t kReportedMin = 10'000;
 
   [[nodiscard]] uint64_t AddSeek(uint64_t comparisons) { return Add(comparisons, kSeekMax); }
+  // A step back in the write buffer is a search from its top.
+  [[nodiscard]] uint64_t AddPrev(uint64_t comparisons) {
+    return Add(comparisons, kRecordsPerStepMax * per_record_ + kSkipListSearchMax);
+  }
   [[nodiscard]] uint64_t AddNext(uint64_t comparisons) {
     per_record_ = std::clamp<uint64_t>(comparisons, 1, per_record_);
     return Add(comparisons, kRecordsPerStepMax * per_record_);
@@ -60,6 +64,7 @@ class WasteMeter {
  private:
   static constexpr uint64_t kComparisonsPerHidden = 4;
   static constexpr uint64_t kSeekMax = 500;
+  static constexpr uint64_t kSkipListSearchMax = 48;
   static constexpr uint64_t kRecordsPerStepMax = 5;
 
   [[nodiscard]] uint64_t Add(uint64_t comparisons, uint64_t allowed) {

@@ -1,7 +1,9 @@
 #include "kv/engine/sorted_runs.h"
 
 #include <algorithm>
+#include <optional>
 #include <span>
+#include <string>
 #include <utility>
 
 namespace keel::kv {
@@ -127,6 +129,68 @@ size_t SortedRuns::size_bytes() const {
   return sum;
 }
 
+namespace {
+
+// Repeats no search whose result it knows. Once the runs have reached LevelDB, an older snapshot
+// must step over all their records in each search among them, which would take quadratic time.
+class GapIterator final : public EngineIterator {
+ public:
+  explicit GapIterator(SortedRuns::IteratorFactory iterate) : iterate_(std::move(iterate)) {}
+
+  void Seek(std::string_view key) override {
+    Use(&up_);
+    const bool is_known =
+        up_.IsInGap(key) &&
+        (*up_.sought <= key || (down_.IsInGap(key) && *up_.sought <= *down_.sought));
+    if (!is_known) up_.iterator->Seek(key);
+    if (!is_known || key < *up_.sought) up_.sought = key;
+  }
+  void SeekBefore(std::string_view key) override {
+    Use(&down_);
+    if (down_.IsInGap(key) && key <= *down_.sought) return;
+    down_.iterator->SeekBefore(key);
+    down_.sought = key;
+  }
+  void Next() override {
+    up_.sought.reset();
+    current_->Next();
+  }
+  void Prev() override {
+    down_.sought.reset();
+    current_->Prev();
+  }
+  [[nodiscard]] uint64_t hidden() const override { return up_.hidden() + down_.hidden(); }
+  [[nodiscard]] bool Valid() const override { return current_ != nullptr && current_->Valid(); }
+  [[nodiscard]] std::string_view key() const override { return current_->key(); }
+  [[nodiscard]] std::string_view value() const override { return current_->value(); }
+  Status status() const override { return current_ == nullptr ? Status() : current_->status(); }
+
+ private:
+  struct Side {
+    const bool is_forward;
+    std::unique_ptr<EngineIterator> iterator = nullptr;
+    std::optional<std::string> sought = {};  // no record lies between it and the iterator
+
+    // Returns whether the iterator has not moved since a search, and has not yet passed the key.
+    [[nodiscard]] bool IsInGap(std::string_view key) const {
+      if (!sought.has_value()) return false;
+      return iterator->Valid() ? (key <= iterator->key()) == is_forward : iterator->status().ok();
+    }
+    [[nodiscard]] uint64_t hidden() const { return iterator == nullptr ? 0 : iterator->hidden(); }
+  };
+  void Use(Side* side) {
+    if (side->iterator == nullptr) side->iterator = iterate_();
+    current_ = side->iterator.get();
+  }
+
+  const SortedRuns::IteratorFactory iterate_;
+  Side up_{.is_forward = true};
+  Side down_{.is_forward = false};
+  EngineIterator* current_ = nullptr;
+};
+
+}  // namespace
+
 class SortedRuns::Iterator final : public EngineIterator {
  public:
   Iterator(std::vector<RunPtr> runs, std::unique_ptr<EngineIterator> older)
@@ -222,9 +286,9 @@ class SortedRuns::Iterator final : public EngineIterator {
   uint64_t deletions_ = 0;  // among them
 };
 
-std::unique_ptr<EngineIterator> SortedRuns::Over(std::unique_ptr<EngineIterator> older) const {
-  if (runs_.empty()) return older;
-  return std::make_unique<Iterator>(runs_, std::move(older));
+std::unique_ptr<EngineIterator> SortedRuns::Over(IteratorFactory iterate_older) const {
+  if (runs_.empty()) return iterate_older();
+  return std::make_unique<Iterator>(runs_, std::make_unique<GapIterator>(std::move(iterate_older)));
 }
 
 }  // namespace keel::kv

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -36,8 +37,10 @@ class SortedRuns {
 
   // Returns the newest record of the key, or null. It lives as long as this object.
   [[nodiscard]] const Record* Find(std::string_view key) const;
-  // Returns an iterator that shows these records on top of `older`.
-  [[nodiscard]] std::unique_ptr<EngineIterator> Over(std::unique_ptr<EngineIterator> older) const;
+  // Returns an iterator that shows these records on top of the older ones. It may call
+  // `iterate_older` twice, and both iterators must show the same records.
+  using IteratorFactory = std::function<std::unique_ptr<EngineIterator>()>;
+  [[nodiscard]] std::unique_ptr<EngineIterator> Over(IteratorFactory iterate_older) const;
   // Adds the newest record of each key, the highest key first. LevelDB searches its write buffer
   // from the lowest key, so in this order no record has to pass the others of its batch.
   void AddTo(WriteBatch* batch) const;

@@ -21,7 +21,15 @@ constexpr uint64_t kEstimateFactorMax = 128;
 // default.
 constexpr size_t kDeletionBytesFactor = size_t{1} << 10;
 
+size_t SharedBytes(std::string_view a, std::string_view b) {
+  return std::ranges::mismatch(a, b).in1 - a.begin();
+}
+
 }  // namespace
+
+RecordRange RecordsOf(const KeyRange& keys) {
+  return {layout::BeforeVersions(layout::DataPrefix(keys.begin)), layout::DataEnd(keys)};
+}
 
 DeadRanges::Map::const_iterator DeadRanges::FindFrom(std::string_view key) const {
   const auto next = ranges_.upper_bound(key);
@@ -43,8 +51,8 @@ DeadRanges::Range DeadRanges::Extract(Map::const_iterator at) {
   return {{std::move(node.key()), std::move(entry.before)}, entry.since, entry.records};
 }
 
-std::set<std::string> DeadRanges::Update(std::span<const EventView> events) {
-  std::set<std::string> doubtful;
+std::vector<DeadRanges::Split> DeadRanges::Update(std::span<const EventView> events) {
+  std::vector<Split> doubtful;
   for (const EventView& event : events) {
     const bool is_deletion = event.kind == EventKind::kDelete;
     if (!is_deletion && !event.previous.IsNone()) continue;
@@ -59,12 +67,15 @@ std::set<std::string> DeadRanges::Update(std::span<const EventView> events) {
   return doubtful;
 }
 
-void DeadRanges::AddCreation(const std::string& key, std::set<std::string>* doubtful) {
+void DeadRanges::AddCreation(const std::string& key, std::vector<Split>* doubtful) {
   const auto found = FindFrom(key);
   if (found == ranges_.end() || found->first >= key) return;
   Range whole = Extract(found);
   const uint64_t half = whole.records / 2;
-  if (half < records_min_) doubtful->insert({whole.keys.after, key});
+  if (half < records_min_) {
+    const bool follows = SharedBytes(key, whole.keys.after) >= SharedBytes(key, whole.keys.before);
+    doubtful->push_back(follows ? Split{whole.keys.after, key} : Split{key, whole.keys.after});
+  }
   Insert({{std::move(whole.keys.after), key}, whole.since, half});
   Insert({{key, std::move(whole.keys.before)}, whole.since, half});
   LimitMemory();
@@ -134,16 +145,22 @@ std::optional<RecordRange> DeadRanges::Find(std::string_view after) const {
   return RecordRange{found->first, found->second.before};
 }
 
-RecordRange DeadRanges::NextInTurn() {
+std::string DeadRanges::NextInTurn() {
   const MutexLock lock(&mutex_);
-  const auto next = TakeTurn();
-  return {next->first, next->second.before};
+  return TakeTurn()->first;
 }
 
 bool DeadRanges::Covers(std::string_view key, Revision at) const {
   const MutexLock lock(&mutex_);
   const auto found = FindFrom(key);
   return found != ranges_.end() && found->first < key && found->second.since <= at;
+}
+
+bool DeadRanges::Borders(std::string_view key) const {
+  const MutexLock lock(&mutex_);
+  const auto next = ranges_.lower_bound(key);
+  return (next != ranges_.end() && next->first == key) ||
+         (next != ranges_.begin() && std::prev(next)->second.before == key);
 }
 
 size_t DeadRanges::size() const {

@@ -31,6 +31,8 @@ struct RecordRange {
   std::string before;
 };
 
+[[nodiscard]] RecordRange RecordsOf(const KeyRange& keys);
+
 class DeadRanges {
  public:
   struct Range {
@@ -43,19 +45,27 @@ class DeadRanges {
   DeadRanges(Revision revision, uint64_t records_min)
       : records_min_(records_min), known_after_(revision) {}
 
-  // Adds the changes of a batch, before a view shows them. Returns the places at which a range has
-  // been split into parts that may be too short to keep.
-  [[nodiscard]] std::set<std::string> Update(std::span<const EventView> events);
+  // The lower bounds of the two parts of a range that a new key has split. If keys are created in
+  // order, `near` is the part between the new key and the last one.
+  struct Split {
+    std::string near;
+    std::string far;
+  };
+  // Adds the changes of a batch, before a view shows them. Returns the splits whose parts may be
+  // too short to keep.
+  [[nodiscard]] std::vector<Split> Update(std::span<const EventView> events);
   // Joins the range with those that it overlaps, unless they have too few records together.
   void Add(Range range);
   void Remove(std::string_view after);
 
   // Returns the range that begins at this key.
   [[nodiscard]] std::optional<RecordRange> Find(std::string_view after) const;
-  // Returns all ranges in turn, again and again. Requires that there is one.
-  [[nodiscard]] RecordRange NextInTurn();
+  // Returns the lower bounds of all ranges in turn, again and again. Requires that there is one.
+  [[nodiscard]] std::string NextInTurn();
   // Returns true only if the key does not exist at the revision.
   [[nodiscard]] bool Covers(std::string_view key, Revision at) const;
+  // Returns whether the key is a bound of a range.
+  [[nodiscard]] bool Borders(std::string_view key) const;
   [[nodiscard]] size_t size() const;
   [[nodiscard]] uint64_t records_min() const { return records_min_; }
 
@@ -106,7 +116,7 @@ class DeadRanges {
   [[nodiscard]] Map::const_iterator FindFrom(std::string_view key) const KEEL_REQUIRES(mutex_);
   void Insert(Range range) KEEL_REQUIRES(mutex_);
   Range Extract(Map::const_iterator at) KEEL_REQUIRES(mutex_);
-  void AddCreation(const std::string& key, std::set<std::string>* doubtful) KEEL_REQUIRES(mutex_);
+  void AddCreation(const std::string& key, std::vector<Split>* doubtful) KEEL_REQUIRES(mutex_);
   void AddDeletion(std::string key, Revision revision) KEEL_REQUIRES(mutex_);
   [[nodiscard]] Map::const_iterator TakeTurn() KEEL_REQUIRES(mutex_);
   void LimitMemory() KEEL_REQUIRES(mutex_);

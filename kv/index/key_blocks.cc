@@ -119,7 +119,7 @@ size_t KeyBlocks::size() const {
 // ---- changes ----
 
 size_t KeyBlocks::BlockKeys() const {
-  return std::max(options_.block_keys_min, static_cast<size_t>(std::sqrt(live_keys_)) / 2);
+  return std::max(options_.block_keys_min, static_cast<size_t>(std::sqrt(live_keys_)) / 4);
 }
 
 void KeyBlocks::Append(std::string_view key, Revision mod, bool is_live) {

@@ -2,7 +2,7 @@
 // count adds up blocks, and walks over the keys only at the two ends of its range. A block in which
 // keys are created also has a Bloom filter, so that a put of a new key need not search the engine.
 //
-// For n keys there are about 2 * sqrt(n) blocks. Any thread may call Count. All other functions
+// For n keys there are about 4 * sqrt(n) blocks. Any thread may call Count. All other functions
 // belong to the KeyMap, on the apply role.
 #pragma once
 
@@ -53,6 +53,7 @@ class KeyBlocks {
   void BuildFilter(const KeyRange& block, KeyCursor* keys);
 
   [[nodiscard]] size_t size() const;
+  [[nodiscard]] uint64_t live_keys() const { return live_keys_; }
   // The encoding has the newest counts, but neither their history nor the filters.
   void Encode(std::string* out) const;
   [[nodiscard]] bool Decode(ByteReader* reader);

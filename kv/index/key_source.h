@@ -21,12 +21,16 @@ namespace keel::kv {
 // These prices in the budget of a command are part of the log's format (docs/design/growth.md).
 // Each key that it copies counts as this much more than its size.
 inline constexpr uint64_t kKeyCostBytes = 100;
+// A search takes as long as passing many keys, even if it finds none.
+inline constexpr uint64_t kSearchCostBytes = 2'000;
 // Returns the cost of a key that a cursor only passes.
 [[nodiscard]] inline uint64_t PassCostBytes(std::string_view key) { return 32 + key.size() / 8; }
 
 // Iterates in order over the keys of a range that exist at one revision.
 class KeyCursor {
  public:
+  static constexpr uint64_t kKeysPerPause = 256;
+
   KeyCursor() = default;
   KeyCursor(const KeyCursor&) = delete;
   KeyCursor& operator=(const KeyCursor&) = delete;
@@ -37,6 +41,10 @@ class KeyCursor {
   [[nodiscard]] virtual Status status() const = 0;
   // Reads the further keys without adding them to the engine's cache. Requires a key.
   virtual void StopFillingCache() {}
+  // Lets Next also return after some hundred keys that do not exist, so that the caller can do
+  // other work. is_paused() is then true, and the cursor has no key.
+  void AllowPauses() { may_pause_ = true; }
+  [[nodiscard]] bool is_paused() const { return is_paused_; }
 
   [[nodiscard]] std::string_view key() const { return key_; }
   [[nodiscard]] Revision mod() const { return mod_; }
@@ -49,6 +57,8 @@ class KeyCursor {
   std::string_view key_;
   Revision mod_;
   DataRecord record_;
+  bool may_pause_ = false;
+  bool is_paused_ = false;
 };
 
 struct CountedKeys {

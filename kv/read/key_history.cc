@@ -51,7 +51,8 @@ ChangePageReader::ChangePageReader(const ReadView& view, Options options)
     : options_(std::move(options)),
       iterator_(view.Iterate(/*fill_cache=*/false)),
       index_iterator_(view.Iterate(/*fill_cache=*/false)),
-      records_end_(layout::DataEnd(options_.keys)),
+      bounds_(RecordsOf(options_.keys)),
+      jumps_(&view.dead_ranges(), &bounds_, options_.after, Direction::kForward),
       values_(view.engine()),
       searched_(options_.start) {
   if (searched_.revision <= options_.after) phase_ = Phase::kDone;
@@ -84,32 +85,43 @@ void ChangePageReader::AddFound(ChangePosition at, std::string_view key) {
   }
 }
 
+bool ChangePageReader::MoveToNextKey() {
+  if (records_ != 0 && options_.keys.IsSingle()) return false;
+  if (const std::string* const target = jumps_.FindJump(prefix_)) {
+    if (*target >= bounds_.before) return false;
+    iterator_->Seek(*target);
+  } else if (records_ == 0) {
+    iterator_->Seek(prefix_);
+  } else {
+    // No version has revision 0, so this skips the rest of the key.
+    (void)SeekVersion(iterator_.get(), prefix_, Revision());
+  }
+  return iterator_->Valid() && iterator_->key() < bounds_.before;
+}
+
 Result<size_t> ChangePageReader::SearchNextKey() {
-  if (records_ == 0) iterator_->Seek(layout::DataPrefix(options_.keys.begin));
-  KEEL_RETURN_IF_ERROR(iterator_->status());
-  if (!iterator_->Valid() || iterator_->key() >= records_end_) {
+  if (!MoveToNextKey()) {
+    KEEL_RETURN_IF_ERROR(iterator_->status());
     searched_ = {.revision = options_.after};
     phase_ = Phase::kLoad;
     return size_t{0};
   }
   std::string key;
   Revision newest;
-  if (!ParseDataKey(iterator_->key(), &key, &newest)) return UndecodableRecord(iterator_->key());
-  const std::string prefix = layout::DataPrefix(key);
+  if (!ParseDataKey(iterator_->key(), &key, &newest) || newest.IsNone())
+    return UndecodableRecord(iterator_->key());
+  prefix_ = layout::DataPrefix(key);
   const size_t records_before = records_++;
-  std::optional<Revision> at = SeekVersion(iterator_.get(), prefix, options_.start.revision);
+  std::optional<Revision> at = SeekVersion(iterator_.get(), prefix_, options_.start.revision);
   while (at.has_value() && *at > options_.after &&
          !(IsFull() && *at < found_.rbegin()->first.revision)) {
     DataRecord record;
     if (!DecodeData(iterator_->value(), &record)) return UndecodableRecord(iterator_->key());
     AddFound({*at, record.sub}, key);
     ++records_;
-    at = SeekVersion(iterator_.get(), prefix, at->Prev());
+    at = SeekVersion(iterator_.get(), prefix_, at->Prev());
   }
-  // No version has revision 0, so this skips the rest of the key.
-  if (SeekVersion(iterator_.get(), prefix, Revision()).has_value()) {
-    return UndecodableRecord(iterator_->key());
-  }
+  KEEL_RETURN_IF_ERROR(iterator_->status());
   return (records_ - records_before) * (kRecordWorkBytes + key.size());
 }
 

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "kv/engine/value_files.h"
+#include "kv/index/dead_ranges.h"
 #include "kv/index/kept_history.h"
 #include "kv/read/read_view.h"
 
@@ -84,6 +85,8 @@ class ChangePageReader {
  private:
   enum class Phase : uint8_t { kSearch, kLoad, kDone };
 
+  // Returns false after the last key.
+  [[nodiscard]] bool MoveToNextKey();
   [[nodiscard]] Result<size_t> SearchNextKey();
   [[nodiscard]] Result<size_t> SearchNextWindow();
   [[nodiscard]] Result<size_t> LoadNextChange();
@@ -96,7 +99,9 @@ class ChangePageReader {
   const Options options_;
   const std::unique_ptr<EngineIterator> iterator_;
   const std::unique_ptr<EngineIterator> index_iterator_;
-  const std::string records_end_;
+  const RecordRange bounds_;
+  DeadRanges::Reader jumps_;            // over keys that have not existed since options_.after
+  std::string prefix_ = bounds_.after;  // of the last key that was searched
   ValueReader values_;
   Phase phase_ = Phase::kSearch;
   // The keys of the first changes that were found: one more than a page takes.

@@ -58,10 +58,15 @@ RangeReader::Step RangeReader::Next() {
   return End();
 }
 
+void RangeReader::Walk(const KeyRange& keys, Direction direction, bool fill_cache) {
+  iterator_ = source_.Walk(keys, at_, direction, fill_cache);
+  iterator_->AllowPauses();
+}
+
 inline bool RangeReader::Advance() {
-  if (iterator_ == nullptr)
-    iterator_ = source_.Walk(request_.keys, at_, direction_, /*fill_cache=*/true);
+  if (iterator_ == nullptr) Walk(request_.keys, direction_, /*fill_cache=*/true);
   if (iterator_->Next()) {
+    if (iterator_->is_paused()) return true;
     cost_bytes_ += PassCostBytes(iterator_->key());
     if (++seen_ == kCachedKeysMax) iterator_->StopFillingCache();
     return true;
@@ -72,6 +77,7 @@ inline bool RangeReader::Advance() {
 }
 
 inline bool RangeReader::IsVisible() const {
+  if (iterator_->is_paused()) return false;
   return !has_bounds_ ||
          !IsHidden(request_, {.create = iterator_->record().create, .mod = iterator_->mod()});
 }
@@ -96,9 +102,9 @@ RangeReader::Step RangeReader::CountNext() {
     count_ = counted_.count;
     return End();
   }
-  if (iterator_ == nullptr)
-    iterator_ = source_.Walk(counted_.rest.back(), at_, Direction::kForward, /*fill_cache=*/true);
+  if (iterator_ == nullptr) Walk(counted_.rest.back(), Direction::kForward, /*fill_cache=*/true);
   if (iterator_->Next()) {
+    if (iterator_->is_paused()) return Step::kWorking;
     cost_bytes_ += PassCostBytes(iterator_->key());
     ++counted_.count;
     return Step::kWorking;
@@ -223,7 +229,7 @@ void RangeReader::Rewind() {
   given_ = given_before_mark_;
   phase_ = is_sorted_ ? Phase::kSorted : Phase::kInKeyOrder;
   // Only large results are read twice. They must not push everything else out of the cache.
-  if (!is_sorted_) iterator_ = source_.Walk(rest_, at_, direction_, /*fill_cache=*/false);
+  if (!is_sorted_) Walk(rest_, direction_, /*fill_cache=*/false);
 }
 
 Result<size_t> RangeCollector::Step() {

@@ -74,7 +74,8 @@ class RangeReader {
   [[nodiscard]] Step NextInKeyOrder();
   [[nodiscard]] Step Select();
   [[nodiscard]] Step NextSorted();
-  // Moves to the next key of the range. At its end, the number of keys is known.
+  void Walk(const KeyRange& keys, Direction direction, bool fill_cache);
+  // Moves to the next key of the range, or pauses. At its end, the number of keys is known.
   [[nodiscard]] bool Advance();
   [[nodiscard]] bool IsVisible() const;
   [[nodiscard]] bool Precedes(const Kept& a, const Kept& b) const;

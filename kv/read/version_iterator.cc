@@ -18,10 +18,6 @@ constexpr size_t kReadAheadBytesMax = size_t{1} << 20;
 // A deleted key has a deletion and at least one other version. A stop stands among many tombstones.
 constexpr uint64_t kRecordsPerDeletedKey = 2;
 constexpr uint64_t kRecordsPerStop = 128;
-
-RecordRange RecordsOf(const KeyRange& keys) {
-  return {layout::BeforeVersions(layout::DataPrefix(keys.begin)), layout::DataEnd(keys)};
-}
 }  // namespace
 
 Result<std::string_view> ReadValue(ValueReader* values, std::string_view record_key,
@@ -94,9 +90,13 @@ bool VersionIterator::Fail(std::string_view record_key) {
 bool VersionIterator::Next() {
   if (position_ == Position::kEnded) return false;
   if (keys_ahead_ != 0) --keys_ahead_;
-  while (direction_ == Direction::kForward ? StepForward() : StepBackward()) {
+  is_paused_ = false;
+  for (uint64_t keys = 1; direction_ == Direction::kForward ? StepForward() : StepBackward();
+       ++keys) {
     if (!record_.deleted || is_newer_) return true;
     dead_records_ += record_.is_stop() ? kRecordsPerStop : kRecordsPerDeletedKey;
+    is_paused_ = may_pause_ && keys == kKeysPerPause;
+    if (is_paused_) return true;
   }
   position_ = Position::kEnded;
   return false;
@@ -164,18 +164,25 @@ bool VersionIterator::ReadFromNewest() {
 }
 
 bool VersionIterator::ReadFromOldest() {
+  copied_key_.clear();
   std::optional<Revision> next = mod_;
   for (int step = 0; next.has_value(); ++step) {
-    if (step == kStepsMax || *next > at_ || IsStop(iterator_->value())) return SeekAndRead();
-    mod_ = *next;
-    copied_key_ = iterator_->key();
-    copied_record_ = iterator_->value();
+    if (step == kStepsMax || IsStop(iterator_->value())) return SeekAndRead();
+    if (*next <= at_) {
+      mod_ = *next;
+      copied_key_ = iterator_->key();
+      copied_record_ = iterator_->value();
+    } else if (view_ == nullptr) {
+      if (!DecodeData(iterator_->value(), &record_)) return Fail(iterator_->key());
+      is_newer_ = !record_.deleted;
+    }
     iterator_->Prev();
     if (!iterator_->Valid() && !iterator_->status().ok()) return false;
     next = iterator_->Valid() ? RevisionInDataKey(iterator_->key(), prefix_) : std::nullopt;
   }
   position_ = Position::kBehindKey;
-  return DecodeData(copied_record_, &record_) || Fail(copied_key_);
+  record_ = {.deleted = true};
+  return copied_key_.empty() || DecodeData(copied_record_, &record_) || Fail(copied_key_);
 }
 
 bool VersionIterator::SeekAndRead() {

@@ -34,15 +34,21 @@ std::string SavedPartKey(uint64_t part) { return layout::NumberKey(Family::kKeyM
 
 KeyMap::KeyMap(const Options& options)
     : options_(options),
-      blocks_(std::make_shared<KeyBlocks>(
-          KeyBlocks::Options{.block_keys_min = options.block_keys_min,
-                             .filter_bytes_max = options.filter_bytes_max},
-          options.revision)),
-      dead_ranges_(std::make_shared<DeadRanges>(options.revision,
-                                                std::max<size_t>(options.block_keys_min / 8, 1))),
       prng_(options.secret),
       revision_(options.revision),
-      run_{.keys = {.after = layout::Prefix(Family::kData)}} {}
+      run_{.keys = {.after = layout::Prefix(Family::kData)}} {
+  Clear();
+}
+
+void KeyMap::Clear() {
+  blocks_ =
+      std::make_shared<KeyBlocks>(KeyBlocks::Options{.block_keys_min = options_.block_keys_min,
+                                                     .filter_bytes_max = options_.filter_bytes_max},
+                                  revision_);
+  dead_ranges_ =
+      std::make_shared<DeadRanges>(revision_, std::max<size_t>(options_.block_keys_min / 2, 1));
+  saved_revision_ = Revision();
+}
 
 // ---- reading ----
 
@@ -79,7 +85,7 @@ void KeyMap::Update(std::span<const EventView> events, Revision compacted) {
   AddChanges(events);
   // LevelDB drops the records of a range some time after their compaction, and tells nobody. A jump
   // is then slower than a step, which matters only if there are many ranges.
-  const size_t many = options_.block_keys_min;
+  const size_t many = 4 * options_.block_keys_min;
   for (changes_since_check_ += events.size(); changes_since_check_ >= many;
        changes_since_check_ -= many) {
     if (dead_ranges_->size() >= many) RemoveIfShort(dead_ranges_->NextInTurn());
@@ -90,14 +96,17 @@ void KeyMap::Update(std::span<const EventView> events, Revision compacted) {
 void KeyMap::AddChanges(std::span<const EventView> events) {
   unsaved_changes_ += events.size();
   blocks_->Update(events);
-  for (const std::string& after : dead_ranges_->Update(events)) {
-    const std::optional<RecordRange> range = dead_ranges_->Find(after);
-    if (range.has_value()) RemoveIfShort(*range);
+  // If one part is short, the other has the records. A look at it would have to pass tombstones.
+  for (const auto& [near, far] : dead_ranges_->Update(events)) {
+    if (!RemoveIfShort(near)) RemoveIfShort(far);
   }
   const uint64_t deletions = std::ranges::count(events, EventKind::kDelete, &EventView::kind);
   const uint64_t out_of = std::min(deletions, kSampledDeletions * kSampleOneInMin);
   for (const EventView& event : events) {
-    if (event.kind == EventKind::kDelete && prng_.Chance(kSampledDeletions, out_of)) {
+    if (event.kind != EventKind::kDelete) continue;
+    // A known range always reaches to the next live key. Only new ones are found by chance.
+    if (prng_.Chance(kSampledDeletions, out_of) ||
+        dead_ranges_->Borders(layout::DataPrefix(event.kv.key))) {
       FindDeadRangeAround(event.kv.key);
     }
   }
@@ -128,17 +137,22 @@ void KeyMap::FindDeadRangeAround(std::string_view key) {
                      .records = lower.dead_records() + higher.dead_records()});
 }
 
-void KeyMap::RemoveIfShort(const RecordRange& range) {
+bool KeyMap::RemoveIfShort(std::string_view after) {
+  const std::optional<RecordRange> range = dead_ranges_->Find(after);
+  if (!range.has_value()) return true;
   const auto iterator = options_.engine->Iterate({});
-  const bool is_first = range.after == layout::Prefix(Family::kData);
-  iterator->Seek(is_first ? range.after : layout::AfterVersions(range.after));
+  const bool is_first = after == layout::Prefix(Family::kData);
+  iterator->Seek(is_first ? range->after : layout::AfterVersions(range->after));
   for (uint64_t records = 0; records + iterator->hidden() < dead_ranges_->records_min();
        ++records) {
-    if (!iterator->Valid() || iterator->key() >= range.before)
-      return dead_ranges_->Remove(range.after);
-    if (IsStop(iterator->value())) return;
+    if (!iterator->Valid() || iterator->key() >= range->before) {
+      dead_ranges_->Remove(after);
+      return true;
+    }
+    if (IsStop(iterator->value())) break;
     iterator->Next();
   }
+  return false;
 }
 
 // ---- building the map from all records ----
@@ -187,7 +201,7 @@ Status KeyMap::ReadAllKeys() {
 
 Status KeyMap::SaveIfDue(const StoreState& state) {
   const size_t entries =
-      std::max(blocks_->size() + dead_ranges_->size(), 2 * options_.block_keys_min);
+      std::max(blocks_->size() + dead_ranges_->size(), 8 * options_.block_keys_min);
   // The compactor is about to delete changes that a start would have to replay.
   const bool is_due = saved_revision_.IsNone() || saved_revision_ < state.compacted ||
                       unsaved_changes_ >= kChangesPerSavedEntry * entries;
@@ -220,8 +234,12 @@ Status KeyMap::Save(Revision revision) {
 
 Status KeyMap::Load(const StoreState& state) {
   KEEL_ASSIGN_OR_RETURN(const bool is_saved, ReadSaved(state));
-  if (!is_saved) return ReadAllKeys();
-  if (!KEEL_MUTANT(kCountMissesChange)) KEEL_RETURN_IF_ERROR(ReplayChanges());
+  if (is_saved && !KEEL_MUTANT(kCountMissesChange)) KEEL_RETURN_IF_ERROR(ReplayChanges());
+  // Commands use the counts, so a wrong one must not outlast a start.
+  if (!is_saved || blocks_->live_keys() != state.live_keys) {
+    Clear();
+    return ReadAllKeys();
+  }
   SplitLargeBlocks(state.compacted);
   return {};
 }
@@ -235,21 +253,21 @@ Result<bool> KeyMap::ReadSaved(const StoreState& state) {
   uint64_t checksum = 0;
   ByteReader header(record);
   for (uint64_t* number : {&revision, &saved_parts_, &checksum}) header.ReadVarint64(number);
-  if (!header.AtEnd()) return UndecodableRecord(SavedPartKey(0));
+  if (!header.AtEnd()) {
+    saved_parts_ = 0;
+    return false;
+  }
   KEEL_ASSIGN_OR_RETURN(const Revision changes_from, ReadCompactorCursor(&engine, nullptr));
   if (Revision(revision) < changes_from || Revision(revision) > state.revision) return false;
   saved_revision_ = Revision(revision);
   std::string bytes;
   for (uint64_t part = 1; part <= saved_parts_; ++part) {
     KEEL_ASSIGN_OR_RETURN(const bool has_part, engine.Get(SavedPartKey(part), &record));
-    if (!has_part) return UndecodableRecord(SavedPartKey(part));
+    if (!has_part) return false;
     bytes += record;
   }
   ByteReader reader(bytes);
-  if (Checksum(bytes) == checksum && blocks_->Decode(&reader) && dead_ranges_->Decode(&reader)) {
-    return true;
-  }
-  return UndecodableRecord(SavedPartKey(0));
+  return Checksum(bytes) == checksum && blocks_->Decode(&reader) && dead_ranges_->Decode(&reader);
 }
 
 // The engine is ahead of the changes. A range may cover a live key until its creation is replayed.

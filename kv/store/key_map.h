@@ -2,8 +2,8 @@
 // docs/design/growth.md has the design.
 //
 // The map describes the keys in the engine, without the changes of a batch that is not written yet.
-// It differs between members, and may change only the time that a read takes. It belongs to the
-// apply role, or to the installer of a snapshot. Views share its two parts.
+// Members divide the keys differently, but that changes only the time that a read takes. It belongs
+// to the apply role, or to the installer of a snapshot. Views share its two parts.
 //
 // The map reads the keys around a change only to make later reads faster. If such a read fails, the
 // engine reports the damage, and the map goes on, so that the other keys stay available.
@@ -27,14 +27,15 @@ class KeyMap {
  public:
   struct Options {
     Engine* engine = nullptr;
-    Revision revision;            // of the store
-    size_t block_keys_min = 256;  // the map's other sizes are in proportion to it
+    Revision revision;           // of the store
+    size_t block_keys_min = 64;  // the map's other sizes are in proportion to it
     size_t filter_bytes_max = 0;
     uint64_t secret = 0;  // a client that knew it could choose deletions that stay unnoticed
   };
   explicit KeyMap(const Options& options);
 
-  // Reads the saved map and adds the later changes. If there is none, it reads all keys.
+  // Reads the saved map and adds the later changes. If there is none, or if it does not fit the
+  // state, it reads all keys.
   Status Load(const StoreState& state);
   // Instead of Load: takes all data records in their order, and then EndRecords.
   Status AddRecord(std::string_view record_key, const DataRecord& record);
@@ -61,6 +62,7 @@ class KeyMap {
  private:
   static constexpr Revision kNewest{UINT64_MAX};
 
+  void Clear();
   // Returns false if there is no saved map that can be used.
   [[nodiscard]] Result<bool> ReadSaved(const StoreState& state);
   Status ReadAllKeys();
@@ -69,11 +71,12 @@ class KeyMap {
   void SplitLargeBlocks(Revision compacted);
   // Makes a dead range from the live key before a deleted one to the live key after it.
   void FindDeadRangeAround(std::string_view key);
-  void RemoveIfShort(const RecordRange& range);
+  // Returns false if the range that begins at this key stays.
+  bool RemoveIfShort(std::string_view after);
 
   const Options options_;
-  const std::shared_ptr<KeyBlocks> blocks_;
-  const std::shared_ptr<DeadRanges> dead_ranges_;
+  std::shared_ptr<KeyBlocks> blocks_;
+  std::shared_ptr<DeadRanges> dead_ranges_;
   Prng prng_;
   Revision revision_;   // the engine has no later change
   Revision compacted_;  // at the last KeyBlocks::Shrink

@@ -40,6 +40,7 @@ Status LeaseApplier::DeleteKeysOf(LeaseId id) {
     KEEL_ASSIGN_OR_RETURN(const bool deleted,
                           parts_.pending->Delete(at->key().substr(prefix.size())));
     KEEL_CHECK(deleted) << "a missing key is attached to a lease";
+    parts_.pending->CountPassedKeys(1);
     if (parts_.pending->is_step_full()) KEEL_RETURN_IF_ERROR(parts_.pending->WriteStep());
   }
   return at->status();

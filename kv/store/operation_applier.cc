@@ -17,11 +17,9 @@ namespace keel::kv {
 
 namespace {
 
-// A search takes as long as passing many keys, even if it finds none.
-constexpr uint64_t kCursorCostBytes = 2'000;
-// A range at an earlier revision may have to pass deleted keys, which are free. So a command can
-// afford only this many of them, and a trial none.
-constexpr uint64_t kEarlierRangesMax = 16;
+// A range at an earlier revision may have to pass deleted keys, which are free. So a command pays
+// this much for each such range that could pass the same ones again.
+constexpr uint64_t kRepeatedEarlierRangeCostBytes = uint64_t{16} << 20;
 
 const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
   return success ? op.success : op.failure;
@@ -46,7 +44,7 @@ Result<Outcome> OperationApplier::Put(const PutOp& op) {
 
 Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
   if (!op.prev_kv && !parts_.is_trial) {
-    KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete(op.keys));
+    KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete({&op.keys, 1}));
     return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
   }
   KEEL_ASSIGN_OR_RETURN(DeleteRangeResult result, PlanDelete(op));
@@ -83,7 +81,7 @@ Result<Outcome> OperationApplier::Run(const TxnOp& op, const Path& path) {
 }
 
 bool OperationApplier::IsOverBudget(uint64_t more_bytes) const {
-  if (parts_.is_trial) more_bytes += keys_.cursors() * kCursorCostBytes;
+  if (parts_.is_trial) more_bytes += keys_.cursors() * kSearchCostBytes;
   return parts_.budget_bytes != 0 &&
          spent_bytes_ + keys_.skipped_bytes() + more_bytes > parts_.budget_bytes;
 }
@@ -235,10 +233,9 @@ Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path,
   const auto* range = std::get_if<RangeRequest>(&op);
   KEEL_CHECK(range != nullptr) << "validation accepted an empty request";
   ++ranges_;
-  if (!range->keys.IsSingle() && !range->revision.IsNone() &&
-      range->revision < parts_.state->revision) {
-    spent_bytes_ +=
-        parts_.is_trial ? parts_.budget_bytes + 1 : parts_.budget_bytes / kEarlierRangesMax;
+  if (IsRangeAtRevision(op) && range->keys.Contains(range->keys.begin)) {
+    if (read_earlier_.Overlaps(range->keys)) spent_bytes_ += kRepeatedEarlierRangeCostBytes;
+    read_earlier_.Add(range->keys);
   }
   KEEL_ASSIGN_OR_RETURN(RangeResult result, Read(*range));
   return OpResult(std::move(result));
@@ -297,8 +294,7 @@ Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) 
   const Cost cost = op.prev_kv ? Cost::kCharged : Cost::kFree;
   KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv}, cost));
   if (parts_.is_trial && !op.prev_kv) spent_bytes_ += old.count * PassCostBytes({});
-  keys_.PlanDelete(op.keys);
-  planned_.emplace_back(&op);
+  planned_.emplace_back(keys_.PlanDelete(op.keys));
   return DeleteRangeResult{.deleted = old.count, .previous = std::move(old.kvs)};
 }
 
@@ -326,7 +322,7 @@ Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
     const auto* const put = std::get_if<const PutOp*>(&change);
     KEEL_RETURN_IF_ERROR(put != nullptr
                              ? WritePut(**put)
-                             : WriteDelete(std::get<const DeleteRangeOp*>(change)->keys).status());
+                             : WriteDelete(std::get<std::vector<KeyRange>>(change)).status());
   }
   if (parts_.counts != nullptr) {
     parts_.counts->ranges.Add(ranges_);
@@ -344,13 +340,22 @@ Status OperationApplier::WritePut(const PutOp& op) {
   return parts_.pending->Put(op);
 }
 
-Result<uint64_t> OperationApplier::WriteDelete(const KeyRange& keys) {
+Result<uint64_t> OperationApplier::WriteDelete(std::span<const KeyRange> parts) {
   if (parts_.counts != nullptr) parts_.counts->deletes.Add();
+  uint64_t deleted = 0;
+  for (const KeyRange& keys : parts) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t count, DeleteKeys(keys));
+    deleted += count;
+  }
+  return deleted;
+}
+
+Result<uint64_t> OperationApplier::DeleteKeys(const KeyRange& keys) {
   if (keys.IsSingle()) {
     KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(keys.begin));
     return uint64_t{has_existed};
   }
-  // The cursor shows the keys from before the command, so an earlier delete may have taken some.
+  // The cursor shows the keys from before the command, which changes none of them twice.
   const TxnKeys before(parts_.pending, *parts_.state);
   KeyRange rest = keys;
   uint64_t deleted = 0;
@@ -359,8 +364,8 @@ Result<uint64_t> OperationApplier::WriteDelete(const KeyRange& keys) {
     do {
       if (!cursor->Next())
         return cursor->status().ok() ? Result<uint64_t>(deleted) : cursor->status();
-      KEEL_ASSIGN_OR_RETURN(const bool has_existed, parts_.pending->Delete(*cursor));
-      deleted += has_existed ? 1 : 0;
+      parts_.pending->Delete(*cursor);
+      ++deleted;
     } while (!parts_.pending->is_step_full());
     rest.begin = std::string(cursor->key()) + '\0';
     KEEL_RETURN_IF_ERROR(parts_.pending->WriteStep());

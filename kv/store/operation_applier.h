@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <list>
 #include <optional>
+#include <span>
 #include <variant>
 #include <vector>
 
@@ -89,12 +90,14 @@ class OperationApplier {
   // Makes the planned changes, unless the command has failed.
   [[nodiscard]] Result<Outcome> Commit(OutcomeValue answer);
   Status WritePut(const PutOp& op);
-  // Returns the number of keys that it has deleted.
-  [[nodiscard]] Result<uint64_t> WriteDelete(const KeyRange& keys);
+  // These two return the number of keys that they have deleted.
+  [[nodiscard]] Result<uint64_t> WriteDelete(std::span<const KeyRange> parts);
+  [[nodiscard]] Result<uint64_t> DeleteKeys(const KeyRange& keys);
 
   const Parts parts_;
   TxnKeys keys_;
-  std::vector<std::variant<const PutOp*, const DeleteRangeOp*>> planned_;
+  std::vector<std::variant<const PutOp*, std::vector<KeyRange>>> planned_;  // puts and deletes
+  KeySet read_earlier_;              // the ranges that were read at a named revision
   std::list<PutOp> completed_puts_;  // with their final value, lease and deadline
   std::vector<AddResult> numbers_;   // of the placeholders so far
   std::optional<Outcome> refusal_;

@@ -31,8 +31,10 @@ struct OperationCounts {
   Tally keys_expired;  // keys that were deleted at their deadline
   Tally leases_granted;
   Tally leases_revoked;  // including expired leases
-  // Grows with each batch, and with each step of a huge command. It shows that apply is at work.
+  // These two show that apply is at work. The first grows with each write to the engine, and both
+  // grow whenever a single command has passed some thousand further keys.
   Tally apply_steps;
+  Tally long_command_steps;
   // Only the leader counts these, because it measures the leases' time.
   Tally leases_renewed;
   Tally leases_expired;

@@ -20,6 +20,7 @@ constexpr size_t kEffectsBytesMax = size_t{64} << 10;
 // Earlier batches reach LevelDB in the background. An iterator from before that moment must not
 // show their records, and steps over thousands of them in each search, so it is soon replaced.
 constexpr int kIteratorUsesMax = 32;
+constexpr uint64_t kKeysPerLongCommandStep = 4'096;
 
 void AppendEffect(std::string* out, const EventView& event) {
   char numbers[6 * kVarint64BytesMax];
@@ -172,10 +173,8 @@ Result<bool> PendingWrites::Delete(std::string_view key) {
   return old.has_value();
 }
 
-Result<bool> PendingWrites::Delete(const KeyCursor& cursor) {
-  if (written_->contains(HashOf(cursor.key()))) return Delete(cursor.key());
+void PendingWrites::Delete(const KeyCursor& cursor) {
   DeleteVersion(cursor.key(), cursor.record().MetadataAt(cursor.mod()));
-  return true;
 }
 
 void PendingWrites::DeleteVersion(std::string_view key, const KeyMetadata& old) {
@@ -239,6 +238,14 @@ void PendingWrites::Record(const Bits128& key_hash, const std::optional<KeyMetad
   }
   events_.push_back(event);
   ++sub_;
+}
+
+void PendingWrites::CountPassedKeys(uint64_t count) {
+  passed_keys_ += count;
+  if (passed_keys_ < kKeysPerLongCommandStep || parts_.counts == nullptr) return;
+  passed_keys_ = 0;
+  parts_.counts->apply_steps.Add();
+  parts_.counts->long_command_steps.Add();
 }
 
 void PendingWrites::EndCommand() {

@@ -67,13 +67,18 @@ class PendingWrites {
     LogPlace place;            // of `command`; valid while it is applied, like `sender`
     const Origin* sender = nullptr;
   };
-  void BeginCommand(const Source& source) { source_ = source; }
+  void BeginCommand(const Source& source) {
+    source_ = source;
+    passed_keys_ = 0;
+  }
+  // Must be called for the keys of ranges and leases that the command reads, skips or deletes.
+  void CountPassedKeys(uint64_t count);
   // The revision begins with the first change, and EndCommand makes it current.
   Status Put(const PutOp& op);
   // Returns false if the key does not exist.
   [[nodiscard]] Result<bool> Delete(std::string_view key);
-  // The same for a key that existed before this command, which saves a search.
-  [[nodiscard]] Result<bool> Delete(const KeyCursor& cursor);
+  // Saves the search for a key that existed before this command, and has not changed since.
+  void Delete(const KeyCursor& cursor);
   // For a standby: the next revision follows `last`, which is not below the current one.
   void SkipTo(Revision last);
   // For a standby: writes a version of the source, even if its earlier versions are compacted.
@@ -177,7 +182,8 @@ class PendingWrites {
   std::vector<EventView> events_;
   std::unique_ptr<EngineIterator> iterator_;
   int iterator_uses_ = 0;
-  size_t kept_bytes_ = 0;  // the keys and values in the arena
+  size_t kept_bytes_ = 0;     // the keys and values in the arena
+  uint64_t passed_keys_ = 0;  // by the current command, since its last step was counted
   uint32_t sub_ = 0;
   std::string effects_;
   std::string key_bytes_;  // these two buffers are kept to reuse their memory

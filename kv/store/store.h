@@ -64,8 +64,8 @@ struct LogEntry {
 
 // Tests lower these, so that a few keys reach all the code. No result depends on them.
 struct StoreSizes {
-  size_t block_keys_min = 256;       // see key_map.h
-  size_t step_changes_max = 65'536;  // see PendingWrites::WriteStep
+  size_t block_keys_min = 64;        // see key_map.h
+  size_t step_changes_max = 16'384;  // see PendingWrites::WriteStep
 };
 
 struct StoreOptions {

@@ -22,12 +22,14 @@ class TxnKeys::Cursor final : public KeyCursor {
         is_newest_(at == source->next_),
         stored_(source->pending_->key_map().Walk(keys, at, direction)),
         newer_(Order{direction}) {
+    stored_->AllowPauses();
     if (is_newest_) CollectNewer(keys);
     next_newer_ = newer_.begin();
   }
 
   [[nodiscard]] bool Next() override {
     while (Advance()) {
+      source_->pending_->CountPassedKeys(1);
       if (!record_.deleted && !(is_newest_ && source_->IsDeleted(key_))) return true;
       // A key that an earlier command of the batch has deleted is free, like any deleted key.
       if (record_.deleted && !is_stored_) continue;
@@ -66,7 +68,9 @@ class TxnKeys::Cursor final : public KeyCursor {
   // Moves to the next key that has a version, even if that is a deletion.
   [[nodiscard]] bool Advance() {
     if (failure_.ok() && std::exchange(is_stored_used_, false)) {
-      has_stored_ = stored_->Next();
+      while ((has_stored_ = stored_->Next()) && stored_->is_paused()) {
+        source_->pending_->CountPassedKeys(kKeysPerPause);
+      }
       if (!has_stored_) failure_ = stored_->status();
     }
     const bool has_newer = next_newer_ != newer_.end();
@@ -153,12 +157,24 @@ std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at, Dire
   return std::make_unique<Cursor>(this, keys, at, direction);
 }
 
-// The members' blocks differ, so the price depends only on the result.
+// The members' blocks differ, so the price depends only on the results.
 Result<CountedKeys> TxnKeys::Count(const KeyRange& keys, Revision at) const {
-  if (at != next_ || !keys.Contains(keys.begin) || deleted_.Overlaps(keys)) {
-    return CountedKeys{.rest = {keys}};
-  }
+  if (at != next_) return CountedKeys{.rest = {keys}};
   ++cursors_;
+  CountedKeys all;
+  const std::vector<KeyRange> parts = deleted_.RemoveFrom(keys);
+  if (!parts.empty()) all.cost_bytes = (parts.size() - 1) * kSearchCostBytes;
+  for (const KeyRange& part : parts) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t count, CountUndeleted(part));
+    const uint64_t charged = std::min(count, kCountedKeysChargedMax);
+    all.count += count;
+    all.cost_bytes += charged * PassCostBytes({});
+    pending_->CountPassedKeys(charged);
+  }
+  return all;
+}
+
+Result<uint64_t> TxnKeys::CountUndeleted(const KeyRange& keys) const {
   KEEL_ASSIGN_OR_RETURN(uint64_t count, pending_->key_map().Count(keys));
   for (const EventView& event : pending_->earlier_events()) {
     if (!keys.Contains(event.kv.key)) continue;
@@ -169,8 +185,13 @@ Result<CountedKeys> TxnKeys::Count(const KeyRange& keys, Revision at) const {
     KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, pending_->FindHead(put->first));
     if (!old.has_value()) ++count;
   }
-  return CountedKeys{.count = count,
-                     .cost_bytes = std::min(count, kCountedKeysChargedMax) * PassCostBytes({})};
+  return count;
+}
+
+std::vector<KeyRange> TxnKeys::PlanDelete(const KeyRange& keys) {
+  std::vector<KeyRange> parts = deleted_.RemoveFrom(keys);
+  deleted_.Add(keys);
+  return parts;
 }
 
 Result<std::string> TxnKeys::ValueAt(std::string_view key, Revision mod) const {

@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "kv/auth/key_set.h"
 #include "kv/command/command.h"
@@ -30,7 +31,8 @@ class TxnKeys final : public KeySource {
   // `op` must outlive this object, and must have its final value, lease and deadline. A command
   // never puts a key twice, and never puts a key that it deletes.
   void PlanPut(const PutOp* op) { puts_.emplace(op->key, op); }
-  void PlanDelete(const KeyRange& keys) { deleted_.Add(keys); }
+  // Returns the parts of the range that no earlier delete has taken.
+  [[nodiscard]] std::vector<KeyRange> PlanDelete(const KeyRange& keys);
   // Returns the cost of the keys that cursors have skipped although they exist: those that this
   // command deletes, and those that are newer than the revision that was read.
   [[nodiscard]] uint64_t skipped_bytes() const { return skipped_bytes_; }
@@ -55,6 +57,7 @@ class TxnKeys final : public KeySource {
   [[nodiscard]] bool IsDeleted(std::string_view key) const {
     return !deleted_.empty() && deleted_.Covers({.begin = std::string(key)});
   }
+  [[nodiscard]] Result<uint64_t> CountUndeleted(const KeyRange& keys) const;
   // A value that alone exceeds the budget is charged, but not read.
   [[nodiscard]] bool MayRead(uint64_t value_bytes) const;
   // Returns the version that a planned put will write.

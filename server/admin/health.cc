@@ -41,11 +41,12 @@ struct HealthCheck {
 };
 using HealthCheckPtr = std::shared_ptr<HealthCheck>;
 
-// Lets the read pass once the apply role has the entry at `index`, and has made more than `steps`.
+// Lets the read pass once the apply role has the entry at `index`, and a long command has
+// advanced beyond `steps`.
 void PassOnProgress(const HealthCheckPtr& check, Index index, uint64_t steps) {
   if (check->answered) return;
   if (check->node->status().delivered >= index &&
-      check->node->operations().apply_steps.value() > steps) {
+      check->node->operations().long_command_steps.value() > steps) {
     return check->OnRead(true);
   }
   check->executor->PostAfter(kProbeProgressPollUs, [=] { PassOnProgress(check, index, steps); });
@@ -57,7 +58,8 @@ void CheckRead(const HealthCheckPtr& check, node::ReadWait wait) {
     const bool is_confirmed = !std::holds_alternative<raft::ReadRefusal>(outcome);
     check->executor->Post([check, wait, is_confirmed, index = times.index] {
       if (wait == node::ReadWait::kForState) return check->OnRead(is_confirmed);
-      if (is_confirmed) PassOnProgress(check, index, check->node->operations().apply_steps.value());
+      if (is_confirmed)
+        PassOnProgress(check, index, check->node->operations().long_command_steps.value());
     });
   };
   check->node->Read(done, wait);

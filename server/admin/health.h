@@ -9,7 +9,7 @@
 // hangs. Each client thread has its own Health, which must outlive its HTTP table.
 //
 // A long command delays reads on all members alike, so neither a restart nor another member would
-// help. While the apply role makes progress, a linearizable read therefore also passes if a
+// help. While such a command makes progress, a linearizable read therefore also passes if a
 // majority has confirmed it and it waits only for entries that this role already has.
 #pragma once
 

@@ -218,10 +218,9 @@ DEFINE_uint64(archive_daily_bases, 30,
 DEFINE_duration(archive_rehearsal_interval, "24h",
                 "Archive: Time between two rehearsals, in which the leader restores the archive "
                 "and compares the result with its data; 0 turns them off.");
-DEFINE_uint64(
-    archive_hold_bytes, uint64_t{8} << 30,
-    "Archive: Bytes of log to keep for an archive that is behind, at least 1; if it needs "
-    "more, the archive has a gap.");
+DEFINE_uint64(archive_hold_bytes, uint64_t{8} << 30,
+              "Archive: Bytes of log to keep for an archive that is stuck, at least 1; if it needs "
+              "more, the archive has a gap.");
 DEFINE_validator(archive_hold_bytes, IsPositive);
 DEFINE_string(restore_from, "",
               "Archive: Archive or snapshot file, at a path or at s3://BUCKET/PREFIX, from which a "

@@ -413,8 +413,8 @@ void Node::RefuseWaitingRequests() {
 void Node::RequestLogCompaction() {
   const Index durable = apply_.machine().durable();
   if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
-  const Index target =
-      retention_.Target({.durable = durable, .archived = apply_.machine().archived()});
+  retention_.TrackArchive(apply_.machine().archived(), NowMs());
+  const Index target = retention_.Target(durable);
   if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
 }
 

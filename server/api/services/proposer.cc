@@ -68,6 +68,12 @@ bool HasRange(const kv::TxnOp& txn) {
                              [](const kv::Compare& compare) { return !compare.keys.IsSingle(); });
 }
 
+// No budget limits the deleted keys that such a command passes, so a trial would not be cheap.
+bool SkipsTrials(const kv::Operation& operation) {
+  const auto* txn = std::get_if<kv::TxnOp>(&operation);
+  return txn != nullptr && kv::HasRangeAtRevision(*txn);
+}
+
 void SetBudget(const ServiceOptions& options, uint64_t budget_bytes, kv::Command* command) {
   command->is_trial = budget_bytes < options.max_txn_read_bytes;
   command->budget_bytes = std::min(budget_bytes, options.max_txn_read_bytes);
@@ -121,7 +127,9 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   const ServiceOptions& options = context_->options();
   const auto shared = std::make_shared<Proposal>(std::move(proposal));
   kv::Command& command = shared->command;
-  if (MayReadMuch(command.operation)) SetBudget(options, kFirstBudgetBytes, &command);
+  if (MayReadMuch(command.operation)) {
+    SetBudget(options, SkipsTrials(command.operation) ? UINT64_MAX : kFirstBudgetBytes, &command);
+  }
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options.max_txn_ops});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   shared->Encode();
@@ -179,6 +187,7 @@ void Proposer::RefuseOrWait(const ProposalPtr& proposal, bool is_full, ProposeDo
 void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {
   if (proposal->encoded.size() >= kLargeWriteBytes)
     done = EndAllowanceIfFull(allowance_, std::move(done));
+  if (SkipsTrials(proposal->command.operation)) return AwaitTurn(proposal, std::move(done));
   if (!proposal->command.is_trial) return gate_->Add(proposal, std::move(done));
   if (NeedsTurn(proposal->command)) return AwaitTurn(proposal, std::move(done));
   gate_->Add(proposal,

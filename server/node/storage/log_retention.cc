@@ -38,19 +38,23 @@ Index LogRetention::FindFarBehind() const {
 
 void LogRetention::ForgetFollowers() {
   followers_.clear();
+  is_new_leader_ = true;
   far_behind_ = FindFarBehind();
 }
 
 void LogRetention::TrackFollowers(std::span<const raft::Progress> peers, Index own,
                                   uint64_t now_ms) {
   const auto advance_to = [&](Index position) {
-    return Follower{position, position < far_behind_ ? now_ms + options_.patience_ms : 0};
+    return Consumer{position, position < far_behind_ ? now_ms + options_.patience_ms : 0};
   };
   // A follower that has not replied to this leader may be the one that the last leader waited for.
-  const Follower unknown = advance_to(std::max(needed_after_, base_));
+  // One that is added later needs nothing before it replies.
+  const Consumer unknown = std::exchange(is_new_leader_, false)
+                               ? advance_to(std::max(needed_after_, base_))
+                               : Consumer();
   needed_after_ = own;
   for (const raft::Progress& peer : peers) {
-    Follower& follower = followers_.try_emplace(peer.id, unknown).first->second;
+    Consumer& follower = followers_.try_emplace(peer.id, unknown).first->second;
     // The core forgets the match of a follower that restarts, so the last position stays then.
     const bool follows_log =
         peer.state != raft::FlowState::kSnapshot && !peer.match.IsNone() && peer.match >= base_;
@@ -79,13 +83,24 @@ bool LogRetention::NeedsSync(const State& state) {
   return is_idle && state.durable < state.applied;
 }
 
-Index LogRetention::Target(const Users& users) const {
+void LogRetention::TrackArchive(Index archived, uint64_t now_ms) {
+  const uint64_t hold_bytes = options_.archive_hold_bytes_max;
+  if (hold_bytes == 0) return;
+  if (archived != archive_.position) {
+    const bool is_far_behind = archived < sizes_.LowestKeeping(hold_bytes / 2);
+    archive_ = {archived, is_far_behind ? now_ms + options_.patience_ms : 0};
+  }
+  archive_hold_bytes_ = now_ms < archive_.catches_up_until_ms ? UINT64_MAX : hold_bytes;
+}
+
+Index LogRetention::Target(Index durable) const {
   Index needed = needed_after_;
   // All members keep these entries, because the next leader continues the archive.
-  if (const uint64_t hold = options_.archive_hold_bytes_max; hold != 0) {
-    needed = std::min(needed, std::max(users.archived, sizes_.LowestKeeping(hold)));
+  if (archive_hold_bytes_ != 0) {
+    needed =
+        std::min(needed, std::max(archive_.position, sizes_.LowestKeeping(archive_hold_bytes_)));
   }
-  return std::min({users.durable, std::max(needed, sizes_.LowestKeeping(room_bytes_)),
+  return std::min({durable, std::max(needed, sizes_.LowestKeeping(room_bytes_)),
                    sizes_.LowestKeeping(std::max(options_.kept_bytes_min, shrinks_to_bytes_))});
 }
 

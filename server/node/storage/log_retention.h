@@ -4,9 +4,9 @@
 // needs it. The leader knows which entries the members need, and tells the followers, because any
 // of them may lead next. A member that has not been told since its start keeps all entries.
 //
-// For a member that is catching up, only the disk limits the log. A member that makes no progress
-// and the archive also have a limit in bytes, because each start reads the whole log. Beyond the
-// limits a member gets a snapshot, and the archive a gap.
+// For a member or an archive that is catching up, only the disk limits the log. One that makes no
+// progress also has a limit in bytes, because each start reads the whole log. Beyond the limits a
+// member gets a snapshot, and the archive a gap.
 //
 // This class decides and does no I/O. The node owns it, and it belongs to the node role.
 #pragma once
@@ -64,15 +64,13 @@ class LogRetention {
   // It must then be synced, so that a restart finds it complete and the log can be deleted.
   [[nodiscard]] bool NeedsSync(const State& state);
 
-  struct Users {
-    Index durable;   // the state has the entries up to here
-    Index archived;  // the archive has them up to here
-  };
-  // Returns the index up to which the log can be deleted.
-  [[nodiscard]] Index Target(const Users& users) const;
+  // Must be called in each period. The archive has the entries up to `archived`.
+  void TrackArchive(Index archived, uint64_t now_ms);
+  // Returns the index up to which the log can be deleted, if the state has it up to `durable`.
+  [[nodiscard]] Index Target(Index durable) const;
 
  private:
-  struct Follower {
+  struct Consumer {
     Index position;  // it has, or is receiving, everything up to here
     uint64_t catches_up_until_ms = 0;
   };
@@ -87,7 +85,10 @@ class LogRetention {
   uint64_t size_after_check_bytes_;
   uint64_t shrinks_to_bytes_ = 0;  // the lowest size for this period
   Index needed_after_;
-  std::map<NodeId, Follower> followers_;  // empty unless this member leads
+  Consumer archive_;
+  uint64_t archive_hold_bytes_ = options_.archive_hold_bytes_max;
+  std::map<NodeId, Consumer> followers_;  // empty unless this member leads
+  bool is_new_leader_ = true;             // until the first TrackFollowers
   Index far_behind_;  // a follower that advances below this index is catching up
 };
 

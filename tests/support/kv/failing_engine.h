@@ -116,8 +116,9 @@ class FailingEngine : public Engine {
   }
   // Returns the record, or what the fault has made of it.
   std::string_view Shown(std::string_view key, std::string_view record) {
-    // The values of these records have no format.
-    for (const Family family : {Family::kDataEnd, Family::kFence, Family::kStops}) {
+    // The values of these records have no format, and a damaged key map is only built again.
+    for (const Family family :
+         {Family::kDataEnd, Family::kFence, Family::kStops, Family::kKeyMap}) {
       if (key.starts_with(static_cast<char>(family))) return record;
     }
     if (fault_ && seen_.emplace(key).second) {

@@ -25,6 +25,9 @@ pytestmark = pytest.mark.xdist_group("growth")
 # The scrubber and automatic compaction would visit records too.
 FLAGS = (STEADY_LEADER, "--scrub-bytes-per-second=0", "--auto-compaction-retention=0")
 GROWTH_MAX = 3
+# A search counts as one visit, but takes as long as this many in a row. The store trades one for the other when it
+# builds a Bloom filter, so smaller counts do not say which call is cheaper.
+VISITS_MIN = 32
 # Readers step over up to 32 deleted keys in a row, so the cost of a call that deletes keys has this period.
 REPETITIONS = 32
 READ_REPETITIONS = 2
@@ -181,6 +184,5 @@ def test_no_call_costs_more_than_three_times_as_much_as_on_a_small_store(keeld, 
     assert set(grown) == set(small)
     lines = {case: f"{small[case]:9.1f} {count:9.1f}  {', '.join(case)}" for case, count in grown.items()}
     print("", *lines.values(), sep="\n")
-    # A cache may answer a call without any visit.
-    too_costly = [lines[case] for case, count in grown.items() if count > GROWTH_MAX * max(small[case], 1)]
+    too_costly = [lines[case] for case, count in grown.items() if count > GROWTH_MAX * max(small[case], VISITS_MIN)]
     assert not too_costly, "\n".join(["visits on the small store and on this one:", *too_costly])

@@ -27,7 +27,7 @@ def count_keys(client):
 def member(cluster):
     one, = cluster.members
     run_client(program_path("data-load"), one.client_url, mode="put", order="sorted", keys=KEYS, count=KEYS, batch=1000,
-               value_bytes=1, connections=1, in_flight=4, seconds=600)
+               value_bytes=16, connections=1, in_flight=4, seconds=600)
     return one
 
 

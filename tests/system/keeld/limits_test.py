@@ -73,6 +73,8 @@ def writes_of(key):
             ("keel/txn", {"success": [{"request_add": {**plain, "delta": 1}}]}),
             ("keel/txn", {"success": numbered}),
             ("kv/put", plain),
+            ("auth/role/add", {"name": key.decode()}),
+            ("auth/user/add", {"name": key.decode(), "options": {"no_password": True}}),
             ("kv/txn", {"success": [{"request_put": plain}]}),
             ("kv/txn", {"success": [{"request_txn": {"failure": [{"request_put": plain}]}}]}),
             ("lock/lock", name),

@@ -126,6 +126,8 @@ TEST_F(BudgetTest, ThePricesAreFrozen) {
     return with(
         {.limit = 3, .sort_order = SortOrder::kAscend, .sort_target = target, .keys_only = true});
   };
+  const RangeRequest earlier_count{
+      .keys = PrefixRange("l"), .revision = earlier, .count_only = true};
   // Each key has 2 bytes, and its value 1,000.
   constexpr uint64_t kPassed = 32;
   constexpr uint64_t kReturned = 100 + 2 + 1'000;
@@ -151,18 +153,18 @@ TEST_F(BudgetTest, ThePricesAreFrozen) {
       {Repeat(RangeRequest{.keys = PrefixRange("many/"), .count_only = true}, 1), 1'000 * kPassed},
       {Repeat(RangeRequest{.keys = PrefixRange("ll"), .min_mod = earlier.Next()}, 1),
        kPassed + 800 / 8},
-      // A sixteenth of this price is 10, and the count passes the long key and the later one.
-      {Repeat(RangeRequest{.keys = PrefixRange("l"), .revision = earlier, .count_only = true}, 1),
-       10 + 2 * kPassed + 800 / 8},
+      // These counts pass the long key and the later one.
+      {Repeat(earlier_count, 1), 2 * kPassed + 800 / 8},
+      {Repeat(earlier_count, 2), 2 * (2 * kPassed + 800 / 8) + (16 << 20)},
       {TxnOp{.compares = {{.keys = {"k1"}, .target = CompareTarget::kValue}},
              .failure = {PutOp{.key = "a"}}},
        kReturned},
       {TxnOp{.success = {AddOp{.key = "n"}}}, 100},
       {PutOp{.key = "k1", .ignore_value = true}, 1'000},
-      {TxnOp{.success = {DeleteRangeOp{.keys = {"k8", "l"}},
+      {TxnOp{.success = {DeleteRangeOp{.keys = {"k8"}},
                          RangeRequest{.keys = all_, .count_only = true}}},
-       10 * kPassed},
-      {DeleteRangeOp{.keys = {"k6", "l"}, .prev_kv = true}, 2 * (kPassed + kReturned)},
+       9 * kPassed + kSearch},
+      {DeleteRangeOp{.keys = {"k6", "l"}, .prev_kv = true}, 3 * (kPassed + kReturned)},
       {DeleteRangeOp{.keys = all_}, 6 * kPassed + kSearch, true},
   };
   for (const auto& [operation, price, is_trial] : prices) {
@@ -209,9 +211,7 @@ TEST_F(BudgetTest, CopiedValuesAndTheTransactionsOwnPutsCount) {
 TEST_F(BudgetTest, OnlyThePreviousValuesOfADeleteCount) {
   ExpectRefused(DeleteRangeOp{.keys = all_, .prev_kv = true}, 5'000);
   ExpectRefused(Repeat(DeleteRangeOp{.keys = all_, .prev_kv = true}, 1), 5'000);
-  // Each further delete would walk over the same keys again.
-  ExpectRefused(Repeat(DeleteRangeOp{.keys = all_}, 100));
-  EXPECT_EQ(Apply(Repeat(DeleteRangeOp{.keys = {"k0", "k5"}}, 1), 1).error, KvError::kNone);
+  EXPECT_EQ(Apply(Repeat(DeleteRangeOp{.keys = {"k0", "k5"}}, 100), 1).error, KvError::kNone);
   EXPECT_EQ(std::get<DeleteRangeResult>(Apply(DeleteRangeOp{.keys = all_}, 1).answer).deleted, 5u);
 }
 
@@ -336,6 +336,12 @@ TEST(KeySet, HasExactlyTheKeysThatWereAdded) {
                 }));
     }
     EXPECT_EQ(set, KeySet(added));
+    const KeyRange range{pick(), prng.OneIn(3) ? std::string(prng.Below(2), '\0') : pick()};
+    const KeySet rest(set.RemoveFrom(range));
+    for (int i = 0; i < 50; ++i) {
+      const std::string key = pick() + std::string(prng.Below(2), '\0');
+      EXPECT_EQ(rest.Covers({key}), range.Contains(key) && !set.Covers({key}));
+    }
   }
 }
 

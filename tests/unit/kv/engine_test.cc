@@ -130,7 +130,7 @@ TEST_P(EngineTest, AgreesWithAMapAfterRandomWritesAndReopens) {
   std::vector<std::pair<EngineSnapshotPtr, std::map<std::string, std::string>>> snapshots;
   for (int round = 0; round < 3000; ++round) {
     WriteBatch batch;
-    for (uint64_t i = prng.Below(8); i > 0; --i) {
+    for (uint64_t i = prng.Below(prng.OneIn(10) ? 40 : 8); i > 0; --i) {
       const std::string key = "k" + std::to_string(prng.Below(200));
       if (prng.OneIn(3)) {
         batch.Delete(key);
@@ -151,6 +151,19 @@ TEST_P(EngineTest, AgreesWithAMapAfterRandomWritesAndReopens) {
                   Records(std::reverse_iterator(expected.lower_bound(end)), expected.rend()));
       }
     }
+    // One iterator answers searches in both directions.
+    auto iterator = engine().Iterate({});
+    for (uint64_t i = 0, near = prng.Below(20); i < 20; ++i) {
+      const std::string key = "k" + std::to_string(10 * near + prng.Below(10));
+      const auto found = expected.lower_bound(key);
+      const bool is_forward = prng.OneIn(2);
+      is_forward ? iterator->Seek(key) : iterator->SeekBefore(key);
+      ASSERT_EQ(iterator->Valid(), found != (is_forward ? expected.end() : expected.begin()));
+      if (!iterator->Valid()) continue;
+      ASSERT_EQ(iterator->key(), (is_forward ? found : std::prev(found))->first);
+      if (prng.OneIn(4)) is_forward ? iterator->Next() : iterator->Prev();
+    }
+    iterator.reset();
     if (prng.OneIn(40)) snapshots.emplace_back(engine().Snapshot(), expected);
     if (prng.OneIn(100) && !snapshots.empty()) {
       const auto& [snapshot, then] = snapshots[prng.Below(snapshots.size())];

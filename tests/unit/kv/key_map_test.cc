@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/read/range_reader.h"
 #include "kv/store/compactor.h"
 #include "tests/support/kv/store_world.h"
 
@@ -27,7 +28,7 @@ class KeyMapTest : public testing::Test {
   // Expects that the blocks know all keys but those at the two ends of the range.
   void ExpectCheapCount(const KeyRange& keys, Revision at, uint64_t count) {
     EXPECT_EQ(Count(keys, at), count);
-    EXPECT_GE(blocks().Count(keys, at).count, count - 2 * 3 * 256);
+    EXPECT_GE(blocks().Count(keys, at).count, count - 2 * 3 * 64);
   }
   const KeyBlocks& blocks() { return world_.store().view()->blocks(); }
 
@@ -62,7 +63,28 @@ TEST_F(KeyMapTest, AMapThatIsDamagedIsNotUsed) {
   WriteBatch batch;
   batch.Put(key, part);
   ASSERT_TRUE(world_.engine().Write(batch, Index()).ok());
-  EXPECT_EQ(Store::Open({.engine = &world_.engine()}).status().code(), Code::kDataLoss);
+  world_.Restart();
+  ExpectCheapCount(PrefixRange("k"), world_.store().state().revision, kKeys);
+}
+
+TEST_F(KeyMapTest, AMapWithAWrongCountIsNotUsed) {
+  const Revision revision = world_.store().state().revision;
+  ASSERT_TRUE(KeyMap({.engine = &world_.engine()}).Save(revision).ok());
+  world_.Restart();
+  ExpectCheapCount(PrefixRange("k"), revision, kKeys);
+}
+
+TEST_F(KeyMapTest, AReadOfAnOldRevisionPausesAmongKeysThatItDoesNotSee) {
+  const auto view = world_.store().view();
+  for (const SortOrder order : {SortOrder::kAscend, SortOrder::kDescend}) {
+    const RangeRequest request{
+        .keys = PrefixRange("k"), .revision = Revision(1), .sort_order = order};
+    RangeReader reader(*view, request, 0);
+    uint64_t pauses = 0;
+    while (reader.Next() == RangeReader::Step::kWorking) ++pauses;
+    EXPECT_EQ(pauses, kKeys / KeyCursor::kKeysPerPause);
+    EXPECT_EQ(reader.count(), 0u);
+  }
 }
 
 TEST_F(KeyMapTest, FiltersKnowMostMissingKeysOnceTheyAreWorthBuilding) {
@@ -80,7 +102,7 @@ TEST_F(KeyMapTest, FiltersKnowMostMissingKeysOnceTheyAreWorthBuilding) {
 }
 
 TEST_F(KeyMapTest, BlocksOfCompactedKeysAreMerged) {
-  EXPECT_GT(blocks().size(), kKeys / (3 * 256));
+  EXPECT_GT(blocks().size(), kKeys / (3 * 64));
   world_.Apply(DeleteRangeOp{.keys = {KeyOf(10), KeyOf(kKeys)}});
   world_.Put("other", "v");
   world_.Apply(CompactOp{world_.store().state().revision});

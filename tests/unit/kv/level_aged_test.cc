@@ -208,6 +208,17 @@ TEST_F(AgedStoreTest, AReadOfARecentRevisionPassesOnlyTheItemsThatItSees) {
   EXPECT_LT(CostOfRange(range, 1), kShortComparisons);
 }
 
+TEST_F(AgedStoreTest, KeysThatAreCreatedInOrderBesideCompactedOnesDoNotPassThem) {
+  PutItems();
+  Apply(DeleteRangeOp{.keys = PrefixRange("queue/")});
+  Compact({.one_in = UINT64_MAX});
+  for (int i = 0; i < 100; ++i) {
+    const TxnOp txn{.success = {PutOp{.key = "orders/" + std::to_string(1'000 + i)},
+                                PutOp{.key = "recent/" + std::to_string(9'000 - i)}}};
+    ASSERT_LT(ComparisonsOf([&] { Apply(txn); }), kShortComparisons) << i;
+  }
+}
+
 TEST_F(AgedStoreTest, APageCostsItsSizeInBothDirections) {
   PutItems();
   Restart();
@@ -396,6 +407,37 @@ TEST_F(AgedStoreTest, ALargeWriteDoesNotKeepPassingTheRecordsOfABackgroundSync) 
   EXPECT_LT(ComparisonsOf([&] { Apply(txn); }), 400 * kKeys);
   EXPECT_FALSE(engine.is_armed);
   store_.reset();
+}
+
+TEST_F(AgedStoreTest, AnOldViewDoesNotKeepPassingTheRecordsOfABackgroundSync) {
+  constexpr uint64_t kKeys = 300;
+  constexpr uint64_t kVersions = 12;
+  Apply(PutOp{.key = "z", .value = "v"});
+  store_.reset();
+  engine_.reset();
+  engine_ = LevelEngine::Open({.files = &disk_, .directory = "/kv", .deterministic = true}).value();
+  store_ = Store::Open({.engine = engine_.get()}).value();
+  TxnOp txn;
+  for (uint64_t i = 0; i < kKeys; ++i)
+    txn.success.emplace_back(PutOp{.key = AgedItem(static_cast<int>(i))});
+  for (uint64_t i = 0; i < kVersions; ++i) Apply(txn);
+  ASSERT_TRUE(engine_->Sync().ok());
+  for (const SortOrder order : {SortOrder::kAscend, SortOrder::kDescend}) {
+    EXPECT_LT(CostOfRange({.keys = PrefixRange("queue/"), .sort_order = order}, kKeys),
+              100 * kKeys * kVersions);
+  }
+}
+
+TEST_F(AgedStoreTest, ATransactionCountsAndDeletesARangeOnceAfterAnEarlierDeleteInIt) {
+  PutItems();
+  const TxnOp pop{.success = {DeleteRangeOp{.keys = {AgedItem(0)}},
+                              RangeRequest{.keys = PrefixRange("queue/"), .limit = 1}}};
+  EXPECT_LT(ComparisonsOf([&] { Apply(pop); }), kShortComparisons);
+  TxnOp deletes;
+  deletes.success.assign(100, DeleteRangeOp{.keys = PrefixRange("queue/")});
+  const uint64_t before = RecordsVisited();
+  Apply(deletes);
+  EXPECT_LT(RecordsVisited() - before, 5u * kAgedItems);
 }
 
 }  // namespace

@@ -105,6 +105,17 @@ TEST_P(UnfinishedCommandTest, NoBatchHasMoreThanOneStep) {
   EXPECT_LT(engine.largest_bytes, 100u * 100);
 }
 
+TEST(LongCommand, ReportsProgressAlsoWhileItOnlyReads) {
+  StoreWorld world;
+  PutNumberedKeys(&world, 10'000);
+  EXPECT_EQ(world.counts.long_command_steps.value(), 0u);
+  world.Apply(TxnOp{
+      .success = {RangeRequest{.keys = PrefixRange("k"), .keys_only = true}, PutOp{.key = "a"}}});
+  EXPECT_EQ(world.counts.long_command_steps.value(), 2u);
+  world.Apply(LeaseRevokeOp{.ids = {LeaseId(1)}});
+  EXPECT_EQ(world.counts.long_command_steps.value(), 3u);
+}
+
 TEST(Compaction, WritesAHugeRevisionInPartsAndContinuesAfterACrash) {
   StoreWorld world;
   for (int i = 0; i < 4'000; ++i) world.Put(std::to_string(i) + std::string(1'000, 'k'), "v");

@@ -36,9 +36,11 @@ class HealthTest : public testing::Test {
     while (!sink.is_done) RunBriefly();
     return sink.status;
   }
-  // A simulated command takes no time, so the test counts the steps of a long one in its place.
+  // A simulated command takes no time, so the test counts its steps in its place.
   void RunBriefly() {
-    if (makes_steps_) const_cast<kv::Tally&>(member_->node().operations().apply_steps).Add();
+    auto& counts = const_cast<kv::OperationCounts&>(member_->node().operations());
+    if (work_ != Work::kNone) counts.apply_steps.Add();
+    if (work_ == Work::kLongCommand) counts.long_command_steps.Add();
     cluster_.world().RunFor(20'000);
   }
 
@@ -47,11 +49,12 @@ class HealthTest : public testing::Test {
   node_test::SimMember* member_ = nullptr;
   std::optional<admin::Health> health_;
   net::HttpTable pages_;
-  bool makes_steps_ = false;
+  enum class Work : uint8_t { kNone, kShortCommands, kLongCommand };
+  Work work_ = Work::kNone;
 };
 
 TEST_F(HealthTest, ALongCommandFailsNoProbeAndCostsNoLeadership) {
-  makes_steps_ = true;
+  work_ = Work::kLongCommand;
   for (const uint64_t began_us = cluster_.world().now_us();
        cluster_.world().now_us() < began_us + 60'000'000;) {
     for (const char* path : {"/livez", "/readyz", "/health"}) ASSERT_EQ(Probe(path), 200) << path;
@@ -63,8 +66,16 @@ TEST_F(HealthTest, AnApplyRoleThatHangsFailsAllProbes) {
   for (const char* path : {"/livez", "/readyz", "/health"}) EXPECT_EQ(Probe(path), 503) << path;
 }
 
+// Other members are faster, so its clients should go to them.
+TEST_F(HealthTest, AMemberThatIsSlowWithOrdinaryWritesIsAliveButNotReady) {
+  work_ = Work::kShortCommands;
+  EXPECT_EQ(Probe("/readyz"), 503);
+  EXPECT_EQ(Probe("/health"), 503);
+  EXPECT_EQ(Probe("/livez"), 200);
+}
+
 TEST_F(HealthTest, ProgressDoesNotMakeAMemberWithoutAMajorityReady) {
-  makes_steps_ = true;
+  work_ = Work::kLongCommand;
   for (size_t i = 0; i < cluster_.size(); ++i) {
     if (&cluster_.at(i) != member_) cluster_.at(i).SetPaused(true);
   }

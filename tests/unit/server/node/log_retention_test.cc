@@ -28,17 +28,17 @@ Index TargetFor(node::LogRetention* retention, uint64_t match, uint64_t now_ms) 
   const raft::Progress peers[] = {{.id = NodeId(2), .match = Index(match)},
                                   {.id = NodeId(3), .match = kLogEnd}};
   retention->TrackFollowers(peers, kLogEnd, now_ms);
-  return retention->Target({.durable = kLogEnd});
+  return retention->Target(kLogEnd);
 }
 
 TEST(LogRetention, AFollowerKeepsAllUntilItKnowsWhatTheOthersNeed) {
   node::LogRetention retention = RetentionOfLog();
-  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index());
+  EXPECT_EQ(retention.Target(kLogEnd), Index());
   retention.SetNeededAfter(Index(40));
-  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index(40));
-  EXPECT_EQ(retention.Target({.durable = Index(30)}), Index(30));
+  EXPECT_EQ(retention.Target(kLogEnd), Index(40));
+  EXPECT_EQ(retention.Target(Index(30)), Index(30));
   retention.SetNeededAfter(kLogEnd);
-  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index(901));
+  EXPECT_EQ(retention.Target(kLogEnd), Index(901));
 }
 
 TEST(LogRetention, AMemberWithoutProgressHoldsEntriesBackUpToALimit) {
@@ -73,23 +73,38 @@ TEST(LogRetention, ANewLeaderWaitsForTheMemberThatTheLastOneWaitedFor) {
   EXPECT_EQ(TargetFor(&retention, 0, 100 * kPatienceMs), Index(600));
 }
 
-TEST(LogRetention, TheArchiveHoldsEntriesBackUpToALimitAndTheRoomOnTheDisk) {
+TEST(LogRetention, AMemberThatIsAddedAndNeverStartsHoldsNothingBack) {
+  node::LogRetention retention = RetentionOfLog();
+  ASSERT_TRUE(retention.MoveBase(Index(600)));
+  const raft::Progress peers[] = {{.id = NodeId(3), .match = Index(700)}};
+  retention.TrackFollowers(peers, kLogEnd, 0);
+  EXPECT_EQ(TargetFor(&retention, 0, 0), Index(901));
+}
+
+TEST(LogRetention, OnlyTheDiskLimitsTheLogOfAnArchiveThatIsCatchingUp) {
   node::LogRetention retention = RetentionOfLog(79'950);
   retention.SetNeededAfter(kLogEnd);
-  EXPECT_EQ(retention.Target({.durable = kLogEnd, .archived = Index(300)}), Index(300));
-  EXPECT_EQ(retention.Target({.durable = kLogEnd, .archived = Index(10)}), Index(201));
+  const auto target_for = [&](uint64_t archived, uint64_t now_ms) {
+    retention.TrackArchive(Index(archived), now_ms);
+    return retention.Target(kLogEnd);
+  };
+  EXPECT_EQ(target_for(10, 0), Index(10));
+  EXPECT_EQ(target_for(10, kPatienceMs), Index(201));
+  EXPECT_EQ(target_for(11, kPatienceMs), Index(11));
+  EXPECT_EQ(target_for(300, kPatienceMs), Index(300));
+  EXPECT_EQ(target_for(300, 100 * kPatienceMs), Index(300));
   retention.SetRoom(29'950);
-  EXPECT_EQ(retention.Target({.durable = kLogEnd, .archived = Index(10)}), Index(701));
+  EXPECT_EQ(target_for(301, 100 * kPatienceMs), Index(701));
 }
 
 TEST(LogRetention, ALongLogIsDeletedOverSeveralPeriods) {
   node::LogRetention retention = RetentionOfLog(0, /*shrink_bytes_max=*/30'050);
   retention.SetNeededAfter(kLogEnd);
   ASSERT_TRUE(retention.BeginCheck(100));
-  ASSERT_EQ(retention.Target({.durable = kLogEnd}), Index(301));
+  ASSERT_EQ(retention.Target(kLogEnd), Index(301));
   ASSERT_TRUE(retention.MoveBase(Index(301)));
   ASSERT_TRUE(retention.BeginCheck(200));
-  EXPECT_EQ(retention.Target({.durable = kLogEnd}), Index(602));
+  EXPECT_EQ(retention.Target(kLogEnd), Index(602));
 }
 
 TEST(LogRetention, TheWriteOfASnapshotAlreadyCutsTheLog) {

@@ -43,7 +43,7 @@ Status CheckKeyLengths(const kv::Operation& operation, size_t bytes_max) {
   if (key_bytes <= bytes_max) return {};
   return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
                          std::to_string(bytes_max) +
-                         ": shorten it, or raise the server's --max-key-bytes")
+                         ": shorten it, or raise --max-key-bytes on all members")
       .WithContext(StatusOf(ApiError::kKeyTooLong).message());
 }
 

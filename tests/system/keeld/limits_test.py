@@ -90,7 +90,7 @@ def test_no_request_writes_a_key_above_16_kib(cluster):
         with pytest.raises(urllib.error.HTTPError) as refused:
             post(*write)
         assert json.load(refused.value)["message"] == (
-            "etcdserver: key is too long: it has 16385 bytes, and the limit is 16384: shorten it, or raise the server's --max-key-bytes")
+            "etcdserver: key is too long: it has 16385 bytes, and the limit is 16384: shorten it, or raise --max-key-bytes on all members")
     for write in writes_of(b"k" * 16_384):
         post(*write)
 

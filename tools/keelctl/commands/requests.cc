@@ -21,7 +21,8 @@ constexpr std::array<Flag, 10> kGetFlags = {{
     {"rev", 0, FlagKind::kText, "0",
      "read at this revision or moment, such as 15m (0: the newest)"},
     {"keys-only", 0, FlagKind::kSwitch, "false", "return only the keys"},
-    {"count-only", 0, FlagKind::kSwitch, "false", "return only the number of keys"},
+    {"count-only", 0, FlagKind::kSwitch, "false",
+     "return only the number of keys (needs -w fields)"},
     {"print-value-only", 0, FlagKind::kSwitch, "false",
      "print only the values (only with --write-out=simple)"},
 }};

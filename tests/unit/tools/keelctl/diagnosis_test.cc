@@ -143,6 +143,9 @@ TEST(Diagnosis, ReportsAMemberThatHasNotStarted) {
   survey.members[3].member.set_id(4);
   survey.members[3].member.set_islearner(true);
   EXPECT_THAT(NamesOf(survey), ElementsAre("member-unstarted"));
+  survey.members[0].metrics =
+      Metrics::Parse("etcd_network_active_peers{Local=\"1\",Remote=\"4\"} 1\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("member-joining"));
 }
 
 TEST(Diagnosis, ReportsAlarms) {

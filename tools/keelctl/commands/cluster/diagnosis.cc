@@ -52,6 +52,14 @@ std::string AdviceToReplace(const Case& c, const SurveyedMember& member) {
 }
 
 void CheckMember(const Case& c, const SurveyedMember& member) {
+  if (c.after.IsJoining(member)) {
+    return c.Find(
+        {.severity = Severity::kWarning,
+         .name = "member-joining",
+         .what = "member " + member.name() + " runs, and is still receiving the cluster's data",
+         .meaning = "it serves no clients until it has caught up",
+         .advice = "wait; a store of several gigabytes takes minutes"});
+  }
   if (member.endpoint.empty()) {
     c.Find(
         {.name = "member-unstarted",

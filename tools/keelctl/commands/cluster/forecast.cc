@@ -12,8 +12,10 @@ constexpr double kSegmentBytes = 64.0 * 1024 * 1024;
 // Each put is written to the log, to LevelDB's log, to a table, and again by compactions.
 constexpr double kWriteAmplification = 8;
 constexpr double kMemoryFixedBytes = 40.0 * 1024 * 1024;
-// The caches grow with the data up to their limits.
+// The buffers grow with the data up to their limits.
 constexpr double kMemoryCacheBytesMax = 96.0 * 1024 * 1024;
+// Measured with 30 million keys on 2 GiB. With more memory, the caches take more.
+constexpr double kMemoryBytesPerKey = 12;
 constexpr double kMessageOverheadBytes = 64;
 
 // Returns the number of puts until `seconds` from now, with a rate that grows from month to month.
@@ -44,7 +46,8 @@ Needs NeedsAfter(const Workload& workload, double seconds) {
   const double rate = RateAt(workload, seconds);
   const double entry_bytes = workload.key_bytes + workload.value_bytes + kMessageOverheadBytes;
   needs.log_bytes = (workload.puts_per_second > 0 ? 3 : 2) * kSegmentBytes;
-  needs.memory_bytes = kMemoryFixedBytes + std::min(kMemoryCacheBytesMax, data);
+  needs.memory_bytes =
+      kMemoryFixedBytes + std::min(kMemoryCacheBytesMax, data) + needs.keys * kMemoryBytesPerKey;
   needs.network_bytes_per_second = rate * entry_bytes * std::max(0.0, workload.members - 1);
   needs.disk_bytes_per_second = rate * entry_bytes * kWriteAmplification;
   return needs;

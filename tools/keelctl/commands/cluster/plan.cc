@@ -140,11 +140,11 @@ std::string AsText(const Workload& workload, double disk_bytes, double horizon) 
                : " is not full within " + HumanSeconds(horizon)) +
          "\n";
   // Include space for merging tables, for a snapshot that is received while the old state still
-  // exists, and a reserve.
+  // exists, and a reserve. The kernel's cache needs memory too.
   const Needs end = NeedsAfter(workload, horizon);
   return out + "advice for " + HumanSeconds(horizon) + ": disk " +
          HumanEstimate(2 * end.state_bytes + end.log_bytes) + ", memory " +
-         HumanEstimate(2 * end.memory_bytes) + ", network " +
+         HumanEstimate(4 * end.memory_bytes) + ", network " +
          HumanEstimate(4 * end.network_bytes_per_second) + "/s for each member\n";
 }
 

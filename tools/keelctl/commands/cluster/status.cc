@@ -18,6 +18,7 @@ namespace keel::ctl {
 namespace {
 
 std::string RoleOf(const Survey& survey, const SurveyedMember& member) {
+  if (survey.IsJoining(member)) return "joining";
   if (!member.answers) return survey.IsUp(member) ? "unreachable" : "down";
   if (member.leads()) return "leader";
   return member.status.islearner() ? "learner" : "follower";
@@ -26,7 +27,8 @@ std::string RoleOf(const Survey& survey, const SurveyedMember& member) {
 Colour ColourOf(const std::string& role) {
   if (role == "down") return Colour::kRed;
   if (role == "leader") return Colour::kGreen;
-  return role == "learner" || role == "unreachable" ? Colour::kYellow : Colour::kPlain;
+  return role == "learner" || role == "joining" || role == "unreachable" ? Colour::kYellow
+                                                                         : Colour::kPlain;
 }
 
 std::string LagOf(const Survey& survey, const SurveyedMember& member) {

@@ -245,6 +245,9 @@ static Result<Survey> AskMembers(Calls& calls) {
     for (const pb::Member& member : members.members()) {
       survey.members.push_back(FindReplyOf(member, replies));
     }
+    for (SurveyedMember& each : survey.members) {
+      if (survey.IsJoining(each)) each.reason = "it is still receiving the cluster's data";
+    }
     std::erase_if(replies, [&members](const SurveyedMember& each) {
       return !each.answers || each.status.header().cluster_id() == members.header().cluster_id();
     });

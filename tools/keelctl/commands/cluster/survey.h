@@ -60,6 +60,11 @@ struct Survey {
   // Returns whether the member does not answer and the members that do are not connected to it.
   // Returns false if no member provides metrics, because then it is unknown.
   [[nodiscard]] bool IsDown(const SurveyedMember& member) const;
+  // Returns whether a new member runs, but has not yet received enough of the data to serve
+  // clients.
+  [[nodiscard]] bool IsJoining(const SurveyedMember& member) const {
+    return member.endpoint.empty() && IsUp(member);
+  }
   [[nodiscard]] size_t voters() const;
   [[nodiscard]] size_t voters_up() const;
   // Returns whether the linearizable read succeeded or more than half of the voters are up.

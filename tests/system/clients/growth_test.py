@@ -31,6 +31,9 @@ VISITS_MIN = 32
 # Readers step over up to 32 deleted keys in a row, so the cost of a call that deletes keys has this period.
 REPETITIONS = 32
 READ_REPETITIONS = 2
+# The test itself revokes this many leases between two starts, on every store. The list of leases visits their deletions
+# until the next sync in the background, so a single measurement may count all of them or none.
+REVOKED_LEASES = 2 * 4 * REPETITIONS
 PAGE_KEYS = 20
 TXN_OPERATIONS = 128
 
@@ -168,6 +171,10 @@ def measure_store(keeld, drivers, scale=1, deleted=0):
     return visits
 
 
+def noise_of(case):
+    return REVOKED_LEASES if case[1].endswith("lease/leases") else VISITS_MIN
+
+
 @pytest.fixture(scope="module")
 def small(keeld, all_drivers):
     return measure_store(keeld, [driver for driver in all_drivers if driver.is_complete])
@@ -184,5 +191,5 @@ def test_no_call_costs_more_than_three_times_as_much_as_on_a_small_store(keeld, 
     assert set(grown) == set(small)
     lines = {case: f"{small[case]:9.1f} {count:9.1f}  {', '.join(case)}" for case, count in grown.items()}
     print("", *lines.values(), sep="\n")
-    too_costly = [lines[case] for case, count in grown.items() if count > GROWTH_MAX * max(small[case], VISITS_MIN)]
+    too_costly = [lines[case] for case, count in grown.items() if count > GROWTH_MAX * max(small[case], noise_of(case))]
     assert not too_costly, "\n".join(["visits on the small store and on this one:", *too_costly])

@@ -25,7 +25,7 @@ struct Machine {
   uint64_t files = 65'536;  // without those of the client threads
 };
 
-// Nothing takes its share before it needs it. docs/reference/operations.md lists the shares.
+// These are upper limits, and reserve no memory. docs/reference/operations.md lists them.
 struct MachineLimits {
   size_t key_cache_bytes = 0;  // the value cache and the Bloom filters each add a quarter
   size_t block_cache_bytes = 0;

@@ -229,7 +229,8 @@ class SortedRuns::Iterator final : public EngineIterator {
     Choose();
   }
   void Step() {
-    shows_first_ ? DropFirst() : StepOlder();
+    if (!shows_first_ || hides_older_) StepOlder();
+    if (shows_first_) DropFirst();
     Choose();
   }
   void StepOlder() { is_forward_ ? older_->Next() : older_->Prev(); }
@@ -264,15 +265,12 @@ class SortedRuns::Iterator final : public EngineIterator {
       if (!older_->Valid() && !older_->status().ok()) return;
       const int order = older_->Valid() ? Compare(older_->key(), first_->key) : 1;
       if (order < 0) return;
-      if (order == 0) {
-        StepOlder();
-      } else if (first_->is_deletion()) {
-        ++deletions_;
-        DropFirst();
-      } else {
-        shows_first_ = true;
-        return;
-      }
+      hides_older_ = order == 0;
+      shows_first_ = !first_->is_deletion();
+      if (shows_first_) return;
+      if (hides_older_) StepOlder();
+      ++deletions_;
+      DropFirst();
     }
   }
 
@@ -281,6 +279,9 @@ class SortedRuns::Iterator final : public EngineIterator {
   std::vector<SortedRecords> rests_;  // the unread records of each run
   const Record* first_ = nullptr;     // the newest record of the next key in rests_
   bool shows_first_ = false;
+  // older_ is at the key of first_. It moves on only if the reader does, because that step passes
+  // all overwritten versions of the key, and most reads end at a record that they do not want.
+  bool hides_older_ = false;
   bool is_forward_ = true;
   uint64_t dropped_ = 0;    // the records of the runs that it has passed
   uint64_t deletions_ = 0;  // among them

@@ -37,6 +37,28 @@ uint64_t ComparisonsOf(const Work& work) {
   return CountingComparator::count() - before;
 }
 
+// Each batch overwrites the store's own numbers, which follow the revision index. So every reader
+// of the newest changes ends at such a record.
+TEST(AgedEngine, AReadThatEndsAtAWaitingRecordDoesNotPassItsOldVersions) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open(
+          {.files = &disk, .directory = "/kv", .deterministic = true, .small_batch_records_max = 1})
+          .value();
+  WriteBatch batch;
+  batch.Put("state", "old");
+  for (int i = 0; i < 2'000; ++i) ASSERT_TRUE(engine->Write(batch, Index()).ok());
+  batch.Put("revision", "");
+  batch.Put("state", "new");
+  ASSERT_TRUE(engine->Write(batch, Index()).ok());
+  const auto iterator = engine->Iterate({});
+  iterator->Seek("revision");
+  EXPECT_LT(ComparisonsOf([&] { iterator->Next(); }), 100U);
+  EXPECT_EQ(iterator->value(), "new");
+  iterator->Next();
+  EXPECT_FALSE(iterator->Valid());
+}
+
 class AgedStoreTest : public testing::Test, public WatchListener {
  protected:
   AgedStoreTest() { Restart(); }

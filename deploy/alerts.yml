@@ -308,7 +308,9 @@ groups:
             sockets. Raise LimitNOFILE of its service, or find the client that opens so many
             connections (keel_client_connections).
       - alert: KeelCertificateExpires
-        expr: keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless ignoring (port) keel_tls_certificates_renew == 1
         for: 5m
         labels:
           severity: critical

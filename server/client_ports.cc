@@ -22,8 +22,10 @@ constexpr size_t kMetricsHeldBytesMax = size_t{64} << 20;
 constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 
-server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
-                                            TraceExporter* traces) {
+server_api::ServiceOptions ServiceOptionsOf(const Config& config,
+                                            const ClientPorts::Environment& environment) {
+  AuditFile* const audit = environment.audit;
+  TraceExporter* const traces = environment.traces;
   return {.max_request_bytes = config.request_bytes_max,
           .max_key_bytes = config.key_bytes_max,
           .max_txn_ops = config.txn_ops_max,
@@ -40,7 +42,9 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* aud
           .audit_rules = config.audit_rules,
           .audit = [audit](const std::string& line) { audit->Add(line); },
           .tracer = traces == nullptr ? nullptr : traces->tracer(),
-          .cluster_token = config.token};
+          .cluster_token = config.token,
+          .client_ca = config.has_own_cas() ? environment.tls : nullptr,
+          .peer_ca = config.has_own_cas() ? environment.peer_tls : nullptr};
 }
 
 }  // namespace
@@ -99,7 +103,7 @@ void ClientPorts::AddServices(size_t thread) {
   RoleThreads* const threads = environment_.threads;
   ClientPort* const port = &ports_[thread];
   port->services = std::make_unique<server_api::Services>(
-      ServiceOptionsOf(config_, environment_.audit, environment_.traces),
+      ServiceOptionsOf(config_, environment_),
       server_api::Services::Environment{
           .node = environment_.node,
           .clock = environment_.clock,

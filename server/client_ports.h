@@ -39,8 +39,9 @@ class ClientPorts {
     node::Node* node = nullptr;
     std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
-    AuditFile* audit = nullptr;              // null without --audit-log-path
-    TraceExporter* traces = nullptr;         // null without --enable-distributed-tracing
+    net::tls::ContextSource* peer_tls = nullptr;
+    AuditFile* audit = nullptr;       // null without --audit-log-path
+    TraceExporter* traces = nullptr;  // null without --enable-distributed-tracing
   };
   ClientPorts(const Config& config, const Environment& environment);
   ClientPorts(const ClientPorts&) = delete;

@@ -151,7 +151,8 @@ JoiningMember FirstStart::Self() const {
   return {.name = config_.name,
           .peer_urls = config_.initial_advertise_peer_urls,
           .token = config_.token,
-          .data_dir = environment_.absolute_data_dir};
+          .data_dir = environment_.absolute_data_dir,
+          .has_own_cas = config_.has_own_cas()};
 }
 
 // A cluster may have grown, so that --initial-cluster names none of the members that still run.
@@ -167,6 +168,9 @@ std::optional<node::MemberInfo> FirstStart::FindSurvivor(
 }
 
 Result<Identity> FirstStart::FindIdentity() {
+  // The first host got its data directory from keelctl, and its flags name no other member.
+  if (config_.has_own_cas() && config_.initial_members.size() == 1)
+    return RefuseLostMember(config_.name);
   for (int attempt = 1;; ++attempt) {
     Result<Identity> found = TryFindIdentity(config_.initial_members);
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;

@@ -15,6 +15,7 @@
 #include "server/first_start.h"
 #include "server/node_options.h"
 #include "server/observe/log.h"
+#include "server/telemetry/endpoints_file.h"
 #include "server/telemetry/recovery_log.h"
 
 namespace keel::server {
@@ -199,6 +200,9 @@ void Member::RunNode() {
                                .priority = config_.leader_priority,
                                .on_taken = on_taken});
   publisher_->Start();
+  if (config_.has_own_cas()) {
+    KeepEndpointsFile(node_.get(), threads_->pool.executor(), config_.data_dir + "/endpoints");
+  }
 }
 
 Status Member::CreateClientPorts() {
@@ -211,6 +215,7 @@ Status Member::CreateClientPorts() {
                                .node = node_.get(),
                                .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
                                .tls = tls_->clients(),
+                               .peer_tls = tls_->peers().accept,
                                .audit = audit_.get(),
                                .traces = traces_.get()});
   return {};

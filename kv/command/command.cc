@@ -169,7 +169,7 @@ void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
 
 template <class Codec>
 void Visit(Codec& a, Is<AuthOp> auto& v) {
-  a.Limited(v.action, AuthAction::kRevokeTokens);
+  a.Limited(v.action, AuthAction::kSetSealedCas);
   a(v.user);
   a(v.role);
   a(v.secret);

@@ -204,19 +204,22 @@ enum class AuthAction : uint8_t {
   kRoleRevokePermission = 10,
   kAddTokenKey = 11,
   kRevokeTokens = 12,
+  kAddJoinToken = 13,
+  kRemoveJoinToken = 14,
+  kSetSealedCas = 15,
 };
 struct AuthOp {
   AuthAction action = AuthAction::kEnable;
   std::string user;
   std::string role;
   // For a user: the hash of the password in libxcrypt's format, or empty if the user may log in
-  // only by certificate. For kAddTokenKey: a public key. Backups contain this field.
+  // only by certificate. For kAddTokenKey: a public key. For later actions: a part of
+  // SetupRecords. Backups contain this field.
   std::string secret;
   Permission permission;
-  // A cluster that refuses other writes takes these, because its operator must be able to log in.
-  [[nodiscard]] bool IsAboutTokens() const {
-    return action == AuthAction::kAddTokenKey || action == AuthAction::kRevokeTokens;
-  }
+  // A cluster that refuses other writes takes these, because its operator must be able to log in,
+  // and to replace a member.
+  [[nodiscard]] bool IsAlwaysAccepted() const { return action >= AuthAction::kAddTokenKey; }
   friend bool operator==(const AuthOp&, const AuthOp&) = default;
 };
 

@@ -131,6 +131,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   batch.Delete(layout::NameKey(Family::kState, kFencedName));
   batch.Delete(layout::NameKey(Family::kState, kLeasesHeldName));
   batch.Delete(layout::NameKey(Family::kAuth, TokenKeys::kRecordName));
+  batch.Delete(layout::NameKey(Family::kAuth, SetupRecords::kJoinTokensName));
   if (!options.membership.empty()) {
     batch.Put(layout::NameKey(Family::kState, kMembershipName), options.membership);
   }

@@ -91,6 +91,7 @@ nav:
   - Design:
       - Architecture: docs/design/architecture.md
       - The Raft core: raft/README.md
+      - Setting up a cluster: docs/design/cluster_setup.md
       - Failover: docs/design/failover.md
       - Time: docs/design/time.md
       - Network: docs/design/net.md

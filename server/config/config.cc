@@ -104,6 +104,17 @@ Status CheckDiscovery(std::string_view initial_cluster, const Config& config) {
   return {};
 }
 
+std::vector<std::string> HostsOf(const std::vector<std::string>& urls) {
+  std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
+  for (const std::string& url : urls) {
+    const Result<net::Address> address = net::ParseUrl(url, {.allows_port_zero = true});
+    if (!address.ok() || address->host.empty()) continue;
+    const bool is_listed = std::find(hosts.begin(), hosts.end(), address->host) != hosts.end();
+    if (!is_listed) hosts.push_back(address->host);
+  }
+  return hosts;
+}
+
 bool HasTls(const std::vector<net::Address>& addresses) {
   return std::any_of(addresses.begin(), addresses.end(), [](const net::Address& address) {
     return address.tls != net::Address::Tls::kOff;
@@ -243,6 +254,8 @@ Status CompleteConfig(std::string_view initial_cluster, Config* config) {
   KEEL_RETURN_IF_ERROR(CompleteAdvertisedUrls("--initial-advertise-peer-urls",
                                               config->listen_peer_urls,
                                               &config->initial_advertise_peer_urls));
+  config->client_tls.issued_hosts = HostsOf(config->advertise_client_urls);
+  config->peer_tls.issued_hosts = HostsOf(config->initial_advertise_peer_urls);
   config->initial_cluster_status = FillMembers(initial_cluster, config);
   return CheckDiscovery(initial_cluster, *config);
 }

@@ -82,6 +82,7 @@ struct Config {
   bool peer_auto_tls = false;
   bool peer_checks_hosts = true;
   int64_t self_signed_years = 1;
+  [[nodiscard]] bool has_own_cas() const { return client_tls.issued_valid_s != 0; }  // --ca-dir
 
   // ---- security ----
   std::shared_ptr<const auth::Jwt> jwt;  // null: simple tokens

@@ -12,6 +12,7 @@
 #include "tools/keelctl/cli/key_flags.h"
 #include "tools/keelctl/cli/rollout_flags.h"
 #include "tools/keelctl/cli/service_flags.h"
+#include "tools/keelctl/cli/setup_flags.h"
 #include "tools/keelctl/cli/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -150,6 +151,14 @@ constexpr auto kConfigCommands = std::to_array<Command>({
 constexpr auto kClusterCommands = std::to_array<Command>({
     {"top", "[options]", "Shows the status and the rates of the cluster, updated continuously", "",
      kTopFlags, RunTop},
+    {"cluster init", "[options] [-- flags of keeld]", "Starts a secure cluster on this host",
+     kInitDetails, kInitFlags, RunClusterInit},
+    {"cluster join", "<address of a member> [options] [-- flags of keeld]",
+     "Makes this host a member of a cluster", kJoinDetails, kJoinFlags, RunClusterJoin},
+    {"token create", "[options]", "Prints the command with which another host joins",
+     kTokenCreateDetails, kTokenCreateFlags, RunTokenCreate},
+    {"token list", "", "Lists the valid join tokens", "", {}, RunTokenList},
+    {"token revoke", "<token or its id>", "Ends a join token", "", {}, RunTokenRevoke},
     {"member add", "<memberName> [options]", "Adds a member to the cluster", "", kMemberAddFlags,
      RunMemberAdd},
     {"member remove",
@@ -273,6 +282,9 @@ constexpr auto kCopyCommands = std::to_array<Command>({
 });
 
 constexpr auto kAuthCommands = std::to_array<Command>({
+    {"app add", "<name> --prefix <prefix> [options]",
+     "Gives an application a user, a role and credentials", kAppAddDetails, kAppAddFlags,
+     RunAppAdd},
     {"cert", "[options]", "Makes CAs and certificates for TLS", kCertDetails, kCertFlags, RunCert},
     {"auth enable", "[options]", "Enables authentication", kAuthEnableDetails, kAuthEnableFlags,
      RunAuthEnable},
@@ -347,6 +359,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"lease", "Leases, which delete their keys when they expire"},
     {"member", "The members of the cluster"},
     {"cluster", "The cluster as a whole"},
+    {"token", "The tokens with which hosts join the cluster"},
     {"endpoint", "Queries to single members"},
     {"alarm", "The alarms NOSPACE and CORRUPT"},
     {"snapshot", "Snapshots of the store"},
@@ -355,6 +368,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"switchover", "The steps after migrate --switch"},
     {"shard", "The clusters over which ShardedKv spreads keys"},
     {"check", "Checks of the cluster's properties"},
+    {"app", "The access of applications"},
     {"auth", "Enable or disable authentication"},
     {"user", "Users and their roles"},
     {"role", "Roles and their permissions"},

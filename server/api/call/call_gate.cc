@@ -34,7 +34,7 @@ Caller ReadCaller(const ServiceOptions& options, const net::CallContext& details
   return caller;
 }
 
-// These are the methods with Access::kAnyone.
+// These are the methods of the JSON gateway with Access::kAnyone.
 bool NeedsNoLogin(std::string_view path) {
   return path == "/etcdserverpb.Auth/Authenticate" || path == "/etcdserverpb.Auth/AuthStatus" ||
          path == "/etcdserverpb.Watch/Watch";

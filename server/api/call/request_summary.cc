@@ -59,12 +59,15 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Console/ListArchive", kStatusClass},
     {"Auth/AuthStatus", kReadClass},
     {"Auth/Authenticate", kLoginClass},
+    {"Setup/GetCa", kStatusClass},
+    {"Setup/Join", kLoginClass},
 };
 
 // Only these fields are copied, so that a new field with a secret cannot reach the audit log.
 constexpr std::string_view kArgumentFields[] = {
-    "name",      "user",   "role",  "permType", "ID",     "targetID", "memberID", "peerURLs",
-    "isLearner", "action", "alarm", "TTL",      "prefix", "for_ms",   "versions"};
+    "name",     "user",     "role",      "permType", "ID",           "targetID",
+    "memberID", "peerURLs", "isLearner", "action",   "alarm",        "TTL",
+    "prefix",   "for_ms",   "versions",  "replaces", "read_replica", "token_id"};
 
 RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   RequestClass found = kReadClass;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/histogram.h"
+#include "net/tls/context_source.h"
 #include "server/api/call/admission.h"
 #include "server/api/call/audit.h"
 #include "server/api/call/rate_limits.h"
@@ -50,6 +51,9 @@ struct ServiceOptions {
   // Seed for the ids that the server generates; 0: the operating system provides one.
   uint64_t id_seed = 0;
   std::string cluster_token;  // only root may see it
+  // With --ca-dir, the files of these contexts are the cluster's CAs. Otherwise both are null.
+  net::tls::ContextSource* client_ca = nullptr;
+  net::tls::ContextSource* peer_ca = nullptr;
 };
 
 // Counts of the work that does not go through the log, for metrics. The client thread updates them,

@@ -50,7 +50,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                                         .rate_limiter = shared->rate_limiter,
                                         .slow_requests = shared->slow_requests})),
       renewals(OrPool(environment.renewals, environment)),
-      authoriser(environment.node, &shared->tokens),
+      authoriser(environment.node, &shared->tokens, /*is_never_open=*/options.client_ca != nullptr),
       streams(std::make_shared<StreamRegistry>(context)),
       reads(context),
       writes(context),
@@ -102,6 +102,7 @@ void Services::Register(net::MethodTable* methods) {
   AddHistory(parts_, methods);
   AddStandby(parts_, methods);
   AddCluster(parts_, methods);
+  AddSetup(parts_, methods);
   AddMaintenance(parts_, methods);
   health_->AddTo(methods);
   net::AddReflection(methods);

@@ -105,6 +105,13 @@ ExitCode RunRoleDelete(Context& context);
 ExitCode RunRoleGrant(Context& context);
 ExitCode RunRoleRevoke(Context& context);
 
+ExitCode RunClusterInit(Context& context);
+ExitCode RunClusterJoin(Context& context);
+ExitCode RunTokenCreate(Context& context);
+ExitCode RunTokenList(Context& context);
+ExitCode RunTokenRevoke(Context& context);
+ExitCode RunAppAdd(Context& context);
+
 ExitCode RunDemo(Context& context);
 ExitCode RunStatus(Context& context);
 ExitCode RunDoctor(Context& context);

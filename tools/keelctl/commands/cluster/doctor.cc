@@ -2,7 +2,9 @@
 #include <algorithm>
 #include <chrono>
 
+#include "api/keel/setup.pb.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
 #include "tools/keelctl/output/json.h"
@@ -36,7 +38,8 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
   for (const auto& [port, expiry] :
        member.metrics.ByLabel("keel_tls_certificate_expiry_timestamp_seconds", "port")) {
     const double left = expiry - member.metrics.ValueOr("keel_clock_seconds", 0);
-    if (expiry == 0 || left >= kLeftSecondsMin) continue;
+    const bool renews = member.metrics.ValueOr("keel_tls_certificates_renew", 0) != 0;
+    if (renews || expiry == 0 || left >= kLeftSecondsMin) continue;
     findings->push_back(
         {.severity = Finding::Severity::kWarning,
          .name = "certificate-expires",
@@ -46,6 +49,19 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
          .advice = "write a new certificate over the old files, which needs no restart; with "
                    "--auto-tls or --peer-auto-tls, restart the member"});
   }
+}
+
+void CheckSealedCas(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
+  if (member.metrics.ValueOr("keel_tls_certificates_renew", 0) == 0) return;
+  const auto ca =
+      calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
+  if (!ca.ok() || ca->is_sealed()) return;
+  findings->push_back({.severity = Finding::Severity::kWarning,
+                       .name = "cas-not-in-backups",
+                       .what = "new backups do not contain the CAs of member " + member.name(),
+                       .meaning = "clients may not trust a restored cluster",
+                       .advice = "give all members the same files in --ca-dir, and run `keelctl "
+                                 "cluster init --recovery-key FILE` on one of them"});
 }
 
 std::string AsJson(const std::vector<Finding>& findings) {
@@ -93,7 +109,10 @@ ExitCode RunDoctor(Context& context) {
   Thresholds thresholds;
   thresholds.slow_sync_seconds = static_cast<double>(context.flags().DurationUs("slow-sync")) / 1e6;
   std::vector<Finding> findings = Diagnose(*before, *after, thresholds);
-  for (const SurveyedMember& each : after->members) CheckCertificates(each, &findings);
+  for (const SurveyedMember& each : after->members) {
+    CheckCertificates(each, &findings);
+    CheckSealedCas(context.calls(), each, &findings);
+  }
   if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },

@@ -155,7 +155,7 @@ void MetricsPage::AddIdentity(admin::Page* page) const {
             static_cast<double>(sources_.node->core().log().last().term.value()));
   const node::NodeStatus status = sources_.node->status();
   page->Add({"keel_raft_state_lost", "1 while this member's log does not continue its state."},
-            status.applied < status.log_base ? 1 : 0);
+            status.is_state_lost ? 1 : 0);
 }
 
 void MetricsPage::AddPeers(admin::Page* page) const {

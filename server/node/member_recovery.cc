@@ -46,6 +46,7 @@ class MemberRecovery {
  private:
   [[nodiscard]] Status ReadLogFiles(const wal::Position& state);
   [[nodiscard]] Status OpenState();
+  [[nodiscard]] Status OpenMachine(Result<std::unique_ptr<kv::Engine>> engine);
   [[nodiscard]] Status CheckLog();
   [[nodiscard]] Status BeginLog(std::optional<wal::Position> reset_to);
   [[nodiscard]] Status RestoreCore();
@@ -60,6 +61,7 @@ class MemberRecovery {
   RecoveredMember* const member_;
   wal::Recovered recovered_;
   std::unique_ptr<LogReader> reader_;
+  bool has_stand_in_ = false;
 };
 
 Status MemberRecovery::Run() {
@@ -123,8 +125,32 @@ Status MemberRecovery::BeginLog(std::optional<wal::Position> reset_to) {
   return member_->log.vote->SetHasLog(true);
 }
 
+// If the store is damaged and a leader may send a new one, the member starts without its state.
+// Otherwise the start fails, before anything is changed.
 Status MemberRecovery::OpenState() {
-  KEEL_ASSIGN_OR_RETURN(auto engine, sources_.states->OpenActive());
+  Status opened = OpenMachine(sources_.states->OpenActive());
+  if (opened.code() != Code::kDataLoss) return opened;
+  // Only the store could tell which of the damaged entries are needed.
+  if (recovered_.report.damage.has_value() || !recovered_.report.found) {
+    return opened.WithContext(
+        "both the log and the store are damaged, so nothing is repaired automatically. If a "
+        "majority of the members is healthy, delete the store (kv/ in the data directory) and "
+        "start this member again. The damage");
+  }
+  const MemberRecord& record = files_->record();
+  const bool is_forced = options_.force_new_cluster || record.phase == MemberPhase::kForced;
+  const raft::InitialState restored = reader_->Finish(DecodeConfigEntry(record.config).config);
+  // Without its state, a member cannot tell whether it has applied the entry to be voided.
+  if (is_forced || options_.void_entry.has_value() ||
+      !restored.configs().current().HasVoterBesides(options_.raft.id)) {
+    return opened;
+  }
+  has_stand_in_ = true;
+  return OpenMachine(sources_.states->OpenStandIn(opened));
+}
+
+Status MemberRecovery::OpenMachine(Result<std::unique_ptr<kv::Engine>> engine) {
+  if (!engine.ok()) return engine.status();
   KEEL_ASSIGN_OR_RETURN(member_->machine,
                         StateMachine::Open({.self = options_.raft.id,
                                             .boot = options_.raft.boot,
@@ -134,7 +160,7 @@ Status MemberRecovery::OpenState() {
                                             .key_cache_secret = options_.key_cache_secret,
                                             .sizes = options_.store_sizes,
                                             .sessions = options_.sessions},
-                                           std::move(engine)));
+                                           std::move(*engine)));
   return {};
 }
 
@@ -171,6 +197,7 @@ Status MemberRecovery::RestoreCore() {
   const wal::VoteRecord& vote = member_->log.vote->record();
   member_->core.vote = {.term = vote.term, .candidate = vote.vote};
   member_->core.applied = state.applied;
+  member_->core.state_lost = has_stand_in_;
   member_->core.damaged = vote.is_damaged;
   return {};
 }

@@ -35,6 +35,7 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
 void NodeLog::Observe(node::Node::Environment* environment) {
   environment->on_log_read = LogDamagedRecords;
   environment->on_voided = LogVoided;
+  environment->on_store_damage = LogStoreDamage;
   if (IsLogged(LogLevel::kDebug)) environment->on_inputs = LogReceivedVotes;
   environment->on_step = [this](const auto& core, const auto& out) { OnStep(core, out); };
   environment->on_slow_apply = [this](const auto& batch) { LogSlowApply(batch); };
@@ -91,7 +92,7 @@ void NodeLog::LogLeader(const raft::Raft& core, NodeId leader) const {
   KEEL_LOG(kInfo, event).Text("msg", self + change + at_term);
 }
 
-// A leader starts a transfer without a request only because of priorities.
+// A leader starts a transfer without a request only to a fitter member.
 void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
   if (core.role() != raft::Role::kLeader) {
     is_transfer_requested_ = false;
@@ -105,7 +106,8 @@ void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
     if (is_transfer_requested_ || !std::holds_alternative<raft::TimeoutNow>(message.body)) continue;
     KEEL_LOG(kInfo, "leader_handover")
         .Id("to", message.to)
-        .Text("reason", "that member has a higher --leader-priority");
+        .Text("reason", core.IsStateIntact() ? "that member has a higher --leader-priority"
+                                             : "this member's store is damaged");
   }
 }
 

@@ -4,6 +4,7 @@ list(REMOVE_ITEM sources main.cc)
 find_library(KEEL_TOML tomlplusplus REQUIRED)
 keel_library(keelctl_lib LINKS ${KEEL_TOML}
              DEPS keel_client schema net api kv base_fs base_process archive_history backup backup_s3 restore etcd_restore stopped_member
+                  auth console net_services
              SOURCES ${sources})
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
 # `cluster init` installs the same unit as the packages.

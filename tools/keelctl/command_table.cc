@@ -33,6 +33,10 @@ constexpr auto kStartCommands = std::to_array<Command>({
     {"doctor", "[options]", "Finds what is wrong with the cluster, and says what to do",
      "The exit code is 0 if there are no faults; warnings do not count.\n", kDoctorFlags,
      RunDoctor},
+    {"console", "[options]", "Opens the web console with your certificate or login",
+     "Serves the console on 127.0.0.1 until Ctrl-C, and prints a link that works once. On a\n"
+     "desktop it also starts a browser: the program in $BROWSER, or else xdg-open.\n",
+     kConsoleFlags, RunConsole},
     {"shell",
      "",
      "Starts a prompt for all commands, with history and completion of keys",

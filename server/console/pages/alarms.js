@@ -1,5 +1,5 @@
 // Finds the problems of the cluster, and says what to do about each.
-import { call } from './api.js';
+import { call, session } from './api.js';
 import { cluster, linkBetween, nameOf, onCluster, poll, rehearsalState } from './cluster.js';
 import { formatBytes, formatCount, number, t } from './text.js';
 import { badge, button, confirmDanger, empty, fill, h, heading, icon, link, patch } from './ui.js';
@@ -121,7 +121,7 @@ function* problemsOfCluster() {
 }
 
 export function* missingProtections() {
-  const urls = [...cluster.members.flatMap((member) => [...member.clientUrls, ...member.peerUrls]), location.origin];
+  const urls = [...cluster.members.flatMap((each) => [...each.clientUrls, ...each.peerUrls]), session.isKeelctl ? '' : location.origin];
   const plain = urls.find((url) => url.startsWith('http:'));
   if (plain) {
     yield { level: 'neutral', title: t('TLS is off'),

@@ -352,6 +352,7 @@ export const CHINESE = {
   'TTL': 'TTL',
   'Targets': '灰度范围',
   'Text': '文本',
+  'The cluster requires a login. Start keelctl console again with --user or --cert.': '集群要求登录。请加上 --user 或 --cert 重新运行 keelctl console。',
   'The URL must look like https://10.0.0.4:2380.': 'URL 的格式应为 https://10.0.0.4:2380。',
   'The archive has gaps, whose moments cannot be restored. keelctl archive status lists them.':
     '归档有缺口，缺口内的时刻无法恢复。keelctl archive status 会列出它们。',
@@ -407,6 +408,7 @@ export const CHINESE = {
   'There is no archive': '没有归档',
   'There is no draft.': '没有草稿。',
   'These instances already get the candidate.': '这些实例已在灰度范围内。',
+  'This link works only once. Stop keelctl console, and start it again.': '此链接只能使用一次。请停止 keelctl console，然后重新运行。',
   'This changes the role of {name}.': '这会改变 {name} 的角色。',
   'This cluster is a standby': '这是一个备用集群',
   'This deletes the keys of the lease:': '这会删除该租约的键：',

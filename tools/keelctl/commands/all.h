@@ -115,6 +115,7 @@ ExitCode RunAppAdd(Context& context);
 ExitCode RunDemo(Context& context);
 ExitCode RunStatus(Context& context);
 ExitCode RunDoctor(Context& context);
+ExitCode RunConsole(Context& context);
 ExitCode RunTree(Context& context);
 ExitCode RunStats(Context& context);
 ExitCode RunTop(Context& context);

@@ -118,6 +118,9 @@ Status Member::OpenDirectory() {
   // The bootstrap shares it, because it goes on after a signal until the roles have ended.
   const auto waiting_ports = std::make_shared<WaitingPorts>(&config_, threads_->core.executor(),
                                                             tls_->clients(), peers_.get());
+  const auto end_systemd_start = [this, core = threads_->core.executor()] {
+    core->Post([this, core] { readiness_.EndSystemdStart(core, config_.notify_socket); });
+  };
   FirstStart first_start(
       config_, {.clock = &clock_,
                 .inbox = inbox_,
@@ -126,6 +129,7 @@ Status Member::OpenDirectory() {
                 .prober = peers_->transport(),
                 .start_bootstrap = std::bind_front(&PeerPort::StartBootstrap, peers_.get()),
                 .on_waiting = [waiting_ports] { waiting_ports->Open(); },
+                .on_needs_others = end_systemd_start,
                 .absolute_data_dir = directory_.AbsolutePath()});
   KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, directory_.Prepare(inbox_));
   KEEL_ASSIGN_OR_RETURN(const bool is_made, directory_.IsMade());

@@ -307,6 +307,15 @@ groups:
             {{ $labels.instance }} uses {{ humanizePercentage $value }} of its allowed files and
             sockets. Raise LimitNOFILE of its service, or find the client that opens so many
             connections (keel_client_connections).
+      - alert: KeelCannotRestart
+        expr: keel_start_check_failed == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} could not start again: {{ $labels.reason }}. Correct this before
+            you restart any member; keeld --check with its flags shows the details.
       - alert: KeelCertificateExpires
         expr: >-
           keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400

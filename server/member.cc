@@ -79,7 +79,8 @@ class WaitingPorts {
 
 }  // namespace
 
-Member::Member(Config config, Inbox* inbox) : config_(std::move(config)), inbox_(inbox) {}
+Member::Member(Config config, Inbox* inbox, StartMonitor* start_monitor)
+    : config_(std::move(config)), inbox_(inbox), start_monitor_(start_monitor) {}
 
 Member::~Member() { StopThreads(); }
 
@@ -171,6 +172,8 @@ Status Member::OpenNode() {
     if (notice.kind == raft::NoticeKind::kRemoved) return port->OnRemoved();
     LogNotice(notice);
   };
+  environment.check_cluster_is_lost =
+      std::bind_front(&PeerPort::PrepareToForce, peers_.get(), directory_.member_files()->record());
   environment.on_members = std::bind_front(&PeerPort::OnMembers, peers_.get());
   KEEL_ASSIGN_OR_RETURN(node_,
                         node::Node::Open(NodeOptionsOf(config_, directory_.disk(), &clock_),
@@ -250,6 +253,7 @@ void Member::StartServices() {
                                                                 .archive = &archive_,
                                                                 .space = space_.get(),
                                                                 .tls = tls_.get(),
+                                                                .start_monitor = start_monitor_,
                                                                 .audit = audit_.get(),
                                                                 .traces = traces_.get()});
   clients_->StartServices({.fetch_report = std::bind_front(&ConsoleReports::Fetch, reports_.get()),

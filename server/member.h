@@ -27,6 +27,7 @@
 #include "server/role_threads.h"
 #include "server/scheduling.h"
 #include "server/space/space_keepers.h"
+#include "server/start/start_monitor.h"
 #include "server/telemetry/node_log.h"
 #include "server/telemetry/readiness.h"
 #include "server/telemetry/trace_exporter.h"
@@ -37,7 +38,7 @@ namespace keel::server {
 class Member {
  public:
   // Failures after Start() and signals arrive through the inbox.
-  Member(Config config, Inbox* inbox);
+  Member(Config config, Inbox* inbox, StartMonitor* start_monitor);
   ~Member();
   Member(const Member&) = delete;
   Member& operator=(const Member&) = delete;
@@ -70,6 +71,7 @@ class Member {
   // pointer is null until the start has reached it.
   const Config config_;
   Inbox* const inbox_;
+  StartMonitor* const start_monitor_;
   const net::SystemClock clock_;
   bool needs_operator_ = false;
   Readiness readiness_;

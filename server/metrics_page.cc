@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "server/admin/call_metrics.h"
 
 namespace keel::server {
@@ -248,6 +249,11 @@ void MetricsPage::AddShared(admin::Page* page) const {
   sources_.archive->AddTo(page);
   sources_.tls->AddTo(page);
   sources_.space->AddTo(page);
+  sources_.start_monitor->AddTo(page);
+  // A member that is catching up does not know yet whether logins are on, and serves no keys.
+  const bool has_logins = !sources_.node->holds_state() || sources_.node->view()->auth().enabled();
+  page->Add({"keel_open_doors_info", "1, with the protections that ports beyond loopback lack."}, 1,
+            {{"doors", Join(ListOpenDoors(config_, has_logins), ",")}});
   page->Add({"etcd_disk_wal_write_bytes_total", "Bytes written to the log."},
             static_cast<double>(sources_.directory->wal_written_bytes()));
   AddApplied(sources_.node->operations(), page);

@@ -53,10 +53,6 @@ void RoleThread::Stop() {
   thread_.join();
 }
 
-size_t CountClientThreads(size_t wanted) {
-  return wanted != 0 ? wanted : std::clamp<size_t>(Cores() / 2, 1, 8);
-}
-
 RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
     : core("keel-core", clock),
       wal("keel-wal", clock),

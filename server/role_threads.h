@@ -72,10 +72,6 @@ struct ArchiveThreads {
   RoleThread rehearsal;
 };
 
-// Returns the number of client threads for the value of --client-threads, where 0 leaves the
-// choice.
-[[nodiscard]] size_t CountClientThreads(size_t wanted);
-
 struct RoleThreads {
   RoleThreads(const Clock* clock, size_t client_threads);
 

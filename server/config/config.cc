@@ -168,6 +168,7 @@ void NoteSharedCa(Config* config) {
     return client_cas.contains(ca);
   };
   if (std::ranges::none_of(ReadPemCertificates(peer.trusted_ca_file), signs_clients)) return;
+  config->peer_trusts_clients = true;
   config->notes.emplace_back(
       "--trusted-ca-file and --peer-trusted-ca-file contain the same CA, so a client's certificate "
       "may open the peer port, which gives access to all data: give the peer port a CA of its own, "
@@ -204,6 +205,28 @@ Status FillMembers(std::string_view initial_cluster, Config* config) {
   }
   return InvalidArgument("--initial-cluster does not name this member, \"" + config->name +
                          "\": correct --name or --initial-cluster");
+}
+
+std::vector<std::string> ListOpenDoors(const Config& config, bool has_logins) {
+  std::set<std::string> doors;
+  for (const auto* const addresses : {&config.client_addresses, &config.http_addresses}) {
+    for (const net::Address& address : *addresses) {
+      if (IsLoopback(address)) continue;
+      if (address.tls == net::Address::Tls::kOff) doors.insert("client-no-tls");
+      if (!has_logins) doors.insert("no-logins");
+    }
+  }
+  for (const net::Address& address : config.peer_addresses) {
+    if (IsLoopback(address)) continue;
+    if (address.tls == net::Address::Tls::kOff) {
+      doors.insert("peer-no-tls");
+    } else if (!config.peer_tls.requires_certificate) {
+      doors.insert("peer-no-auth");
+    } else if (config.peer_trusts_clients) {
+      doors.insert("peer-shared-ca");
+    }
+  }
+  return {doors.begin(), doors.end()};
 }
 
 std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses) {

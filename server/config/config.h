@@ -81,6 +81,7 @@ struct Config {
   net::tls::Options peer_dial_tls;  // if this names no file, the member dials with peer_tls
   bool peer_auto_tls = false;
   bool peer_checks_hosts = true;
+  bool peer_trusts_clients = false;  // a client's certificate may open the peer port
   int64_t self_signed_years = 1;
   [[nodiscard]] bool has_own_cas() const { return client_tls.issued_valid_s != 0; }  // --ca-dir
 
@@ -168,6 +169,9 @@ struct Config {
 // Takes the members from `initial_cluster`, which must contain this member. CompleteConfig calls
 // it.
 [[nodiscard]] Status FillMembers(std::string_view initial_cluster, Config* config);
+
+// Returns the names of the protections that ports beyond loopback lack, for `keelctl doctor`.
+[[nodiscard]] std::vector<std::string> ListOpenDoors(const Config& config, bool has_logins);
 
 // Returns the addresses to listen on. An address that is listed with and without TLS serves both.
 [[nodiscard]] std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses);

@@ -103,7 +103,7 @@ DEFINE_string(initial_cluster_token, "keel-cluster",
               "Cluster: Name of the cluster; members with another token are refused.");
 DEFINE_bool(force_new_cluster, false,
             "Cluster: After the loss of a majority, make this member the only one of a new "
-            "cluster, with its data.");
+            "cluster, with its data; it does nothing if the last start had it too.");
 DEFINE_string(
     void_entry, "",
     "Cluster: Log entry, as INDEX:TERM, that stops the members and that none has applied; "

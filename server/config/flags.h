@@ -1,6 +1,6 @@
 // The flags of keeld, which gflags holds: definitions, defaults, validators and current values.
 //
-// Main thread, at the start, before any other thread.
+// One thread at a time: the main thread at the start, and later that of the StartMonitor.
 #pragma once
 
 #include <map>

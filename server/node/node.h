@@ -67,6 +67,8 @@ class Node final : public TransportSink {
     std::shared_ptr<ApplyMarker> apply_marker;  // may be null
     // Open() calls this before it changes the log. May be null.
     std::function<void(const wal::RecoveryReport&)> on_log_read;
+    // Open() calls this before it forces a new cluster. An error refuses that. May be null.
+    std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
     // Called on the node role when an entry has become void and that is durable. May be null.
     std::function<void(const raft::Position&)> on_voided;
     // Called on the node role. The member cannot continue until it is restarted.

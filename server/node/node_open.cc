@@ -25,7 +25,8 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
   const RecoverySources sources{.files = environment.files,
                                 .states = environment.states,
                                 .apply_marker = environment.apply_marker.get(),
-                                .on_log_read = environment.on_log_read};
+                                .on_log_read = environment.on_log_read,
+                                .check_cluster_is_lost = environment.check_cluster_is_lost};
   KEEL_ASSIGN_OR_RETURN(RecoveredMember member,
                         RecoverMember(std::move(options), sources, std::move(files)));
   const std::string saved_config = member.files->record().config;

@@ -43,7 +43,8 @@ struct NodeOptions {
 
   // ---- members ----
   ReconfigRules reconfig;
-  // Turn this member into the only voter of a new cluster, with all its data.
+  // Turn this member into the only voter of a new cluster, with all its data. Of several starts in
+  // a row with this option, only the first one does that.
   bool force_new_cluster = false;
 
   // ---- the log ----

@@ -23,8 +23,9 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
   } else if (config.force_new_cluster) {
     KEEL_LOG(kWarning, "flag_note")
         .Text("note",
-              "--force-new-cluster has changed nothing, because this member is new or already the "
-              "only one");
+              "--force-new-cluster has changed nothing, because the last start had it too, or this "
+              "member is new or the only one. If the majority is lost again, delete " +
+                  config.data_dir + "/forced and restart");
   }
   LogDamagedMember(status);
   if (config.void_entry.has_value() && std::ranges::count(record.voided, *config.void_entry) == 0) {

@@ -47,6 +47,10 @@ restore:
   from: ""  # usually archive.address; archive.keySecret decrypts it
   time: ""  # such as 2026-11-21T12:00:00Z; by default the newest moment
 
+# After the loss of a majority: the pod whose volume has survived, and the id of the lost cluster, such as
+# keel-0/8e9e05c52164694d. `keelctl survivor` prints both. The new cluster has another id, so this can stay.
+recover: ""
+
 # The service that has the archive.
 s3:
   endpoint: ""  # by default AWS

@@ -7,6 +7,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
+#include "tools/keelctl/commands/cluster/member_setup.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/rollout/describe.h"
 #include "tools/keelctl/text/units.h"
@@ -113,6 +114,7 @@ ExitCode RunDoctor(Context& context) {
     CheckCertificates(each, &findings);
     CheckSealedCas(context.calls(), each, &findings);
   }
+  DiagnoseMemberSetup(*after, &findings);
   if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },

@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: >-
             No moment of the last ten minutes of {{ $labels.job }} can be restored from its archive.
-            Run keelctl doctor, and check that all members have --archive.
+            Run keelctl doctor, and check that all members can write it.
       - alert: KeelRehearsalFailed
         expr: keel_archive_rehearsal_failed == 1
         labels:

@@ -441,7 +441,7 @@ tests:
             exp_annotations:
               summary: >-
                 No moment of the last ten minutes of keel can be restored from its archive. Run
-                keelctl doctor, and check that all members have --archive.
+                keelctl doctor, and check that all members can write it.
   - name: KeelRehearsalFailed
     interval: 1m
     input_series:

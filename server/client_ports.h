@@ -23,6 +23,7 @@
 #include "server/config/config.h"
 #include "server/node/node.h"
 #include "server/role_threads.h"
+#include "server/settings/archive_trial.h"
 #include "server/telemetry/connection_failures.h"
 #include "server/telemetry/trace_exporter.h"
 
@@ -37,6 +38,7 @@ class ClientPorts {
     const Clock* clock = nullptr;
     RoleThreads* threads = nullptr;
     node::Node* node = nullptr;
+    ArchiveTrial* archive_trial = nullptr;
     std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
     net::tls::ContextSource* peer_tls = nullptr;
@@ -66,6 +68,7 @@ class ClientPorts {
   [[nodiscard]] uint64_t CountSucceededCalls() const;
 
  private:
+  [[nodiscard]] size_t MessageBytesMax() const;
   // These three are called on the port's thread.
   void AddServices(size_t thread);
   void AddConsole(const server_api::ConsoleSources& sources, ClientPort* port) const;

@@ -100,7 +100,7 @@ Status Member::Start() {
   KEEL_RETURN_IF_ERROR(OpenNode());
   KEEL_RETURN_IF_ERROR(directory_.CheckName(node_->status()));
   RunNode();
-  KEEL_RETURN_IF_ERROR(archive_.Start(node_.get()));
+  KEEL_RETURN_IF_ERROR(StartArchive());
   KEEL_RETURN_IF_ERROR(CreateClientPorts());
   StartServices();
   RunOn(clients_->first_loop(), [this] { StartTasks(); });
@@ -193,7 +193,8 @@ void Member::RunNode() {
                    .node = node_.get(),
                    .prober = peers_->transport(),
                    .links = std::bind_front(&peers::PeerTransport::counts, peers_->transport()),
-                   .archive = &archive_});
+                   .archive = &archive_,
+                   .archive_trial = &archive_trial_});
   peers_->Join(directory_.record(), directory_.boot(),
                std::bind_front(&ConsoleReports::Encode, reports_.get()));
   node_->Start();
@@ -212,6 +213,18 @@ void Member::RunNode() {
   }
 }
 
+Status Member::StartArchive() {
+  KEEL_RETURN_IF_ERROR(archive_.Start(node_.get()));
+  archive_trial_.Start({.clock = &clock_,
+                        .executor = threads_->archive_trial.executor(),
+                        .disk = directory_.disk(),
+                        .node = node_.get(),
+                        .name = config_.name,
+                        .key = archive_.key(),
+                        .fetch_report = std::bind_front(&ConsoleReports::Fetch, reports_.get())});
+  return {};
+}
+
 Status Member::CreateClientPorts() {
   KEEL_RETURN_IF_ERROR(tls_->OpenSelfSigned());
   tls_->Watch(threads_->pool.executor());
@@ -220,6 +233,7 @@ Status Member::CreateClientPorts() {
       ClientPorts::Environment{.clock = &clock_,
                                .threads = threads_.get(),
                                .node = node_.get(),
+                               .archive_trial = &archive_trial_,
                                .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
                                .tls = tls_->clients(),
                                .peer_tls = tls_->peers().accept,
@@ -269,6 +283,8 @@ void Member::StartTasks() {
                            .node = node_.get(),
                            .wal_syncs = &directory_.wal_syncs(),
                            .disk_directories = directory_.DiskDirectories()});
+  flags_ = std::make_unique<FlagReconciler>(config_, node_.get(), clients_->first_loop());
+  flags_->Start();
   space_->Start(clients_->ports().front().services->write_allowance());
   if (!config_.batch_scheduling) return;
   // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
@@ -321,13 +337,13 @@ Status Member::StopNode() {
 }
 
 void Member::StopThreads() {
-  archive_.StopThreads();
+  archive_trial_.Cancel();
+  archive_.Stop();
   if (threads_ != nullptr) threads_->Stop();
 }
 
 // First the parts that use the node, then the node, then its transport.
 void Member::ReleaseParts() {
-  archive_.Release();
   scheduling_.reset();
   space_.reset();
   publisher_.reset();

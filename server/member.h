@@ -26,6 +26,8 @@
 #include "server/peer_port.h"
 #include "server/role_threads.h"
 #include "server/scheduling.h"
+#include "server/settings/archive_trial.h"
+#include "server/settings/flag_reconciler.h"
 #include "server/space/space_keepers.h"
 #include "server/start/start_monitor.h"
 #include "server/telemetry/node_log.h"
@@ -57,6 +59,7 @@ class Member {
   [[nodiscard]] Status OpenDirectory();
   [[nodiscard]] Status OpenNode();
   void RunNode();
+  [[nodiscard]] Status StartArchive();
   [[nodiscard]] Status CreateClientPorts();
   void StartServices();
   void StartTasks();
@@ -88,6 +91,8 @@ class Member {
   std::unique_ptr<ConsoleReports> reports_;
   std::unique_ptr<node::Publisher> publisher_;
   std::unique_ptr<SpaceKeepers> space_;
+  std::unique_ptr<FlagReconciler> flags_;
+  ArchiveTrial archive_trial_;
   std::unique_ptr<Scheduling> scheduling_;  // null if the policy is left alone
   ArchiveRunner archive_{config_, directory_.disk(), &clock_};
   std::unique_ptr<ClientPorts> clients_;

@@ -96,6 +96,7 @@ struct RoleThreads {
   RoleThread renewals;
   RoleThread schemas;
   RoleThread metrics;
+  RoleThread archive_trial;
   RoleThread bulk;
   std::deque<RoleThread> scans;
 };

@@ -110,6 +110,18 @@ void Visit(Codec& a, Is<NestedTxn> auto& v) {
 }
 
 template <class Codec>
+void Visit(Codec& a, Is<SettingChange> auto& v) {
+  a.Limited(v.id, Setting::kLast);
+  a.Limited(v.action, SettingAction::kErase);
+  a(v.text);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<SettingsOp> auto& v) {
+  a.Many(v.changes);
+}
+
+template <class Codec>
 void Visit(Codec& a, Is<CompactOp> auto& v) {
   a(v.revision);
 }

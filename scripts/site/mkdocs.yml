@@ -79,6 +79,7 @@ nav:
           - Members: docs/reference/membership.md
           - Security: docs/reference/security.md
           - Metrics: docs/reference/metrics.md
+          - Settings of the cluster: docs/reference/settings.md
           - The archive and snapshots: docs/reference/archive.md
           - Recovery: docs/reference/recovery.md
       - Tools:

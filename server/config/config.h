@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 
 #include "base/status.h"
 #include "encryption/master_key.h"
+#include "kv/index/settings.h"
 #include "net/io/tcp.h"
 #include "net/rpc/http.h"
 #include "net/tls/options.h"
@@ -95,6 +97,10 @@ struct Config {
   AuditFile::Options audit_file;  // without a path there is no audit log
   std::vector<server_api::AuditRule> audit_rules;
 
+  // The given flags that have the name of a setting of the cluster, spelled as settings. Where the
+  // cluster has a value, that replaces both the flag and its field below.
+  std::map<kv::Setting, std::string> setting_flags;
+
   // ---- storage ----
   CompactionMode compaction_mode = CompactionMode::kPeriodic;
   uint64_t compaction_retention_ms = 0;         // kPeriodic; 0: never compacted
@@ -106,13 +112,8 @@ struct Config {
   encryption::KeySource encryption_previous_key;
 
   // ---- the archive ----
-  std::string archive;  // a directory or an address of S3; empty: there is no archive
+  std::string archive;  // a directory or an address of S3; may be empty
   std::string archive_key_file;
-  uint64_t archive_interval_ms = 0;
-  uint64_t archive_base_interval_ms = 0;
-  uint64_t archive_retention_ms = 0;  // 0: everything is kept
-  uint64_t archive_daily_bases = 0;
-  uint64_t archive_rehearsal_interval_ms = 0;  // 0: no rehearsals
   uint64_t archive_hold_bytes = 0;
   std::string restore_from;  // empty: a new cluster starts without data
   restore::Target restore_target;

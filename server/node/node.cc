@@ -418,7 +418,10 @@ void Node::RefuseWaitingRequests() {
 void Node::RequestLogCompaction() {
   const Index durable = apply_.machine().durable();
   if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
-  retention_.TrackArchive(apply_.machine().archived(), NowMs());
+  const auto now = view();
+  const kv::SettingValue* const address = now->settings().Find(kv::Setting::kArchive);
+  const bool has_archive = address == nullptr ? options_.expects_archive : !address->text.empty();
+  retention_.TrackArchive(has_archive ? apply_.machine().archived() : durable, NowMs());
   const Index target = retention_.Target(durable);
   if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
 }

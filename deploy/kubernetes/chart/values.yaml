@@ -34,6 +34,7 @@ networkPolicy:
   metrics: []  # may reach the metrics port, which needs none; by default only the kubelet
 
 # The archive receives every write, so that any moment can be restored.
+# Except for keySecret, these are first values: change them later with `keelctl settings set`.
 archive:
   address: ""  # such as s3://bucket/keel; without one, there is no archive
   # An existing secret whose entry `key` encrypts the archive. By default it is not encrypted.

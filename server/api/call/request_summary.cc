@@ -50,6 +50,7 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"History/Changes", kReadClass},
     {"History/RevisionAt", kReadClass},
     {"History/ListKept", kReadClass},
+    {"Admin/ListSettings", kMembersClass},
     {"Standby/Status", kReadClass},
     {"Standby/Copy", kWriteClass},
     {"Cluster/MemberList", kMembersClass},
@@ -175,6 +176,11 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       }
     } else if (name == "placeholder") {
       placeholders.Add(read.GetString(request, field));
+    } else if (name == "new_value") {
+      // A wrong address of an archive may contain credentials.
+      const std::string text = read.GetString(request, field);
+      const bool is_safe = text.starts_with('/') || text.find_first_of("@?") == std::string::npos;
+      arguments.emplace_back(name, is_safe ? text : "(hidden)");
     } else if (name == "prev_kv") {
       access.reads |= read.GetBool(request, field);
     } else if ((is_admin && name == "revision") ||

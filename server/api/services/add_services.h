@@ -53,6 +53,9 @@ void AddElection(const PartsPtr& parts, net::MethodTable* methods);
 // the client sends it (docs/reference/api.md).
 void AddSession(const PartsPtr& parts, net::MethodTable* methods);
 
+// The methods of keel.api.Admin that list and change the settings of the cluster.
+void AddSettings(const PartsPtr& parts, net::MethodTable* methods);
+
 // keel.api.History: lists the changes of keys, and finds the revision at a time.
 void AddHistory(const PartsPtr& parts, net::MethodTable* methods);
 

@@ -99,6 +99,7 @@ void Services::Register(net::MethodTable* methods) {
   AddLock(parts_, methods);
   AddElection(parts_, methods);
   AddSession(parts_, methods);
+  AddSettings(parts_, methods);
   AddHistory(parts_, methods);
   AddStandby(parts_, methods);
   AddCluster(parts_, methods);

@@ -17,7 +17,7 @@ function* raisedAlarms() {
       effect: t('Writes that need space fail. Reads and deletes work.'),
       steps: [
         t('Delete keys that you do not need. `keelctl tree` shows the largest prefixes.'),
-        t('Or enlarge the disk, or raise `--quota-backend-bytes` on all members.'),
+        t('Or enlarge the disk, or raise the quota with `keelctl settings set quota-backend-bytes SIZE`.'),
         t('Members clear this alarm when they have space. Clear it yourself only if it stays.'),
       ],
     } : {
@@ -137,7 +137,7 @@ export function* missingProtections() {
   if (report?.samples && !report.archive) {
     yield { level: 'neutral', page: 'backups', title: t('Backups are off'),
       effect: t('You can restore only the snapshots that you save yourself.'),
-      steps: [t('Start all members with `--archive=s3://BUCKET/PREFIX`, or with a directory that they share.')] };
+      steps: [t('Run `keelctl settings set archive s3://BUCKET/PREFIX`, or name a directory that all members share.')] };
   }
 }
 

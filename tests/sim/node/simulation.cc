@@ -67,6 +67,7 @@ Simulation::Simulation(const NodeProfile& profile, sim::TraceLog* trace_log)
                [this](const raft::Output& out) {
                  archive_judge_.OnCommitted(out.committed);
                  JudgeLogTime(out.committed);
+                 settings_.OnCommitted(out.committed);
                  leases_.OnAppended(out.persist.entries);
                  upgrades_.OnCommitted(out.committed);
                  listener_->OnOutput(out);
@@ -266,6 +267,9 @@ void Simulation::JudgeLogTime(std::span<const raft::Entry> committed) {
 
 // A member never takes back a revision that it has shown, not even after a crash.
 void Simulation::JudgeShownState(MemberSlot& slot) {
+  if (!settings_.Matches(*slot.member->node().view())) {
+    checker_.Report("settings", slot.member->id(), "its settings differ from those in its log");
+  }
   if (!slot.member->node().holds_state()) return;
   const Revision now = slot.member->node().view()->revision();
   const Revision before = std::exchange(slot.shown, now);

@@ -104,8 +104,8 @@ ROOT_ONLY = {
     "etcdserverpb.Maintenance": "Defragment Hash HashKV Snapshot MoveLeader Downgrade",
     "etcdserverpb.Auth": "AuthEnable AuthDisable UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole "
                          "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
-    "keel.api.Admin": "Upgrade GetClusterToken RevokeTokens",
     "keel.api.Setup": "CreateToken ListTokens RevokeToken SaveCas",
+    "keel.api.Admin": "ListSettings SetSetting ResetSetting Upgrade GetClusterToken RevokeTokens",
     "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
     "keel.api.History": "Keep",
     "keel.api.Console": "ListSlowRequests ListArchive",

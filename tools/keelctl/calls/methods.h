@@ -32,6 +32,9 @@ inline constexpr std::string_view kHashKv = "/etcdserverpb.Maintenance/HashKV";
 inline constexpr std::string_view kSnapshot = "/etcdserverpb.Maintenance/Snapshot";
 inline constexpr std::string_view kMoveLeader = "/etcdserverpb.Maintenance/MoveLeader";
 
+inline constexpr std::string_view kListSettings = "/keel.api.Admin/ListSettings";
+inline constexpr std::string_view kSetSetting = "/keel.api.Admin/SetSetting";
+inline constexpr std::string_view kResetSetting = "/keel.api.Admin/ResetSetting";
 inline constexpr std::string_view kUpgrade = "/keel.api.Admin/Upgrade";
 inline constexpr std::string_view kClusterToken = "/keel.api.Admin/GetClusterToken";
 inline constexpr std::string_view kRevokeTokens = "/keel.api.Admin/RevokeTokens";

@@ -56,6 +56,9 @@ ExitCode RunEndpointHealth(Context& context);
 ExitCode RunEndpointStatus(Context& context);
 ExitCode RunEndpointHashKv(Context& context);
 
+ExitCode RunSettingsList(Context& context);
+ExitCode RunSettingsSet(Context& context);
+ExitCode RunSettingsReset(Context& context);
 ExitCode RunAlarmList(Context& context);
 ExitCode RunAlarmDisarm(Context& context);
 ExitCode RunDefrag(Context& context);

@@ -1,6 +1,7 @@
 // doctor: surveys the cluster twice, a moment apart, and prints what is wrong and what to do.
 #include <algorithm>
 #include <chrono>
+#include <map>
 
 #include "api/keel/setup.pb.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -65,6 +66,26 @@ void CheckSealedCas(Calls& calls, const SurveyedMember& member, std::vector<Find
                                  "cluster init --recovery-key FILE` on one of them"});
 }
 
+// Metrics need no login, so they do not contain the values.
+void CheckOverriddenFlags(const Survey& survey, std::vector<Finding>* findings) {
+  std::map<std::string, std::vector<std::string>> members_by_flag;
+  for (const SurveyedMember& each : survey.members) {
+    for (const auto& [flag, differs] : each.metrics.ByLabel("keel_flag_overridden", "flag")) {
+      if (differs != 0) members_by_flag[flag].push_back(each.name());
+    }
+  }
+  for (const auto& [flag, names] : members_by_flag) {
+    findings->push_back({.severity = Finding::Severity::kWarning,
+                         .name = "flag-overridden",
+                         .what = "--" + flag + " on " + ListSomeNames(names) +
+                                 " differs from the cluster's setting",
+                         .meaning = "the cluster's setting holds, and the flag has no effect",
+                         .advice = "see the value with `keelctl settings list`; then remove the "
+                                   "flag, or run `keelctl settings set " +
+                                   flag + " VALUE`"});
+  }
+}
+
 std::string AsJson(const std::vector<Finding>& findings) {
   JsonArray array;
   for (const Finding& each : findings) {
@@ -115,6 +136,7 @@ ExitCode RunDoctor(Context& context) {
     CheckSealedCas(context.calls(), each, &findings);
   }
   DiagnoseMemberSetup(*after, &findings);
+  CheckOverriddenFlags(*after, &findings);
   if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },

@@ -235,7 +235,11 @@ Status Host::Stage(const Cluster& cluster) {
                                             "cert = " + PathOf("root.pem"),
                                             "key = " + PathOf("root.pem")};
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf("keelctl.conf"), Join(profile, "\n") + "\n"));
-  return WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644);
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644));
+  // A restore is still building the data directory, so the check must not look at that.
+  return RunQuietly(ShellQuote(keeld_) +
+                    " --check --flagfile=" + ShellQuote(PathOf(kStagedFlagsFile)) +
+                    " --data-dir=" + ShellQuote(data_dir_ + ".unused"));
 }
 
 Status Host::Commit() {

@@ -95,13 +95,9 @@ struct PeerLost {
   bool refused = false;
 };
 
-// The driver has found damage in its state that only a snapshot can repair. The core ignores this
-// while it installs one, so the driver repeats it until Raft::state_health() shows it.
-struct StateDamaged {};
-
-using Event = std::variant<Tick, Message, Propose, ReadRequest, ChangeConfig, TransferLeadership,
-                           PersistDone, Applied, Compact, SnapshotReady, SnapshotFailed,
-                           EntriesFetched, PeerLost, StateDamaged>;
+using Event =
+    std::variant<Tick, Message, Propose, ReadRequest, ChangeConfig, TransferLeadership, PersistDone,
+                 Applied, Compact, SnapshotReady, SnapshotFailed, EntriesFetched, PeerLost>;
 
 struct Input {
   Instant now;  // driver's monotonic clock at the event; never goes back
@@ -185,8 +181,8 @@ enum class TransferOutcome : uint8_t {
 };
 [[nodiscard]] std::string_view ToString(TransferOutcome outcome);
 
-// Reports on a transfer that the driver requested. Transfers that the core starts by
-// itself have no result. A successful transfer has no final result either, because the core
+// Reports on a transfer that the driver requested. Transfers that the core starts because of
+// priorities have no result. A successful transfer has no final result either, because the core
 // then stops leading; the same holds if the core stops leading for another reason.
 struct TransferResult {
   NodeId target;  // the requested target; once started, the chosen member

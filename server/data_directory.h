@@ -72,6 +72,7 @@ class DataDirectory {
   }
 
  private:
+  [[nodiscard]] Result<encryption::DirectoryOptions> LoadKeys(Inbox* inbox);
   [[nodiscard]] Status MakeRoomToStart();
 
   const Config& config_;

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "base/file_system.h"
 #include "base/result.h"
@@ -19,15 +18,6 @@ class StoreDirectory {
   // Finds the active store in the directory `root` and deletes leftovers. If there was
   // never a store, it chooses a name for one.
   [[nodiscard]] static Result<StoreDirectory> Open(FileSystem* files, std::string root);
-  // The same, but if ACTIVE is damaged, it deletes nothing and sets damage(). No store is active
-  // then, but a new one can be installed.
-  [[nodiscard]] static Result<StoreDirectory> OpenEvenIfDamaged(FileSystem* files,
-                                                                std::string root);
-  [[nodiscard]] const Status& damage() const { return damage_; }
-  // Returns the directories of all stores, active or not.
-  [[nodiscard]] Result<std::vector<std::string>> ListStores() const;
-  // Returns a directory for a store that never becomes active.
-  [[nodiscard]] std::string stand_in() const { return root_ + "/store-empty"; }
 
   [[nodiscard]] std::string active() const { return Path(number_); }
   // Returns the directory in which the next store is built.
@@ -37,7 +27,7 @@ class StoreDirectory {
   Status ClearIncoming();
   // Durably makes the incoming store the active one. Its files must already be durable.
   Status Activate();
-  // Deletes a store that is not active, if it exists.
+  // Deletes a store that was active earlier.
   Status Remove(const std::string& store);
 
  private:
@@ -51,7 +41,6 @@ class StoreDirectory {
   FileSystem* files_;
   std::string root_;
   uint64_t number_ = 1;
-  Status damage_;
 };
 
 }  // namespace keel::kv

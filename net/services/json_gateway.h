@@ -22,7 +22,6 @@
 #include "net/rpc/call_counts.h"
 #include "net/rpc/http.h"
 #include "net/rpc/method_table.h"
-#include "net/size_limit.h"
 
 namespace keel::net {
 
@@ -36,7 +35,7 @@ class JsonGateway {
     Executor* executor = nullptr;
     Executor* pool = nullptr;  // converts large messages, which takes long
     CheckLogin check_login;
-    SizeLimit message_bytes_max = 2 * 1024 * 1024;
+    size_t message_bytes_max = 2 * 1024 * 1024;
     CallCounts* counts = nullptr;  // may be null
   };
   explicit JsonGateway(const Options& options);

@@ -33,9 +33,7 @@ struct MethodRules {
 
 class Authoriser {
  public:
-  // With `is_never_open`, callers need a certificate while auth is off.
-  Authoriser(const node::Node* node, auth::Tokens* tokens, bool is_never_open = false)
-      : node_(node), tokens_(tokens), is_never_open_(is_never_open) {}
+  Authoriser(const node::Node* node, auth::Tokens* tokens) : node_(node), tokens_(tokens) {}
 
   // Returns why this member does not serve `caller` now, or OK if it does.
   [[nodiscard]] Status CheckCaller(const Caller& caller, Learners learners) const;
@@ -52,7 +50,6 @@ class Authoriser {
  private:
   const node::Node* const node_;
   auth::Tokens* const tokens_;
-  const bool is_never_open_;
 };
 
 }  // namespace keel::server_api

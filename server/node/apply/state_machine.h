@@ -2,8 +2,7 @@
 // proposed.
 //
 // StateMachine owns the engine, the store and the watch hub. A snapshot replaces the engine and the
-// store; existing views keep reading the old ones. After an error, only a snapshot makes it usable
-// again.
+// store; existing views keep reading the old ones. After an error the member must stop.
 //
 // Threads: Open() runs before the apply role starts. All other methods run on the apply role unless
 // their comment says otherwise. Any thread may use view() and hub().
@@ -92,11 +91,7 @@ class StateMachine {
   Status Sync();
   // Replaces view(): an old view prevents the engine from freeing the space that a Compactor has
   // released.
-  void RenewView() {
-    if (!is_torn_) own_store().RenewView();
-  }
-  // Any thread. Returns the damage that any reader has found and only a new store repairs, or OK.
-  [[nodiscard]] Status damage() const;
+  void RenewView() { own_store().RenewView(); }
 
   [[nodiscard]] const kv::Store& store() const { return own_store(); }
   // Any thread may read these counters.
@@ -129,7 +124,6 @@ class StateMachine {
   std::vector<kv::Outcome> outcomes_;
   std::vector<LeaseUpdate::Change> lease_changes_;  // since the last LeaseUpdate
   bool has_reported_leases_ = false;
-  bool is_torn_ = false;  // the store has failed within a batch, whose half nobody may see
 };
 
 }  // namespace keel::node

@@ -70,11 +70,6 @@ const MemberInfo* Membership::Find(NodeId id) const {
   return found != members_.end() && found->id == id ? &*found : nullptr;
 }
 
-bool Membership::IsReadReplica(NodeId id) const {
-  const MemberInfo* const member = Find(id);
-  return member != nullptr && member->is_read_replica;
-}
-
 void Membership::Set(MemberInfo member) {
   const auto found = std::lower_bound(members_.begin(), members_.end(), member, ById);
   if (found != members_.end() && found->id == member.id) {
@@ -99,7 +94,7 @@ std::string Membership::Encode() const {
     AppendLengthPrefixed(&bytes, member.name);
     AppendStrings(&bytes, member.peer_urls);
     AppendStrings(&bytes, member.client_urls);
-    bytes.push_back(member.is_read_replica ? '\2' : member.votes_once_started ? '\1' : '\0');
+    bytes.push_back(member.votes_once_started ? 1 : 0);
   }
   return bytes;
 }
@@ -118,11 +113,10 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     MemberInfo member;
     if (!reader.ReadVarint64(&id) || !reader.ReadLengthPrefixed(&name) ||
         !ReadStrings(&reader, &member.peer_urls) || !ReadStrings(&reader, &member.client_urls) ||
-        !reader.ReadByte(&flag) || flag > 2) {
+        !reader.ReadByte(&flag) || flag > 1) {
       return std::nullopt;
     }
     member.votes_once_started = flag == 1;
-    member.is_read_replica = flag == 2;
     member.id = NodeId(id);
     member.name = name;
     // Ids must ascend, so that equal memberships have equal bytes.

@@ -25,15 +25,14 @@ std::optional<uint64_t> NumberBehind(const std::string& line, std::string_view w
 
 // The archiver that runs beside a node while its process lives.
 struct SharedArchive::Process {
-  Process(SharedArchive* shared_archive, node_test::SimMember* its_member, Term its_term = {})
+  Process(SharedArchive* shared_archive, node_test::SimMember* its_member)
       : member(its_member),
-        own_term(its_term),
         source(&member->node()),
         beside({.world = shared_archive->options_.world,
                 .clock = &member->clock(),
                 .store = &shared_archive->store_,
                 .source = &source},
-               source.WithSettings(shared_archive->ArchiverOptions(member->id(), own_term)),
+               shared_archive->ArchiverOptions(member->id()),
                [shared_archive](bool, const std::string& line) { shared_archive->OnLine(line); }) {}
 
   void SetSlow(bool slow) {
@@ -45,8 +44,6 @@ struct SharedArchive::Process {
   }
 
   node_test::SimMember* const member;
-  const Term own_term;
-  bool is_paused = false;
   uint64_t operations_left = 0;  // operations until the member dies; 0 means that it lives
   std::function<void()> dies;
   bool is_dead = false;
@@ -70,7 +67,7 @@ SharedArchive::SharedArchive(Options options) : options_(std::move(options)), pr
 // not look for the process that does so.
 SharedArchive::~SharedArchive() { disk_.SetHook({}); }
 
-server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member, Term own_term) const {
+server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) const {
   const ArchiveProfile& profile = options_.profile;
   return {.cluster_id = kCluster,
           .member = member,
@@ -86,8 +83,7 @@ server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member, Term own
           .tip_every_ms = 2'000,
           .tip_margin_ms = profile.tip_margin_ms,
           .retry_ms = 200,
-          .maintenance_every_segments = profile.merged_parts,
-          .own_term = own_term};
+          .maintenance_every_segments = profile.merged_parts};
 }
 
 void SharedArchive::OnOpened(node_test::SimMember* member) {
@@ -173,7 +169,6 @@ void SharedArchive::CancelDeaths() {
 void SharedArchive::SetPaused(NodeId member, bool paused) {
   const auto found = processes_.find(member);
   if (found == processes_.end()) return;
-  found->second->is_paused = paused;
   found->second->beside.ship.SetStalled(paused);
   found->second->beside.base.SetStalled(paused);
 }
@@ -203,23 +198,7 @@ void SharedArchive::OnLine(const std::string& line) {
   }
 }
 
-// Replaces an archiver whose settings have changed, as server::ArchiveRunner does.
-void SharedArchive::FollowSettings() {
-  for (auto& [id, process] : processes_) {
-    const bool is_disturbed =
-        process->is_paused || process->is_dead || process->operations_left > 0;
-    if (is_disturbed || !process->source.IsOutdated()) continue;
-    options_.log("archive: new settings on member " + std::to_string(id.value()));
-    options_.phases->End(sim::Phase::kHandOver, id.value());
-    process->source.Close();
-    const Term own_term = std::max(process->own_term, process->beside.archiver.counts().own_term);
-    process = std::make_unique<Process>(this, process->member, own_term);
-    process->SetSlow(is_slow_);
-  }
-}
-
 void SharedArchive::Watch() {
-  FollowSettings();
   for (const auto& [id, process] : processes_) {
     wall_ms_max_ = std::max(wall_ms_max_, process->member->clock().WallMs());
     WatchHandOver(id, process.get());

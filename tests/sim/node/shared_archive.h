@@ -86,9 +86,8 @@ class SharedArchive {
   [[nodiscard]] Process* Current();
   void OnLine(const std::string& line);
   void Watch();
-  void FollowSettings();
   void WatchHandOver(NodeId id, Process* process);
-  [[nodiscard]] server::Archiver::Options ArchiverOptions(NodeId member, Term own_term) const;
+  [[nodiscard]] server::Archiver::Options ArchiverOptions(NodeId member) const;
 
   const Options options_;
   Prng prng_;

@@ -174,7 +174,7 @@ TEST_F(NodeValuesTest, ALeaderThatWaitsForARepairDoesNotDenyANewLease) {
   EXPECT_TRUE(renewal->found || !renewal->led);
 }
 
-TEST_F(NodeValuesTest, AMemberGetsANewStoreIfNoPeerHasAValueThatItNeeds) {
+TEST_F(NodeValuesTest, AMemberStopsIfNoPeerHasAValueThatItNeeds) {
   Put(0, 10, 10);
   ASSERT_TRUE(cluster_.RunUntilEqual());
   SimMember& member = Follower();
@@ -184,9 +184,9 @@ TEST_F(NodeValuesTest, AMemberGetsANewStoreIfNoPeerHasAValueThatItNeeds) {
   ASSERT_TRUE(Apply(kv::CompactOp{Revision(12)}));
   (void)cluster_.world().RunUntil([] { return false; }, 1'000'000);
   member.SetApplyStalled(false);
-  ExpectEqualKeys();
-  EXPECT_EQ(member.failure(), Status());
-  EXPECT_TRUE(member.files().Exists("/data/kv/store-2").value());
+  ASSERT_TRUE(cluster_.world().RunUntil([&] { return !member.failure().ok(); }, kTimeoutUs));
+  EXPECT_EQ(member.failure().code(), Code::kDataLoss);
+  EXPECT_NE(member.failure().message().find("delete the store"), std::string::npos);
 }
 
 TEST_F(NodeValuesTest, AStateThatASnapshotHasReplacedIsDeleted) {

@@ -74,6 +74,9 @@ def fill(member, scale, deleted):
     write(member, [*live.items(), *((key, "{}") for key in dead)])
     write(member, [(key, None) for key in dead])
     gateway = Gateway(member.endpoint)
+    # The last batches would otherwise reach LevelDB during some measurement, whose older view then steps over their
+    # records. That cost depends on the burst of writes, and not on the store. The deleted keys are history, and stay.
+    gateway.post("maintenance/defragment")
     gateway.put("leased", "", lease=gateway.post("lease/grant", TTL=3600)["ID"])
 
 

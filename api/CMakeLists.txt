@@ -79,6 +79,7 @@ keel_protos(api DEPS grpc_api PROTOS
   keel/kv.proto
   keel/metrics.proto
   keel/session.proto
+  keel/setup.proto
   keel/standby.proto
   mvccpb/kv.proto
   v3electionpb/v3election.proto

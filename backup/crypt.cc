@@ -59,6 +59,12 @@ std::string Hmac(std::string_view key, std::string_view text) {
   return sum;
 }
 
+std::string Sha256Of(std::string_view bytes) {
+  Sha256 sum;
+  sum.Add(bytes);
+  return sum.Finish();
+}
+
 std::optional<std::string> ParseKey(std::string_view text) {
   if (text.size() == kKeyBytes) return std::string(text);
   if (text.ends_with('\n')) text.remove_suffix(1);

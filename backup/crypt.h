@@ -41,6 +41,8 @@ class Sha256 {
   std::unique_ptr<evp_md_ctx_st, Free> context_;
 };
 
+[[nodiscard]] std::string Sha256Of(std::string_view bytes);
+
 // One byte more than the longest form of a key. A reader reads this much, to detect longer input.
 inline constexpr size_t kKeyTextBytesMax = 2 * kKeyBytes + 2;
 

@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: >-
             No moment of the last ten minutes of {{ $labels.job }} can be restored from its archive.
-            Run keelctl doctor, and check that all members have --archive.
+            Run keelctl doctor, and check that all members can write it.
       - alert: KeelRehearsalFailed
         expr: keel_archive_rehearsal_failed == 1
         labels:
@@ -307,8 +307,19 @@ groups:
             {{ $labels.instance }} uses {{ humanizePercentage $value }} of its allowed files and
             sockets. Raise LimitNOFILE of its service, or find the client that opens so many
             connections (keel_client_connections).
+      - alert: KeelCannotRestart
+        expr: keel_start_check_failed == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} could not start again: {{ $labels.reason }}. Correct this before
+            you restart any member; keeld --check with its flags shows the details.
       - alert: KeelCertificateExpires
-        expr: keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless ignoring (port) keel_tls_certificates_renew == 1
         for: 5m
         labels:
           severity: critical

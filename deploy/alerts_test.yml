@@ -441,7 +441,7 @@ tests:
             exp_annotations:
               summary: >-
                 No moment of the last ten minutes of keel can be restored from its archive. Run
-                keelctl doctor, and check that all members have --archive.
+                keelctl doctor, and check that all members can write it.
   - name: KeelRehearsalFailed
     interval: 1m
     input_series:
@@ -671,6 +671,26 @@ tests:
               summary: >-
                 bad uses 90% of its allowed files and sockets. Raise LimitNOFILE of its service, or
                 find the client that opens so many connections (keel_client_connections).
+  - name: KeelCannotRestart
+    interval: 1m
+    input_series:
+      - series: 'keel_start_check_failed{job="keel", instance="bad", reason="cannot read peer.key"}'
+        values: 1x30
+      - series: 'keel_start_check_failed{job="keel", instance="good"}'
+        values: 0x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KeelCannotRestart
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+              instance: bad
+              reason: cannot read peer.key
+            exp_annotations:
+              summary: >-
+                bad could not start again: cannot read peer.key. Correct this before you restart any
+                member; keeld --check with its flags shows the details.
   - name: KeelCertificateExpires
     interval: 1m
     input_series:

@@ -27,7 +27,7 @@ Index Raft::Deliverable() const {
 void Raft::Deliver() {
   // Each update has at most one batch, which keeps it within its size limit. The driver's Applied
   // event triggers the next batch.
-  if (state_lost_ || IsInstalling() || !out_->committed.empty()) return;
+  if (state_lost() || IsInstalling() || !out_->committed.empty()) return;
   const Index upto = Deliverable();
   if (delivered_ >= upto || apply_.unapplied_bytes >= options_.unapplied_bytes_max) return;
   const Index first = delivered_.Next();
@@ -94,7 +94,7 @@ void Raft::OnEntriesFetched(const EntriesFetched& fetched) {
   }
   if (is_to_apply) {
     apply_.fetching = false;
-    if (fetched.first != delivered_.Next()) return;
+    if (fetched.first != delivered_.Next() || IsInstalling()) return;
     if (!entries.empty()) return DeliverCommitted(std::move(entries), bytes);
     // The driver could not read any entry. The core waits before it asks again, to avoid a busy
     // loop.

@@ -97,6 +97,9 @@ class Config {
   [[nodiscard]] bool WasRemoved(NodeId id) const;
   [[nodiscard]] const std::vector<NodeId>& tombstones() const { return tombstones_; }
   [[nodiscard]] size_t VoterCount() const;
+  [[nodiscard]] bool HasVoterBesides(NodeId id) const {
+    return VoterCount() > (IsVoter(id) ? 1U : 0U);
+  }
   [[nodiscard]] bool IsEmpty() const { return members_.empty(); }
   // Returns whether changes can have produced this config: each member has exactly one role, no
   // tombstone is a member, a config with members has a voter, and a joint config has both

@@ -53,7 +53,8 @@ bool Raft::IsCutOff() const {
 
 // Called when there is probably no leader: this member suspects it, or has just started. The voters
 // take turns by priority and id, so that the first one need not wait. Members suspect a leader at
-// slightly different times, so a higher priority gets a longer head start.
+// slightly different times, so a higher priority gets a longer head start. A member with a
+// damaged state comes after all others.
 void Raft::BeginFastElection() {
   const Member* self = config().Find(id());
   if (self == nullptr || !MayCampaign()) return;
@@ -66,7 +67,8 @@ void Raft::BeginFastElection() {
   const bool is_outranked = std::ranges::any_of(config().members(), [&](const Member& other) {
     return is_ahead(other) && other.priority > self->priority;
   });
-  election_due_ = now_ + 1 + (turn + (is_outranked ? kReplyGaps : 0)) * options_.campaign_gap_ms;
+  const DurationMs rank = !IsStateIntact() ? 3 : (is_outranked ? 1 : 0);
+  election_due_ = now_ + 1 + (turn + rank * kReplyGaps) * options_.campaign_gap_ms;
 }
 
 // A pre-vote changes no state, so a member may soon try again. Replies to the earlier one then no
@@ -92,7 +94,7 @@ void Raft::YieldTo(NodeId other) {
 }
 
 bool Raft::MayCampaign() const {
-  if (removed_ || state_lost_ || health() != Health::kWhole) return false;
+  if (removed_ || state_lost() || health() != Health::kWhole) return false;
   if (IsDiskStalled() || IsApplyStalled()) return false;
   if (term().value() >= kOrdinalMax) return false;  // only a faulty peer can have sent such a term
   const Member* self = config().Find(id());
@@ -107,9 +109,10 @@ bool Raft::MayCampaign() const {
 }
 
 // Returns how many priority levels are above this member's own. Each level makes it wait longer
-// before it campaigns.
+// before it campaigns. A damaged state is below every priority.
 uint32_t Raft::PriorityRank() const {
   constexpr uint32_t kRankMax = 3;
+  if (!IsStateIntact()) return kRankMax + 1;
   const Member* self = config().Find(id());
   if (self == nullptr) return 0;
   std::vector<uint32_t> above;

@@ -100,19 +100,13 @@ void Raft::Refuse(NodeId to, const Position& prev) {
   const Index below = std::min(prev.index.Prev(), log_.last().index);
   const Position hint = log_.LastAtOrBelow(below, prev.term);
   trace_("refuses entries after ", prev, ": its log may match at ", hint);
-  Send(to, AppendReply{.wants_snapshot = state_lost_,
-                       .health = health(),
-                       .boot = options_.boot,
-                       .refused = prev.index,
-                       .hint = hint});
+  Send(to,
+       AppendReply{.health = health(), .boot = options_.boot, .refused = prev.index, .hint = hint});
 }
 
 void Raft::Acknowledge(NodeId to, Index match, bool entries_came) {
-  const AppendReply reply{.success = true,
-                          .wants_snapshot = state_lost_ && !IsInstalling(),
-                          .health = health(),
-                          .boot = options_.boot,
-                          .match = match};
+  const AppendReply reply{
+      .success = true, .health = health(), .boot = options_.boot, .match = match};
   // An empty append also confirms all entries before it, so its reply waits for the disk too
   // (yugabyte 32875).
   if (KEEL_MUTANT(kEmptyAppendAcks4) && !entries_came) return Send(to, reply);
@@ -120,7 +114,7 @@ void Raft::Acknowledge(NodeId to, Index match, bool entries_came) {
   // each retry of the leader would queue another reply behind a stuck disk.
   const bool is_promised = durability_.IsInFlight(pending_reply_.after) &&
                            pending_reply_.to == to && pending_reply_.match >= match &&
-                           health() == Health::kWhole && !state_lost_;
+                           health() == Health::kWhole;
   if (is_promised) return;
   SendAfterPersist(to, reply);
 }
@@ -142,12 +136,12 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
        HeartbeatReply{.round = heartbeat.round,
                       .health = health(),
                       .boot = options_.boot,
-                      // A member without its state has no committed entries.
-                      .commit = state_lost_ ? Index() : commit_,
+                      .commit = commit_,
                       .received = verified_,
                       .applied = applied_,
                       .is_disk_idle = durability_.IsIdle() && log_.last().index < unsaved_from_,
-                      .disk_ms = std::max(durability_.slowest_ms(), durability_.WaitingMs(now_))});
+                      .disk_ms = std::max(durability_.slowest_ms(), durability_.WaitingMs(now_)),
+                      .state_health = state_health_});
 }
 
 void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& install) {
@@ -161,7 +155,8 @@ void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& inst
             .success = true, .health = health(), .boot = options_.boot, .match = last.index});
   }
   const bool is_saved = last.index < unsaved_from_;
-  if (state_lost_ && is_saved && last.index >= log_.base().index && log_.Matches(last)) {
+  // The new state must not be older than the one that clients may have seen.
+  if (!IsStateIntact() && is_saved && last.index >= delivered_ && log_.Matches(last)) {
     // The log is intact and has been acknowledged, so only the entries that the snapshot covers are
     // dropped.
     log_.CompactTo(last.index);
@@ -170,8 +165,7 @@ void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& inst
     return ReplaceState(message.from, install.meta, /*keeps_log=*/true);
   }
   const bool is_old = last.index <= commit_ && !KEEL_MUTANT(kOldSnapshot37);
-  if (state_lost_ && last.index < log_.base().index) return RefuseSnapshot(message.from, last);
-  if (is_old || (!state_lost_ && HasSnapshotEnd(last))) {
+  if (is_old || HasSnapshotEnd(last)) {
     // The log already has every entry of the snapshot; the follower only learns that they are
     // committed.
     trace_("already has all entries of the snapshot up to ", last);
@@ -187,17 +181,6 @@ void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& inst
   unsaved_from_ = last.index.Next();
   TruncatePendingReplies(unsaved_from_);
   ReplaceState(message.from, install.meta, /*keeps_log=*/false);
-}
-
-// Refuses a snapshot that ends before this log begins. The old state is lost, so entries between
-// the two would be missing.
-void Raft::RefuseSnapshot(NodeId to, const Position& last) {
-  trace_("refuses the snapshot up to ", last, ": its log begins after ", log_.base());
-  Send(to, AppendReply{.wants_snapshot = true,
-                       .health = health(),
-                       .boot = options_.boot,
-                       .refused = last.index,
-                       .hint = log_.base()});
 }
 
 // Returns whether this member had a directory before and lost it. A new voter joins as a learner
@@ -225,7 +208,7 @@ void Raft::ReplaceState(NodeId leader, const SnapshotMeta& meta, bool keeps_log)
   apply_.fetching = false;
   apply_.fetch_not_before = Instant();
   verified_ = keeps_log ? std::max(verified_, meta.last.index) : meta.last.index;
-  state_lost_ = false;
+  state_health_ = StateHealth::kIntact;
   if (configs_.current_index() <= commit_) OnConfigCommitted();
   // The snapshot counts once it is durable, not when it is accepted.
   Acknowledge(leader, meta.last.index, /*entries_came=*/true);

@@ -31,6 +31,8 @@ class InitialState {
   // The driver's state is durable up to this index. If it is before the base, the state is lost,
   // and the core requests a snapshot from the leader.
   Index applied;
+  // The state is lost, even if the log reaches back to it: the driver cannot open it.
+  bool state_lost = false;
   // The log has lost entries that the member may have acknowledged; the vote is intact.
   bool damaged = false;
 

@@ -95,9 +95,13 @@ struct PeerLost {
   bool refused = false;
 };
 
-using Event =
-    std::variant<Tick, Message, Propose, ReadRequest, ChangeConfig, TransferLeadership, PersistDone,
-                 Applied, Compact, SnapshotReady, SnapshotFailed, EntriesFetched, PeerLost>;
+// The driver has found damage in its state that only a snapshot can repair. The core ignores this
+// while it installs one, so the driver repeats it until Raft::state_health() shows it.
+struct StateDamaged {};
+
+using Event = std::variant<Tick, Message, Propose, ReadRequest, ChangeConfig, TransferLeadership,
+                           PersistDone, Applied, Compact, SnapshotReady, SnapshotFailed,
+                           EntriesFetched, PeerLost, StateDamaged>;
 
 struct Input {
   Instant now;  // driver's monotonic clock at the event; never goes back
@@ -181,8 +185,8 @@ enum class TransferOutcome : uint8_t {
 };
 [[nodiscard]] std::string_view ToString(TransferOutcome outcome);
 
-// Reports on a transfer that the driver requested. Transfers that the core starts because of
-// priorities have no result. A successful transfer has no final result either, because the core
+// Reports on a transfer that the driver requested. Transfers that the core starts by
+// itself have no result. A successful transfer has no final result either, because the core
 // then stops leading; the same holds if the core stops leading for another reason.
 struct TransferResult {
   NodeId target;  // the requested target; once started, the chosen member

@@ -26,7 +26,7 @@ void Raft::BecomeLeader() {
     if (log_.IsCached(i)) tail_.bytes += CostBytes(log_.At(i));
   }
   term_start_ = log_.last().index.Next();
-  commit_at_check_ = last_at_check_ = Index();
+  checked_ = {};
   OnConfigAppended();
   // Entries of older terms are committed only together with an entry of this term (Raft §5.4.2).
   AppendOwn(EntryKind::kNoop, Payload());
@@ -35,10 +35,8 @@ void Raft::BecomeLeader() {
 
 void Raft::LeaderTick() {
   duties_due_ = now_ + options_.heartbeat_ms;
-  if (IsDiskTooSlowToLead() && !KEEL_MUTANT(kStalledDiskLeads28))
-    return Resign("its disk has stalled");
-  if (IsApplyStalled() && IsAppliedFurtherElsewhere()) return Resign("it cannot apply entries");
-  if (now_ >= quorum_check_due_) CheckQuorum();
+  MaybeYield();
+  if (role_ == Role::kLeader && now_ >= quorum_check_due_) CheckQuorum();
   if (role_ != Role::kLeader) return;
   if (now_ >= heartbeat_due_) Broadcast();
   for (Progress& peer : peers_) {
@@ -47,46 +45,13 @@ void Raft::LeaderTick() {
       peer.BecomeProbe(peer.match.Next());
     }
     ProbeAgain(peer);
+    AdvanceRebuild(peer);
   }
   ExpireTransfer();
   PromoteLearners();
   // A peer counts as caught up if it is less than a tick behind. Rounds for reads must not move
   // this mark, or no distant peer would reach it while clients write and read.
   commit_at_tick_ = commit_;
-}
-
-// A leader gives way when a write takes an election timeout, and three times as long as those of
-// the followers. Its own earlier writes cannot excuse it, because they grow with a disk that slowly
-// degrades (pitfall 73). If all disks are slow, another leader would not help.
-bool Raft::IsDiskTooSlowToLead() const {
-  const std::optional<DurationMs> followers_ms = FollowersDiskMs();
-  if (!followers_ms.has_value() || KEEL_MUTANT(kDegradedDiskLeads73)) return IsDiskStalled();
-  DurationMs usual_ms = *followers_ms;
-  if (commit_ > durability_.index()) {
-    // The followers have finished this write, so their figure may come from a stall that is over.
-    usual_ms =
-        std::min(usual_ms, std::max(durability_.slowest_ms(), 3 * options_.election_timeout_ms));
-  }
-  return durability_.WaitingMs(now_) >= std::max(options_.election_timeout_ms, 3 * usual_ms);
-}
-
-// Returns how long the writes of the quickest majority without this leader take, or nothing if no
-// such majority replies.
-std::optional<DurationMs> Raft::FollowersDiskMs() const {
-  const uint64_t speed = MajorityValue(config(), [this](NodeId voter) -> uint64_t {
-    const Progress* peer = Peer(voter);
-    if (peer == nullptr || !peer->IsRecentlyActive() || peer->health != Health::kWhole) return 0;
-    return kOrdinalMax - std::min(peer->disk_ms, kOrdinalMax);
-  });
-  if (speed == 0) return std::nullopt;
-  return kOrdinalMax - speed;
-}
-
-// Returns whether a peer has applied more than this leader. If not, a slow command delays every
-// member alike, and another leader would not help.
-bool Raft::IsAppliedFurtherElsewhere() const {
-  return std::any_of(peers_.begin(), peers_.end(),
-                     [this](const Progress& peer) { return peer.applied > applied_; });
 }
 
 // Steps down if no majority replies. Such a leader may have been replaced without knowing it; it
@@ -109,11 +74,9 @@ void Raft::CheckQuorum() {
     constexpr std::string_view kWhy = "it has not heard from a majority";
     return is_deaf ? Resign(kWhy) : StepDown(kWhy);
   }
-  const Index commit_at_last_check = commit_at_check_;
   if (!ReachesMajority() && !KEEL_MUTANT(kLeadsWithoutProgress61)) {
     return Resign("its entries reach no majority");
   }
-  MaybeYieldToPriority(/*caught_up=*/commit_at_last_check);
   for (Progress& peer : peers_) {
     peer.was_active = std::exchange(peer.active, false);
     peer.received_before = peer.received;
@@ -126,9 +89,8 @@ void Raft::CheckQuorum() {
 // entries to commit for a whole election timeout and committed none. Followers with slow disks do
 // not make it resign.
 bool Raft::ReachesMajority() {
-  const bool is_stuck = commit_ == commit_at_check_ && commit_ < last_at_check_;
-  commit_at_check_ = commit_;
-  last_at_check_ = log_.last().index;
+  const bool is_stuck = commit_ == checked_.commit && commit_ < checked_.last;
+  checked_ = {.commit = commit_, .last = log_.last().index, .commit_before = checked_.commit};
   if (!is_stuck) return true;
   return CountVotes(config(), [this](NodeId voter) {
            const Progress* peer = Peer(voter);
@@ -170,7 +132,7 @@ void Raft::Broadcast() {
     if (peer.unanswered_since.IsNone()) peer.unanswered_since = now_;
     const Index known = KEEL_MUTANT(kCommitBeyondVerified6) ? commit_ : peer.match;
     HeartbeatRequest heartbeat{
-        .commit = std::min(commit_, known),
+        .commit = std::min(CommitFor(peer), known),
         .round = round_,
         .is_unanswered = (is_unanswered || lacks_majority) && options_.suspicion_ms_min != 0,
         .patience_ms = detector_.PatienceMs()};
@@ -193,6 +155,7 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
   if (role_ != Role::kLeader || peer == nullptr) return;
   if (reply.round == kNoRound || reply.round > round_) return;
   if (!NoteHealth(*peer, reply.boot, reply.health)) return;
+  if (reply.round >= peer->round_acked) peer->state_health = reply.state_health;
   if (peer->health == Health::kWhole) {
     peer->active = true;
     peer->heard_at = now_;
@@ -223,7 +186,7 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
   // or not know that its entries are committed; an empty append finds out which, and sends the
   // commit index.
   const bool has_all = peer->match == log_.last().index;
-  const bool is_unaware = reply.commit < std::min(commit_, peer->match);
+  const bool is_unaware = reply.commit < std::min(CommitFor(*peer), peer->match);
   const bool has_more = peer->next <= log_.last().index;
   const bool should_ask = (!has_all && !has_more) || is_unaware;
   if (should_ask && !peer->awaiting && IsSendable(*peer)) SendAppend(*peer, /*with_entries=*/false);
@@ -239,8 +202,8 @@ bool Raft::NoteHealth(Progress& peer, BootId boot, Health health) {
   if (is_new_start || peer.steady_since.IsNone()) peer.steady_since = now_;
   if (is_new_start) {
     peer.boot = boot;
-    peer.wants_snapshot = false;
-    peer.received = peer.received_before = Index();
+    peer.rebuild = {};
+    peer.applied = peer.received = peer.received_before = Index();
     peer.awaiting = false;
     peer.answered = true;  // nothing was sent to this boot yet
     // The peer may have stopped before it had saved that it is damaged, so the leader reports it

@@ -128,7 +128,7 @@ bool Raft::IsCaughtUp(NodeId learner) const {
   if (KEEL_MUTANT(kPromotesLaggard24)) return true;
   const Progress* peer = Peer(learner);
   return peer != nullptr && peer->caught_up && peer->health == Health::kWhole &&
-         !peer->wants_snapshot && peer->state == FlowState::kReplicate &&
+         peer->state_health == StateHealth::kIntact && peer->state == FlowState::kReplicate &&
          now_ < peer->heard_at + options_.election_timeout_ms && peer->match >= commit_at_tick_;
 }
 

@@ -133,7 +133,6 @@ std::string ToString(const Message& message) {
                      out << ", after " << m.refused.value() << ", may match at ";
                      Write(out, m.hint);
                    }
-                   if (m.wants_snapshot) out << ", needs a snapshot";
                    Write(out, m.health);
                  },
                  [&](const HeartbeatRequest& m) {
@@ -146,6 +145,7 @@ std::string ToString(const Message& message) {
                  [&](const HeartbeatReply& m) {
                    out << "heartbeat reply" << in_term << ", commit " << m.commit.value()
                        << ", round " << m.round;
+                   if (m.state_health != StateHealth::kIntact) out << ", needs a snapshot";
                    Write(out, m.health);
                  },
                  [&](const TimeoutNow&) { out << "campaign now" << in_term; },

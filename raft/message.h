@@ -20,6 +20,14 @@ enum class Health : uint8_t {
   kEmpty,    // the member started with an empty directory and has received nothing yet
 };
 
+// The health of a member's state machine, from best to worst. It has no effect on votes and
+// acknowledgements. A leader sends a snapshot to each member with a worse one (rebuild.cc).
+enum class StateHealth : uint8_t {
+  kIntact,
+  kDamaged,  // parts cannot be read: the member applies what it can, and leads as a last resort
+  kLost,     // the member has started without it, so it neither applies nor campaigns
+};
+
 // Requests a vote or a pre-vote (Raft §5.2, §9.6). A pre-vote for `for_term` does not start that
 // term.
 struct VoteRequest {
@@ -51,7 +59,6 @@ struct AppendRequest {
 
 struct AppendReply {
   bool success = false;
-  bool wants_snapshot = false;  // its state is lost and its log cannot rebuild it
   Health health = Health::kWhole;
   BootId boot;
   Index match;    // on success: entries up to here are durable and equal the leader's log
@@ -82,6 +89,7 @@ struct HeartbeatReply {
   Index applied;   // index that its state machine has applied
   bool is_disk_idle = false;  // it has sent the acknowledgements for all that it has received
   DurationMs disk_ms = 0;     // how long its recent writes take
+  StateHealth state_health = StateHealth::kIntact;
 };
 
 // Tells the receiver to campaign at once (dissertation §3.10).

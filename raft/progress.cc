@@ -84,6 +84,7 @@ void Progress::BecomeReplicate() {
 void Progress::BecomeSnapshot(Instant now, Index needed) {
   state = FlowState::kSnapshot;
   snapshot_needed = needed;
+  rebuild = {};  // this snapshot replaces the state too
   snapshot_index = Index();
   snapshot_offer.reset();
   awaiting = false;

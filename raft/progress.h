@@ -87,8 +87,17 @@ struct Progress {
   bool lost_entries = false;     // the peer lacks acknowledged entries and does not know it yet
   bool damage_reported = false;  // the leader has told this boot of the peer that it is damaged
   Health health = Health::kWhole;
-  bool wants_snapshot = false;
   Index heal_target;  // if damaged: the leader's last index when the damage was reported
+
+  // The replacement of a damaged or lost state, beside the flow of entries (rebuild.cc).
+  StateHealth state_health = StateHealth::kIntact;
+  struct Rebuild {
+    Index commit;        // the peer learns no later commit index; none: no rebuild is under way
+    Instant request_at;  // when to ask the driver for a snapshot, or to ask again
+    std::optional<SnapshotMeta> offer;
+    Instant offer_at;  // when to repeat the offer
+  };
+  Rebuild rebuild;
 
   // Catching up of learners. A round ends when the peer has every entry that the leader had when
   // the round began.
@@ -97,6 +106,7 @@ struct Progress {
   bool caught_up = false;
 
   [[nodiscard]] Index CountedMatch() const { return health == Health::kWhole ? match : Index(); }
+  [[nodiscard]] bool IsRebuilding() const { return !rebuild.commit.IsNone(); }
   // Returns whether the peer has replied recently; a quorum check alone does not reset this.
   [[nodiscard]] bool IsRecentlyActive() const { return active || was_active; }
   [[nodiscard]] bool IsPaused(size_t inflight_messages_max, size_t inflight_bytes_max) const;

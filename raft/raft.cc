@@ -50,10 +50,11 @@ Raft::Raft(const Options& options, InitialState past, TraceSink* sink)
   KEEL_CHECK(vote_.term >= log_.last().term) << "the log has entries of a later term than the vote";
   // A state older than the log's first entry cannot be rebuilt from the log, because the entries
   // between them are missing (redisraft 43).
-  state_lost_ = past.applied < log_.base().index && !KEEL_MUTANT(kGapAfterSnapshot38);
+  const bool has_gap = past.applied < log_.base().index && !KEEL_MUTANT(kGapAfterSnapshot38);
+  if (has_gap || past.state_lost) state_health_ = StateHealth::kLost;
   commit_ = delivered_ = applied_ = verified_ = std::max(log_.base().index, past.applied);
   trace_("starts in term ", vote_.term, ", log ", log_.base(), " to ", log_.last(), ", config ",
-         config(), damaged_ ? ", damaged" : "", state_lost_ ? ", state lost" : "");
+         config(), damaged_ ? ", damaged" : "", state_lost() ? ", state lost" : "");
 }
 
 Health Raft::health() const {
@@ -105,6 +106,7 @@ void Raft::Handle(const Event& event) {
     void operator()(const SnapshotFailed& e) { raft.OnSnapshotFailed(e); }
     void operator()(const EntriesFetched& e) { raft.OnEntriesFetched(e); }
     void operator()(const PeerLost& e) { raft.OnPeerLost(e); }
+    void operator()(const StateDamaged&) { raft.OnStateDamaged(); }
   };
   std::visit(Visitor{*this}, event);
 }

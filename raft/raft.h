@@ -6,10 +6,11 @@
 // writes that the driver has confirmed count as durable, never those in flight.
 //
 // The implementation is sorted by subject: raft.cc (events, terms, durability), apply.cc,
-// election.cc, follower.cc, leader.cc, replication.cc, members.cc, reads.cc, transfer.cc.
-// raft/README.md explains them all.
+// election.cc, follower.cc, leader.cc, replication.cc, members.cc, reads.cc, transfer.cc,
+// fitness.cc, rebuild.cc. raft/README.md explains them all.
 #pragma once
 
+#include <compare>
 #include <deque>
 #include <memory>
 #include <optional>
@@ -65,7 +66,9 @@ class Raft {
   [[nodiscard]] const ConfigHistory& configs() const { return configs_; }
   [[nodiscard]] const Config& config() const { return configs_.current(); }
   [[nodiscard]] Health health() const;
-  [[nodiscard]] bool state_lost() const { return state_lost_; }
+  [[nodiscard]] StateHealth state_health() const { return state_health_; }
+  [[nodiscard]] bool state_lost() const { return state_health_ == StateHealth::kLost; }
+  [[nodiscard]] bool IsStateIntact() const { return state_health_ == StateHealth::kIntact; }
   [[nodiscard]] const std::vector<Progress>& peers() const { return peers_; }
   [[nodiscard]] Index commit_at_tick() const { return commit_at_tick_; }
   [[nodiscard]] size_t uncommitted_bytes() const { return tail_.bytes; }
@@ -150,7 +153,6 @@ class Raft {
   void Acknowledge(NodeId to, Index match, bool entries_came);
   void OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat);
   void OnInstallSnapshot(const Message& message, const InstallSnapshot& install);
-  void RefuseSnapshot(NodeId to, const Position& last);
   [[nodiscard]] bool HasSnapshotEnd(const Position& last) const;
   [[nodiscard]] bool HasForgottenItsVote(const Config& members) const;
   void ReplaceState(NodeId leader, const SnapshotMeta& meta, bool keeps_log);
@@ -160,11 +162,8 @@ class Raft {
   // ---- leader.cc ----
   void BecomeLeader();
   void LeaderTick();
-  [[nodiscard]] bool IsDiskTooSlowToLead() const;
-  [[nodiscard]] std::optional<DurationMs> FollowersDiskMs() const;
   void CheckQuorum();
   [[nodiscard]] bool ReachesMajority();
-  [[nodiscard]] bool IsAppliedFurtherElsewhere() const;
   [[nodiscard]] bool IsUnanswered(const Progress& peer) const;
   [[nodiscard]] bool LacksMajority(NodeId even_with) const;
   void Broadcast();
@@ -194,7 +193,6 @@ class Raft {
   void OnAcknowledged(Progress& peer, const AppendReply& reply);
   void OnRefused(Progress& peer, const AppendReply& reply);
   void WantSnapshot(Progress& peer, Index at_least);
-  [[nodiscard]] bool IsSnapshotTooOld(const Progress& peer, const AppendReply& refusal) const;
   void OnSnapshotReady(const SnapshotReady& ready);
   void OnSnapshotFailed(const SnapshotFailed& failed);
   void NoteLostEntries(Progress& peer, Index refused);
@@ -232,9 +230,32 @@ class Raft {
   void StartTransfer(NodeId target, bool is_requested);
   void AdvanceTransfer();
   void ExpireTransfer();
-  void MaybeYieldToPriority(Index caught_up);
+
+  // ---- fitness.cc ----
+  // Of two members, the fitter one is better in the first of these fields in which they differ.
+  struct Fitness {
+    bool can_lead = false;   // it is a voter that replies, and has its whole log and a state
+    bool keeps_up = false;   // neither its disk nor its state machine holds it back
+    bool is_intact = false;  // its state has no known damage
+    uint32_t priority = 0;   // 0 unless all of the above holds
+
+    friend auto operator<=>(const Fitness&, const Fitness&) = default;
+  };
+  [[nodiscard]] Fitness Rate(NodeId member_id, bool keeps_up, StateHealth state) const;
+  [[nodiscard]] Fitness OwnFitness() const;
+  [[nodiscard]] Fitness FitnessOf(const Progress& peer) const;
+  [[nodiscard]] bool KeepsUp(const Progress& peer) const;
+  [[nodiscard]] bool IsDiskTooSlowToLead() const;
+  [[nodiscard]] std::optional<DurationMs> FollowersDiskMs() const;
+  void MaybeYield();
+  [[nodiscard]] bool HasWaitedFor(const Progress& peer) const;
   [[nodiscard]] NodeId BestSuccessor() const;
-  [[nodiscard]] bool IsFitToLead(const Progress& peer) const;
+
+  // ---- rebuild.cc ----
+  void OnStateDamaged();
+  void AdvanceRebuild(Progress& peer);
+  void OfferRebuild(Progress& peer, const SnapshotMeta& meta);
+  [[nodiscard]] Index CommitFor(const Progress& peer) const;
 
   const Options options_;
   TraceWriter trace_;
@@ -273,7 +294,7 @@ class Raft {
     Instant progress_at;       // when the driver last applied a batch, or got work while idle
   };
   Apply apply_;
-  bool state_lost_ = false;
+  StateHealth state_health_ = StateHealth::kIntact;
 
   // State of every role.
   Role role_ = Role::kFollower;
@@ -332,8 +353,12 @@ class Raft {
   Instant heartbeat_due_;
   Instant duties_due_;  // for duties other than heartbeats; broadcasts do not postpone it
   Instant quorum_check_due_;
-  Index commit_at_check_;  // the commit and last index at the last quorum check
-  Index last_at_check_;
+  struct QuorumCheck {
+    Index commit;  // the commit and last index at the last quorum check
+    Index last;
+    Index commit_before;  // at the check before it
+  };
+  QuorumCheck checked_;
   uint64_t round_ = 0;
   Index commit_at_tick_;
   ReadRounds reads_;
@@ -346,11 +371,11 @@ class Raft {
   struct Transfer {
     NodeId target;
     Instant deadline;
-    bool is_requested = false;  // false: the leader transfers because of priorities
+    bool is_requested = false;  // false: the leader yields to a fitter member
     bool sent = false;
   };
   std::optional<Transfer> transfer_;
-  // Transfers because of priorities. They are remembered beyond the term.
+  // Transfers to fitter members. They are remembered beyond the term.
   struct Yields {
     uint32_t count = 0;
     Instant last_at;

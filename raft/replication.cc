@@ -16,7 +16,7 @@ void Raft::Replicate(Progress& peer) {
   if (is_paused() || !IsSendable(peer)) return;
   while (!is_paused()) {
     const bool has_entries = peer.next <= log_.last().index;
-    const bool has_commit = commit_ > peer.commit_sent && peer.health != Health::kEmpty;
+    const bool has_commit = CommitFor(peer) > peer.commit_sent && peer.health != Health::kEmpty;
     if (!has_entries && !has_commit) return;
     if (!has_entries && peer.state == FlowState::kReplicate) return SendCommitNotice(peer);
     const Index next_before = peer.next;
@@ -32,10 +32,10 @@ bool Raft::IsSendable(Progress& peer) {
   // replaced.
   if (peer.health == Health::kEmpty && config().IsVoter(peer.id)) return false;
   if (peer.state == FlowState::kSnapshot || peer.fetching) return false;
-  if (!peer.wants_snapshot && peer.next > log_.base().index) return true;
+  if (peer.next > log_.base().index) return true;
   // A snapshot for a member that is down would only keep the leader from freeing disk space.
   if (now_ >= peer.silent_from) return false;
-  WantSnapshot(peer, peer.wants_snapshot ? std::min(commit_, peer.match) : Index());
+  WantSnapshot(peer, Index());
   return false;
 }
 
@@ -54,14 +54,15 @@ void Raft::SendAppend(Progress& peer, bool with_entries) {
 
 // Needs no reply timer: if the notice is lost, the next heartbeat repeats the commit index.
 void Raft::SendCommitNotice(Progress& peer) {
-  peer.commit_sent = commit_;
-  Send(peer.id, AppendRequest{.prev = log_.last(), .commit = commit_, .is_commit_notice = true});
+  peer.commit_sent = CommitFor(peer);
+  Send(peer.id,
+       AppendRequest{.prev = log_.last(), .commit = peer.commit_sent, .is_commit_notice = true});
 }
 
 void Raft::SendEntries(Progress& peer, std::vector<Entry> entries, size_t bytes) {
   const Index prev = peer.next.Prev();
   const size_t count = entries.size();
-  peer.commit_sent = std::max(peer.commit_sent, commit_);
+  peer.commit_sent = std::max(peer.commit_sent, CommitFor(peer));
   if (peer.state == FlowState::kProbe) {
     peer.probing = true;
   } else if (count > 0) {
@@ -69,7 +70,7 @@ void Raft::SendEntries(Progress& peer, std::vector<Entry> entries, size_t bytes)
     peer.inflight.Add(peer.next.Prev(), bytes);
   }
   peer.StartReplyTimer(now_, RetryMs());
-  Send(peer.id, AppendRequest{{prev, *log_.TermAt(prev)}, commit_, std::move(entries)});
+  Send(peer.id, AppendRequest{{prev, *log_.TermAt(prev)}, CommitFor(peer), std::move(entries)});
 }
 
 // Returns how long the leader waits for a reply before it asks the peer for the first time.
@@ -92,7 +93,6 @@ void Raft::OnAppendReply(const Message& message, const AppendReply& reply) {
   if (!NoteHealth(*peer, reply.boot, reply.health)) return;
   peer->active |= peer->health == Health::kWhole;
   peer->answered = true;
-  peer->wants_snapshot = reply.wants_snapshot;
   if (reply.success) {
     OnAcknowledged(*peer, reply);
   } else {
@@ -108,10 +108,12 @@ void Raft::OnAcknowledged(Progress& peer, const AppendReply& reply) {
   const bool is_fed = has_snapshot || peer.match >= log_.base().index;
   if (peer.state == FlowState::kProbe) {
     peer.BecomeReplicate();
-  } else if (peer.state == FlowState::kSnapshot && is_fed && !reply.wants_snapshot) {
+  } else if (peer.state == FlowState::kSnapshot && is_fed) {
     // A snapshot or late appends have brought the peer this far. If the log now begins after that
     // index, the peer needs another snapshot.
     trace_("finds that ", peer.id, " has all entries up to ", peer.match);
+    // The last reply to a heartbeat may describe the state that the snapshot has replaced.
+    peer.rebuild = {.request_at = now_ + RetryMs()};
     peer.BecomeProbe(peer.match.Next());
     peer.BecomeReplicate();
   }
@@ -119,9 +121,6 @@ void Raft::OnAcknowledged(Progress& peer, const AppendReply& reply) {
 }
 
 void Raft::OnRefused(Progress& peer, const AppendReply& reply) {
-  if (peer.state == FlowState::kSnapshot && IsSnapshotTooOld(peer, reply)) {
-    return WantSnapshot(peer, std::min(commit_, reply.hint.index));
-  }
   // The terms of both logs together find the position where they may match in few steps (Raft
   // §5.3).
   const Position meeting = log_.LastAtOrBelow(reply.hint.index, reply.hint.term);
@@ -137,19 +136,14 @@ void Raft::WantSnapshot(Progress& peer, Index at_least) {
   out_->snapshots_wanted.push_back({peer.id, peer.snapshot_needed});
 }
 
-// Returns whether the peer has lost its state and refused the snapshot because its log begins after
-// the snapshot's end.
-bool Raft::IsSnapshotTooOld(const Progress& peer, const AppendReply& refusal) const {
-  return refusal.wants_snapshot && !peer.snapshot_index.IsNone() &&
-         refusal.refused == peer.snapshot_index && refusal.hint.index > peer.snapshot_index;
-}
-
 void Raft::OnSnapshotReady(const SnapshotReady& ready) {
   Progress* peer = Peer(ready.peer);
-  if (role_ != Role::kLeader || peer == nullptr || peer->state != FlowState::kSnapshot) return;
+  if (role_ != Role::kLeader || peer == nullptr) return;
   const InstallSnapshot install{ready.meta};
   const Message offer{id(), peer->id, term(), install};
   if (!IsWellFormed(offer) || ready.meta.last.index > commit_) return;
+  if (peer->IsRebuilding()) return OfferRebuild(*peer, ready.meta);
+  if (peer->state != FlowState::kSnapshot) return;
   // The log may have been compacted since the request. Then the entries after this snapshot are
   // missing.
   const Index needed = std::max(peer->snapshot_needed, log_.base().index);
@@ -167,7 +161,9 @@ void Raft::OnSnapshotReady(const SnapshotReady& ready) {
 
 void Raft::OnSnapshotFailed(const SnapshotFailed& failed) {
   Progress* peer = Peer(failed.peer);
-  if (role_ != Role::kLeader || peer == nullptr || peer->state != FlowState::kSnapshot) return;
+  if (role_ != Role::kLeader || peer == nullptr) return;
+  peer->rebuild = {.request_at = now_ + options_.election_timeout_ms};
+  if (peer->state != FlowState::kSnapshot) return;
   peer->BecomeProbe(peer->match.Next());
   peer->snapshot_failed = true;
   // The next attempt waits. Otherwise, if every attempt failed, snapshots would be made without a

@@ -9,7 +9,7 @@ endforeach()
 find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
-     *.cc config/*.cc rehearsal/*.cc space/*.cc telemetry/*.cc)
+     *.cc config/*.cc rehearsal/*.cc settings/*.cc space/*.cc start/*.cc telemetry/*.cc)
 list(REMOVE_ITEM sources main.cc)
 keel_library(keeld_parts SOURCES ${sources}
              DEPS base base_fs net backup backup_s3 encryption node archiver restore peer server_api admin console

@@ -12,15 +12,16 @@
 #include "backup/archive/find.h"
 #include "backup/crypt.h"
 #include "backup/s3/address.h"
-#include "backup/snapshot_reader.h"
 #include "base/coding.h"
-#include "base/numbers.h"
 #include "server/observe/log.h"
+#include "server/settings/archive_trial.h"
 
 namespace keel::server {
 
 namespace {
 
+// This leaves room for the merges and deletes within one request a second.
+constexpr uint64_t kRemoteIntervalMs = 1'100;
 // With the deletion of old tips, an idle cluster sends S3 less than a request a minute.
 constexpr uint64_t kRemoteTipEveryMs = 65'000;
 constexpr uint64_t kRemoteOwnerCheckMs = 1'200'000;
@@ -30,14 +31,15 @@ constexpr uint64_t kFirstAccessPauseUs = 1'000'000;
 constexpr uint64_t kAccessPauseUsMax = 60'000'000;
 constexpr std::chrono::seconds kFlushTimeout(3);
 constexpr std::chrono::milliseconds kFlushPoll(10);
+constexpr uint64_t kFollowSettingsEveryUs = 100'000;
+constexpr std::chrono::seconds kRetireTimeout(10);
 
-}  // namespace
-
-Result<std::string> ListArchive(const Config& config, backup::ObjectStore* archive) {
+Result<std::string> ListArchive(const std::string& address, bool is_encrypted,
+                                backup::ObjectStore* archive) {
   KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue, backup::ListCatalogue(archive));
   api::ListArchiveResponse response;
-  response.set_directory(config.archive);
-  response.set_is_encrypted(!config.archive_key_file.empty());
+  response.set_directory(address);
+  response.set_is_encrypted(is_encrypted);
   for (const auto* bases : {&catalogue.old_bases, &catalogue.bases}) {
     for (const backup::BaseObject& base : *bases) {
       api::ListArchiveResponse::Base* const added = response.add_bases();
@@ -52,31 +54,90 @@ Result<std::string> ListArchive(const Config& config, backup::ObjectStore* archi
   return response.SerializeAsString();
 }
 
-Status ArchiveRunner::Start(node::Node* node) {
-  if (config_.archive.empty()) return {};
-  std::string key;
-  if (!config_.archive_key_file.empty()) {
-    const Result<std::string> read = backup::ReadKeyFile(disk_, config_.archive_key_file);
-    if (!read.ok()) return read.status().WithContext("--archive-key-file");
-    key = *read;
+}  // namespace
+
+// An archiver with its threads, for one state of the settings.
+class ArchiveRunner::Instance {
+ public:
+  explicit Instance(ArchiveRunner* runner) : runner_(runner), source_(runner->node_) {
+    if (address().empty()) return;
+    opened_ = Open();
+    if (!opened_.ok()) ReportAccess(opened_);
+  }
+  ~Instance() {
+    is_stopping_ = true;
+    source_.Close();
+    if (threads_ == nullptr) return;
+    threads_->Stop();
+    NoteOwnTerm();
+  }
+  Instance(const Instance&) = delete;
+  Instance& operator=(const Instance&) = delete;
+
+  [[nodiscard]] bool IsOutdated() const { return source_.IsOutdated(); }
+  [[nodiscard]] bool is_unwritable() const { return is_unwritable_; }
+  // These two are null if there is no archive, or if this member cannot open it.
+  [[nodiscard]] Archiver* archiver() const { return archiver_.get(); }
+  [[nodiscard]] Rehearsal* rehearsal() const { return rehearsal_.get(); }
+
+  void NoteOwnTerm() const {
+    if (archiver_ == nullptr) return;
+    const Term term = archiver_->counts().own_term;
+    if (term > runner_->own_term_.load()) runner_->own_term_ = term;
+  }
+
+  void List(OnceCallback<Result<std::string>> done) {
+    if (!opened_.ok()) return std::move(done)(opened_);
+    if (threads_ == nullptr) return std::move(done)(std::string());
+    threads_->base.executor()->Post([this, done = std::move(done)]() mutable {
+      std::move(done)(ListArchive(address(), !runner_->key_.empty(), store_.get()));
+    });
+  }
+
+ private:
+  [[nodiscard]] std::string address() const {
+    return source_.settings().TextOr(kv::Setting::kArchive, "");
+  }
+  [[nodiscard]] Status Open();
+  void CheckAccess(uint64_t pause_us);
+  [[nodiscard]] Status TryAccess();
+  void ReportAccess(const Status& access);
+
+  ArchiveRunner* const runner_;
+  Status opened_;
+  std::atomic<bool> is_stopping_ = false;
+  std::atomic<bool> is_unwritable_ = false;
+  bool has_written_ = false;  // belongs to the thread of rehearsals, like the next field
+  bool has_seen_base_ = false;
+  // Each of these outlives those below it.
+  NodeArchiveSource source_;
+  std::unique_ptr<backup::ObjectStore> place_;
+  std::unique_ptr<backup::ObjectStore> store_;
+  std::unique_ptr<Archiver> archiver_;
+  std::unique_ptr<Rehearsal> rehearsal_;
+  std::unique_ptr<ArchiveThreads> threads_;
+};
+
+Status ArchiveRunner::Instance::Open() {
+  const kv::Settings& settings = source_.settings();
+  const Clock* const clock = runner_->clock_;
+  node::Node* const node = runner_->node_;
+  if (runner_->key_.empty() && !settings.TextOr(kv::Setting::kArchiveEncrypted, "").empty()) {
+    return FailedPrecondition(
+        "the archive is encrypted: all members need the same --archive-key-file");
   }
   const auto must_stop = [this] { return is_stopping_.load(); };
-  auto place = backup::OpenStore(config_.archive, {disk_, clock_, must_stop});
-  if (!place.ok()) return place.status().WithContext("--archive");
-  place_ = *std::move(place);
+  KEEL_ASSIGN_OR_RETURN(place_, backup::OpenStore(address(), {runner_->disk_, clock, must_stop}));
   store_ = backup::ArchiveOfCluster(*place_, node->cluster_id());
   KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(sizeof(uint64_t)));
-  threads_ = std::make_unique<ArchiveThreads>(clock_);
-  source_ = std::make_unique<NodeArchiveSource>(node);
+  threads_ = std::make_unique<ArchiveThreads>(clock);
   Archiver::Options options{.cluster_id = node->cluster_id(),
                             .member = node->id(),
                             .new_owner = DecodeFixed64(random.data()) | 1,
-                            .key = key,
-                            .interval_ms = config_.archive_interval_ms,
-                            .base_interval_ms = config_.archive_base_interval_ms,
-                            .retention_ms = config_.archive_retention_ms,
-                            .daily_bases = config_.archive_daily_bases};
+                            .key = runner_->key_,
+                            .own_term = runner_->own_term_};
   if (store_->is_remote()) {
+    options.interval_ms = kRemoteIntervalMs;
     options.tip_every_ms = kRemoteTipEveryMs;
     options.owner_check_ms = kRemoteOwnerCheckMs;
     options.segment_bytes_max = kRemoteSegmentBytesMax;
@@ -88,76 +149,121 @@ Status ArchiveRunner::Start(node::Node* node) {
       KEEL_LOG(kInfo, event);
     }
   };
-  archiver_ = std::make_unique<Archiver>(
-      std::move(options), Archiver::Environment{.clock = clock_,
-                                                .executor = threads_->ship.executor(),
-                                                .base_executor = threads_->base.executor(),
-                                                .store = store_.get(),
-                                                .source = source_.get(),
-                                                .log = log});
+  archiver_ =
+      std::make_unique<Archiver>(source_.WithSettings(std::move(options)),
+                                 Archiver::Environment{.clock = clock,
+                                                       .executor = threads_->ship.executor(),
+                                                       .base_executor = threads_->base.executor(),
+                                                       .store = store_.get(),
+                                                       .source = &source_,
+                                                       .log = log});
   rehearsal_ = std::make_unique<Rehearsal>(
-      config_, Rehearsal::Environment{.clock = clock_,
-                                      .executor = threads_->rehearsal.executor(),
-                                      .disk = disk_,
-                                      .node = node,
-                                      .archiver = archiver_.get(),
-                                      .place = place_.get(),
-                                      .archive = store_.get(),
-                                      .key = key,
-                                      .must_stop = must_stop});
+      runner_->config_, Rehearsal::Environment{.clock = clock,
+                                               .executor = threads_->rehearsal.executor(),
+                                               .disk = runner_->disk_,
+                                               .node = node,
+                                               .archiver = archiver_.get(),
+                                               .place = place_.get(),
+                                               .archive = store_.get(),
+                                               .key = runner_->key_,
+                                               .interval_ms = settings.NumberOr(
+                                                   kv::Setting::kArchiveRehearsalInterval, 0),
+                                               .must_stop = must_stop});
   threads_->ship.executor()->Post([this] { archiver_->Start(); });
-  threads_->rehearsal.executor()->Post(
-      [this, check = AccessCheck{node->id(), key, kFirstAccessPauseUs}] { CheckAccess(check); });
+  threads_->rehearsal.executor()->Post([this] { CheckAccess(kFirstAccessPauseUs); });
   rehearsal_->Start();
   return {};
 }
 
-void ArchiveRunner::CheckAccess(AccessCheck check) {
-  const Status access = TryAccess(&check);
-  if (access.code() == Code::kCancelled) return;
+void ArchiveRunner::Instance::ReportAccess(const Status& access) {
   const bool was_unwritable = is_unwritable_.exchange(!access.ok());
   if (access.ok() && was_unwritable) KEEL_LOG(kInfo, "archive_recovered").Word("step", "check");
   if (!access.ok() && !was_unwritable) {
     KEEL_LOG(kError, "archive_failed").Word("step", "check").Text("reason", access.ToString());
   }
-  if (access.ok() && check.has_seen_base) return;
-  const uint64_t pause_us = check.pause_us;
-  check.pause_us = std::min(2 * pause_us, kAccessPauseUsMax);
-  threads_->rehearsal.executor()->PostAfter(pause_us, [this, check] { CheckAccess(check); });
+}
+
+// Every member checks that it could continue the archive, and not only when it becomes the leader.
+// It repeats that, with growing pauses, until it has seen a base.
+void ArchiveRunner::Instance::CheckAccess(uint64_t pause_us) {
+  const Status access = TryAccess();
+  if (access.code() == Code::kCancelled) return;
+  ReportAccess(access);
+  if (access.ok() && has_seen_base_) return;
+  threads_->rehearsal.executor()->PostAfter(
+      pause_us, [this, pause_us] { CheckAccess(std::min(2 * pause_us, kAccessPauseUsMax)); });
 }
 
 // The listing comes first, because some servers create a missing bucket for a write.
-Status ArchiveRunner::TryAccess(AccessCheck* check) {
-  const bool has_archived = !source_->Poll().marked.IsNone();
+Status ArchiveRunner::Instance::TryAccess() {
+  const bool has_archived = !source_.Poll().marked.IsNone();
   KEEL_RETURN_IF_ERROR(store_->Prepare());
   KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue, backup::ListCatalogue(store_.get()));
-  if (!check->has_written) {
-    const std::string name =
-        ".check-" + HexNumber(check->member.value()) + "-" + std::to_string(clock_->WallMs());
-    KEEL_RETURN_IF_ERROR(store_->Put(name, ""));
-    (void)store_->Remove({&name, 1});  // a bucket with object lock keeps it
-    check->has_written = true;
+  if (!has_written_) {
+    KEEL_RETURN_IF_ERROR(
+        CheckArchiveWritable(store_.get(), runner_->node_->id(), *runner_->clock_));
+    has_written_ = true;
   }
-  if (catalogue.bases.empty()) {
-    if (!has_archived) return {};
-    return FailedPrecondition(
-        store_->address() +
-        " is empty, but the cluster has an archive: give all members the same --archive");
+  has_seen_base_ = !catalogue.bases.empty();
+  if (has_archived && !has_seen_base_) {
+    return FailedPrecondition(store_->address() +
+                              " is empty, but the cluster has an archive: check this member's "
+                              "mount, or its AWS_ENDPOINT_URL");
   }
-  check->has_seen_base = true;
-  const Status opened =
-      backup::SnapshotFileReader::Open(store_.get(), catalogue.Newest()->name, check->key).status();
-  // Damage is no matter of access, and a rehearsal reports it.
-  if (opened.code() == Code::kDataLoss || opened.code() == Code::kInvalidArgument) return {};
-  return opened.code() == Code::kFailedPrecondition
-             ? opened.WithContext("all members need the same --archive-key-file")
-             : opened;
+  return CheckArchiveKey(store_.get(), catalogue, runner_->key_);
+}
+
+ArchiveRunner::ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock)
+    : config_(config), disk_(disk), clock_(clock) {}
+
+ArchiveRunner::~ArchiveRunner() { Stop(); }
+
+Status ArchiveRunner::Start(node::Node* node) {
+  if (!config_.archive_key_file.empty()) {
+    const Result<std::string> read = backup::ReadKeyFile(disk_, config_.archive_key_file);
+    if (!read.ok()) return read.status().WithContext("--archive-key-file");
+    key_ = *read;
+  }
+  if (!config_.archive.empty()) {
+    const auto place = backup::OpenStore(config_.archive, {.files = disk_, .clock = clock_});
+    if (!place.ok()) return place.status().WithContext("--archive");
+  }
+  node_ = node;
+  control_ = std::make_unique<RoleThread>("keel-arch-ctl", clock_);
+  control_->executor()->Post([this] { FollowSettings(); });
+  return {};
+}
+
+void ArchiveRunner::FollowSettings() {
+  control_->executor()->PostAfter(kFollowSettingsEveryUs, [this] { FollowSettings(); });
+  if (!node_->holds_state()) return;  // it may be replaying former addresses
+  MutexLock lock(&mutex_);
+  if (instance_ != nullptr && !instance_->IsOutdated()) return;
+  lock.Unlock();
+  Retire();
+  auto next = std::make_unique<Instance>(this);
+  lock.Lock();
+  instance_ = std::move(next);
+}
+
+// An operator may be leaving a mount that hangs, so the wait for the old archiver has a limit. Like
+// that of a deposed leader, it can only finish what it has begun.
+void ArchiveRunner::Retire() {
+  MutexLock lock(&mutex_);
+  std::unique_ptr<Instance> old = std::move(instance_);
+  lock.Unlock();
+  if (old == nullptr) return;
+  old->NoteOwnTerm();
+  auto ended =
+      std::async(std::launch::async, [ending = std::move(old)]() mutable { ending.reset(); });
+  if (ended.wait_for(kRetireTimeout) != std::future_status::ready)
+    retirements_.push_back(std::move(ended));
 }
 
 void ArchiveRunner::Flush() {
-  if (archiver_ == nullptr || has_flush_failed_ || !counts().leads) return;
+  if (node_ == nullptr || has_flush_failed_ || !counts().leads) return;
   const auto deadline = std::chrono::steady_clock::now() + kFlushTimeout;
-  const Index applied = source_->Poll().applied;
+  const Index applied = node_->view()->applied();
   for (ArchiveCounts now = counts(); now.leads && now.covered < applied; now = counts()) {
     has_flush_failed_ = now.has_alarm || std::chrono::steady_clock::now() >= deadline;
     if (has_flush_failed_) {
@@ -169,45 +275,65 @@ void ArchiveRunner::Flush() {
     std::this_thread::sleep_for(kFlushPoll);
   }
   const auto tipped = std::make_shared<std::promise<void>>();
-  archiver_->RequestTip([tipped] { tipped->set_value(); });
+  {
+    const MutexLock lock(&mutex_);
+    if (instance_ == nullptr || instance_->archiver() == nullptr) return;
+    instance_->archiver()->RequestTip([tipped] { tipped->set_value(); });
+  }
   has_flush_failed_ = tipped->get_future().wait_until(deadline) != std::future_status::ready;
 }
 
-void ArchiveRunner::StopThreads() {
-  is_stopping_ = true;
-  if (threads_ != nullptr) threads_->Stop();
+void ArchiveRunner::Stop() {
+  if (control_ != nullptr) control_->Stop();
+  Retire();
+  retirements_.clear();
 }
 
-void ArchiveRunner::Release() {
-  threads_.reset();  // their remaining tasks refer to the state too
-  rehearsal_.reset();
-  archiver_.reset();
-  source_.reset();
+bool ArchiveRunner::is_enabled() const {
+  return node_ != nullptr &&
+         !node_->view()->settings().TextOr(kv::Setting::kArchive, config_.archive).empty();
+}
+
+uint64_t ArchiveRunner::rehearsal_interval_ms() const {
+  if (!is_enabled()) return 0;
+  return node_->view()->settings().NumberOr(kv::Setting::kArchiveRehearsalInterval, 0);
+}
+
+bool ArchiveRunner::is_unwritable() const {
+  const MutexLock lock(&mutex_);
+  return instance_ != nullptr && instance_->is_unwritable();
 }
 
 ArchiveCounts ArchiveRunner::counts() const {
-  return archiver_ == nullptr ? ArchiveCounts() : archiver_->counts();
+  const MutexLock lock(&mutex_);
+  if (instance_ != nullptr && instance_->archiver() != nullptr)
+    return instance_->archiver()->counts();
+  if (!is_enabled() || node_->status().role != raft::Role::kLeader) return {};
+  // This leader has no archiver yet, or cannot have one, so nothing counts as archived.
+  return {.leads = true,
+          .exposure_ms = kFollowSettingsEveryUs / 1'000,
+          .has_alarm = instance_ != nullptr && instance_->is_unwritable()};
 }
 
 RehearsalCounts ArchiveRunner::rehearsal_counts() const {
-  return rehearsal_ == nullptr ? RehearsalCounts() : rehearsal_->counts();
+  const MutexLock lock(&mutex_);
+  if (instance_ == nullptr || instance_->rehearsal() == nullptr) return {};
+  return instance_->rehearsal()->counts();
 }
 
 void ArchiveRunner::List(OnceCallback<Result<std::string>> done) {
-  if (threads_ == nullptr) return std::move(done)(std::string());
-  threads_->base.executor()->Post([this, done = std::move(done)]() mutable {
-    std::move(done)(ListArchive(config_, store_.get()));
-  });
+  const MutexLock lock(&mutex_);
+  if (instance_ == nullptr) return std::move(done)(std::string());
+  instance_->List(std::move(done));
 }
 
 void ArchiveRunner::AddTo(admin::Page* page) const {
   using Kind = admin::Page::Kind;
   const ArchiveCounts now = counts();
-  page->Add({"keel_archive_enabled", "1 if this member has the flag --archive."},
-            is_running() ? 1 : 0);
+  page->Add({"keel_archive_enabled", "1 if the cluster has an archive."}, is_enabled() ? 1 : 0);
   page->Add({"keel_archive_unwritable",
              "1 if this member has not been able to write the archive since its start."},
-            is_unwritable_ ? 1 : 0);
+            is_unwritable() ? 1 : 0);
   page->Add({"keel_archive_restorable_seconds",
              "On the leader: the newest moment that can be restored, in seconds since 1970."},
             static_cast<double>(now.restorable_ms) / 1e3);
@@ -252,7 +378,7 @@ void ArchiveRunner::AddRehearsalsTo(admin::Page* page) const {
   const RehearsalCounts now = counts().leads ? all : RehearsalCounts();
   page->Add({"keel_archive_rehearsal_interval_seconds",
              "The time between two rehearsals of a restore; 0 if there are none."},
-            is_running() ? static_cast<double>(config_.archive_rehearsal_interval_ms) / 1e3 : 0);
+            static_cast<double>(rehearsal_interval_ms()) / 1e3);
   page->Add(
       {"keel_archive_rehearsal_seconds",
        "On the leader: the time of the last rehearsal that has passed, in seconds since 1970."},

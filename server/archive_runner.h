@@ -1,16 +1,19 @@
-// Runs a member's archiver (--archive) and its rehearsals on threads of its own, and reports on the
-// archive.
+// Runs a member's archiver and its rehearsals on threads of its own, and reports on the archive.
 //
-// Without --archive it starts nothing and reports an empty archive. The main thread starts and
-// stops it. After Start(), any thread may call the other methods.
+// It follows the settings of the cluster: when those of the archive change, it ends the archiver
+// and starts a new one, which continues as a new leader would. The main thread starts and stops the
+// runner. After Start(), any thread may call the other methods.
 #pragma once
 
 #include <atomic>
+#include <future>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/file_system.h"
+#include "base/mutex.h"
 #include "base/once_callback.h"
 #include "base/result.h"
 #include "server/admin/metrics.h"
@@ -23,13 +26,10 @@
 
 namespace keel::server {
 
-// Returns an encoded api::ListArchiveResponse about the archive of a cluster. Blocks.
-[[nodiscard]] Result<std::string> ListArchive(const Config& config, backup::ObjectStore* archive);
-
 class ArchiveRunner {
  public:
-  ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock)
-      : config_(config), disk_(disk), clock_(clock) {}
+  ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock);
+  ~ArchiveRunner();
   ArchiveRunner(const ArchiveRunner&) = delete;
   ArchiveRunner& operator=(const ArchiveRunner&) = delete;
 
@@ -37,46 +37,38 @@ class ArchiveRunner {
   // Waits a moment until a leader has archived what it has applied, so that a planned stop of all
   // members loses nothing.
   void Flush();
-  void StopThreads();
-  // Drops the archiver and its references to the state. Call it after the node's roles have ended,
-  // because they post to the archive's threads, and before the node is destroyed.
-  void Release();
+  // Must be called before the node is destroyed.
+  void Stop();
 
-  [[nodiscard]] bool is_running() const { return archiver_ != nullptr; }
-  [[nodiscard]] bool is_unwritable() const { return is_unwritable_; }
+  // The content of --archive-key-file.
+  [[nodiscard]] const std::string& key() const { return key_; }
+  [[nodiscard]] bool is_enabled() const;
+  [[nodiscard]] bool is_unwritable() const;
+  [[nodiscard]] uint64_t rehearsal_interval_ms() const;
   [[nodiscard]] ArchiveCounts counts() const;
   [[nodiscard]] RehearsalCounts rehearsal_counts() const;
   void AddTo(admin::Page* page) const;
-  // Calls `done` on any thread with the result of ListArchive().
+  // Calls `done` on any thread with an encoded api::ListArchiveResponse.
   void List(OnceCallback<Result<std::string>> done);
 
  private:
-  // Every member checks that it could continue the archive, and not only when it becomes the
-  // leader. It repeats that, with growing pauses, until it has seen a base.
-  struct AccessCheck {
-    NodeId member;
-    std::string key;
-    uint64_t pause_us = 0;
-    bool has_written = false;
-    bool has_seen_base = false;
-  };
-  void CheckAccess(AccessCheck check);
-  [[nodiscard]] Status TryAccess(AccessCheck* check);
+  class Instance;
+
+  void FollowSettings();
+  void Retire();
   void AddRehearsalsTo(admin::Page* page) const;
 
   const Config& config_;
   FileSystem* const disk_;
   const Clock* const clock_;
-  std::atomic<bool> is_stopping_ = false;
-  std::atomic<bool> is_unwritable_ = false;
+  node::Node* node_ = nullptr;
+  std::string key_;
   bool has_flush_failed_ = false;
-  // Each of these outlives those below it.
-  std::unique_ptr<backup::ObjectStore> place_;
-  std::unique_ptr<backup::ObjectStore> store_;
-  std::unique_ptr<NodeArchiveSource> source_;
-  std::unique_ptr<Archiver> archiver_;
-  std::unique_ptr<Rehearsal> rehearsal_;
-  std::unique_ptr<ArchiveThreads> threads_;
+  mutable Mutex mutex_;
+  std::unique_ptr<Instance> instance_ KEEL_GUARDED_BY(mutex_);  // null while it is replaced
+  std::atomic<Term> own_term_;                                  // see Archiver::Options
+  std::vector<std::future<void>> retirements_;  // belongs to `control_` while that runs
+  std::unique_ptr<RoleThread> control_;
 };
 
 }  // namespace keel::server

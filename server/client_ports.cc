@@ -22,8 +22,9 @@ constexpr size_t kMetricsHeldBytesMax = size_t{64} << 20;
 constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 
-server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* audit,
-                                            TraceExporter* traces) {
+server_api::ServiceOptions ServiceOptionsOf(const Config& config,
+                                            const ClientPorts::Environment& environment) {
+  TraceExporter* const traces = environment.traces;
   return {.max_request_bytes = config.request_bytes_max,
           .max_key_bytes = config.key_bytes_max,
           .max_txn_ops = config.txn_ops_max,
@@ -35,12 +36,17 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* aud
           .jwt = config.jwt,
           .token_ttl_ms = config.token_ttl_ms,
           .bcrypt_cost = config.bcrypt_cost,
+          .setting_flags = config.setting_flags,
+          .has_archive_key = !config.archive_key_file.empty(),
+          .try_archive = std::bind_front(&ArchiveTrial::Run, environment.archive_trial),
           .admission = config.admission,
           .rate_limits = config.rate_limits,
           .audit_rules = config.audit_rules,
-          .audit = [audit](const std::string& line) { audit->Add(line); },
+          .audit = [audit = environment.audit](const std::string& line) { audit->Add(line); },
           .tracer = traces == nullptr ? nullptr : traces->tracer(),
-          .cluster_token = config.token};
+          .cluster_token = config.token,
+          .client_ca = config.has_own_cas() ? environment.tls : nullptr,
+          .peer_ca = config.has_own_cas() ? environment.peer_tls : nullptr};
 }
 
 }  // namespace
@@ -48,10 +54,6 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config, AuditFile* aud
 net::ServerOptions ClientServerOptionsOf(const Config& config) {
   net::ServerOptions options;
   net::GrpcServerOptions& grpc = options.session.grpc;
-  // A gRPC message may be somewhat larger than --max-request-bytes, because etcd allows that too.
-  grpc.message_bytes_max = config.request_bytes_max + kMessageOverheadBytes;
-  // JSON has bytes as base64, which takes a third more.
-  options.session.http1.body_bytes_max = 2 * grpc.message_bytes_max;
   grpc.http2.streams_max = static_cast<uint32_t>(config.streams_max);
   grpc.http2.ping_interval_min_us = config.keepalive_min_time_ms * 1000;
   grpc.http2.keepalive_interval_us = config.keepalive_interval_ms * 1000;
@@ -99,7 +101,7 @@ void ClientPorts::AddServices(size_t thread) {
   RoleThreads* const threads = environment_.threads;
   ClientPort* const port = &ports_[thread];
   port->services = std::make_unique<server_api::Services>(
-      ServiceOptionsOf(config_, environment_.audit, environment_.traces),
+      ServiceOptionsOf(config_, environment_),
       server_api::Services::Environment{
           .node = environment_.node,
           .clock = environment_.clock,
@@ -138,7 +140,7 @@ void ClientPorts::AddGateway(ClientPort* port) const {
       .executor = port->loop,
       .pool = environment_.threads->bulk.executor(),
       .check_login = std::bind_front(&server_api::Services::CheckLogin, port->services.get()),
-      .message_bytes_max = config_.request_bytes_max + kMessageOverheadBytes,
+      .message_bytes_max = net::SizeLimit([this] { return MessageBytesMax(); }),
       .counts = &port->calls});
   port->gateway->AddTo(&port->http);
 }
@@ -174,9 +176,19 @@ Status ClientPorts::ServeAddress(const net::Address& address, bool serves_grpc) 
   return {};
 }
 
+// A gRPC message may be somewhat larger than max-request-bytes, because etcd allows that too.
+size_t ClientPorts::MessageBytesMax() const {
+  const auto view = environment_.node->view();
+  return view->settings().NumberOr(kv::Setting::kMaxRequestBytes, config_.request_bytes_max) +
+         kMessageOverheadBytes;
+}
+
 net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
   net::ServerOptions options = ClientServerOptionsOf(config_);
   options.address = address;
+  options.session.grpc.message_bytes_max = net::SizeLimit([this] { return MessageBytesMax(); });
+  // JSON has bytes as base64, which takes a third more.
+  options.session.http1.body_bytes_max = net::SizeLimit([this] { return 2 * MessageBytesMax(); });
   if (IsLogged(LogLevel::kDebug)) LogConnections(&options);
   options.tls.contexts = environment_.tls;
   options.tls.on_failed = std::bind_front(&ConnectionFailures::OnTlsFailed, &failures_);

@@ -23,6 +23,7 @@
 #include "server/config/config.h"
 #include "server/node/node.h"
 #include "server/role_threads.h"
+#include "server/settings/archive_trial.h"
 #include "server/telemetry/connection_failures.h"
 #include "server/telemetry/trace_exporter.h"
 
@@ -37,10 +38,12 @@ class ClientPorts {
     const Clock* clock = nullptr;
     RoleThreads* threads = nullptr;
     node::Node* node = nullptr;
+    ArchiveTrial* archive_trial = nullptr;
     std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
-    AuditFile* audit = nullptr;              // null without --audit-log-path
-    TraceExporter* traces = nullptr;         // null without --enable-distributed-tracing
+    net::tls::ContextSource* peer_tls = nullptr;
+    AuditFile* audit = nullptr;       // null without --audit-log-path
+    TraceExporter* traces = nullptr;  // null without --enable-distributed-tracing
   };
   ClientPorts(const Config& config, const Environment& environment);
   ClientPorts(const ClientPorts&) = delete;
@@ -65,6 +68,7 @@ class ClientPorts {
   [[nodiscard]] uint64_t CountSucceededCalls() const;
 
  private:
+  [[nodiscard]] size_t MessageBytesMax() const;
   // These three are called on the port's thread.
   void AddServices(size_t thread);
   void AddConsole(const server_api::ConsoleSources& sources, ClientPort* port) const;

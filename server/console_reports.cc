@@ -19,7 +19,7 @@ void WriteLink(const peers::PeerCounts& counts, const raft::Raft& core,
     if (!peer.match.IsNone() && peer.match < core.commit()) {
       link->set_lag(core.commit().value() - peer.match.value());
     }
-    link->set_gets_snapshot(peer.state == raft::FlowState::kSnapshot);
+    link->set_gets_snapshot(peer.state == raft::FlowState::kSnapshot || peer.IsRebuilding());
   }
 }
 
@@ -40,19 +40,25 @@ std::string ConsoleReports::Encode() const {
   report.set_leader(status.leader.value());
   report.set_applied_index(status.applied.value());
   report.set_is_damaged(status.health != raft::Health::kWhole);
-  report.set_quota_bytes(config_.quota_bytes);
+  const auto view = environment_.node->view();
+  report.set_quota_bytes(view->settings().NumberOr(kv::Setting::kQuotaBytes, config_.quota_bytes));
+  if (environment_.archive_trial != nullptr) {
+    const ArchiveTrial::Verdict verdict = environment_.archive_trial->verdict();
+    report.mutable_archive_trial()->set_id(verdict.id);
+    report.mutable_archive_trial()->set_error(verdict.error);
+  }
   for (const peers::PeerCounts& counts : environment_.links()) {
     WriteLink(counts, environment_.node->core(), report.add_links());
   }
   // The main thread may still be starting the archive until the first sample exists.
-  if (!sampled_report_.empty() && environment_.archive->is_running()) {
+  if (!sampled_report_.empty() && environment_.archive->is_enabled()) {
     const ArchiveCounts counts = environment_.archive->counts();
     const RehearsalCounts rehearsals = environment_.archive->rehearsal_counts();
     api::MemberReport::Archive* const archive = report.mutable_archive();
     archive->set_has_alarm(counts.has_alarm);
     archive->set_exposure_ms(counts.exposure_ms);
     archive->set_restorable_ms(counts.restorable_ms);
-    archive->set_rehearsal_interval_ms(config_.archive_rehearsal_interval_ms);
+    archive->set_rehearsal_interval_ms(environment_.archive->rehearsal_interval_ms());
     archive->set_rehearsal_passed_ms(rehearsals.passed_ms);
     archive->set_rehearsal_failed_ms(rehearsals.failed_ms);
     archive->set_rehearsals_skipped(rehearsals.skipped);

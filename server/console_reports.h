@@ -21,6 +21,7 @@
 #include "server/node/members/bootstrap.h"
 #include "server/node/node.h"
 #include "server/peer/peer_transport.h"
+#include "server/settings/archive_trial.h"
 
 namespace keel::server {
 
@@ -32,6 +33,7 @@ class ConsoleReports {
     node::MemberProber* prober = nullptr;
     std::function<std::vector<peers::PeerCounts>()> links;
     const ArchiveRunner* archive = nullptr;
+    const ArchiveTrial* archive_trial = nullptr;  // may be null
   };
   ConsoleReports(const Config& config, Environment environment)
       : config_(config), environment_(std::move(environment)) {}

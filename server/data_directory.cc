@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "base/log_throttle.h"
-#include "encryption/master_key.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
+#include "server/start/start_check.h"
 
 namespace keel::server {
 
@@ -34,7 +34,8 @@ Result<encryption::DirectoryOptions> DataDirectory::Prepare(Inbox* inbox) {
     return FailedPrecondition("--data-dir " + config_.data_dir +
                               " is a file: choose a directory; keeld creates it if necessary");
   }
-  KEEL_ASSIGN_OR_RETURN(encryption::DirectoryOptions keys, LoadKeys(inbox));
+  const auto must_stop = [inbox] { return inbox->TakeFor({}).has_value(); };
+  KEEL_ASSIGN_OR_RETURN(encryption::DirectoryOptions keys, LoadDirectoryKeys(config_, must_stop));
   error.clear();
   if (directory.has_parent_path())
     std::filesystem::create_directories(directory.parent_path(), error);
@@ -43,23 +44,6 @@ Result<encryption::DirectoryOptions> DataDirectory::Prepare(Inbox* inbox) {
                               " cannot be created: " + error.message());
   }
   return keys;
-}
-
-Result<encryption::DirectoryOptions> DataDirectory::LoadKeys(Inbox* inbox) {
-  const auto must_stop = [inbox] { return inbox->TakeFor({}).has_value(); };
-  encryption::DirectoryOptions options = {.data_directory = config_.data_dir};
-  KEEL_ASSIGN_OR_RETURN(options.key,
-                        encryption::LoadKey(&disk_, config_.encryption_key, must_stop));
-  Status checked = encryption::CheckKeys(&disk_, options);
-  // The previous key is loaded only if it is needed, so that it can be destroyed after a rotation
-  // while its flag is still set.
-  if (checked.code() == Code::kUnauthenticated) {
-    KEEL_ASSIGN_OR_RETURN(options.previous_key,
-                          encryption::LoadKey(&disk_, config_.encryption_previous_key, must_stop));
-    checked = encryption::CheckKeys(&disk_, options);
-  }
-  if (!checked.ok()) return checked;
-  return options;
 }
 
 Result<bool> DataDirectory::IsMade() { return files_.Exists(config_.data_dir + "/VERSION"); }
@@ -140,13 +124,10 @@ std::unique_ptr<node::MemberFiles> DataDirectory::TakeMemberFiles() {
   return std::move(member_files_);
 }
 
-// Two members with one name would confuse people, and so would one member with two names.
 Status DataDirectory::CheckName(const node::NodeStatus& status) const {
-  const node::MemberInfo* self =
-      status.membership == nullptr ? nullptr : status.membership->Find(status.id);
-  if (self == nullptr || self->name.empty() || self->name == config_.name) return {};
-  return FailedPrecondition(config_.data_dir + " belongs to the member \"" + self->name +
-                            "\", not \"" + config_.name + "\": correct --name or --data-dir");
+  return status.membership == nullptr
+             ? Status()
+             : CheckMemberName(config_, status.membership->Find(status.id));
 }
 
 std::string DataDirectory::AbsolutePath() const {

@@ -72,7 +72,6 @@ class DataDirectory {
   }
 
  private:
-  [[nodiscard]] Result<encryption::DirectoryOptions> LoadKeys(Inbox* inbox);
   [[nodiscard]] Status MakeRoomToStart();
 
   const Config& config_;

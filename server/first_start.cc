@@ -65,6 +65,7 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
 
 Result<std::vector<node::MemberInfo>> FirstStart::FindInitialMembers(NodeId self) {
   if (config_.discovery_addresses.empty()) return config_.initial_members;
+  environment_.on_needs_others();
   KEEL_ASSIGN_OR_RETURN(const std::string members,
                         DiscoverCluster(config_, self, environment_.inbox));
   KEEL_LOG(kInfo, "discovery_done").Text("members", members);
@@ -83,6 +84,7 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
   options.files = files;
   options.member_prober = environment_.prober;
   options.on_unresponsive = [clock = environment_.clock, on_waiting = environment_.on_waiting,
+                             on_needs_others = environment_.on_needs_others,
                              logged_ms = std::map<std::string, uint64_t>(),
                              began_ms = environment_.clock->MonotonicMs()](
                                 const std::string& name, const Status& why) mutable {
@@ -93,6 +95,7 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
     if (now_ms < last_ms + kWaitLogIntervalMs) return;
     last_ms = now_ms;
     if (on_waiting) on_waiting();
+    on_needs_others();
     KEEL_LOG(kWarning, "bootstrap_waits").Word("member", name).Text("reason", why.message());
   };
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
@@ -151,7 +154,8 @@ JoiningMember FirstStart::Self() const {
   return {.name = config_.name,
           .peer_urls = config_.initial_advertise_peer_urls,
           .token = config_.token,
-          .data_dir = environment_.absolute_data_dir};
+          .data_dir = environment_.absolute_data_dir,
+          .has_own_cas = config_.has_own_cas()};
 }
 
 // A cluster may have grown, so that --initial-cluster names none of the members that still run.
@@ -167,9 +171,13 @@ std::optional<node::MemberInfo> FirstStart::FindSurvivor(
 }
 
 Result<Identity> FirstStart::FindIdentity() {
+  // The first host got its data directory from keelctl, and its flags name no other member.
+  if (config_.has_own_cas() && config_.initial_members.size() == 1)
+    return RefuseLostMember(config_.name);
   for (int attempt = 1;; ++attempt) {
     Result<Identity> found = TryFindIdentity(config_.initial_members);
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
+    if (attempt == kIdentityTriesBeforeLog) environment_.on_needs_others();
     if (attempt % kIdentityTriesBeforeLog == 1) {
       KEEL_LOG(kWarning, "join_waits").Text("reason", found.status().message());
     }

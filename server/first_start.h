@@ -34,6 +34,8 @@ class FirstStart {
     std::function<void(node::Bootstrap::Options, OnceCallback<Status> done)> start_bootstrap;
     // Called on the node role whenever the bootstrap logs a missing member. May be null.
     std::function<void()> on_waiting;
+    // Called on any thread when the start cannot go on without other members.
+    std::function<void()> on_needs_others = [] {};
     std::string absolute_data_dir;  // for error messages
   };
   FirstStart(const Config& config, Environment environment)

@@ -10,6 +10,7 @@ namespace {
 
 Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescription& answer,
                            const JoiningMember& self) {
+  if (self.has_own_cas) return RefuseLostMember(lost.name);
   const std::string& url = self.peer_urls.front();
   const std::string end = node::EndpointsFlagOf(answer) + "`";
   const std::string replace = "`keelctl member replace " + lost.name + " " + url +
@@ -27,6 +28,14 @@ Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescr
 
 }  // namespace
 
+Status RefuseLostMember(const std::string& name) {
+  return FailedPrecondition(
+      "the member " + name +
+      " has run before, but its data directory is empty: if its disk is lost, run `keelctl token "
+      "create` on another member, and here the command that it prints, with --replace " +
+      name);
+}
+
 Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMember& self) {
   if (answer.cluster_token != self.token) {
     return FailedPrecondition("the member " + answer.name +
@@ -41,7 +50,8 @@ Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMe
   }
   for (const node::MemberInfo& member : cluster.membership->members()) {
     // Skip a member that the answering member has already removed from its config.
-    if (cluster.config->Find(member.id) == nullptr) continue;
+    const raft::Member* const role = cluster.config->Find(member.id);
+    if (role == nullptr || !(role->votes || role->learns)) continue;
     const bool has_our_address =
         std::any_of(member.peer_urls.begin(), member.peer_urls.end(), [&](const std::string& url) {
           return std::find(self.peer_urls.begin(), self.peer_urls.end(), url) !=

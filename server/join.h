@@ -21,10 +21,14 @@ struct JoiningMember {
   std::vector<std::string> peer_urls;
   std::string token;
   std::string data_dir;  // for error messages
+  bool has_own_cas = false;
 };
 // Returns FAILED_PRECONDITION, with what to do, if this member can never join. Returns UNAVAILABLE
 // if the answering member does not know this one yet; then ask again, or ask another member.
 [[nodiscard]] Result<Identity> FindSelf(const node::MemberDescription& answer,
                                         const JoiningMember& self);
+
+// The error for an empty data directory in a cluster that `keelctl cluster init` has made.
+[[nodiscard]] Status RefuseLostMember(const std::string& name);
 
 }  // namespace keel::server

@@ -1,5 +1,6 @@
 #include "server/keeld.h"
 
+#include <gflags/gflags.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -29,6 +30,8 @@
 #include "server/observe/crash_report.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
+#include "server/start/start_check.h"
+#include "server/start/start_monitor.h"
 
 extern char** environ;
 
@@ -111,19 +114,13 @@ int Fail(const Status& why) {
   return kExitFailed;
 }
 
-int Run(Config config, uint64_t file_limit, Inbox* inbox) {
+int Run(Config config, const ConfigReader& read_config, uint64_t file_limit, Inbox* inbox) {
   KEEL_LOG(kInfo, "starting")
       .Word("version", config.release.name)
       .Word("name", config.name)
       .Word("data_dir", config.data_dir)
       .Number("pid", ::getpid());
   for (const std::string& note : config.notes) KEEL_LOG(kWarning, "flag_note").Text("note", note);
-  if (config.force_new_cluster) {
-    KEEL_LOG(kWarning, "flag_note")
-        .Text("note",
-              "remove --force-new-cluster before the next start, because each start with it "
-              "removes all other members");
-  }
   if (config.insecure) {
     KEEL_LOG(kWarning, "insecure")
         .Text("reason", "anyone who can reach the ports can read and write all data");
@@ -135,10 +132,12 @@ int Run(Config config, uint64_t file_limit, Inbox* inbox) {
       .Text("client_urls", Join(config.listen_client_urls, ","))
       .Text("peer_urls", Join(config.listen_peer_urls, ","))
       .Text("metrics_urls", Join(config.listen_metrics_urls, ","));
-  Member member(config, inbox);
+  StartMonitor start_monitor(config, read_config);
+  Member member(config, inbox, &start_monitor);
   Status ending = member.Start();
   if (ending.ok()) {
     KEEL_LOG(kInfo, "started").Word("name", config.name);
+    start_monitor.Start();
     const Event event = inbox->Take();
     ending = event.status;
   } else if (ending.code() == Code::kCancelled) {
@@ -156,14 +155,16 @@ int Run(Config config, uint64_t file_limit, Inbox* inbox) {
   return ExitSoon(member.needs_operator() ? kExitUsage : code);
 }
 
-Result<Config> ReadConfig(int count, char** arguments) {
+Result<Config> ReadConfig(const std::vector<std::string>& arguments, const node::Release& release) {
+  const gflags::FlagSaver defaults;  // for the next call
   Environment environment;
   for (char** entry = environ; *entry != nullptr; ++entry) {
     const std::string text(*entry);
     const size_t equals = text.find('=');
     if (equals != std::string::npos) environment[text.substr(0, equals)] = text.substr(equals + 1);
   }
-  Result<Config> config = ParseFlags({arguments + 1, arguments + count}, environment);
+  Result<Config> config = ParseFlags(arguments, environment);
+  if (config.ok()) config->release = release;
   if (!config.ok() || config->initial_cluster_status.ok()) return config;
   // An existing data directory already contains the list of members.
   std::error_code error;
@@ -174,16 +175,21 @@ Result<Config> ReadConfig(int count, char** arguments) {
 }  // namespace
 
 int Main(int count, char** arguments, const node::Release& release) {
-  Result<Config> config = ReadConfig(count, arguments);
+  // Only the command line can ask for the check. In a file, it would keep the service from running.
+  std::vector<std::string> flags(arguments + 1, arguments + count);
+  const bool only_checks = std::erase(flags, "--check") > 0;
+  const ConfigReader read_config = [&] { return ReadConfig(flags, release); };
+  Result<Config> config = read_config();
   if (!config.ok()) {
     std::fprintf(stderr, "keeld: %s\n", std::string(config.status().message()).c_str());
     return kExitUsage;
   }
-  config->release = release;
   if (!config->text_to_print.empty()) {
     std::fputs(config->text_to_print.c_str(), stdout);
     return 0;
   }
+  const uint64_t file_limit = RaiseFileLimit();
+  if (only_checks) return RunStartCheck(*config, read_config) ? 0 : kExitFailed;
 #ifdef KEEL_MUTANTS
   if (!ActivateMutant()) return kExitUsage;
 #endif
@@ -195,14 +201,8 @@ int Main(int count, char** arguments, const node::Release& release) {
   // Protobuf creates its tables at their first use, behind a guard that ThreadSanitizer cannot see.
   // So the first use comes before any other thread starts.
   (void)api::MemberReport::descriptor();
-  const uint64_t file_limit = RaiseFileLimit();
-  const uint64_t files_min =
-      kFilesMin + kFilesPerThread * CountClientThreads(config->client_threads);
-  if (file_limit < files_min) {
-    std::fprintf(stderr,
-                 "keeld: the process may open only %s files: raise the limit to 65536 "
-                 "(LimitNOFILE, ulimit -Hn)\n",
-                 std::to_string(file_limit).c_str());
+  if (const Status enough = CheckFileLimit(*config); !enough.ok()) {
+    std::fprintf(stderr, "keeld: %s\n", std::string(enough.message()).c_str());
     return kExitFailed;
   }
   // The Inbox is never destroyed, because the thread that waits for signals uses it until the
@@ -214,7 +214,7 @@ int Main(int count, char** arguments, const node::Release& release) {
                       .format = config->log_format,
                       .outputs = std::move(*outputs)});
   const CrashReporter crash_reporter(&log);
-  return Run(*config, file_limit, inbox);
+  return Run(*config, read_config, file_limit, inbox);
 }
 
 }  // namespace keel::server

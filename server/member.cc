@@ -15,6 +15,7 @@
 #include "server/first_start.h"
 #include "server/node_options.h"
 #include "server/observe/log.h"
+#include "server/telemetry/endpoints_file.h"
 #include "server/telemetry/recovery_log.h"
 
 namespace keel::server {
@@ -78,7 +79,8 @@ class WaitingPorts {
 
 }  // namespace
 
-Member::Member(Config config, Inbox* inbox) : config_(std::move(config)), inbox_(inbox) {}
+Member::Member(Config config, Inbox* inbox, StartMonitor* start_monitor)
+    : config_(std::move(config)), inbox_(inbox), start_monitor_(start_monitor) {}
 
 Member::~Member() { StopThreads(); }
 
@@ -98,7 +100,7 @@ Status Member::Start() {
   KEEL_RETURN_IF_ERROR(OpenNode());
   KEEL_RETURN_IF_ERROR(directory_.CheckName(node_->status()));
   RunNode();
-  KEEL_RETURN_IF_ERROR(archive_.Start(node_.get()));
+  KEEL_RETURN_IF_ERROR(StartArchive());
   KEEL_RETURN_IF_ERROR(CreateClientPorts());
   StartServices();
   RunOn(clients_->first_loop(), [this] { StartTasks(); });
@@ -117,6 +119,9 @@ Status Member::OpenDirectory() {
   // The bootstrap shares it, because it goes on after a signal until the roles have ended.
   const auto waiting_ports = std::make_shared<WaitingPorts>(&config_, threads_->core.executor(),
                                                             tls_->clients(), peers_.get());
+  const auto end_systemd_start = [this, core = threads_->core.executor()] {
+    core->Post([this, core] { readiness_.EndSystemdStart(core, config_.notify_socket); });
+  };
   FirstStart first_start(
       config_, {.clock = &clock_,
                 .inbox = inbox_,
@@ -125,6 +130,7 @@ Status Member::OpenDirectory() {
                 .prober = peers_->transport(),
                 .start_bootstrap = std::bind_front(&PeerPort::StartBootstrap, peers_.get()),
                 .on_waiting = [waiting_ports] { waiting_ports->Open(); },
+                .on_needs_others = end_systemd_start,
                 .absolute_data_dir = directory_.AbsolutePath()});
   KEEL_ASSIGN_OR_RETURN(const encryption::DirectoryOptions keys, directory_.Prepare(inbox_));
   KEEL_ASSIGN_OR_RETURN(const bool is_made, directory_.IsMade());
@@ -166,6 +172,8 @@ Status Member::OpenNode() {
     if (notice.kind == raft::NoticeKind::kRemoved) return port->OnRemoved();
     LogNotice(notice);
   };
+  environment.check_cluster_is_lost =
+      std::bind_front(&PeerPort::PrepareToForce, peers_.get(), directory_.member_files()->record());
   environment.on_members = std::bind_front(&PeerPort::OnMembers, peers_.get());
   KEEL_ASSIGN_OR_RETURN(node_,
                         node::Node::Open(NodeOptionsOf(config_, directory_.disk(), &clock_),
@@ -185,7 +193,8 @@ void Member::RunNode() {
                    .node = node_.get(),
                    .prober = peers_->transport(),
                    .links = std::bind_front(&peers::PeerTransport::counts, peers_->transport()),
-                   .archive = &archive_});
+                   .archive = &archive_,
+                   .archive_trial = &archive_trial_});
   peers_->Join(directory_.record(), directory_.boot(),
                std::bind_front(&ConsoleReports::Encode, reports_.get()));
   node_->Start();
@@ -199,6 +208,21 @@ void Member::RunNode() {
                                .priority = config_.leader_priority,
                                .on_taken = on_taken});
   publisher_->Start();
+  if (config_.has_own_cas()) {
+    KeepEndpointsFile(node_.get(), threads_->pool.executor(), config_.data_dir + "/endpoints");
+  }
+}
+
+Status Member::StartArchive() {
+  KEEL_RETURN_IF_ERROR(archive_.Start(node_.get()));
+  archive_trial_.Start({.clock = &clock_,
+                        .executor = threads_->archive_trial.executor(),
+                        .disk = directory_.disk(),
+                        .node = node_.get(),
+                        .name = config_.name,
+                        .key = archive_.key(),
+                        .fetch_report = std::bind_front(&ConsoleReports::Fetch, reports_.get())});
+  return {};
 }
 
 Status Member::CreateClientPorts() {
@@ -209,8 +233,10 @@ Status Member::CreateClientPorts() {
       ClientPorts::Environment{.clock = &clock_,
                                .threads = threads_.get(),
                                .node = node_.get(),
+                               .archive_trial = &archive_trial_,
                                .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
                                .tls = tls_->clients(),
+                               .peer_tls = tls_->peers().accept,
                                .audit = audit_.get(),
                                .traces = traces_.get()});
   return {};
@@ -241,6 +267,7 @@ void Member::StartServices() {
                                                                 .archive = &archive_,
                                                                 .space = space_.get(),
                                                                 .tls = tls_.get(),
+                                                                .start_monitor = start_monitor_,
                                                                 .audit = audit_.get(),
                                                                 .traces = traces_.get()});
   clients_->StartServices({.fetch_report = std::bind_front(&ConsoleReports::Fetch, reports_.get()),
@@ -256,6 +283,8 @@ void Member::StartTasks() {
                            .node = node_.get(),
                            .wal_syncs = &directory_.wal_syncs(),
                            .disk_directories = directory_.DiskDirectories()});
+  flags_ = std::make_unique<FlagReconciler>(config_, node_.get(), clients_->first_loop());
+  flags_->Start();
   space_->Start(clients_->ports().front().services->write_allowance());
   if (!config_.batch_scheduling) return;
   // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
@@ -308,13 +337,13 @@ Status Member::StopNode() {
 }
 
 void Member::StopThreads() {
-  archive_.StopThreads();
+  archive_trial_.Cancel();
+  archive_.Stop();
   if (threads_ != nullptr) threads_->Stop();
 }
 
 // First the parts that use the node, then the node, then its transport.
 void Member::ReleaseParts() {
-  archive_.Release();
   scheduling_.reset();
   space_.reset();
   publisher_.reset();

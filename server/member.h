@@ -26,7 +26,10 @@
 #include "server/peer_port.h"
 #include "server/role_threads.h"
 #include "server/scheduling.h"
+#include "server/settings/archive_trial.h"
+#include "server/settings/flag_reconciler.h"
 #include "server/space/space_keepers.h"
+#include "server/start/start_monitor.h"
 #include "server/telemetry/node_log.h"
 #include "server/telemetry/readiness.h"
 #include "server/telemetry/trace_exporter.h"
@@ -37,7 +40,7 @@ namespace keel::server {
 class Member {
  public:
   // Failures after Start() and signals arrive through the inbox.
-  Member(Config config, Inbox* inbox);
+  Member(Config config, Inbox* inbox, StartMonitor* start_monitor);
   ~Member();
   Member(const Member&) = delete;
   Member& operator=(const Member&) = delete;
@@ -56,6 +59,7 @@ class Member {
   [[nodiscard]] Status OpenDirectory();
   [[nodiscard]] Status OpenNode();
   void RunNode();
+  [[nodiscard]] Status StartArchive();
   [[nodiscard]] Status CreateClientPorts();
   void StartServices();
   void StartTasks();
@@ -70,6 +74,7 @@ class Member {
   // pointer is null until the start has reached it.
   const Config config_;
   Inbox* const inbox_;
+  StartMonitor* const start_monitor_;
   const net::SystemClock clock_;
   bool needs_operator_ = false;
   Readiness readiness_;
@@ -86,6 +91,8 @@ class Member {
   std::unique_ptr<ConsoleReports> reports_;
   std::unique_ptr<node::Publisher> publisher_;
   std::unique_ptr<SpaceKeepers> space_;
+  std::unique_ptr<FlagReconciler> flags_;
+  ArchiveTrial archive_trial_;
   std::unique_ptr<Scheduling> scheduling_;  // null if the policy is left alone
   ArchiveRunner archive_{config_, directory_.disk(), &clock_};
   std::unique_ptr<ClientPorts> clients_;

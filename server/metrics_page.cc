@@ -8,7 +8,9 @@
 #include <vector>
 
 #include "base/numbers.h"
+#include "base/text.h"
 #include "server/admin/call_metrics.h"
+#include "server/settings/flag_reconciler.h"
 
 namespace keel::server {
 
@@ -155,7 +157,7 @@ void MetricsPage::AddIdentity(admin::Page* page) const {
             static_cast<double>(sources_.node->core().log().last().term.value()));
   const node::NodeStatus status = sources_.node->status();
   page->Add({"keel_raft_state_lost", "1 while this member's log does not continue its state."},
-            status.applied < status.log_base ? 1 : 0);
+            status.is_state_lost ? 1 : 0);
 }
 
 void MetricsPage::AddPeers(admin::Page* page) const {
@@ -246,8 +248,14 @@ void MetricsPage::AddLimits(admin::Page* page) const {
 
 void MetricsPage::AddShared(admin::Page* page) const {
   sources_.archive->AddTo(page);
+  AddOverriddenFlags(config_, sources_.node->view()->settings(), page);
   sources_.tls->AddTo(page);
   sources_.space->AddTo(page);
+  sources_.start_monitor->AddTo(page);
+  // A member that is catching up does not know yet whether logins are on, and serves no keys.
+  const bool has_logins = !sources_.node->holds_state() || sources_.node->view()->auth().enabled();
+  page->Add({"keel_open_doors_info", "1, with the protections that ports beyond loopback lack."}, 1,
+            {{"doors", Join(ListOpenDoors(config_, has_logins), ",")}});
   page->Add({"etcd_disk_wal_write_bytes_total", "Bytes written to the log."},
             static_cast<double>(sources_.directory->wal_written_bytes()));
   AddApplied(sources_.node->operations(), page);

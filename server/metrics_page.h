@@ -18,6 +18,7 @@
 #include "server/peer/peer_transport.h"
 #include "server/role_threads.h"
 #include "server/space/space_keepers.h"
+#include "server/start/start_monitor.h"
 #include "server/telemetry/trace_exporter.h"
 #include "server/tls_contexts.h"
 
@@ -36,6 +37,7 @@ class MetricsPage {
     const ArchiveRunner* archive = nullptr;
     const SpaceKeepers* space = nullptr;
     const TlsContexts* tls = nullptr;
+    StartMonitor* start_monitor = nullptr;
     const AuditFile* audit = nullptr;       // may be null
     const TraceExporter* traces = nullptr;  // may be null
   };

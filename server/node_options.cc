@@ -48,7 +48,8 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   options.void_entry = config.void_entry;
   options.slow_apply_ms = config.slow_apply_ms;
   options.log_kept_bytes_max = config.log_kept_bytes;
-  if (!config.archive.empty()) options.archive_hold_bytes_max = config.archive_hold_bytes;
+  options.expects_archive = !config.archive.empty();
+  options.archive_hold_bytes_max = config.archive_hold_bytes;
   LimitLog(disk, &options);
   options.log_kept_bytes_min = std::min(options.log_kept_bytes_min, options.log_kept_bytes_max);
   return options;

@@ -5,6 +5,7 @@
 #include "base/run_on.h"
 #include "net/io/system_network.h"
 #include "server/observe/log.h"
+#include "server/start/lost_cluster.h"
 
 namespace keel::server {
 
@@ -48,6 +49,21 @@ void PeerPort::StartBootstrap(node::Bootstrap::Options options, OnceCallback<Sta
     bootstrap_ = std::make_unique<node::Bootstrap>(std::move(options));
     bootstrap_->Start(std::move(done));
   });
+}
+
+// The member says that it leaves its cluster before it asks the others. So of two members that are
+// forced at the same time, at least one notices the other.
+Status PeerPort::PrepareToForce(const node::MemberRecord& record,
+                                const node::ConfigAndMembers& cluster) {
+  node::MemberDescription leaving =
+      node::DescribeMember(record, MemberInfoOf(config_), config_.release);
+  leaving.cluster_id = 0;
+  RunOn(environment_.core, [&] { leaving_description_ = node::EncodeMemberDescription(leaving); });
+  return CheckClusterIsLost({.id = record.member,
+                             .cluster_id = record.cluster_id,
+                             .prober = transport_.get(),
+                             .prober_thread = environment_.core},
+                            cluster);
 }
 
 void PeerPort::Join(node::MemberRecord record, raft::BootId boot,
@@ -108,7 +124,7 @@ std::string PeerPort::DescribeSelf() const {
     return node::EncodeMemberDescription(*description);
   }
   if (bootstrap_ != nullptr) return node::EncodeMemberDescription(bootstrap_->DescribeSelf());
-  return {};
+  return leaving_description_;
 }
 
 }  // namespace keel::server

@@ -46,6 +46,9 @@ class PeerPort {
   void StartBootstrap(node::Bootstrap::Options options, OnceCallback<Status> done);
   // Called on the core's executor, after StartBootstrap().
   [[nodiscard]] std::string ExplainBootstrapWait() const { return bootstrap_->ExplainWait(); }
+  // Fails if the answers of the other members forbid --force-new-cluster.
+  [[nodiscard]] Status PrepareToForce(const node::MemberRecord& record,
+                                      const node::ConfigAndMembers& cluster);
   // Called on the core's executor as soon as the node is open: others may ask for the commit index
   // at once.
   void SetNode(node::Node* node) { node_ = node; }
@@ -78,6 +81,7 @@ class PeerPort {
   node::Node* node_ = nullptr;
   std::unique_ptr<node::Bootstrap> bootstrap_;
   std::optional<node::MemberDescription> description_;  // empty before Join()
+  std::string leaving_description_;                     // empty before PrepareToForce()
   std::function<std::string()> encode_report_;
   std::unique_ptr<peers::PeerTransport> transport_;  // its callbacks use the fields above
 };

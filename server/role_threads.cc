@@ -53,10 +53,6 @@ void RoleThread::Stop() {
   thread_.join();
 }
 
-size_t CountClientThreads(size_t wanted) {
-  return wanted != 0 ? wanted : std::clamp<size_t>(Cores() / 2, 1, 8);
-}
-
 RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
     : core("keel-core", clock),
       wal("keel-wal", clock),
@@ -68,6 +64,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       renewals("keel-renewals", clock),
       schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
+      archive_trial("keel-arch-trial", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
   for (size_t i = 0; i < client_threads; ++i) {
     clients.emplace_back(("keel-client-" + std::to_string(i)).c_str(), clock);
@@ -97,6 +94,7 @@ std::map<std::string, double> RoleThreads::CpuSeconds() const {
 void RoleThreads::Stop() {
   // The queued hashes could take a minute, and nobody waits for them any more.
   logins.executor()->Stop();
+  archive_trial.Stop();
   for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
   for (RoleThread* thread : {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &transfer,

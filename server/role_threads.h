@@ -72,10 +72,6 @@ struct ArchiveThreads {
   RoleThread rehearsal;
 };
 
-// Returns the number of client threads for the value of --client-threads, where 0 leaves the
-// choice.
-[[nodiscard]] size_t CountClientThreads(size_t wanted);
-
 struct RoleThreads {
   RoleThreads(const Clock* clock, size_t client_threads);
 
@@ -100,6 +96,7 @@ struct RoleThreads {
   RoleThread renewals;
   RoleThread schemas;
   RoleThread metrics;
+  RoleThread archive_trial;
   RoleThread bulk;
   std::deque<RoleThread> scans;
 };

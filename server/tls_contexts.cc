@@ -1,6 +1,5 @@
 #include "server/tls_contexts.h"
 
-#include <algorithm>
 #include <ctime>
 #include <filesystem>
 #include <fstream>
@@ -9,7 +8,6 @@
 #include <utility>
 #include <vector>
 
-#include "net/io/url.h"
 #include "net/tls/issue.h"
 #include "server/observe/log.h"
 
@@ -41,17 +39,6 @@ Result<std::unique_ptr<ContextSource>> OpenFiles(const net::tls::Options& option
   });
 }
 
-std::vector<std::string> HostsOf(const std::vector<std::string>& urls) {
-  std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
-  for (const std::string& url : urls) {
-    const Result<net::Address> address = net::ParseUrl(url, {.allows_port_zero = true});
-    if (!address.ok() || address->host.empty()) continue;
-    const bool is_listed = std::find(hosts.begin(), hosts.end(), address->host) != hosts.end();
-    if (!is_listed) hosts.push_back(address->host);
-  }
-  return hosts;
-}
-
 Status WriteFile(const std::string& path, const std::string& contents,
                  std::filesystem::perms permissions) {
   const std::string unfinished = path + ".new";
@@ -75,7 +62,7 @@ Status MakeSelfSigned(const Config& config, const net::tls::Options& options) {
   KEEL_ASSIGN_OR_RETURN(
       const net::tls::KeyPair pair,
       net::tls::IssueCertificate({.common_name = CommonNameOf(config),
-                                  .hosts = HostsOf(config.advertise_client_urls),
+                                  .hosts = options.issued_hosts,
                                   .valid_s = config.self_signed_years * kSecondsPerYear}));
   std::error_code error;
   std::filesystem::create_directories(std::filesystem::path(options.certificate_file).parent_path(),
@@ -143,6 +130,9 @@ peers::TlsOptions TlsContexts::peers() const {
 }
 
 void TlsContexts::AddTo(admin::Page* page) const {
+  page->Add({"keel_tls_certificates_renew",
+             "1 if this member renews its certificates itself, otherwise 0."},
+            config_.has_own_cas() ? 1.0 : 0.0);
   for (const auto& [port, source] :
        {std::pair("client", clients_.get()), std::pair("peer", peers_.get())}) {
     if (source == nullptr) continue;

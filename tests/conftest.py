@@ -14,6 +14,7 @@ import re
 import shlex
 import signal
 import sys
+import tempfile
 
 import pytest
 
@@ -22,6 +23,7 @@ pytest.register_assert_rewrite("tests.support", "tests.system")
 from tests.support.cluster import Cluster
 from tests.support.proxy import Proxy
 from tests.support.settings import OPTIONS, ROOT, program_path
+from tests.support.site import Site
 
 
 def pytest_addoption(parser):
@@ -138,6 +140,13 @@ def cluster(request, keeld, shared_clusters):
     else:
         with make(keeld, **options) as own:
             yield own
+
+
+@pytest.fixture
+def site():
+    """Hosts for `keelctl cluster init` and `cluster join` (tests/support/site.py)."""
+    with tempfile.TemporaryDirectory(prefix="keel-test-site-", ignore_cleanup_errors=True) as folder, Site(folder) as hosts:
+        yield hosts
 
 
 @pytest.fixture

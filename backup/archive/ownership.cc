@@ -4,18 +4,15 @@
 
 namespace keel::backup {
 
-namespace {
-
 Status CheckNoRival(const ObjectStore& archive, const Catalogue& catalogue, uint64_t owner) {
   const std::set<uint64_t>& rivals = catalogue.owners.empty() ? catalogue.claims : catalogue.owners;
   if (rivals.size() == rivals.count(owner)) return {};
   return DataLoss(archive.address() +
                   " belongs to another cluster with the same id, which was restored from the same "
-                  "backup with the same flags: set --archive to another address, or restore with "
+                  "backup with the same flags: use `keelctl settings set archive` with another "
+                  "address, or restore with "
                   "another --initial-cluster-token");
 }
-
-}  // namespace
 
 Result<Catalogue> ListOwnArchive(ObjectStore* archive, uint64_t owner, const Stamp& stamp) {
   KEEL_ASSIGN_OR_RETURN(Catalogue catalogue, ListCatalogue(archive));

@@ -22,4 +22,8 @@ namespace keel::backup {
 [[nodiscard]] Result<Catalogue> ListOwnArchive(ObjectStore* archive, uint64_t owner,
                                                const Stamp& stamp);
 
+// Returns DATA_LOSS if a cluster with another number than `owner` has claimed the archive.
+[[nodiscard]] Status CheckNoRival(const ObjectStore& archive, const Catalogue& catalogue,
+                                  uint64_t owner);
+
 }  // namespace keel::backup

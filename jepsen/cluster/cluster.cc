@@ -208,8 +208,8 @@ Cluster::Advice Cluster::ReadAdvice(size_t node) const {
   Advice advice = Advice::kNone;
   for (std::string line; std::getline(file, line);) {
     const auto says = [&](const char* text) { return line.find(text) != std::string::npos; };
-    if (says("delete the store") || says("send it a new copy")) return Advice::kDeleteStore;
-    if (says("Restart this member")) advice = Advice::kRestart;
+    if (says("delete the store")) return Advice::kDeleteStore;
+    if (says("Restart this member") || says("send it a new copy")) advice = Advice::kRestart;
   }
   return advice;
 }

@@ -72,6 +72,15 @@ bool DecodeTokenKeys(std::string_view bytes, TokenKeys* token_keys) {
   return true;
 }
 
+bool DecodeJoinTokens(std::string_view bytes, std::set<std::string>* tokens) {
+  for (ByteReader reader(bytes); !reader.AtEnd();) {
+    std::string_view token;
+    if (!reader.ReadLengthPrefixed(&token)) return false;
+    tokens->emplace(token);
+  }
+  return true;
+}
+
 bool Allows(PermissionKind kind, AuthState::Access access) {
   if (kind == PermissionKind::kReadWrite) return true;
   return (kind == PermissionKind::kRead) == (access == AuthState::Access::kRead);
@@ -95,12 +104,33 @@ void UpdateKeySets(AuthRole* role) {
 }  // namespace
 
 KvError AuthState::Apply(const AuthOp& op, StoreState* state, WriteBatch* batch) {
+  if (op.action >= AuthAction::kAddJoinToken) {
+    ChangeSetup(op, batch);
+    return KvError::kNone;
+  }
   const KvError refused = Change(op, state);
   enabled_ = state->auth_enabled;
   revision_ = state->auth_revision;
   if (op.action == AuthAction::kRevokeTokens) RevokeTokenKeys(batch);
   if (refused == KvError::kNone) Save(op, batch);
   return refused;
+}
+
+void AuthState::ChangeSetup(const AuthOp& op, WriteBatch* batch) {
+  if (op.action == AuthAction::kSetSealedCas) {
+    setup_.sealed_cas = op.secret;
+    return batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kSealedCasName), op.secret);
+  }
+  std::set<std::string>& tokens = setup_.join_tokens;
+  if (op.action == AuthAction::kAddJoinToken) {
+    tokens.insert(op.secret);
+  } else {
+    tokens.erase(op.secret);
+  }
+  if (tokens.size() > SetupRecords::kJoinTokensMax) tokens.erase(tokens.begin());
+  std::string record;
+  for (const std::string& token : tokens) AppendLengthPrefixed(&record, token);
+  batch->Put(layout::NameKey(Family::kAuth, SetupRecords::kJoinTokensName), record);
 }
 
 void AuthState::RevokeTokenKeys(WriteBatch* batch) {
@@ -138,6 +168,9 @@ KvError AuthState::ChangeRecords(const AuthOp& op, StoreState* state) {
   switch (op.action) {
     case AuthAction::kEnable:
     case AuthAction::kAddTokenKey:
+    case AuthAction::kAddJoinToken:
+    case AuthAction::kRemoveJoinToken:
+    case AuthAction::kSetSealedCas:
       break;
     case AuthAction::kDisable:
       state->auth_enabled = false;
@@ -288,6 +321,7 @@ std::optional<AuthState> AuthState::MakeSuccessor(const CopiedAuth& copy) const 
   next->enabled_ = numbers.auth_enabled;
   next->revision_ = copy.revision;
   next->token_keys_ = token_keys_;
+  next->setup_ = setup_;
   for (auto& [name, user] : next->users_) {
     const auto old = users_.find(name);
     const bool is_same = old != users_.end() && old->second.password_hash == user.password_hash;
@@ -419,6 +453,11 @@ Status AuthState::Load(Engine* engine, const StoreState& state) {
     } else if (name.starts_with("r") && DecodeRole(iterator->value(), &role)) {
       UpdateKeySets(&role);
       roles_.emplace(name.substr(1), std::move(role));
+    } else if (name == SetupRecords::kSealedCasName) {
+      setup_.sealed_cas = iterator->value();
+    } else if (name == SetupRecords::kJoinTokensName) {
+      if (!DecodeJoinTokens(iterator->value(), &setup_.join_tokens))
+        return UndecodableRecord(iterator->key());
     } else if (name != TokenKeys::kRecordName ||
                !DecodeTokenKeys(iterator->value(), &token_keys_)) {
       return UndecodableRecord(iterator->key());

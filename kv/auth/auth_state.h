@@ -51,6 +51,18 @@ struct TokenKeys {
   uint64_t revocations = 0;       // how often an operator has ended all tokens
 };
 
+// The records of a cluster with its own CAs (docs/design/cluster_setup.md). The store does not look
+// into them, and none of them is a credential.
+struct SetupRecords {
+  static constexpr std::string_view kJoinTokensName = "j";  // in the auth family
+  static constexpr std::string_view kSealedCasName = "c";
+  // At the limit the first token is dropped. Each begins with the time at which it expires.
+  static constexpr size_t kJoinTokensMax = 256;
+
+  std::set<std::string> join_tokens;
+  std::string sealed_cas;
+};
+
 class AuthState {
  public:
   inline static const std::string kRoot = "root";
@@ -59,6 +71,7 @@ class AuthState {
   // Grows with each change of users, roles and permissions.
   [[nodiscard]] Revision revision() const { return revision_; }
   [[nodiscard]] const TokenKeys& token_keys() const { return token_keys_; }
+  [[nodiscard]] const SetupRecords& setup() const { return setup_; }
   [[nodiscard]] const std::map<std::string, AuthUser, std::less<>>& users() const { return users_; }
   [[nodiscard]] const std::map<std::string, AuthRole, std::less<>>& roles() const { return roles_; }
 
@@ -100,6 +113,7 @@ class AuthState {
   [[nodiscard]] KvError ChangeUser(const AuthOp& op);
   [[nodiscard]] KvError ChangeRole(const AuthOp& op);
   [[nodiscard]] KvError ChangePermission(const AuthOp& op, AuthRole* role);
+  void ChangeSetup(const AuthOp& op, WriteBatch* batch);
   void Save(const AuthOp& op, WriteBatch* batch) const;
   void SaveTokenKeys(WriteBatch* batch) const;
   void SaveUser(const std::string& name, WriteBatch* batch) const;
@@ -107,6 +121,7 @@ class AuthState {
   bool enabled_ = false;
   Revision revision_{1};
   TokenKeys token_keys_;
+  SetupRecords setup_;
   std::map<std::string, AuthUser, std::less<>> users_;
   std::map<std::string, AuthRole, std::less<>> roles_;
 };

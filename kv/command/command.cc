@@ -110,6 +110,18 @@ void Visit(Codec& a, Is<NestedTxn> auto& v) {
 }
 
 template <class Codec>
+void Visit(Codec& a, Is<SettingChange> auto& v) {
+  a.Limited(v.id, Setting::kLast);
+  a.Limited(v.action, SettingAction::kErase);
+  a(v.text);
+}
+
+template <class Codec>
+void Visit(Codec& a, Is<SettingsOp> auto& v) {
+  a.Many(v.changes);
+}
+
+template <class Codec>
 void Visit(Codec& a, Is<CompactOp> auto& v) {
   a(v.revision);
 }
@@ -169,7 +181,7 @@ void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
 
 template <class Codec>
 void Visit(Codec& a, Is<AuthOp> auto& v) {
-  a.Limited(v.action, AuthAction::kRevokeTokens);
+  a.Limited(v.action, AuthAction::kSetSealedCas);
   a(v.user);
   a(v.role);
   a(v.secret);

@@ -182,6 +182,39 @@ struct ArchiveMarkOp {
   friend bool operator==(const ArchiveMarkOp&, const ArchiveMarkOp&) = default;
 };
 
+// ---- the settings of the cluster: see kv/index/settings.h ----
+enum class Setting : uint8_t {
+  kArchive = 0,
+  kArchiveInterval = 1,
+  kArchiveBaseInterval = 2,
+  kArchiveRetention = 3,
+  kArchiveDailyBases = 4,
+  kArchiveRehearsalInterval = 5,
+  kCompactionRetention = 6,
+  kQuotaBytes = 7,
+  kMaxRequestBytes = 8,
+  kMaxKeyBytes = 9,
+  kMaxTxnOps = 10,
+  kMaxTxnReadBytes = 11,
+  // Only members set these two.
+  kArchiveEncrypted = 12,  // not empty: a member without a key must not write the archive
+  kArchiveTrial = 13,      // "ID ADDRESS": see server/settings/archive_trial.h
+  kLast = kArchiveTrial,
+};
+// kSetFirst has no effect on a setting that has a value.
+enum class SettingAction : uint8_t { kSet = 0, kSetFirst = 1, kErase = 2 };
+struct SettingChange {
+  Setting id = Setting::kArchive;
+  SettingAction action = SettingAction::kSet;
+  std::string text;
+  friend bool operator==(const SettingChange&, const SettingChange&) = default;
+};
+// No alarm or fence refuses it, nor does a standby.
+struct SettingsOp {
+  std::vector<SettingChange> changes;
+  friend bool operator==(const SettingsOp&, const SettingsOp&) = default;
+};
+
 // ---- auth ----
 enum class PermissionKind : uint8_t { kRead = 0, kWrite = 1, kReadWrite = 2 };
 struct Permission {
@@ -204,19 +237,22 @@ enum class AuthAction : uint8_t {
   kRoleRevokePermission = 10,
   kAddTokenKey = 11,
   kRevokeTokens = 12,
+  kAddJoinToken = 13,
+  kRemoveJoinToken = 14,
+  kSetSealedCas = 15,
 };
 struct AuthOp {
   AuthAction action = AuthAction::kEnable;
   std::string user;
   std::string role;
   // For a user: the hash of the password in libxcrypt's format, or empty if the user may log in
-  // only by certificate. For kAddTokenKey: a public key. Backups contain this field.
+  // only by certificate. For kAddTokenKey: a public key. For later actions: a part of
+  // SetupRecords. Backups contain this field.
   std::string secret;
   Permission permission;
-  // A cluster that refuses other writes takes these, because its operator must be able to log in.
-  [[nodiscard]] bool IsAboutTokens() const {
-    return action == AuthAction::kAddTokenKey || action == AuthAction::kRevokeTokens;
-  }
+  // A cluster that refuses other writes takes these, because its operator must be able to log in,
+  // and to replace a member.
+  [[nodiscard]] bool IsAlwaysAccepted() const { return action >= AuthAction::kAddTokenKey; }
   friend bool operator==(const AuthOp&, const AuthOp&) = default;
 };
 
@@ -285,10 +321,10 @@ struct VoidOp {
 };
 
 // ---- the complete command ----
-using Operation =
-    std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
-                 LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp, ArchiveMarkOp,
-                 CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp, ExpireKeysOp, KeepHistoryOp>;
+using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
+                               LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
+                               ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp,
+                               ExpireKeysOp, KeepHistoryOp, SettingsOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

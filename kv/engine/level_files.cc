@@ -63,6 +63,10 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     last_offset = offset;
     LevelEnv::CountTableAccess();
     const auto read = file_->ReadAt(offset, std::span(scratch, n));
+    // A bad sector in a table is damage like a wrong checksum.
+    if (read.status().code() == Code::kDataLoss) {
+      return leveldb::Status::Corruption(std::string(read.status().message()));
+    }
     if (!read.ok()) return FailedRead(read.status(), path_, offset);
     *result = leveldb::Slice(scratch, *read);
     return leveldb::Status::OK();

@@ -15,11 +15,6 @@ namespace keel::kv {
 
 namespace {
 
-constexpr std::string_view kAdvice =
-    "; this member's store is damaged: delete the store in its data directory and restart the "
-    "member, "
-    "so that its peers send it a new copy";
-
 struct Listing {
   std::map<uint64_t, std::string> logs;
   std::vector<std::string> manifests;
@@ -69,8 +64,8 @@ Status CutTail(FileSystem* files, const TornTail& torn) {
 }
 
 Status Damage(const std::string& path, uint64_t offset, std::string_view error_text) {
-  return DataLoss(path + " at offset " + std::to_string(offset) + ": " + std::string(error_text) +
-                  std::string(kAdvice));
+  return StoreDamage(path + " at offset " + std::to_string(offset) + ": " +
+                     std::string(error_text));
 }
 
 // Reads a file in log format. A null `torn` means that a damaged end is an error; otherwise the

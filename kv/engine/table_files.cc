@@ -70,11 +70,25 @@ Status ReadWholeTable(FileSystem* files, const std::string& path, uint64_t size_
                   status.ToString());
 }
 
+constexpr std::string_view kStoreDamageAdvice =
+    "; this member's store is damaged. If they are healthy, its peers send it a new copy. If it is "
+    "the only member, delete nothing, and save a snapshot before you restart it "
+    "(docs/reference/recovery.md)";
+
 bool MeansDamage(const Status& failure) {
   return failure.code() == Code::kDataLoss || failure.code() == Code::kNotFound;
 }
 
 }  // namespace
+
+Status StoreDamage(const std::string& description) {
+  const Status plain = DataLoss(description);
+  return IsStoreDamage(plain) ? plain : DataLoss(description + std::string(kStoreDamageAdvice));
+}
+
+bool IsStoreDamage(const Status& failure) {
+  return failure.code() == Code::kDataLoss && failure.message().ends_with(kStoreDamageAdvice);
+}
 
 void TableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile> file) {
   const MutexLock file_lock(&file_mutex_);
@@ -156,12 +170,7 @@ Status TableFiles::Verify(const Table& table) {
 }
 
 Status TableFiles::NoteDamage(const std::string& description) {
-  Status damage = DataLoss(
-      description +
-      "; this member's store is damaged. If the other members are healthy, stop it, delete kv/ in "
-      "its data directory and start it, so that its peers send it a new copy. If it is the only "
-      "member, delete nothing and do not restart it: save a snapshot now "
-      "(docs/reference/recovery.md)");
+  Status damage = StoreDamage(description);
   const MutexLock lock(&mutex_);
   if (damage_.ok()) damage_ = damage;
   return damage;

@@ -27,6 +27,11 @@ namespace keel::kv {
 // The next MANIFEST has this name until it is complete.
 inline constexpr std::string_view kManifestDraftName = "MANIFEST.new";
 
+// Returns DATA_LOSS with advice, for damage that only a new store repairs.
+[[nodiscard]] Status StoreDamage(const std::string& description);
+// Returns whether the failure comes from StoreDamage, and not, for example, from a failed write.
+[[nodiscard]] bool IsStoreDamage(const Status& failure);
+
 class TableFiles {
  public:
   struct Options {
@@ -60,8 +65,8 @@ class TableFiles {
   // Reads the table from the disk. A table that is no longer in use passes.
   Status Verify(const Table& table);
 
-  // Records that a table is damaged, and returns DATA_LOSS with advice. Peers have other tables, so
-  // only a new store repairs it.
+  // Records that the store is damaged, and returns StoreDamage(description). Peers have other
+  // tables, so none can send a copy of one.
   Status NoteDamage(const std::string& description);
   // Returns the first result of NoteDamage, or OK.
   [[nodiscard]] Status damage() const;

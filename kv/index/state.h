@@ -50,6 +50,7 @@ inline constexpr std::string_view kArchivedName = "archived";
 inline constexpr std::string_view kCompactedToName = "compacted-to";
 inline constexpr std::string_view kKeepRulesName = "keep-rules";
 inline constexpr std::string_view kKeptQueuesName = "kept-queues";
+inline constexpr std::string_view kSettingsName = "settings";
 inline constexpr std::string_view kFencedName = "fenced";
 inline constexpr std::string_view kLeasesHeldName = "leases-held";
 inline constexpr std::string_view kUnfinishedName = "unfinished";

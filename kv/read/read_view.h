@@ -19,6 +19,7 @@
 #include "kv/index/layout.h"
 #include "kv/index/log_time.h"
 #include "kv/index/revision_times.h"
+#include "kv/index/settings.h"
 
 namespace keel::kv {
 
@@ -44,6 +45,7 @@ class ReadView final : public KeySource {
     Fence fence = Fence::kNone;
     std::optional<uint64_t> next_expiry_ms;
     uint64_t archive_owner = 0;
+    std::shared_ptr<const Settings> settings;
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
     std::shared_ptr<const DeadRanges> dead_ranges;
@@ -62,6 +64,7 @@ class ReadView final : public KeySource {
   // No key expires before this time. Returns nothing if the store would expire no key at any time.
   [[nodiscard]] std::optional<uint64_t> next_expiry_ms() const { return options_.next_expiry_ms; }
   [[nodiscard]] uint64_t archive_owner() const { return options_.archive_owner; }
+  [[nodiscard]] const Settings& settings() const { return *options_.settings; }
   // No key under kSchemaPrefix has changed after this revision.
   [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
   // Differs from that of an earlier view of the store if the rules for kept history do.

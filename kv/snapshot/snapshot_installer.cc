@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "kv/auth/auth_state.h"
+#include "kv/index/settings.h"
 #include "kv/index/state.h"
 #include "kv/store/standby.h"
 
@@ -131,6 +132,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   batch.Delete(layout::NameKey(Family::kState, kFencedName));
   batch.Delete(layout::NameKey(Family::kState, kLeasesHeldName));
   batch.Delete(layout::NameKey(Family::kAuth, TokenKeys::kRecordName));
+  batch.Delete(layout::NameKey(Family::kAuth, SetupRecords::kJoinTokensName));
   if (!options.membership.empty()) {
     batch.Put(layout::NameKey(Family::kState, kMembershipName), options.membership);
   }
@@ -142,6 +144,9 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   jumps.Save(&batch);
   state.chain_hash = 0;
   state.archive_owner = 0;
+  KEEL_ASSIGN_OR_RETURN(Settings settings, Settings::Load(engine));
+  settings.ForgetArchiveAddress();
+  settings.Save(&batch);
   if (!KEEL_MUTANT(kRestoreRevision51)) {
     state.revision = state.revision + options.bump_revision;
     if (options.mark_compacted) {

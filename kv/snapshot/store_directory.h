@@ -7,6 +7,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "base/file_system.h"
 #include "base/result.h"
@@ -18,6 +19,15 @@ class StoreDirectory {
   // Finds the active store in the directory `root` and deletes leftovers. If there was
   // never a store, it chooses a name for one.
   [[nodiscard]] static Result<StoreDirectory> Open(FileSystem* files, std::string root);
+  // The same, but if ACTIVE is damaged, it deletes nothing and sets damage(). No store is active
+  // then, but a new one can be installed.
+  [[nodiscard]] static Result<StoreDirectory> OpenEvenIfDamaged(FileSystem* files,
+                                                                std::string root);
+  [[nodiscard]] const Status& damage() const { return damage_; }
+  // Returns the directories of all stores, active or not.
+  [[nodiscard]] Result<std::vector<std::string>> ListStores() const;
+  // Returns a directory for a store that never becomes active.
+  [[nodiscard]] std::string stand_in() const { return root_ + "/store-empty"; }
 
   [[nodiscard]] std::string active() const { return Path(number_); }
   // Returns the directory in which the next store is built.
@@ -27,7 +37,7 @@ class StoreDirectory {
   Status ClearIncoming();
   // Durably makes the incoming store the active one. Its files must already be durable.
   Status Activate();
-  // Deletes a store that was active earlier.
+  // Deletes a store that is not active, if it exists.
   Status Remove(const std::string& store);
 
  private:
@@ -41,6 +51,7 @@ class StoreDirectory {
   FileSystem* files_;
   std::string root_;
   uint64_t number_ = 1;
+  Status damage_;
 };
 
 }  // namespace keel::kv

@@ -9,7 +9,7 @@
 namespace keel::kv {
 
 bool IsAllowedWhileCorrupt(const Operation& operation) {
-  if (const auto* auth = std::get_if<AuthOp>(&operation)) return auth->IsAboutTokens();
+  if (const auto* auth = std::get_if<AuthOp>(&operation)) return auth->IsAlwaysAccepted();
   return std::holds_alternative<AlarmOp>(operation);
 }
 

@@ -34,7 +34,7 @@ bool Continues(const KeyMetadata& old, const KeyValue& next, Revision compacted)
 
 bool IsAllowedInStandby(const Command& command) {
   const Operation& op = command.operation;
-  if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAboutTokens();
+  if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
   return std::holds_alternative<CopyOp>(op) || std::holds_alternative<PromoteOp>(op) ||
          std::holds_alternative<CompactOp>(op) || std::holds_alternative<AlarmOp>(op) ||
          std::holds_alternative<ArchiveMarkOp>(op) || std::holds_alternative<SessionOpenOp>(op) ||

@@ -42,12 +42,6 @@ bool NeedsEngine(const Command& command, bool auth_enabled) {
   return txn != nullptr && ReadsOldRevision(*txn);
 }
 
-bool IsOfLeases(const Operation& operation) {
-  return std::holds_alternative<LeaseGrantOp>(operation) ||
-         std::holds_alternative<LeaseRevokeOp>(operation) ||
-         std::holds_alternative<LeaseCheckpointOp>(operation);
-}
-
 }  // namespace
 
 Status UnknownCommand(const LogEntry& entry) {
@@ -119,6 +113,8 @@ Status Store::Load() {
   auth_ = std::move(auth);
   KEEL_ASSIGN_OR_RETURN(TimeJumps jumps, TimeJumps::Load(options_.engine));
   time_jumps_ = std::make_shared<TimeJumps>(std::move(jumps));
+  KEEL_ASSIGN_OR_RETURN(Settings settings, Settings::Load(options_.engine));
+  settings_ = std::make_shared<Settings>(std::move(settings));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
   KEEL_RETURN_IF_ERROR(standby_.Load());
   KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine));
@@ -152,6 +148,7 @@ ReadView Store::MakeView() const {
        .fence = switchover_.fence(),
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
        .archive_owner = state_.archive_owner,
+       .settings = settings_,
        .auth = auth_,
        .blocks = key_map_.blocks(),
        .dead_ranges = key_map_.dead_ranges(),
@@ -280,6 +277,7 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
       const KvError refused,
       AuthoriseCommand(command, {.auth = auth_.get(), .engine = options_.engine}));
   if (refused != KvError::kNone) return Outcome{.error = refused};
+  if (const auto* op = std::get_if<SettingsOp>(&command.operation)) return ChangeSettings(*op);
   if (switchover_.fence() != Fence::kNone && !IsAllowedWhileFenced(command)) {
     return Outcome{.error = KvError::kFenced};
   }
@@ -430,6 +428,14 @@ Result<Outcome> Store::KeepHistory(const KeepHistoryOp& op) {
                         ChangeKeepRules(op, state_.compacted, options_.engine, &pending_.batch()));
   keep_rules_changed_ = state_.applied.Next();
   return Outcome{.error = refused};
+}
+
+Outcome Store::ChangeSettings(const SettingsOp& op) {
+  auto changed = std::make_shared<Settings>(*settings_);
+  if (!changed->Apply(op, state_.applied.Next())) return {.error = KvError::kBadCommand};
+  changed->Save(&pending_.batch());
+  settings_ = std::move(changed);
+  return {};
 }
 
 // Marks of two leaders may arrive in any order, but the archived index never goes back.

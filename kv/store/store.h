@@ -147,6 +147,7 @@ class Store {
   [[nodiscard]] Result<Outcome> ExpireKeys(uint64_t now_ms);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
+  [[nodiscard]] Outcome ChangeSettings(const SettingsOp& op);
   void AdvanceClock(const LogEntry& entry);
   void MarkArchived(const ArchiveMarkOp& op);
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
@@ -168,6 +169,7 @@ class Store {
   SessionTable sessions_;
   std::shared_ptr<const AuthState> auth_;        // replaced by each change; views keep theirs
   std::shared_ptr<const TimeJumps> time_jumps_;  // likewise
+  std::shared_ptr<const Settings> settings_;     // likewise
   Alarms alarms_;
   std::string membership_;
   Index archived_;

@@ -10,7 +10,7 @@ namespace keel::kv {
 
 bool IsAllowedWhileFenced(const Command& command) {
   const Operation& op = command.operation;
-  if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAboutTokens();
+  if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
   return std::holds_alternative<FenceOp>(op) || std::holds_alternative<AlarmOp>(op) ||
          std::holds_alternative<ArchiveMarkOp>(op);
 }

@@ -28,7 +28,7 @@ void Http2Pages::Begin(StreamId stream, const Metadata& fields) {
 void Http2Pages::OnData(StreamId stream, std::string_view bytes) {
   environment_.http2->Consume(stream, bytes.size());
   Request& request = requests_.at(stream.value());
-  if (request.body.size() + bytes.size() > environment_.body_bytes_max) {
+  if (request.body.size() + bytes.size() > environment_.body_bytes_max.bytes()) {
     return Respond({id_, stream}, {.status = 413, .body = "the body is too large\n"});
   }
   request.body.append(bytes);

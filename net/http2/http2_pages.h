@@ -15,6 +15,7 @@
 #include "net/rpc/call_registry.h"
 #include "net/rpc/http.h"
 #include "net/session.h"
+#include "net/size_limit.h"
 
 namespace keel::net {
 
@@ -26,7 +27,7 @@ class Http2Pages final : public HttpSink {
     SessionHost* host = nullptr;
     Http2Session* http2 = nullptr;
     std::string peer;
-    size_t body_bytes_max = 64 * 1024;  // larger bodies get status 413
+    SizeLimit body_bytes_max = 64 * 1024;  // larger bodies get status 413
   };
   explicit Http2Pages(Environment environment);
   ~Http2Pages() override;

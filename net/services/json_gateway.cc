@@ -189,10 +189,11 @@ class JsonGateway::Core final : private CallSink {
     JsonCall* const call = Find(id);
     if (call == nullptr) return;
     if (!requests.ok()) return Finish(id, {.status = requests.status()});
+    const size_t bytes_max = options_.message_bytes_max.bytes();
     for (const std::string& request : *requests) {
-      if (request.size() > options_.message_bytes_max) {
+      if (request.size() > bytes_max) {
         const std::string sizes =
-            std::to_string(request.size()) + " vs. " + std::to_string(options_.message_bytes_max);
+            std::to_string(request.size()) + " vs. " + std::to_string(bytes_max);
         return Finish(
             id, {.status = ResourceExhausted("received message larger than max (" + sizes + ")")});
       }

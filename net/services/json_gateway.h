@@ -22,6 +22,7 @@
 #include "net/rpc/call_counts.h"
 #include "net/rpc/http.h"
 #include "net/rpc/method_table.h"
+#include "net/size_limit.h"
 
 namespace keel::net {
 
@@ -35,7 +36,7 @@ class JsonGateway {
     Executor* executor = nullptr;
     Executor* pool = nullptr;  // converts large messages, which takes long
     CheckLogin check_login;
-    size_t message_bytes_max = 2 * 1024 * 1024;
+    SizeLimit message_bytes_max = 2 * 1024 * 1024;
     CallCounts* counts = nullptr;  // may be null
   };
   explicit JsonGateway(const Options& options);

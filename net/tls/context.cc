@@ -4,6 +4,7 @@
 #include <openssl/pem.h>
 
 #include <algorithm>
+#include <ctime>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "base/fs/read_file.h"
 #include "base/text.h"
 #include "net/tls/errors.h"
+#include "net/tls/issue.h"
 #include "net/tls/openssl_ptr.h"
 #include "net/tls/peer_certificate.h"
 #include "net/tls/stream.h"
@@ -198,9 +200,20 @@ Status Context::SetCertificate() {
     return InvalidArgument(
         "a certificate and its key go together: one of the two files is missing");
   }
+  KeyPair pair{.certificate = files_.certificate, .key = files_.key};
+  if (options_.issued_valid_s != 0) {
+    Result<KeyPair> issued = IssueCertificate({.common_name = "Keel member",
+                                               .hosts = options_.issued_hosts,
+                                               .valid_s = options_.issued_valid_s,
+                                               .backdated_s = kWrongClockS},
+                                              &pair);
+    if (!issued.ok())
+      return InvalidArgument(options_.key_file + ": " + std::string(issued.status().message()));
+    pair = *std::move(issued);
+  }
   KEEL_ASSIGN_OR_RETURN(std::vector<CertificatePtr> chain,
-                        ParseCertificates(files_.certificate, options_.certificate_file));
-  KEEL_ASSIGN_OR_RETURN(const KeyPtr key, ParseKey(files_.key, options_.key_file));
+                        ParseCertificates(pair.certificate, options_.certificate_file));
+  KEEL_ASSIGN_OR_RETURN(const KeyPtr key, ParseKey(pair.key, options_.key_file));
   X509* const own = chain.front().get();
   if (X509_check_private_key(own, key.get()) != 1) {
     ERR_clear_error();
@@ -214,6 +227,13 @@ Status Context::SetCertificate() {
   }
   for (size_t i = 1; i < chain.size(); ++i) SSL_CTX_add1_chain_cert(context_, chain[i].get());
   return {};
+}
+
+bool Context::NeedsRenewal() const {
+  if (options_.issued_valid_s == 0) return false;
+  // The age is negative after the clock was set back.
+  const int64_t age_s = std::time(nullptr) - (expires_s_ - options_.issued_valid_s);
+  return age_s < 0 || age_s > options_.issued_valid_s / 3;
 }
 
 Status Context::SetTrusted() {

@@ -43,6 +43,8 @@ class Context {
   [[nodiscard]] const Files& files() const { return files_; }
   // When the certificate of this side expires, in seconds since 1970; 0 without a certificate.
   [[nodiscard]] int64_t expires_s() const { return expires_s_; }
+  // Returns whether this side has issued its own certificate, and should issue another one.
+  [[nodiscard]] bool NeedsRenewal() const;
 
  private:
   struct Revoked;

@@ -61,6 +61,15 @@ Result<std::unique_ptr<ContextSource>> ContextSource::Open(const Options& option
 }
 
 std::shared_ptr<const Context> ContextSource::Current() {
+  const std::shared_ptr<const Context> context = FollowFiles();
+  if (!context->NeedsRenewal()) return context;
+  auto renewed = Context::Make(context->options(), context->files()).value_or(context);
+  const MutexLock lock(&mutex_);
+  if (context_ == context) context_ = std::move(renewed);
+  return context_;
+}
+
+std::shared_ptr<const Context> ContextSource::FollowFiles() {
   FileStates states = Look();
   std::shared_ptr<const Context> context;
   {

@@ -31,7 +31,8 @@ class ContextSource {
   // Creates a source whose context uses no files and never changes.
   explicit ContextSource(std::shared_ptr<const Context> context);
 
-  // Returns the context for the current files, or for the last valid ones.
+  // Returns the context for the current files, or for the last valid ones. It renews a certificate
+  // that this side has issued, so even a process that was frozen never shows an expired one.
   [[nodiscard]] std::shared_ptr<const Context> Current();
 
  private:
@@ -46,6 +47,7 @@ class ContextSource {
   using FileStates = std::vector<FileState>;
 
   ContextSource(const Options& options, OnChange on_change);
+  [[nodiscard]] std::shared_ptr<const Context> FollowFiles();
   [[nodiscard]] FileStates Look() const;
   // Returns whether a file could change again without a different state, because the clock of the
   // file system is coarse.

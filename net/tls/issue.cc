@@ -18,7 +18,6 @@ namespace keel::net::tls {
 
 namespace {
 
-constexpr int64_t kClockSkewS = 3'600;
 constexpr size_t kSerialBytes = 16;
 
 Status Failed(const std::string& what) { return Internal(what + ": " + TakeError("no reason")); }
@@ -71,10 +70,10 @@ Result<std::string> ToNames(const std::vector<std::string>& hosts) {
   return names;
 }
 
-void SetTimes(X509* certificate, int64_t valid_s) {
+void SetTimes(X509* certificate, const IssueOptions& options) {
   const int64_t now_s = std::time(nullptr);
-  const int64_t end_s = now_s + valid_s;
-  ASN1_TIME_set(X509_getm_notBefore(certificate), std::min(now_s, end_s) - kClockSkewS);
+  const int64_t end_s = now_s + options.valid_s;
+  ASN1_TIME_set(X509_getm_notBefore(certificate), std::min(now_s, end_s) - options.backdated_s);
   ASN1_TIME_set(X509_getm_notAfter(certificate), end_s);
 }
 
@@ -117,7 +116,7 @@ Result<KeyPair> IssueCertificate(const IssueOptions& options, const KeyPair* ca)
   const KeyPtr key(EVP_EC_gen("P-256"));
   if (key == nullptr || !SetSerial(certificate.get())) return Failed("making a key");
   X509_set_version(certificate.get(), X509_VERSION_3);
-  SetTimes(certificate.get(), options.valid_s);
+  SetTimes(certificate.get(), options);
   X509_set_pubkey(certificate.get(), key.get());
   X509_NAME* const subject = X509_get_subject_name(certificate.get());
   X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_UTF8,

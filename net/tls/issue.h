@@ -1,5 +1,5 @@
-// Creates keys, certificates, CAs and revocation lists, for --auto-tls, trials and tests. Keys are
-// P-256. Any thread.
+// Creates keys, certificates, CAs and revocation lists, for a cluster's own CAs, --auto-tls and
+// tests. Keys are P-256. Any thread.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,11 @@ struct IssueOptions {
   bool is_ca = false;
   // Counted from now; a certificate with a negative value has already expired.
   int64_t valid_s = int64_t{365} * 86'400;
+  // The certificate has been valid for this long already, because clocks differ.
+  int64_t backdated_s = 3'600;
 };
+// A cluster backdates its own certificates by this much, so that a wrong clock cuts off no member.
+inline constexpr int64_t kWrongClockS = int64_t{270} * 86'400;
 
 // Signs with the key of `ca`, or with the new key if `ca` is null. Fails with INVALID_ARGUMENT if a
 // host is invalid.

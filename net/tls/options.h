@@ -22,7 +22,13 @@ struct Options {
   // Revocation lists (CRLs), as PEM or DER.
   std::string crl_file;
 
-  // Servers: accept only clients whose certificate a trusted CA has signed.
+  // Unless this is 0, the first two files are those of a CA. This side then makes its own key and
+  // certificate for these hosts in memory, and renews them after a third of this time.
+  int64_t issued_valid_s = 0;
+  std::vector<std::string> issued_hosts;
+
+  // Servers: accept only clients whose certificate a trusted CA has signed. Otherwise a server with
+  // a trusted_ca_file also accepts clients without any certificate.
   bool requires_certificate = false;
   // Clients: false accepts every server, even an attacker's.
   bool verifies_server = true;

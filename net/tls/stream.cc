@@ -108,10 +108,10 @@ Stream::Stream(Executor* executor, std::unique_ptr<ByteStream> inner,
   SSL_set_bio(ssl_, bio, bio);
   SSL_set_app_data(ssl_, this);
   SSL_set_accept_state(ssl_);
-  const bool wants_certificate = context_->options().requires_certificate;
-  SSL_set_verify(
-      ssl_, wants_certificate ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,
-      nullptr);
+  const Options& options = context_->options();
+  int mode = options.trusted_ca_file.empty() ? SSL_VERIFY_NONE : SSL_VERIFY_PEER;
+  if (options.requires_certificate) mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+  SSL_set_verify(ssl_, mode, nullptr);
   inner_->SetOwner(this);
 }
 

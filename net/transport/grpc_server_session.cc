@@ -186,7 +186,7 @@ Status GrpcServerSession::ParseRequestHeaders(const Metadata& fields, Call* call
       encoding == "gzip" &&
       AcceptsEncoding(fields.Find("grpc-accept-encoding").value_or("gzip"), "gzip");
   call->reader =
-      MessageReader({.message_bytes_max = options_.message_bytes_max,
+      MessageReader({.message_bytes_max = options_.message_bytes_max.bytes(),
                      .encoding = encoding == "gzip" ? MessageReader::Encoding::kGzip
                                                     : MessageReader::Encoding::kIdentity});
   return {};

@@ -32,6 +32,7 @@
 #include "net/rpc/method_table.h"
 #include "net/rpc/rpc.h"
 #include "net/session.h"
+#include "net/size_limit.h"
 #include "net/transport/message_reader.h"
 
 namespace keel::net {
@@ -39,7 +40,7 @@ namespace keel::net {
 struct GrpcServerOptions {
   Http2Options http2;
   // Largest size of one received message, before and after decompression.
-  size_t message_bytes_max = 2 * 1024 * 1024;
+  SizeLimit message_bytes_max = 2 * 1024 * 1024;
   // The most bytes that the unary requests of one connection may announce before they begin to run.
   // Further requests are refused, but a single one always fits. A stream is ended if its incomplete
   // message brings all unfinished requests of the connection beyond this size.
@@ -65,7 +66,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     std::string certificate_name = {};
     // Pages for clients that use HTTP/2 without gRPC; may be null.
     const HttpTable* http = nullptr;
-    size_t http_body_bytes_max = 64 * 1024;
+    SizeLimit http_body_bytes_max = 64 * 1024;
   };
 
   GrpcServerSession(const GrpcServerOptions& options, Environment environment, uint64_t now_us);

@@ -44,7 +44,7 @@ int StatusOfError(const boost::beast::error_code& error) {
 struct Http1Session::Parser {
   explicit Parser(const Http1Options& options) {
     request.header_limit(options.header_bytes_max);
-    request.body_limit(options.body_bytes_max);
+    request.body_limit(options.body_bytes_max.bytes());
     request.eager(true);
   }
 

@@ -18,6 +18,7 @@
 #include "net/rpc/call_registry.h"
 #include "net/rpc/http.h"
 #include "net/session.h"
+#include "net/size_limit.h"
 
 namespace keel::net {
 
@@ -25,7 +26,7 @@ struct Http1Options {
   // Size of the request line and the header fields; larger ones get status 431.
   uint32_t header_bytes_max = 8 * 1024;
   // Larger bodies get status 413.
-  uint64_t body_bytes_max = 64 * 1024;
+  SizeLimit body_bytes_max = 64 * 1024;
   // Bound of the responses that wait for the socket: at the bound no further request begins. Also
   // the bound of the waiting requests: at the bound the connection reads no more.
   size_t buffer_bytes_max = 64 * 1024;

@@ -79,6 +79,7 @@ nav:
           - Members: docs/reference/membership.md
           - Security: docs/reference/security.md
           - Metrics: docs/reference/metrics.md
+          - Settings of the cluster: docs/reference/settings.md
           - The archive and snapshots: docs/reference/archive.md
           - Recovery: docs/reference/recovery.md
       - Tools:
@@ -91,6 +92,7 @@ nav:
   - Design:
       - Architecture: docs/design/architecture.md
       - The Raft core: raft/README.md
+      - Setting up a cluster: docs/design/cluster_setup.md
       - Failover: docs/design/failover.md
       - Time: docs/design/time.md
       - Network: docs/design/net.md

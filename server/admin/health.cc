@@ -258,7 +258,8 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
   check->call = call;
   check->format = std::move(format);
   check->finding.has_leader = status.had_leader_lately;
-  check->finding.is_learner = self != nullptr && self->learns;
+  check->finding.is_learner =
+      self != nullptr && self->learns && !status.membership->IsReadReplica(status.id);
   check->finding.is_unready = !environment_.is_ready();
   // Without a leader the read would only time out, so do not wait for it.
   check->awaits_read = reach == Reach::kCluster && check->finding.has_leader;

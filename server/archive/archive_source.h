@@ -1,9 +1,15 @@
 // Gives an archiver access to a node: its applied state, its log, and a way to record how far the
 // archive has come.
 //
+// A source belongs to the settings that the node had when it was made. When those of the archive
+// change, its archiver pauses, and the owner replaces both.
+//
 // Any thread may use it. The node must outlive it.
 #pragma once
 
+#include <memory>
+
+#include "base/mutex.h"
 #include "server/archive/archiver.h"
 #include "server/node/node.h"
 
@@ -11,7 +17,16 @@ namespace keel::server {
 
 class NodeArchiveSource final : public ArchiveSource {
  public:
-  explicit NodeArchiveSource(node::Node* node) : node_(node) {}
+  explicit NodeArchiveSource(node::Node* node) : node_(node), settings_(node->view()->settings()) {}
+  // Drops the callbacks of unfinished reads, so that the archiver may be destroyed afterwards.
+  void Close();
+
+  [[nodiscard]] const kv::Settings& settings() const { return settings_; }
+  [[nodiscard]] bool IsOutdated() const {
+    return !settings_.HasSameArchive(node_->view()->settings());
+  }
+  // Replaces those options for which the cluster has a setting.
+  [[nodiscard]] Archiver::Options WithSettings(Archiver::Options options) const;
 
   SourceStatus Poll() override;
   void Read(const Piece& piece, OnceCallback<std::vector<raft::Entry>> done) override;
@@ -19,7 +34,16 @@ class NodeArchiveSource final : public ArchiveSource {
   void Mark(const kv::ArchiveMarkOp& mark) override;
 
  private:
+  struct Gate {
+    Mutex mutex;
+    bool is_open KEEL_GUARDED_BY(mutex) = true;
+  };
+  template <class Value>
+  [[nodiscard]] OnceCallback<Value> UnlessClosed(OnceCallback<Value> done) const;
+
   node::Node* const node_;
+  const kv::Settings settings_;
+  const std::shared_ptr<Gate> gate_ = std::make_shared<Gate>();
 };
 
 }  // namespace keel::server

@@ -76,12 +76,16 @@ void Archiver::Poll() {
   if (!leading_) {
     leading_ = true;
     term_ = source_status.term;
-    ownership_ = {.leads_since_ms = environment_.clock->MonotonicMs()};
+    ownership_ = {.is_only_writer = term_ == options_.own_term,
+                  .leads_since_ms = environment_.clock->MonotonicMs()};
     cleaning_.next.removes_unfinished = true;
     failing_ = false;
     const MutexLock lock(&counts_mutex_);
     counts_.leads = true;
     covered_as_of_ms_ = environment_.clock->MonotonicMs();
+  }
+  if (!source_status.has_current_settings) {
+    return RunLater(std::min(options_.interval_ms, kFollowerPollMsMax));
   }
   RunAsLeader(source_status);
 }

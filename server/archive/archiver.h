@@ -62,6 +62,8 @@ class ArchiveSource {
     bool is_idle = false;  // no proposals are running
     uint64_t time_ms = 0;  // the timestamp that a new entry would get now
     backup::TimeRecord times = {};
+    // False while the archiver's options may differ from the settings of the cluster.
+    bool has_current_settings = true;
   };
   [[nodiscard]] virtual SourceStatus Poll() = 0;
   // Reads entries from `first` on: at least one, and more up to the size limit. The callback may
@@ -93,6 +95,7 @@ struct ArchiveCounts {
   uint64_t rehearsal_passed_ms = 0;
   uint64_t rehearsal_failed_ms = 0;
   bool is_cleaning_failing = false;
+  Term own_term;  // the last term in which this archiver has found no other writer
   uint64_t segments = 0;
   uint64_t bytes = 0;
   uint64_t bases = 0;
@@ -127,6 +130,7 @@ class Archiver {
     uint64_t exposure_alarm_ms = 10'000;
     // So many segments are merged into one, and the archive is cleaned after so many new objects.
     uint64_t maintenance_every_segments = 64;
+    Term own_term = {};  // of the archiver that this one replaces within a process
   };
   struct Environment {
     const Clock* clock = nullptr;
@@ -197,7 +201,7 @@ class Archiver {
       "written, and the time in between cannot be restored";
   static constexpr std::string_view kOtherHistory =
       "the archive belongs to another history of this cluster, which probably runs on older copies "
-      "of its disks: set --archive to another address";
+      "of its disks: choose another address with keelctl settings set archive";
 
   const Options options_;
   const Environment environment_;

@@ -20,10 +20,10 @@ constexpr uint64_t kUsPerS = 1'000'000;
 constexpr uint64_t kBaseRetryMs = 60'000;
 constexpr std::string_view kOtherKey =
     "the archive was created with another key: use the --archive-key-file that it was created "
-    "with, or set --archive to another address";
+    "with, or choose another address with keelctl settings set archive";
 constexpr std::string_view kArchiveIsEmpty =
-    "the archive is empty, but the cluster has archived data before: check that --archive is the "
-    "same on all members, and that a directory is mounted. A new base is written, and nothing "
+    "the archive is empty, but the cluster has archived data before: check that all members see "
+    "the same place, and that a directory is mounted. A new base is written, and nothing "
     "before it can be "
     "restored from this archive";
 // A listing takes a request for each 1,000 objects, so a large archive is cleaned less often.
@@ -40,6 +40,10 @@ Status Archiver::Resume(const ArchiveSource::SourceStatus& source_status) {
       backup::ListOwnArchive(environment_.store, source_status.owner, NewStamp()));
   if (!ownership_.is_only_writer && HasOtherWriter(catalogue)) return CheckNewerLeaderIsPossible();
   ownership_.is_only_writer = true;
+  {
+    const MutexLock lock(&counts_mutex_);
+    counts_.own_term = term_;
+  }
   ownership_.note = catalogue.owner_name;
   ownership_.check_due_ms = environment_.clock->MonotonicMs() + options_.owner_check_ms;
   const backup::BaseObject* base = catalogue.Newest();

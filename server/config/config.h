@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 
 #include "base/status.h"
 #include "encryption/master_key.h"
+#include "kv/index/settings.h"
 #include "net/io/tcp.h"
 #include "net/rpc/http.h"
 #include "net/tls/options.h"
@@ -81,7 +83,9 @@ struct Config {
   net::tls::Options peer_dial_tls;  // if this names no file, the member dials with peer_tls
   bool peer_auto_tls = false;
   bool peer_checks_hosts = true;
+  bool peer_trusts_clients = false;  // a client's certificate may open the peer port
   int64_t self_signed_years = 1;
+  [[nodiscard]] bool has_own_cas() const { return client_tls.issued_valid_s != 0; }  // --ca-dir
 
   // ---- security ----
   std::shared_ptr<const auth::Jwt> jwt;  // null: simple tokens
@@ -92,6 +96,10 @@ struct Config {
   net::HttpAccess web_access;
   AuditFile::Options audit_file;  // without a path there is no audit log
   std::vector<server_api::AuditRule> audit_rules;
+
+  // The given flags that have the name of a setting of the cluster, spelled as settings. Where the
+  // cluster has a value, that replaces both the flag and its field below.
+  std::map<kv::Setting, std::string> setting_flags;
 
   // ---- storage ----
   CompactionMode compaction_mode = CompactionMode::kPeriodic;
@@ -104,13 +112,8 @@ struct Config {
   encryption::KeySource encryption_previous_key;
 
   // ---- the archive ----
-  std::string archive;  // a directory or an address of S3; empty: there is no archive
+  std::string archive;  // a directory or an address of S3; may be empty
   std::string archive_key_file;
-  uint64_t archive_interval_ms = 0;
-  uint64_t archive_base_interval_ms = 0;
-  uint64_t archive_retention_ms = 0;  // 0: everything is kept
-  uint64_t archive_daily_bases = 0;
-  uint64_t archive_rehearsal_interval_ms = 0;  // 0: no rehearsals
   uint64_t archive_hold_bytes = 0;
   std::string restore_from;  // empty: a new cluster starts without data
   restore::Target restore_target;
@@ -167,6 +170,9 @@ struct Config {
 // Takes the members from `initial_cluster`, which must contain this member. CompleteConfig calls
 // it.
 [[nodiscard]] Status FillMembers(std::string_view initial_cluster, Config* config);
+
+// Returns the names of the protections that ports beyond loopback lack, for `keelctl doctor`.
+[[nodiscard]] std::vector<std::string> ListOpenDoors(const Config& config, bool has_logins);
 
 // Returns the addresses to listen on. An address that is listed with and without TLS serves both.
 [[nodiscard]] std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses);

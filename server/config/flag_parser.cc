@@ -212,6 +212,7 @@ Usage: keeld [FLAGS]
                                                  one of three; start the others alike
   keeld --flagfile /etc/keel/keeld.flags         flags from a file, one a line
   keeld --config-file /etc/etcd/etcd.conf.yml    all flags from etcd's configuration file
+  keeld --check FLAGS                            test whether a start with FLAGS would work
   keeld --version                                the versions of Keel and of etcd's API
 
 The environment can set every flag: KEEL_DATA_DIR or ETCD_DATA_DIR stands for --data-dir.

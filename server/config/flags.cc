@@ -103,7 +103,7 @@ DEFINE_string(initial_cluster_token, "keel-cluster",
               "Cluster: Name of the cluster; members with another token are refused.");
 DEFINE_bool(force_new_cluster, false,
             "Cluster: After the loss of a majority, make this member the only one of a new "
-            "cluster, with its data.");
+            "cluster, with its data; it does nothing if the last start had it too.");
 DEFINE_string(
     void_entry, "",
     "Cluster: Log entry, as INDEX:TERM, that stops the members and that none has applied; "
@@ -197,8 +197,9 @@ DEFINE_string(encryption_previous_key_command, "",
               "--encryption-previous-key-file.");
 
 DEFINE_string(archive, "",
-              "Archive: Where the leader copies every write, the same for all members: "
-              "s3://BUCKET/PREFIX, or an existing directory.");
+              "Archive: Where the leader copies every write: "
+              "s3://BUCKET/PREFIX, or an existing directory. Like the intervals and the retention, "
+              "it is only a first value: see keelctl settings.");
 DEFINE_string(archive_key_file, "",
               "Archive: File with the key that encrypts the archive (openssl rand -hex 32), the "
               "same on all members; by default the archive is not encrypted.");
@@ -233,13 +234,16 @@ DEFINE_uint64(restore_to_revision, 0, "Archive: Revision for --restore-from, ins
 DEFINE_uint64(max_request_bytes, 1'572'864,
               "Requests: Largest request in bytes, from 1 to 16777216 (16 MiB).");
 DEFINE_validator(max_request_bytes, IsPositive);
-DEFINE_uint64(max_key_bytes, 16 << 10, "Requests: Longest key that clients may write, at least 1.");
+DEFINE_uint64(max_key_bytes, 16 << 10,
+              "Requests: Longest key that clients may write, at least 1; only a first value: see "
+              "keelctl settings.");
 DEFINE_validator(max_key_bytes, IsPositive);
 DEFINE_uint64(max_txn_ops, 128,
               "Requests: Largest number of operations in a transaction, at least 1.");
 DEFINE_validator(max_txn_ops, IsPositive);
 DEFINE_uint64(max_txn_read_bytes, 64 << 20,
-              "Requests: Most bytes that a transaction may read, at least 1.");
+              "Requests: Most bytes that a transaction may read, at least 1; only a first value: "
+              "see keelctl settings.");
 DEFINE_validator(max_txn_read_bytes, IsPositive);
 DEFINE_uint64(max_concurrent_streams, 10'000,
               "Requests: Largest number of open calls on a connection, at least 1; more than "
@@ -383,15 +387,7 @@ Status FillBackups(Config* config) {
   KEEL_RETURN_IF_ERROR(backup::CheckAddress(FLAGS_restore_from).WithContext("--restore-from"));
   config->archive = FLAGS_archive;
   config->archive_key_file = FLAGS_archive_key_file;
-  config->archive_base_interval_ms = Milliseconds(FLAGS_archive_base_interval);
-  config->archive_retention_ms = Milliseconds(FLAGS_archive_retention);
-  config->archive_daily_bases = FLAGS_archive_daily_bases;
-  config->archive_rehearsal_interval_ms = Milliseconds(FLAGS_archive_rehearsal_interval);
   config->archive_hold_bytes = FLAGS_archive_hold_bytes;
-  // On S3 this leaves room for the merges and deletes within one request a second.
-  const char* const usual_interval = backup::IsUrl(FLAGS_archive) ? "1.1s" : "250ms";
-  config->archive_interval_ms =
-      Milliseconds(FLAGS_archive_interval.empty() ? usual_interval : FLAGS_archive_interval);
   config->restore_from = FLAGS_restore_from;
   const int targets = !FLAGS_restore_to_time.empty() + (FLAGS_restore_to_revision != 0);
   if (targets > (FLAGS_restore_from.empty() ? 0 : 1)) {
@@ -482,6 +478,7 @@ Result<Config> MakeConfig() {
   KEEL_RETURN_IF_ERROR(FillBackups(&config));
   KEEL_RETURN_IF_ERROR(FillAuditAndLimits(&config));
   LimitRequests(&config);
+  KEEL_RETURN_IF_ERROR(SetSettingFlags(&config));
   KEEL_RETURN_IF_ERROR(CompleteConfig(FLAGS_initial_cluster, &config));
   return config;
 }

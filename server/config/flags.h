@@ -1,6 +1,6 @@
 // The flags of keeld, which gflags holds: definitions, defaults, validators and current values.
 //
-// Main thread, at the start, before any other thread.
+// One thread at a time: the main thread at the start, and later that of the StartMonitor.
 #pragma once
 
 #include <map>
@@ -27,6 +27,9 @@ using Environment = std::map<std::string, std::string>;  // maps variable names 
 
 // Fills the TLS options of `config` from the flags. MakeConfig calls it.
 [[nodiscard]] Status SetTls(Config* config);
+
+// Fills `config->setting_flags`. MakeConfig calls it after it has filled their fields.
+[[nodiscard]] Status SetSettingFlags(Config* config);
 
 // Fills the discovery options of `config` from the flags. MakeConfig calls it.
 [[nodiscard]] Status SetDiscovery(Config* config);

@@ -45,14 +45,17 @@ Status FreePorts::ChooseFor(std::vector<std::string>* urls, std::vector<net::Add
   return {};
 }
 
+std::vector<ListenFlag> ListListenFlags(const Config& config) {
+  return {{"--listen-client-urls", &config.client_addresses},
+          {"--listen-client-http-urls", &config.http_addresses},
+          {"--listen-peer-urls", &config.peer_addresses},
+          {"--listen-metrics-urls", &config.metrics_addresses}};
+}
+
 Status CheckPorts(const Config& config) {
   const net::SystemClock clock;
   net::EventLoop probe(&clock);
-  for (const auto& [flag, addresses] :
-       {std::pair("--listen-client-urls", &config.client_addresses),
-        std::pair("--listen-client-http-urls", &config.http_addresses),
-        std::pair("--listen-peer-urls", &config.peer_addresses),
-        std::pair("--listen-metrics-urls", &config.metrics_addresses)}) {
+  for (const auto& [flag, addresses] : ListListenFlags(config)) {
     for (const net::Address& address : *addresses) {
       const Status bound = net::TcpListener::CheckAddress(&probe, address);
       if (!bound.ok()) {

@@ -28,6 +28,12 @@ class FreePorts {
   std::vector<net::ReservedPort> reserved_;
 };
 
+struct ListenFlag {
+  const char* name = nullptr;
+  const std::vector<net::Address>* addresses = nullptr;
+};
+[[nodiscard]] std::vector<ListenFlag> ListListenFlags(const Config& config);
+
 // Binds each address of `config` for a moment. The error names the flag of the first address
 // that cannot be used.
 [[nodiscard]] Status CheckPorts(const Config& config);

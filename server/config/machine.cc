@@ -148,4 +148,8 @@ uint64_t Cores() {
   return CoreLimit({.machine_cores = cores, .cgroups = ReadOwnCgroups(), .root = kCgroupRoot});
 }
 
+uint64_t CountClientThreads(uint64_t wanted) {
+  return wanted != 0 ? wanted : std::clamp<uint64_t>(Cores() / 2, 1, 8);
+}
+
 }  // namespace keel::server

@@ -66,4 +66,8 @@ struct CoreSources {
 [[nodiscard]] uint64_t MemoryBytes();
 [[nodiscard]] uint64_t Cores();
 
+// Returns the number of client threads for the value of --client-threads, where 0 leaves the
+// choice.
+[[nodiscard]] uint64_t CountClientThreads(uint64_t wanted);
+
 }  // namespace keel::server

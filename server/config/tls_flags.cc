@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/numbers.h"
 #include "base/text.h"
 #include "server/config/flags.h"
 
@@ -17,8 +18,20 @@ bool IsVersion(const char* /*flag*/, const std::string& value) {
   return value.empty() || value == "TLS1.2" || value == "TLS1.3";
 }
 bool IsYears(const char* /*flag*/, uint64_t value) { return value >= 1 && value <= 100; }
+int64_t WholeSeconds(const std::string& duration) {
+  return static_cast<int64_t>(ParseDurationNs(duration).value_or(0) / 1'000'000'000);
+}
+bool IsValidity(const char* /*flag*/, const std::string& value) { return WholeSeconds(value) >= 6; }
 
 }  // namespace
+
+DEFINE_string(
+    ca_dir, "",
+    "TLS: Folder with the cluster's own CAs, as keelctl cluster init makes it; the member "
+    "issues and renews its certificates itself.");
+DEFINE_string(cert_validity, "2160h",
+              "TLS: How long the certificates from --ca-dir are valid, at least 6s.");
+DEFINE_validator(cert_validity, IsValidity);
 
 DEFINE_string(cert_file, "",
               "TLS: Certificate for clients (PEM); https:// in --listen-client-urls needs one.");
@@ -74,6 +87,21 @@ void SetVersionsAndCiphers(Options* options) {
   options->cipher_suites = SplitList(FLAGS_cipher_suites);
 }
 
+// CompleteConfig adds the hosts.
+Status UseOwnCa(const std::string& name, Options* options) {
+  if (FLAGS_ca_dir.empty()) return {};
+  if (!(options->certificate_file + options->key_file + options->trusted_ca_file).empty() ||
+      FLAGS_auto_tls || FLAGS_peer_auto_tls || !FLAGS_peer_client_cert_file.empty()) {
+    return InvalidArgument(
+        "--ca-dir replaces the flags for certificates, keys and trusted CAs, and --auto-tls: set "
+        "either it or them");
+  }
+  options->certificate_file = options->trusted_ca_file = FLAGS_ca_dir + "/" + name + ".pem";
+  options->key_file = FLAGS_ca_dir + "/" + name + ".key";
+  options->issued_valid_s = WholeSeconds(FLAGS_cert_validity);
+  return {};
+}
+
 // Checks the TLS flags whose names begin with `prefix`.
 Status CheckCertificate(const Options& options, bool needs_ca, const std::string& prefix) {
   if (options.certificate_file.empty() != options.key_file.empty()) {
@@ -106,6 +134,7 @@ Status SetTls(Config* config) {
       .allowed_hosts = SplitList(FLAGS_client_cert_allowed_hostname),
       .protocols = {"h2", "http/1.1"},
   };
+  KEEL_RETURN_IF_ERROR(UseOwnCa("ca", &config->client_tls));
   KEEL_RETURN_IF_ERROR(CheckCertificate(config->client_tls, FLAGS_client_cert_auth, "--"));
   config->client_auto_tls = FLAGS_auto_tls && FLAGS_cert_file.empty();
 
@@ -115,12 +144,14 @@ Status SetTls(Config* config) {
       .key_file = FLAGS_peer_key_file,
       .trusted_ca_file = FLAGS_peer_trusted_ca_file,
       .crl_file = FLAGS_peer_crl_file,
-      .requires_certificate = FLAGS_peer_client_cert_auth || !FLAGS_peer_trusted_ca_file.empty(),
+      .requires_certificate = FLAGS_peer_client_cert_auth || !FLAGS_peer_trusted_ca_file.empty() ||
+                              !FLAGS_ca_dir.empty(),
       .verifies_server = !config->peer_auto_tls,
       .allowed_names = SplitList(FLAGS_peer_cert_allowed_cn),
       .allowed_hosts = SplitList(FLAGS_peer_cert_allowed_hostname),
       .protocols = {"keel-peer"},
   };
+  KEEL_RETURN_IF_ERROR(UseOwnCa("peer-ca", &config->peer_tls));
   KEEL_RETURN_IF_ERROR(CheckCertificate(config->peer_tls, FLAGS_peer_client_cert_auth, "--peer-"));
   config->peer_checks_hosts = !FLAGS_peer_skip_client_san_verification;
   for (Options* const options : {&config->client_tls, &config->peer_tls}) {

@@ -3,8 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "server/console/files.h"
-
 namespace keel::console {
 
 namespace {
@@ -43,14 +41,16 @@ void AddConstant(std::string path, net::HttpResponse response, net::HttpTable* t
 
 }  // namespace
 
+void AddFile(const File& file, net::HttpTable* table) {
+  AddConstant(file.name == "index.html" ? "/console" : "/console/" + std::string(file.name),
+              {.content_type = ContentTypeOf(file.name),
+               .shared_body = Payload::Of(std::string(file.bytes)),
+               .headers = kPageHeaders},
+              table);
+}
+
 void AddRoutes(net::HttpTable* table) {
-  for (const File& file : EmbeddedFiles()) {
-    AddConstant(file.name == "index.html" ? "/console" : "/console/" + std::string(file.name),
-                {.content_type = ContentTypeOf(file.name),
-                 .shared_body = Payload::Of(std::string(file.bytes)),
-                 .headers = kPageHeaders},
-                table);
-  }
+  for (const File& file : EmbeddedFiles()) AddFile(file, table);
   AddConstant("/console/", {.status = 302, .headers = kRedirectHeaders}, table);
   AddConstant("/", {.status = 302, .headers = kRootRedirectHeaders}, table);
 }

@@ -5,10 +5,13 @@
 #pragma once
 
 #include "net/rpc/http.h"
+#include "server/console/files.h"
 
 namespace keel::console {
 
 void AddRoutes(net::HttpTable* table);
+// Replaces the file with the same name, if the table has one.
+void AddFile(const File& file, net::HttpTable* table);
 // Adds only a page that says how to switch the console on.
 void AddDisabledRoute(net::HttpTable* table);
 

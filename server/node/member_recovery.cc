@@ -46,12 +46,16 @@ class MemberRecovery {
  private:
   [[nodiscard]] Status ReadLogFiles(const wal::Position& state);
   [[nodiscard]] Status OpenState();
+  [[nodiscard]] Status OpenMachine(Result<std::unique_ptr<kv::Engine>> engine);
   [[nodiscard]] Status CheckLog();
   [[nodiscard]] Status BeginLog(std::optional<wal::Position> reset_to);
   [[nodiscard]] Status RestoreCore();
   [[nodiscard]] Status RestoreVoided();
+  [[nodiscard]] Status DecideToForce();
   [[nodiscard]] Status ForceNewCluster(const ConfigAndMembers& at_base);
   [[nodiscard]] Status CheckForceNewCluster(const raft::InitialState& restored) const;
+  [[nodiscard]] Status CheckClusterIsLost(const ConfigAndMembers& cluster);
+  [[nodiscard]] Membership NewestMembership(const ConfigAndMembers& at_base) const;
   [[nodiscard]] Membership OnlySelf(const ConfigAndMembers& at_base) const;
 
   const RecoverySources& sources_;
@@ -60,10 +64,13 @@ class MemberRecovery {
   RecoveredMember* const member_;
   wal::Recovered recovered_;
   std::unique_ptr<LogReader> reader_;
+  bool has_stand_in_ = false;
+  bool must_force_ = false;
 };
 
 Status MemberRecovery::Run() {
   member_->log.vote = files_->TakeVoteFile();
+  KEEL_RETURN_IF_ERROR(DecideToForce());
   // The state may be opening in the background, so the log comes first.
   KEEL_RETURN_IF_ERROR(ReadLogFiles({}));
   KEEL_RETURN_IF_ERROR(OpenState());
@@ -123,8 +130,32 @@ Status MemberRecovery::BeginLog(std::optional<wal::Position> reset_to) {
   return member_->log.vote->SetHasLog(true);
 }
 
+// If the store is damaged and a leader may send a new one, the member starts without its state.
+// Otherwise the start fails, before anything is changed.
 Status MemberRecovery::OpenState() {
-  KEEL_ASSIGN_OR_RETURN(auto engine, sources_.states->OpenActive());
+  Status opened = OpenMachine(sources_.states->OpenActive());
+  if (opened.code() != Code::kDataLoss) return opened;
+  // Only the store could tell which of the damaged entries are needed.
+  if (recovered_.report.damage.has_value() || !recovered_.report.found) {
+    return opened.WithContext(
+        "both the log and the store are damaged, so nothing is repaired automatically. If a "
+        "majority of the members is healthy, delete the store (kv/ in the data directory) and "
+        "start this member again. The damage");
+  }
+  const MemberRecord& record = files_->record();
+  const bool is_forced = must_force_ || record.phase == MemberPhase::kForced;
+  const raft::InitialState restored = reader_->Finish(DecodeConfigEntry(record.config).config);
+  // Without its state, a member cannot tell whether it has applied the entry to be voided.
+  if (is_forced || options_.void_entry.has_value() ||
+      !restored.configs().current().HasVoterBesides(options_.raft.id)) {
+    return opened;
+  }
+  has_stand_in_ = true;
+  return OpenMachine(sources_.states->OpenStandIn(opened));
+}
+
+Status MemberRecovery::OpenMachine(Result<std::unique_ptr<kv::Engine>> engine) {
+  if (!engine.ok()) return engine.status();
   KEEL_ASSIGN_OR_RETURN(member_->machine,
                         StateMachine::Open({.self = options_.raft.id,
                                             .boot = options_.raft.boot,
@@ -134,7 +165,7 @@ Status MemberRecovery::OpenState() {
                                             .key_cache_secret = options_.key_cache_secret,
                                             .sizes = options_.store_sizes,
                                             .sessions = options_.sessions},
-                                           std::move(engine)));
+                                           std::move(*engine)));
   return {};
 }
 
@@ -167,10 +198,13 @@ Status MemberRecovery::RestoreCore() {
   }
   KEEL_RETURN_IF_ERROR(BeginLog(reset_to));
   KEEL_RETURN_IF_ERROR(ForceNewCluster(members));
+  // After a crash before this line, the next start finds the member alone, and changes nothing.
+  if (must_force_) KEEL_RETURN_IF_ERROR(files_->SaveForceMark({}));
   member_->core = reader_->Finish(members.config);
   const wal::VoteRecord& vote = member_->log.vote->record();
   member_->core.vote = {.term = vote.term, .candidate = vote.vote};
   member_->core.applied = state.applied;
+  member_->core.state_lost = has_stand_in_;
   member_->core.damaged = vote.is_damaged;
   return {};
 }
@@ -186,6 +220,17 @@ Status MemberRecovery::RestoreVoided() {
                                  reader_->configs().contains(entry->index));
 }
 
+// Flags stay in files and charts, so only the first start with --force-new-cluster counts. For a
+// member that has just joined or was restored, the flag is left from an earlier disaster.
+Status MemberRecovery::DecideToForce() {
+  if (!options_.force_new_cluster) return files_->RemoveForceMark();
+  KEEL_ASSIGN_OR_RETURN(const bool is_used, files_->ReadForceMark());
+  if (is_used) return {};
+  const wal::VoteRecord& vote = member_->log.vote->record();
+  must_force_ = vote.has_log && vote.term > Term();
+  return must_force_ ? Status() : files_->SaveForceMark({});
+}
+
 // The member's record is saved first, atomically: a crash before that changes nothing, and after it
 // the next start continues here. The new cluster id makes the old members refuse this one;
 // otherwise their leader could overwrite its log.
@@ -196,8 +241,7 @@ Status MemberRecovery::ForceNewCluster(const ConfigAndMembers& at_base) {
   MemberRecord record = files_->record();
   const bool has_begun = record.phase == MemberPhase::kForced;
   const wal::VoteRecord& vote = member_->log.vote->record();
-  const bool has_run = vote.term > Term();
-  if (!has_begun && !(options_.force_new_cluster && has_run)) return {};
+  if (!has_begun && !must_force_) return {};
   const NodeId self = options_.raft.id;
   const raft::InitialState restored = reader_->Finish(at_base.config);
   const raft::Config& config = restored.configs().current();
@@ -205,6 +249,8 @@ Status MemberRecovery::ForceNewCluster(const ConfigAndMembers& at_base) {
   if (!has_begun) {
     KEEL_RETURN_IF_ERROR(CheckForceNewCluster(restored));
     if (is_alone) return {};
+    KEEL_RETURN_IF_ERROR(
+        CheckClusterIsLost({std::make_shared<raft::Config>(config), NewestMembership(at_base)}));
     record.phase = MemberPhase::kForced;
     record.cluster_id = std::max<uint64_t>(1, Mix(~record.cluster_id, self, options_.raft.boot));
     KEEL_RETURN_IF_ERROR(files_->Save(record));
@@ -244,14 +290,29 @@ Status MemberRecovery::CheckForceNewCluster(const raft::InitialState& restored) 
   return {};
 }
 
-// Returns the newest membership in the log without the other members.
-Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
-  const NodeId self = options_.raft.id;
+// A refusal is recorded. Otherwise a service manager would repeat the start until the other members
+// happen to be out of reach.
+Status MemberRecovery::CheckClusterIsLost(const ConfigAndMembers& cluster) {
+  if (!sources_.check_cluster_is_lost) return {};
+  const Status lost = sources_.check_cluster_is_lost(cluster);
+  if (lost.ok()) return {};
+  KEEL_RETURN_IF_ERROR(files_->SaveForceMark(lost));
+  const Result<bool> explained = files_->ReadForceMark();
+  return explained.ok() ? lost : explained.status();
+}
+
+Membership MemberRecovery::NewestMembership(const ConfigAndMembers& at_base) const {
   Membership membership = at_base.membership.value_or(Membership());
   for (const auto& [index, entry] : reader_->configs()) {
     ConfigAndMembers decoded = DecodeConfigEntry(entry.payload.view());
     if (decoded.membership.has_value()) membership = *std::move(decoded.membership);
   }
+  return membership;
+}
+
+Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
+  const NodeId self = options_.raft.id;
+  const Membership membership = NewestMembership(at_base);
   const MemberInfo* info = membership.Find(self);
   return Membership({info == nullptr ? MemberInfo{.id = self} : *info}, membership.version());
 }

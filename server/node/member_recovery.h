@@ -48,6 +48,8 @@ struct RecoverySources {
   const ApplyMarker* apply_marker = nullptr;  // may be null
   // Called before the log is changed. May be null.
   std::function<void(const wal::RecoveryReport&)> on_log_read;
+  // Called with the newest config before a new cluster is forced. May be null.
+  std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
 };
 
 // The member's phase must be kMember or kForced.

@@ -120,7 +120,10 @@ void Node::TakeProposals(std::span<Proposal> proposals) {
 }
 
 void Node::TakeRead(ReadDone done, ReadWait wait) {
-  if (shutdown_.is_closed()) return std::move(done)(raft::ReadRefusal::kNoLeader, {});
+  const bool lacks_store = wait == ReadWait::kForState && !installation_.is_store_usable();
+  if (shutdown_.is_closed() || lacks_store) {
+    return std::move(done)(raft::ReadRefusal::kNoLeader, {});
+  }
   if (const auto id = reads_.Add(std::move(done), NowMs(), wait)) steps_.AddRead(*id);
 }
 
@@ -349,6 +352,7 @@ void Node::PublishStatus() {
                .cluster_id = cluster_id_,
                .role = core_.role(),
                .health = core_.health(),
+               .is_state_lost = core_.state_lost(),
                .leader = leadership_.leader,
                .had_leader_lately = core_.HadLeaderLately(),
                .term = core_.term(),
@@ -389,8 +393,9 @@ void Node::RunPeriodicTasks() {
   members_.Settle();
   sender_.RunPeriodicTasks();
   installation_.RunPeriodicTasks(leadership_.leader, now_ms);
+  if (shutdown_.is_closed()) return;
   leases_.requests().RunPeriodicTasks(now_ms);
-  maintenance_.Advance();
+  if (installation_.is_store_usable()) maintenance_.Advance();
   maintenance_.FlushWhenIdle(core_.log().last().index);
   value_repair_.RequestDamaged(core_.config());
   const kv::TimeStamp stamp = MakeTimeStamp();
@@ -413,7 +418,10 @@ void Node::RefuseWaitingRequests() {
 void Node::RequestLogCompaction() {
   const Index durable = apply_.machine().durable();
   if (retention_.NeedsSync({.applied = core_.applied(), .durable = durable})) apply_.Sync();
-  retention_.TrackArchive(apply_.machine().archived(), NowMs());
+  const auto now = view();
+  const kv::SettingValue* const address = now->settings().Find(kv::Setting::kArchive);
+  const bool has_archive = address == nullptr ? options_.expects_archive : !address->text.empty();
+  retention_.TrackArchive(has_archive ? apply_.machine().archived() : durable, NowMs());
   const Index target = retention_.Target(durable);
   if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
 }

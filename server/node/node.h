@@ -67,6 +67,8 @@ class Node final : public TransportSink {
     std::shared_ptr<ApplyMarker> apply_marker;  // may be null
     // Open() calls this before it changes the log. May be null.
     std::function<void(const wal::RecoveryReport&)> on_log_read;
+    // Open() calls this before it forces a new cluster. An error refuses that. May be null.
+    std::function<Status(const ConfigAndMembers&)> check_cluster_is_lost;
     // Called on the node role when an entry has become void and that is durable. May be null.
     std::function<void(const raft::Position&)> on_voided;
     // Called on the node role. The member cannot continue until it is restarted.
@@ -85,6 +87,9 @@ class Node final : public TransportSink {
     // may be null.
     std::function<void(const std::vector<ValueName>&)> on_value_damaged;
     std::function<void(const ValueName&)> on_value_repaired;
+    // Called on the node role with the damage of the store, and with OK once a new store has
+    // replaced it. May be null.
+    std::function<void(const Status&)> on_store_damage;
     raft::TraceSink* trace_sink = nullptr;
     // Called on the node role, for observers: with the inputs before each step, with the
     // output after it, and with the id of the newest durable write, before messages that waited for
@@ -134,8 +139,11 @@ class Node final : public TransportSink {
   [[nodiscard]] const Release& release() const { return options_.release; }
   // Returns whether view() has everything that this member may ever have shown to a client. A crash
   // loses the newest part of the state, and a new member has none. Such a member must first apply
-  // what a leader has confirmed as committed. Once true, the result stays true.
-  [[nodiscard]] bool holds_state() const { return reads_.holds_state(); }
+  // what a leader has confirmed as committed. The result is also false while damage has made
+  // the store unusable, but view() never goes back.
+  [[nodiscard]] bool holds_state() const {
+    return reads_.holds_state() && installation_.is_store_usable();
+  }
   // The newest state on this node, which may be older than that of other members. Clients must not
   // see it before holds_state() is true.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const { return apply_.machine().view(); }
@@ -199,6 +207,7 @@ class Node final : public TransportSink {
   // ---- node_open.cc ----
   Node(Environment environment, RecoveredMember member);
   [[nodiscard]] std::function<void(const Status&)> FailureHandler();
+  [[nodiscard]] std::function<void(const Status&)> StoreFailureHandler();
   [[nodiscard]] WalWriter::Options WriterOptions();
   [[nodiscard]] ApplyLoop::Options ApplyOptions();
   [[nodiscard]] Outbox::Options OutboxOptions();

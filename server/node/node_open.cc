@@ -25,7 +25,8 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
   const RecoverySources sources{.files = environment.files,
                                 .states = environment.states,
                                 .apply_marker = environment.apply_marker.get(),
-                                .on_log_read = environment.on_log_read};
+                                .on_log_read = environment.on_log_read,
+                                .check_cluster_is_lost = environment.check_cluster_is_lost};
   KEEL_ASSIGN_OR_RETURN(RecoveredMember member,
                         RecoverMember(std::move(options), sources, std::move(files)));
   const std::string saved_config = member.files->record().config;
@@ -69,7 +70,7 @@ Node::Node(Environment environment, RecoveredMember member)
       apply_times_(options_.slow_apply_ms),
       maintenance_({.roles = environment_.roles,
                     .machine = &apply_.machine(),
-                    .on_failed = FailureHandler()}),
+                    .on_failed = StoreFailureHandler()}),
       defragmentation_([this](std::string* from) { return apply_.machine().Defragment(from); }),
       proposals_(ProposalOptions()),
       reads_({.self = options_.raft.id,
@@ -92,7 +93,7 @@ Node::Node(Environment environment, RecoveredMember member)
                      .transport = environment_.transport,
                      .on_damaged = environment_.on_value_damaged,
                      .on_repaired = environment_.on_value_repaired,
-                     .on_failed = FailureHandler()}),
+                     .on_failed = StoreFailureHandler()}),
       cluster_clock_({.self = options_.raft.id,
                       .clock = environment_.clock,
                       .silence_ms_max = kClockElectionTimeouts * options_.raft.election_timeout_ms,
@@ -102,6 +103,10 @@ Node::Node(Environment environment, RecoveredMember member)
 
 std::function<void(const Status&)> Node::FailureHandler() {
   return [this](const Status& status) { OnFailed(status); };
+}
+
+std::function<void(const Status&)> Node::StoreFailureHandler() {
+  return [this](const Status& status) { installation_.OnStoreFailed(status); };
 }
 
 WalWriter::Options Node::WriterOptions() {
@@ -120,7 +125,7 @@ ApplyLoop::Options Node::ApplyOptions() {
           .marker = environment_.apply_marker.get(),
           .batch_bytes_max = options_.apply_batch_bytes_max,
           .on_applied = [this](AppliedBatch batch) { OnApplied(std::move(batch)); },
-          .on_failed = FailureHandler()};
+          .on_failed = StoreFailureHandler()};
 }
 
 Outbox::Options Node::OutboxOptions() {
@@ -231,6 +236,10 @@ SnapshotInstallation::Options Node::InstallationOptions() {
     proposals_.pending().OnSnapshotInstalled();
     reads_.OnApplied(view(), NowMs());
   };
+  const auto on_damage = [this](const Status& damage) {
+    if (!damage.ok()) steps_.Add(raft::StateDamaged{});
+    if (environment_.on_store_damage) environment_.on_store_damage(damage);
+  };
   return {.receiver = {.roles = environment_.roles,
                        .states = environment_.states,
                        .give_up_ms = options_.snapshot_give_up_ms,
@@ -241,7 +250,8 @@ SnapshotInstallation::Options Node::InstallationOptions() {
           .record = &record_,
           .on_state_replaced = on_state_replaced,
           .on_installed = on_installed,
-          .on_failed = FailureHandler()};
+          .on_failed = FailureHandler(),
+          .on_damage = on_damage};
 }
 
 }  // namespace keel::node

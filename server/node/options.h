@@ -43,7 +43,8 @@ struct NodeOptions {
 
   // ---- members ----
   ReconfigRules reconfig;
-  // Turn this member into the only voter of a new cluster, with all its data.
+  // Turn this member into the only voter of a new cluster, with all its data. Of several starts in
+  // a row with this option, only the first one does that.
   bool force_new_cluster = false;
 
   // ---- the log ----
@@ -62,6 +63,8 @@ struct NodeOptions {
   // How much of the log to keep for the archive when the archive is behind. Beyond this, the log is
   // deleted and the archive gets a gap. 0: there is no archive.
   uint64_t archive_hold_bytes_max = 0;
+  // Whether to keep that log while the settings of the cluster say nothing about an archive.
+  bool expects_archive = true;
 
   // ---- the state ----
   std::optional<raft::Position> void_entry = {};  // see server/node/apply/voided_entries.h

@@ -21,6 +21,7 @@ struct NodeStatus {
   uint64_t cluster_id = 0;
   raft::Role role = raft::Role::kFollower;
   raft::Health health = raft::Health::kWhole;
+  bool is_state_lost = false;
   NodeId leader;
   // It stays true during a short election, which etcd's clients must not notice.
   bool had_leader_lately = false;

@@ -59,13 +59,12 @@ void Rehearsal::Poll() {
 }
 
 bool Rehearsal::IsDue() const {
-  if (config_.archive_rehearsal_interval_ms == 0 || environment_.clock->MonotonicMs() < retry_ms_)
-    return false;
+  if (environment_.interval_ms == 0 || environment_.clock->MonotonicMs() < retry_ms_) return false;
   const RehearsalCounts last = counts();
   // A time in the future comes from a wrong clock, and must not end the rehearsals.
   const uint64_t now_ms = environment_.clock->WallMs();
   const uint64_t distance_ms = std::max(now_ms, last.passed_ms) - std::min(now_ms, last.passed_ms);
-  return last.has_failed() || distance_ms >= config_.archive_rehearsal_interval_ms;
+  return last.has_failed() || distance_ms >= environment_.interval_ms;
 }
 
 void Rehearsal::Run() {
@@ -77,7 +76,7 @@ void Rehearsal::Run() {
   restore::RemoveTree(environment_.disk, scratch_);
   if (result.code() == Code::kCancelled) return;
   const uint64_t ended_ms = environment_.clock->MonotonicMs();
-  retry_ms_ = ended_ms + std::min(kRehearsalRetryMs, config_.archive_rehearsal_interval_ms);
+  retry_ms_ = ended_ms + std::min(kRehearsalRetryMs, environment_.interval_ms);
   if (!result.ok() && result.code() != Code::kDataLoss) {
     KEEL_LOG(kWarning, "rehearsal_skipped").Text("reason", result.message());
     const MutexLock lock(&mutex_);

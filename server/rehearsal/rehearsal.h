@@ -46,7 +46,8 @@ class Rehearsal {
     Archiver* archiver = nullptr;
     backup::ObjectStore* place = nullptr;  // at the address of --archive
     backup::ObjectStore* archive = nullptr;
-    std::string key;  // of the archive
+    std::string key;           // of the archive
+    uint64_t interval_ms = 0;  // 0: no rehearsals
     std::function<bool()> must_stop;
   };
   Rehearsal(const Config& config, Environment environment)

@@ -2,7 +2,10 @@
 
 #include <utility>
 
+#include "kv/auth/auth_state.h"
 #include "kv/engine/level_engine.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
 #include "kv/snapshot/store_directory.h"
 #include "server/node/storage/member_files.h"
 
@@ -14,6 +17,20 @@ namespace {
 constexpr size_t kWriteBufferBytes = size_t{32} << 20;
 // The batches of several syncs can wait in memory, and a rehearsal runs beside a member.
 constexpr size_t kSyncEveryBytes = size_t{4} << 20;
+
+Status ReportOldCluster(const RestoreOptions& options, kv::Engine* engine) {
+  using kv::layout::NameKey;
+  RestoreOptions::OldCluster old;
+  std::string entry;
+  KEEL_RETURN_IF_ERROR(
+      engine->Get(NameKey(kv::Family::kState, kv::kMembershipName), &entry).status());
+  KEEL_RETURN_IF_ERROR(
+      engine->Get(NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCasName), &old.sealed_cas)
+          .status());
+  const node::ConfigAndMembers decoded = node::DecodeConfigEntry(entry);
+  if (decoded.membership.has_value()) old.members = decoded.membership->members();
+  return options.on_verified(old);
+}
 
 }  // namespace
 
@@ -56,6 +73,7 @@ Status InitializeClusterState(const RestoreOptions& options, Membership* members
                               kv::Engine* engine) {
   KEEL_ASSIGN_OR_RETURN(membership->cluster.version,
                         node::CheckVersion(engine, options.version_max));
+  if (options.on_verified) KEEL_RETURN_IF_ERROR(ReportOldCluster(options, engine));
   return kv::MakeRestored(engine, {.bump_revision = options.bump_revision,
                                    .mark_compacted = options.mark_compacted,
                                    .applied = kRestoredBase.index,
@@ -71,11 +89,11 @@ Status MakeMember(const RestoreOptions& options, const Membership& membership,
                                                               .random = membership.self->id.value(),
                                                               .wall_ms = options.clock->WallMs()}));
   // No member has led in the term of the base, and none may do so later.
-  KEEL_RETURN_IF_ERROR(files->SaveTerm(kRestoredBase.term));
+  KEEL_RETURN_IF_ERROR(files->SaveTerm(membership.base.term));
   node::MemberRecord record = files->record();
   record.phase = node::MemberPhase::kMember;
   record.cluster_id = membership.cluster.id;
-  record.base = kRestoredBase;
+  record.base = membership.base;
   record.config = membership.cluster.ConfigEntry();
   return files->Save(record);
 }

@@ -39,6 +39,7 @@ struct BuiltState {
 struct Membership {
   NewCluster cluster;
   const node::MemberInfo* self = nullptr;  // points into cluster.members
+  raft::Position base = kRestoredBase;
 };
 Status InitializeClusterState(const RestoreOptions& options, Membership* membership,
                               kv::Engine* engine);

@@ -3,6 +3,8 @@
 #include <memory>
 #include <utility>
 
+#include "base/fs/read_file.h"
+#include "server/node/storage/member_files.h"
 #include "server/restore/parts.h"
 #include "server/restore/staging_directory.h"
 
@@ -32,6 +34,23 @@ Result<Restored> Restore(const RestoreOptions& options) {
   restored.revision = restored.snapshot.state.revision + options.bump_revision;
   KEEL_RETURN_IF_ERROR(site.Complete());
   return restored;
+}
+
+Status CreateEmpty(const RestoreOptions& options) {
+  KEEL_ASSIGN_OR_RETURN(auto members, ParseInitialCluster(options.initial_cluster));
+  Membership membership{.cluster = GenerateCluster(std::move(members), {.token = options.token}),
+                        .base = {}};
+  membership.cluster.version.number = options.version_max;
+  KEEL_ASSIGN_OR_RETURN(membership.self, FindSelf(options, membership.cluster));
+  StagingDirectory site(options.files, options.data_dir);
+  KEEL_RETURN_IF_ERROR(site.Begin());
+  KEEL_RETURN_IF_ERROR(MakeMember(options, membership, site.path()));
+  return site.Complete();
+}
+
+uint64_t ReadClusterId(const std::string& data_dir) {
+  const auto record = node::DecodeMemberRecord(ReadFile(data_dir + "/member").value_or(""));
+  return record.has_value() ? record->cluster_id : 0;
 }
 
 }  // namespace keel::restore

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "backup/snapshot_check.h"
 #include "backup/snapshot_reader.h"
@@ -18,6 +19,7 @@
 #include "base/result.h"
 #include "kv/engine/level_engine.h"
 #include "server/node/members/cluster_version.h"
+#include "server/node/members/membership.h"
 
 namespace keel::restore {
 
@@ -43,6 +45,12 @@ struct RestoreOptions {
     uint64_t total_bytes = 0;
   };
   std::function<Status(const Progress&)> on_progress;
+  // Called once the backup has been verified. An error ends the restore in the same way.
+  struct OldCluster {
+    std::vector<node::MemberInfo> members;
+    std::string sealed_cas;
+  };
+  std::function<Status(const OldCluster&)> on_verified;
 };
 
 struct Restored {
@@ -56,5 +64,10 @@ struct Restored {
 // DATA_LOSS if the file is damaged or incomplete, and INVALID_ARGUMENT for invalid options. Each
 // message says what to do.
 [[nodiscard]] Result<Restored> Restore(const RestoreOptions& options);
+
+// Creates the directory of a new cluster without any data. The token must be unique.
+Status CreateEmpty(const RestoreOptions& options);
+// Returns the cluster of the member in this directory, which may be running; 0 if it is unknown.
+[[nodiscard]] uint64_t ReadClusterId(const std::string& data_dir);
 
 }  // namespace keel::restore

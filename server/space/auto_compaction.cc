@@ -13,6 +13,7 @@ constexpr uint64_t kRevisionPeriodMs = 300'000;  // as etcd
 // history than the retention requires.
 constexpr uint64_t kSamplesPerRetention = 10;
 constexpr uint64_t kLongestPeriodMs = 300'000;
+constexpr uint64_t kRetentionPollMs = 1'000;  // a changed setting is noticed this soon
 
 }  // namespace
 
@@ -43,27 +44,40 @@ std::optional<Revision> CompactionPlan::Next(const Now& now) {
   return target;
 }
 
-void AutoCompaction::Later() {
-  const uint64_t period_ms = plan_.PeriodMs();
-  if (period_ms == 0) return;
-  environment_.executor->PostAfter(period_ms * 1000, [this] {
-    Poll();
-    Later();
-  });
-}
-
 void AutoCompaction::Poll() {
   const std::shared_ptr<const kv::ReadView> view = environment_.node->view();
+  const kv::SettingValue* const setting = view->settings().Find(kv::Setting::kCompactionRetention);
+  if (setting == nullptr) {
+    plan_.SetOptions(flags_);
+  } else if (setting->counts_revisions) {
+    plan_.SetOptions({.mode = CompactionMode::kRevision, .retention_revisions = setting->number});
+  } else {
+    plan_.SetOptions({.retention_ms = setting->number});
+  }
+  uint64_t pause_ms = kRetentionPollMs;
+  if (const uint64_t period_ms = plan_.PeriodMs(); period_ms != 0) {
+    const uint64_t now_ms = environment_.clock->MonotonicMs();
+    if (now_ms >= planned_ms_ + period_ms) {
+      planned_ms_ = now_ms;
+      Compact(*view);
+    }
+    pause_ms = std::min(pause_ms, planned_ms_ + period_ms - now_ms);
+  }
+  environment_.executor->PostAfter(pause_ms * 1000, [this] { Poll(); });
+}
+
+void AutoCompaction::Compact(const kv::ReadView& view) {
   const std::optional<Revision> target =
       plan_.Next({.monotonic_ms = environment_.clock->MonotonicMs(),
-                  .revision = view->revision(),
-                  .compacted = view->compacted()});
+                  .revision = view.revision(),
+                  .compacted = view.compacted()});
   if (!target.has_value() || environment_.node->status().role != raft::Role::kLeader) return;
   KEEL_LOG(kInfo, "auto_compaction").Number("revision", target->value());
+  // A new leader knows the settings only when it has applied an entry of its own term.
   environment_.node->Propose(
       {.command = Payload::Of(kv::EncodeClusterCommand(kv::CompactOp{*target})),
        .essential = true,
-       .leader_term = environment_.node->term(),
+       .leader_term = view.applied_term(),
        .done = [](const node::ProposalOutcome&) {}});
 }
 

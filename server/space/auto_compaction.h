@@ -25,6 +25,7 @@ class CompactionPlan {
   };
   explicit CompactionPlan(const Options& options) : options_(options) {}
 
+  void SetOptions(const Options& options) { options_ = options; }
   // How often to call Next(); 0: never.
   [[nodiscard]] uint64_t PeriodMs() const;
   struct Now {
@@ -40,7 +41,7 @@ class CompactionPlan {
     uint64_t at_ms = 0;
     Revision revision;
   };
-  const Options options_;
+  Options options_;
   std::deque<Sample> samples_;  // samples of one retention time; PeriodMs() limits their number
 };
 
@@ -51,16 +52,22 @@ class AutoCompaction {
     const Clock* clock = nullptr;
     Executor* executor = nullptr;
   };
+  // The options hold while the cluster has no setting.
   AutoCompaction(const CompactionPlan::Options& options, const Environment& environment)
-      : plan_(options), environment_(environment) {}
-  void Start() { Later(); }
+      : flags_(options), plan_(options), environment_(environment) {}
+  void Start() {
+    planned_ms_ = environment_.clock->MonotonicMs();
+    Poll();
+  }
 
  private:
-  void Later();
   void Poll();
+  void Compact(const kv::ReadView& view);
 
+  const CompactionPlan::Options flags_;
   CompactionPlan plan_;
   const Environment environment_;
+  uint64_t planned_ms_ = 0;  // when the plan was last asked
 };
 
 }  // namespace keel::server

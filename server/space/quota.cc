@@ -174,11 +174,14 @@ void Quota::Poll() {
       if (!is_needed_.has_value()) return;
       if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
       QuotaPlan::Now now = measured;
-      if (options_.bytes != 0) now.limits = SizeLimits::OfQuota(options_.bytes);
+      const auto view = options_.node->view();
+      if (const uint64_t bytes = BytesIn(*view); std::exchange(bytes_, bytes) != bytes) plan_ = {};
+      has_had_quota_ |= bytes_ != 0 || view->settings().Find(kv::Setting::kQuotaBytes) != nullptr;
+      if (bytes_ != 0) now.limits = SizeLimits::OfQuota(bytes_);
       if (*is_needed_) now.limits = Lower(now.limits, SizeLimits::OfDisk(disk_, now.size_bytes));
       const node::NodeStatus status = options_.node->status();
       if (status.leader.IsNone() || is_corrupt) return;  // proposals would have no effect
-      if (options_.bytes != 0 || has_seen_low_disk_) Act(now);
+      if (has_had_quota_ || has_seen_low_disk_) Act(now);
       KeepStartReserve();
     });
   });
@@ -311,10 +314,19 @@ void Quota::SetAlarm(bool raise) {
       });
 }
 
+// A member that is behind may know only an old quota, and a compaction cannot be undone. So it
+// first confirms its quota, unless its disk leaves no time for that.
 void Quota::Propose(kv::Operation operation, node::ProposalDone done) {
-  options_.node->Propose({.command = Payload::Of(kv::EncodeClusterCommand(std::move(operation))),
+  node::Proposal proposal{.command = Payload::Of(kv::EncodeClusterCommand(std::move(operation))),
                           .essential = true,
-                          .done = std::move(done)});
+                          .done = std::move(done)};
+  if (bytes_ == 0 || is_needed_.value_or(false)) return options_.node->Propose(std::move(proposal));
+  options_.node->Read([this, bytes = bytes_, held = std::move(proposal)](
+                          const node::ReadOutcome& read, const node::ReadTimes&) mutable {
+    const auto* const view = std::get_if<std::shared_ptr<const kv::ReadView>>(&read);
+    if (view == nullptr || BytesIn(**view) != bytes) return std::move(held.done)(node::Dropped());
+    options_.node->Propose(std::move(held));
+  });
 }
 
 }  // namespace keel::server

@@ -1,4 +1,4 @@
-// Keeps a member's state within --quota-backend-bytes and within the space of its disk.
+// Keeps a member's state within quota-backend-bytes and within the space of its disk.
 //
 // If the state is too large, the member first compacts the history. If that does not free enough
 // space, it raises the NOSPACE alarm, and all members refuse writes that need space. It clears its
@@ -101,7 +101,7 @@ class Quota {
     Executor* executor = nullptr;
     Executor* bulk = nullptr;  // frees the space, which blocks
     Executor* pool = nullptr;  // queries the disks, which may block
-    uint64_t bytes = 0;        // 0: no quota
+    uint64_t bytes = 0;        // unless the cluster has a setting; 0: no quota
     // The disks to watch. The first directory gets the reserve file, and the last has the log.
     FileSystem* files = nullptr;
     std::vector<std::string> directories;
@@ -116,6 +116,10 @@ class Quota {
   explicit Quota(Options options) : options_(std::move(options)) {}
   void Start();
 
+  // Returns the quota that holds in the view; 0: none. Any thread may call this.
+  [[nodiscard]] uint64_t BytesIn(const kv::ReadView& view) const {
+    return view.settings().NumberOr(kv::Setting::kQuotaBytes, options_.bytes);
+  }
   // Returns how often this member has compacted the history to free space.
   [[nodiscard]] uint64_t compactions() const { return compactions_; }
 
@@ -133,6 +137,8 @@ class Quota {
 
   const Options options_;
   QuotaPlan plan_;
+  uint64_t bytes_ = options_.bytes;  // the quota at the last poll
+  bool has_had_quota_ = false;       // a member also clears its alarm after its quota is lifted
   uint64_t compactions_ = 0;
   bool is_compacting_ = false;
   bool has_start_reserve_ = false;  // also true while the file is being created

@@ -34,10 +34,7 @@ void ScrubLoop::Tick() {
     step_due_us_ += cost_bytes * kUsPerSecond / options_.bytes_per_s;
   }
   const Status damage = engine->tables()->damage();
-  if (!is_store_damaged_ && !damage.ok()) {
-    Save(engine);
-    KEEL_LOG(kError, "store_damaged").Text("reason", damage.message());
-  }
+  if (!is_store_damaged_ && !damage.ok()) Save(engine);
   is_store_damaged_ = !damage.ok();
   if (now_us >= save_due_us_) Save(engine);
   const uint64_t pause_us = step_due_us_ - std::min(step_due_us_, options_.clock->MonotonicUs());

@@ -85,12 +85,13 @@ Quota::Options SpaceKeepers::QuotaOptions(server_api::WriteAllowance* allowance)
 
 void SpaceKeepers::AddTo(admin::Page* page) const {
   scrub_loop_->AddTo(page);
+  const uint64_t quota_bytes = quota_->BytesIn(*environment_.node->view());
   // Without a quota the metric is infinite, so that etcd's alerts, which divide the size by the
   // quota, never fire.
-  page->Add({"etcd_server_quota_backend_bytes",
-             "Limit on the size of the state on disk in bytes; +Inf without a quota."},
-            config_.quota_bytes > 0 ? static_cast<double>(config_.quota_bytes)
-                                    : std::numeric_limits<double>::infinity());
+  page->Add(
+      {"etcd_server_quota_backend_bytes",
+       "Limit on the size of the state on disk in bytes; +Inf without a quota."},
+      quota_bytes > 0 ? static_cast<double>(quota_bytes) : std::numeric_limits<double>::infinity());
   const Result<DiskRoom> disk = FindScarcestDisk(environment_.disk, environment_.disk_directories);
   if (disk.ok()) {
     page->Add({"keel_disk_available_bytes", "Free space on the disk of the data directory."},

@@ -23,8 +23,9 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
   } else if (config.force_new_cluster) {
     KEEL_LOG(kWarning, "flag_note")
         .Text("note",
-              "--force-new-cluster has changed nothing, because this member is new or already the "
-              "only one");
+              "--force-new-cluster has changed nothing, because the last start had it too, or this "
+              "member is new or the only one. If the majority is lost again, delete " +
+                  config.data_dir + "/forced and restart");
   }
   LogDamagedMember(status);
   if (config.void_entry.has_value() && std::ranges::count(record.voided, *config.void_entry) == 0) {
@@ -35,6 +36,7 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
 void NodeLog::Observe(node::Node::Environment* environment) {
   environment->on_log_read = LogDamagedRecords;
   environment->on_voided = LogVoided;
+  environment->on_store_damage = LogStoreDamage;
   if (IsLogged(LogLevel::kDebug)) environment->on_inputs = LogReceivedVotes;
   environment->on_step = [this](const auto& core, const auto& out) { OnStep(core, out); };
   environment->on_slow_apply = [this](const auto& batch) { LogSlowApply(batch); };
@@ -91,7 +93,7 @@ void NodeLog::LogLeader(const raft::Raft& core, NodeId leader) const {
   KEEL_LOG(kInfo, event).Text("msg", self + change + at_term);
 }
 
-// A leader starts a transfer without a request only because of priorities.
+// A leader starts a transfer without a request only to a fitter member.
 void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
   if (core.role() != raft::Role::kLeader) {
     is_transfer_requested_ = false;
@@ -105,7 +107,8 @@ void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
     if (is_transfer_requested_ || !std::holds_alternative<raft::TimeoutNow>(message.body)) continue;
     KEEL_LOG(kInfo, "leader_handover")
         .Id("to", message.to)
-        .Text("reason", "that member has a higher --leader-priority");
+        .Text("reason", core.IsStateIntact() ? "that member has a higher --leader-priority"
+                                             : "this member's store is damaged");
   }
 }
 

@@ -22,7 +22,18 @@ void NotifySystemd(net::EventLoop* loop, const std::string& notify_socket, const
   }
 }
 
+bool WaitsForOthers(const node::NodeStatus& status) {
+  const bool can_lead_alone = status.config != nullptr && status.config->VoterCount() == 1 &&
+                              status.config->IsVoter(status.id) &&
+                              status.health == raft::Health::kWhole;
+  return !status.had_leader_lately && !can_lead_alone;
+}
+
 }  // namespace
+
+void Readiness::EndSystemdStart(net::EventLoop* loop, const std::string& notify_socket) {
+  if (!has_notified_.exchange(true)) NotifySystemd(loop, notify_socket, "READY=1");
+}
 
 bool IsJoining(const node::NodeStatus& status) {
   const node::MemberInfo* info = status.membership->Find(status.id);
@@ -40,6 +51,10 @@ void Readiness::Start(node::Node* node, net::EventLoop* loop, const std::string&
       if (!has_read && node->operations().apply_steps.value() > steps) {
         NotifySystemd(loop, notify_socket, "EXTEND_TIMEOUT_USEC=90000000");
       }
+      // Without a leader, the read has failed after five seconds.
+      if (!has_read && WaitsForOthers(status) && phase_ == Phase::kStarting) {
+        EndSystemdStart(loop, notify_socket);
+      }
       if (!has_read || !node->holds_state() || !status.had_leader_lately || IsJoining(status)) {
         loop->PostAfter(kReadyRetryUs, [=, this] { Start(node, loop, notify_socket); });
         return;
@@ -47,7 +62,7 @@ void Readiness::Start(node::Node* node, net::EventLoop* loop, const std::string&
       Phase starting = Phase::kStarting;
       if (!phase_.compare_exchange_strong(starting, Phase::kReady)) return;
       KEEL_LOG(kInfo, "ready").Text("msg", "ready to serve client requests");
-      NotifySystemd(loop, notify_socket, "READY=1");
+      EndSystemdStart(loop, notify_socket);
     });
   });
 }

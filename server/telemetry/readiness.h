@@ -23,12 +23,16 @@ class Readiness {
   // Tries again on `loop` until the member is ready. The loop must end before the node and this
   // object are destroyed. An empty `notify_socket` means that systemd does not wait.
   void Start(node::Node* node, net::EventLoop* loop, const std::string& notify_socket);
+  // Lets `systemctl start` return. That also happens while this member waits for others, because
+  // their operator may start them only afterwards. Call it on the thread of `loop`.
+  void EndSystemdStart(net::EventLoop* loop, const std::string& notify_socket);
   void Stop() { phase_ = Phase::kStopping; }
   [[nodiscard]] bool is_ready() const { return phase_ == Phase::kReady; }
 
  private:
   enum class Phase : uint8_t { kStarting, kReady, kStopping };
   std::atomic<Phase> phase_ = Phase::kStarting;
+  std::atomic<bool> has_notified_ = false;
 };
 
 }  // namespace keel::server

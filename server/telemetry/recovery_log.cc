@@ -66,6 +66,15 @@ void LogDamagedMember(const node::NodeStatus& status) {
               repair + " see docs/reference/recovery.md, A damaged log");
 }
 
+void LogStoreDamage(const Status& damage) {
+  if (damage.ok()) {
+    KEEL_LOG(kWarning, "store_rebuilt")
+        .Text("reason", "a copy from the leader has replaced the damaged store; check the disk");
+  } else {
+    KEEL_LOG(kError, "store_damaged").Text("reason", damage.message());
+  }
+}
+
 void LogNotice(const raft::Notice& notice) {
   if (notice.kind == raft::NoticeKind::kPeerWiped) {
     KEEL_LOG(kError, "peer_wiped")

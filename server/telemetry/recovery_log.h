@@ -10,6 +10,8 @@ void LogInterruptedApply(const node::ApplyProgress& found);
 void LogDamagedRecords(const wal::RecoveryReport& report);
 // Logs nothing unless the member is damaged.
 void LogDamagedMember(const node::NodeStatus& status);
+// OK means that a new store has replaced the damaged one.
+void LogStoreDamage(const Status& damage);
 // For every notice except kRemoved, which stops the member.
 void LogNotice(const raft::Notice& notice);
 void LogVoidRequested(const raft::Position& entry);

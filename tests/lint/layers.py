@@ -35,7 +35,7 @@ LAYERS = {
 VISITORS = {
     "client": {"base", "api", "net"},
     "tools": {"base", "api", "net", "schema", "client", "wal", "kv", "backup", "encryption", "tools/flags",
-              "tools/restore", "server/restore"},
+              "tools/restore", "server/restore", "server/auth", "server/console"},
     "tools/flags": {"base"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
     "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api",

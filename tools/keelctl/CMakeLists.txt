@@ -4,8 +4,13 @@ list(REMOVE_ITEM sources main.cc)
 find_library(KEEL_TOML tomlplusplus REQUIRED)
 keel_library(keelctl_lib LINKS ${KEEL_TOML}
              DEPS keel_client schema net api kv base_fs base_process archive_history backup backup_s3 restore etcd_restore stopped_member
+                  auth console net_services
              SOURCES ${sources})
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
+# `cluster init` installs the same unit as the packages.
+file(READ ${PROJECT_SOURCE_DIR}/deploy/keeld.service keeld_unit)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/deploy/keeld.service)
+configure_file(setup/keeld_unit.h.in ${PROJECT_BINARY_DIR}/generated/tools/keelctl/setup/keeld_unit.h @ONLY)
 keel_program(keelctl SOURCES main.cc DEPS keelctl_lib)
 # Without libedit, the shell works without line editing.
 find_path(KEEL_EDIT_INCLUDE editline/readline.h)

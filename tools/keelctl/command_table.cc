@@ -12,6 +12,7 @@
 #include "tools/keelctl/cli/key_flags.h"
 #include "tools/keelctl/cli/rollout_flags.h"
 #include "tools/keelctl/cli/service_flags.h"
+#include "tools/keelctl/cli/setup_flags.h"
 #include "tools/keelctl/cli/standby_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -32,6 +33,10 @@ constexpr auto kStartCommands = std::to_array<Command>({
     {"doctor", "[options]", "Finds what is wrong with the cluster, and says what to do",
      "The exit code is 0 if there are no faults; warnings do not count.\n", kDoctorFlags,
      RunDoctor},
+    {"console", "[options]", "Opens the web console with your certificate or login",
+     "Serves the console on 127.0.0.1 until Ctrl-C, and prints a link that works once. On a\n"
+     "desktop it also starts a browser: the program in $BROWSER, or else xdg-open.\n",
+     kConsoleFlags, RunConsole},
     {"shell",
      "",
      "Starts a prompt for all commands, with history and completion of keys",
@@ -150,6 +155,14 @@ constexpr auto kConfigCommands = std::to_array<Command>({
 constexpr auto kClusterCommands = std::to_array<Command>({
     {"top", "[options]", "Shows the status and the rates of the cluster, updated continuously", "",
      kTopFlags, RunTop},
+    {"cluster init", "[options] [-- flags of keeld]", "Starts a secure cluster on this host",
+     kInitDetails, kInitFlags, RunClusterInit},
+    {"cluster join", "<address of a member> [options] [-- flags of keeld]",
+     "Makes this host a member of a cluster", kJoinDetails, kJoinFlags, RunClusterJoin},
+    {"token create", "[options]", "Prints the command with which another host joins",
+     kTokenCreateDetails, kTokenCreateFlags, RunTokenCreate},
+    {"token list", "", "Lists the valid join tokens", "", {}, RunTokenList},
+    {"token revoke", "<token or its id>", "Ends a join token", "", {}, RunTokenRevoke},
     {"member add", "<memberName> [options]", "Adds a member to the cluster", "", kMemberAddFlags,
      RunMemberAdd},
     {"member remove",
@@ -197,6 +210,27 @@ constexpr auto kClusterCommands = std::to_array<Command>({
     {"endpoint hashkv", "",
      "Shows a hash of the keys at one revision for each endpoint, to compare them", "",
      kHashKvFlags, RunEndpointHashKv},
+    {"settings list",
+     "",
+     "Lists the settings of the cluster",
+     "SOURCE is cluster if the value holds on all members. FLAG is that of the member that "
+     "answers.\n",
+     {},
+     RunSettingsList},
+    {"settings set",
+     "<name> <value>",
+     "Changes a setting on all members, without a restart",
+     "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
+     "that address.\n",
+     {},
+     RunSettingsSet},
+    {"settings reset",
+     "<name>",
+     "Returns a setting to its default",
+     "For a flag of etcd, each member's flag holds again. `settings reset archive` ends the "
+     "backups.\n",
+     {},
+     RunSettingsReset},
     {"alarm list", "", "Lists all alarms", "", {}, RunAlarmList},
     {"alarm disarm", "", "Clears all alarms", "", {}, RunAlarmDisarm},
     {"defrag", "", "Defragments the storage of members to free disk space", "", kDefragFlags,
@@ -273,6 +307,9 @@ constexpr auto kCopyCommands = std::to_array<Command>({
 });
 
 constexpr auto kAuthCommands = std::to_array<Command>({
+    {"app add", "<name> --prefix <prefix> [options]",
+     "Gives an application a user, a role and credentials", kAppAddDetails, kAppAddFlags,
+     RunAppAdd},
     {"cert", "[options]", "Makes CAs and certificates for TLS", kCertDetails, kCertFlags, RunCert},
     {"auth enable", "[options]", "Enables authentication", kAuthEnableDetails, kAuthEnableFlags,
      RunAuthEnable},
@@ -347,7 +384,9 @@ constexpr auto kGroups = std::to_array<Group>({
     {"lease", "Leases, which delete their keys when they expire"},
     {"member", "The members of the cluster"},
     {"cluster", "The cluster as a whole"},
+    {"token", "The tokens with which hosts join the cluster"},
     {"endpoint", "Queries to single members"},
+    {"settings", "The archive, compaction, quota and limits of requests"},
     {"alarm", "The alarms NOSPACE and CORRUPT"},
     {"snapshot", "Snapshots of the store"},
     {"archive", "The continuous archive"},
@@ -355,6 +394,7 @@ constexpr auto kGroups = std::to_array<Group>({
     {"switchover", "The steps after migrate --switch"},
     {"shard", "The clusters over which ShardedKv spreads keys"},
     {"check", "Checks of the cluster's properties"},
+    {"app", "The access of applications"},
     {"auth", "Enable or disable authentication"},
     {"user", "Users and their roles"},
     {"role", "Roles and their permissions"},

@@ -34,6 +34,7 @@ networkPolicy:
   metrics: []  # may reach the metrics port, which needs none; by default only the kubelet
 
 # The archive receives every write, so that any moment can be restored.
+# Except for keySecret, these are first values: change them later with `keelctl settings set`.
 archive:
   address: ""  # such as s3://bucket/keel; without one, there is no archive
   # An existing secret whose entry `key` encrypts the archive. By default it is not encrypted.
@@ -46,6 +47,10 @@ archive:
 restore:
   from: ""  # usually archive.address; archive.keySecret decrypts it
   time: ""  # such as 2026-11-21T12:00:00Z; by default the newest moment
+
+# After the loss of a majority: the pod whose volume has survived, and the id of the lost cluster, such as
+# keel-0/8e9e05c52164694d. `keelctl survivor` prints both. The new cluster has another id, so this can stay.
+recover: ""
 
 # The service that has the archive.
 s3:

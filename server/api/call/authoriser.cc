@@ -20,7 +20,13 @@ bool Authoriser::MustConfirmRoot(const kv::ReadView& now, const MethodRules& rul
 
 Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* caller) const {
   const kv::AuthState& auth = now.auth();
-  if (!auth.enabled()) return {};
+  if (!auth.enabled()) {
+    if (!is_never_open_ || !caller->certificate_name.empty()) return {};
+    if (!node_->holds_state()) return StatusOf(ApiError::kCatchingUp);
+    return PermissionDenied(
+        "this cluster has no logins yet, so it serves only clients with a certificate: run "
+        "`keelctl cluster init` again to finish its setup");
+  }
   kv::Origin& origin = caller->origin;
   if (!caller->token.empty()) {
     auto identity = tokens_->Check(caller->token, auth);
@@ -55,6 +61,7 @@ Status Authoriser::CheckCaller(const Caller& caller, Learners learners) const {
   // A new member may need a long time for the data, so its clients should not wait.
   if (!node_->holds_state()) return StatusOf(ApiError::kCatchingUp);
   if (learners == Learners::kServed || self == nullptr || !self->learns) return {};
+  if (status.membership->IsReadReplica(status.id)) return {};
   const node::MemberInfo* info = status.membership->Find(status.id);
   const bool will_vote =
       self->promote_when_caught_up || (info != nullptr && info->votes_once_started);

@@ -33,7 +33,9 @@ struct MethodRules {
 
 class Authoriser {
  public:
-  Authoriser(const node::Node* node, auth::Tokens* tokens) : node_(node), tokens_(tokens) {}
+  // With `is_never_open`, callers need a certificate while auth is off.
+  Authoriser(const node::Node* node, auth::Tokens* tokens, bool is_never_open = false)
+      : node_(node), tokens_(tokens), is_never_open_(is_never_open) {}
 
   // Returns why this member does not serve `caller` now, or OK if it does.
   [[nodiscard]] Status CheckCaller(const Caller& caller, Learners learners) const;
@@ -50,6 +52,7 @@ class Authoriser {
  private:
   const node::Node* const node_;
   auth::Tokens* const tokens_;
+  const bool is_never_open_;
 };
 
 }  // namespace keel::server_api

@@ -34,7 +34,7 @@ Caller ReadCaller(const ServiceOptions& options, const net::CallContext& details
   return caller;
 }
 
-// These are the methods with Access::kAnyone.
+// These are the methods of the JSON gateway with Access::kAnyone.
 bool NeedsNoLogin(std::string_view path) {
   return path == "/etcdserverpb.Auth/Authenticate" || path == "/etcdserverpb.Auth/AuthStatus" ||
          path == "/etcdserverpb.Watch/Watch";
@@ -183,7 +183,7 @@ class UnaryCall final : public AdmissionQueue::Request,
     Status why = authoriser().Authorise(now, method_->rules.access, &caller_);
     size_bytes_ = bytes.size();
     if (why.ok())
-      why = CheckFieldCount(*method_->prototype, bytes, context_->options().max_txn_ops);
+      why = CheckFieldCount(*method_->prototype, bytes, context_->limits(now).txn_ops_max);
     google::protobuf::Message* message = nullptr;
     if (why.ok() || size_bytes_ <= kRefusedParseBytesMax) {
       request_ = std::make_unique<ParsedRequest>(*method_->prototype);

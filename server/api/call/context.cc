@@ -34,6 +34,16 @@ etcdserverpb::ResponseHeader Context::Header(Revision revision) const {
   return header;
 }
 
+RequestLimits Context::limits(const kv::ReadView& now) const {
+  const kv::Settings& settings = now.settings();
+  return {.request_bytes_max =
+              settings.NumberOr(kv::Setting::kMaxRequestBytes, options_.max_request_bytes),
+          .key_bytes_max = settings.NumberOr(kv::Setting::kMaxKeyBytes, options_.max_key_bytes),
+          .txn_ops_max = settings.NumberOr(kv::Setting::kMaxTxnOps, options_.max_txn_ops),
+          .txn_read_bytes_max =
+              settings.NumberOr(kv::Setting::kMaxTxnReadBytes, options_.max_txn_read_bytes)};
+}
+
 uint64_t Context::GenerateId() {
   uint64_t id = 0;
   while (id == 0) id = prng_.Next() >> 1;

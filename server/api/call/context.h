@@ -23,6 +23,13 @@ namespace keel::server_api {
 
 using ViewPtr = std::shared_ptr<const kv::ReadView>;
 
+struct RequestLimits {
+  uint64_t request_bytes_max = 0;
+  uint64_t key_bytes_max = 0;
+  uint64_t txn_ops_max = 0;
+  uint64_t txn_read_bytes_max = 0;
+};
+
 class Context {
  public:
   struct Environment {
@@ -51,6 +58,9 @@ class Context {
   // The newest state on this member, which may be older than that of other members. It has every
   // write that this member has acknowledged, on any client thread.
   [[nodiscard]] ViewPtr view() const { return node().view(); }
+  // The limits that hold now: the settings of the cluster, or else the options.
+  [[nodiscard]] RequestLimits limits(const kv::ReadView& now) const;
+  [[nodiscard]] RequestLimits limits() const { return limits(*view()); }
   [[nodiscard]] etcdserverpb::ResponseHeader Header(Revision revision) const;
   // Runs a task that makes replies on the pool. It waits while too many earlier ones are unsent.
   void ToPool(Task task) const { client_thread_->RunWhenRoom(&pool(), std::move(task)); }

@@ -50,6 +50,7 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"History/Changes", kReadClass},
     {"History/RevisionAt", kReadClass},
     {"History/ListKept", kReadClass},
+    {"Admin/ListSettings", kMembersClass},
     {"Standby/Status", kReadClass},
     {"Standby/Copy", kWriteClass},
     {"Cluster/MemberList", kMembersClass},
@@ -59,12 +60,15 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Console/ListArchive", kStatusClass},
     {"Auth/AuthStatus", kReadClass},
     {"Auth/Authenticate", kLoginClass},
+    {"Setup/GetCa", kStatusClass},
+    {"Setup/Join", kLoginClass},
 };
 
 // Only these fields are copied, so that a new field with a secret cannot reach the audit log.
 constexpr std::string_view kArgumentFields[] = {
-    "name",      "user",   "role",  "permType", "ID",     "targetID", "memberID", "peerURLs",
-    "isLearner", "action", "alarm", "TTL",      "prefix", "for_ms",   "versions"};
+    "name",     "user",     "role",      "permType", "ID",           "targetID",
+    "memberID", "peerURLs", "isLearner", "action",   "alarm",        "TTL",
+    "prefix",   "for_ms",   "versions",  "replaces", "read_replica", "token_id"};
 
 RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   RequestClass found = kReadClass;
@@ -172,6 +176,11 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       }
     } else if (name == "placeholder") {
       placeholders.Add(read.GetString(request, field));
+    } else if (name == "new_value") {
+      // A wrong address of an archive may contain credentials.
+      const std::string text = read.GetString(request, field);
+      const bool is_safe = text.starts_with('/') || text.find_first_of("@?") == std::string::npos;
+      arguments.emplace_back(name, is_safe ? text : "(hidden)");
     } else if (name == "prev_kv") {
       access.reads |= read.GetBool(request, field);
     } else if ((is_admin && name == "revision") ||

@@ -5,11 +5,16 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "base/histogram.h"
+#include "base/once_callback.h"
+#include "base/result.h"
+#include "kv/command/command.h"
+#include "net/tls/context_source.h"
 #include "server/api/call/admission.h"
 #include "server/api/call/audit.h"
 #include "server/api/call/rate_limits.h"
@@ -20,6 +25,7 @@ namespace keel::server_api {
 class Tracer;
 
 struct ServiceOptions {
+  // A setting of the cluster replaces each of these four: see Context::limits().
   size_t max_request_bytes = size_t{3} << 19;  // 1.5 MiB, the default of --max-request-bytes
   size_t max_key_bytes = size_t{16} << 10;     // the default of --max-key-bytes
   size_t max_txn_ops = 128;                    // the default of --max-txn-ops
@@ -40,6 +46,11 @@ struct ServiceOptions {
   uint64_t token_ttl_ms = 300'000;  // as --auth-token-ttl
   // The cost with which bcrypt hashes new passwords. If it is 0, yescrypt hashes them instead.
   unsigned long bcrypt_cost = 0;
+  std::map<kv::Setting, std::string> setting_flags;  // see server::Config
+  bool has_archive_key = false;
+  // See server::ArchiveTrial::Run.
+  std::function<void(const std::string& address, OnceCallback<Result<std::vector<std::string>>>)>
+      try_archive;
   AdmissionOptions admission;
   std::vector<RateLimit> rate_limits;
   // `audit` gets a line for each request that matches one of the rules. It must not block.
@@ -50,6 +61,9 @@ struct ServiceOptions {
   // Seed for the ids that the server generates; 0: the operating system provides one.
   uint64_t id_seed = 0;
   std::string cluster_token;  // only root may see it
+  // With --ca-dir, the files of these contexts are the cluster's CAs. Otherwise both are null.
+  net::tls::ContextSource* client_ca = nullptr;
+  net::tls::ContextSource* peer_ca = nullptr;
 };
 
 // Counts of the work that does not go through the log, for metrics. The client thread updates them,

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "net/rpc/method_table.h"
+#include "server/api/services/members.h"
 #include "server/api/services/service_parts.h"
 
 namespace keel::server_api {
@@ -27,6 +28,14 @@ void AddAuth(const PartsPtr& parts, net::MethodTable* methods);
 // etcdserverpb.Cluster: lists and changes the members. Any member accepts a change. Only one change
 // runs at a time; another one waits for it up to a timeout.
 void AddCluster(const PartsPtr& parts, net::MethodTable* methods);
+// Calls `done` on the client thread, with OK once the leader has applied the change.
+void ChangeMembers(const PartsPtr& parts, const node::MemberChange& change,
+                   OnceCallback<Status> done);
+// Returns the current members, including changes that were made through other members.
+void ReadMembers(const PartsPtr& parts, const Reply& reply, OnceCallback<Members> done);
+
+// keel.api.Setup: join tokens, joins, and the sealed CAs (docs/design/cluster_setup.md).
+void AddSetup(const PartsPtr& parts, net::MethodTable* methods);
 
 // etcdserverpb.Maintenance: alarms, status, hashes, snapshots, defragmentation and leader transfer.
 void AddMaintenance(const PartsPtr& parts, net::MethodTable* methods);
@@ -43,6 +52,9 @@ void AddElection(const PartsPtr& parts, net::MethodTable* methods);
 // keel.api.Session: opens and closes sessions, which make a command take effect once, however often
 // the client sends it (docs/reference/api.md).
 void AddSession(const PartsPtr& parts, net::MethodTable* methods);
+
+// The methods of keel.api.Admin that list and change the settings of the cluster.
+void AddSettings(const PartsPtr& parts, net::MethodTable* methods);
 
 // keel.api.History: lists the changes of keys, and finds the revision at a time.
 void AddHistory(const PartsPtr& parts, net::MethodTable* methods);

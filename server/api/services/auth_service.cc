@@ -43,6 +43,16 @@ net::UnaryMethod ProposingAuth(const PartsPtr& parts, AuthOp (*to_op)(const Requ
                         });
 }
 
+void AuthDisable(const PartsPtr& parts, const pb::AuthDisableRequest& /*message*/,
+                 const Caller& caller, const Reply& reply) {
+  if (parts->context->options().client_ca != nullptr) {
+    return reply.Fail(FailedPrecondition(
+        "a cluster with --ca-dir always needs logins, because anybody can connect to its client "
+        "port: give a user more roles instead"));
+  }
+  ProposeAuth<pb::AuthDisableResponse>(parts, {.action = AuthAction::kDisable}, caller, reply);
+}
+
 void RoleGrantPermission(const PartsPtr& parts, const pb::AuthRoleGrantPermissionRequest& message,
                          const Caller& caller, const Reply& reply) {
   if (!message.has_perm()) return reply.Fail(StatusOf(kv::KvError::kPermissionNotGiven));
@@ -361,10 +371,7 @@ void AddChanges(const PartsPtr& parts, const std::string& service, net::MethodTa
                           return AuthOp{.action = AuthAction::kEnable};
                         }));
   methods->AddUnary(service + "AuthDisable",
-                    ProposingAuth<pb::AuthDisableRequest, pb::AuthDisableResponse>(
-                        parts, [](const pb::AuthDisableRequest& /*message*/) {
-                          return AuthOp{.action = AuthAction::kDisable};
-                        }));
+                    Unary<pb::AuthDisableRequest>(parts, {.access = Access::kRoot}, AuthDisable));
   methods->AddUnary(service + "UserDelete",
                     ProposingAuth<pb::AuthUserDeleteRequest, pb::AuthUserDeleteResponse>(
                         parts, [](const pb::AuthUserDeleteRequest& message) {

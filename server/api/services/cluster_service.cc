@@ -70,7 +70,6 @@ void AwaitChange(const PartsPtr& parts, const Change& change, uint64_t until_ms,
   });
 }
 
-// Calls `done` on the client thread, with OK once the leader has applied the change.
 void TryChange(const PartsPtr& parts, const Change& change, uint64_t began_ms,
                OnceCallback<Status> done) {
   parts->context->node().ChangeMembers(change, [parts, change, began_ms, done = std::move(done)](
@@ -100,20 +99,11 @@ void TryChange(const PartsPtr& parts, const Change& change, uint64_t began_ms,
   });
 }
 
-// Returns the current members, including changes that were made through other members.
-void ReadMembers(const PartsPtr& parts, const Reply& reply, OnceCallback<Members> done) {
-  parts->reads.Add([parts, reply, done = std::move(done)](const Result<ViewPtr>& view) mutable {
-    if (!view.ok()) return reply.Fail(view.status());
-    FindMembers(parts->context, std::move(done));
-  });
-}
-
 // Changes the membership and replies with the new list of members.
 template <class Response>
 void ChangeAndAnswer(const PartsPtr& parts, const Change& change, const Reply& reply,
                      Response response) {
-  const uint64_t began_ms = parts->context->clock().MonotonicMs();
-  TryChange(parts, change, began_ms, [parts, reply, response](const Status& status) {
+  ChangeMembers(parts, change, [parts, reply, response](const Status& status) {
     if (!status.ok()) return reply.Fail(status);
     ReadMembers(parts, reply, [reply, response](const Members& members) mutable {
       *response.mutable_header() = reply.Header(Revision());
@@ -177,8 +167,8 @@ class OwnRemoval : public std::enable_shared_from_this<OwnRemoval> {
   OwnRemoval(PartsPtr parts, Reply reply) : parts_(std::move(parts)), reply_(std::move(reply)) {}
 
   void Start(const Change& change) {
-    TryChange(parts_, change, parts_->context->clock().MonotonicMs(),
-              [self = shared_from_this()](const Status& status) { self->End(status); });
+    ChangeMembers(parts_, change,
+                  [self = shared_from_this()](const Status& status) { self->End(status); });
     Poll();
   }
 
@@ -243,6 +233,10 @@ void Promote(const PartsPtr& parts, const pb::MemberPromoteRequest& message,
     const NodeId id(message.id());
     if (!members.Has(id)) return reply.Fail(StatusOf(ApiError::kMemberNotFound));
     if (!members.IsLearner(id)) return reply.Fail(StatusOf(ApiError::kMemberNotLearner));
+    if (members.infos.IsReadReplica(id)) {
+      return reply.Fail(FailedPrecondition(
+          "a read replica never votes: remove it, and let its host join again as a voter"));
+    }
     // The new member has not started and claimed its id yet. It must not become a voter before
     // that.
     if (members.InfoOf(id).name.empty()) return reply.Fail(StatusOf(ApiError::kLearnerNotReady));
@@ -255,16 +249,15 @@ void Promote(const PartsPtr& parts, const pb::MemberPromoteRequest& message,
 void Upgrade(const PartsPtr& parts, const api::UpgradeRequest& message, const Caller& /*caller*/,
              const Reply& reply) {
   const Change change{.version = message.version()};
-  TryChange(parts, change, parts->context->clock().MonotonicMs(),
-            [parts, reply](const Status& status) {
-              if (!status.ok()) return reply.Fail(status);
-              ReadMembers(parts, reply, [reply](const Members& members) {
-                api::UpgradeResponse response;
-                *response.mutable_header() = reply.Header(Revision());
-                response.set_version(members.infos.version().number);
-                reply.Send(response);
-              });
-            });
+  ChangeMembers(parts, change, [parts, reply](const Status& status) {
+    if (!status.ok()) return reply.Fail(status);
+    ReadMembers(parts, reply, [reply](const Members& members) {
+      api::UpgradeResponse response;
+      *response.mutable_header() = reply.Header(Revision());
+      response.set_version(members.infos.version().number);
+      reply.Send(response);
+    });
+  });
 }
 
 void GetClusterToken(const PartsPtr& parts, const api::GetClusterTokenRequest& /*message*/,
@@ -276,6 +269,17 @@ void GetClusterToken(const PartsPtr& parts, const api::GetClusterTokenRequest& /
 }
 
 }  // namespace
+
+void ChangeMembers(const PartsPtr& parts, const Change& change, OnceCallback<Status> done) {
+  TryChange(parts, change, parts->context->clock().MonotonicMs(), std::move(done));
+}
+
+void ReadMembers(const PartsPtr& parts, const Reply& reply, OnceCallback<Members> done) {
+  parts->reads.Add([parts, reply, done = std::move(done)](const Result<ViewPtr>& view) mutable {
+    if (!view.ok()) return reply.Fail(view.status());
+    FindMembers(parts->context, std::move(done));
+  });
+}
 
 void AddCluster(const PartsPtr& parts, net::MethodTable* methods) {
   methods->AddUnary("/etcdserverpb.Cluster/MemberList",

@@ -227,11 +227,12 @@ class TxnScan final : public Scan {
     return StatusOf(kv::AuthoriseKeys(view.auth(), origin_, txn_));
   }
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
+    const uint64_t read_bytes_max = context_->limits().txn_read_bytes_max;
     while (!reader_->done()) {
       if (slice->is_over()) return {};
       const Result<size_t> bytes = reader_->Step();
       if (!bytes.ok()) return ReadFailure(bytes.status());
-      if (reader_->held_bytes() > context_->options().max_txn_read_bytes) {
+      if (reader_->held_bytes() > read_bytes_max) {
         return StatusOf(kv::KvError::kAnswerTooLarge);
       }
       slice->CountStep(*bytes);
@@ -303,7 +304,7 @@ void Txn(const PartsPtr& parts, api::TxnRequest& message, const Caller& caller,
     return ProposeTxn(parts, kService, std::move(*txn), caller, reply);
   }
   const kv::KvError bad =
-      kv::ValidateTxn(*txn, {.txn_ops_max = parts->context->options().max_txn_ops});
+      kv::ValidateTxn(*txn, {.txn_ops_max = parts->context->limits().txn_ops_max});
   if (bad != kv::KvError::kNone) return reply.Fail(StatusOf(bad));
   if (!IsSmall(*txn, reads)) {
     return QueueScan(

@@ -124,7 +124,8 @@ void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
       const auto bytes = static_cast<int64_t>(context.node().StateBytes());
       response.set_dbsize(bytes);
       response.set_dbsizeinuse(bytes);
-      response.set_dbsizequota(static_cast<int64_t>(context.options().quota_bytes));
+      response.set_dbsizequota(static_cast<int64_t>(context.view()->settings().NumberOr(
+          kv::Setting::kQuotaBytes, context.options().quota_bytes)));
       response.set_leader(status.leader.value());
       response.set_raftindex(status.commit.value());
       response.set_raftterm(status.term.value());

@@ -43,7 +43,7 @@ Status CheckKeyLengths(const kv::Operation& operation, size_t bytes_max) {
   if (key_bytes <= bytes_max) return {};
   return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
                          std::to_string(bytes_max) +
-                         ": shorten it, or raise --max-key-bytes on all members")
+                         ": shorten it, or raise the setting max-key-bytes")
       .WithContext(StatusOf(ApiError::kKeyTooLong).message());
 }
 
@@ -74,9 +74,9 @@ bool SkipsTrials(const kv::Operation& operation) {
   return txn != nullptr && kv::HasRangeAtRevision(*txn);
 }
 
-void SetBudget(const ServiceOptions& options, uint64_t budget_bytes, kv::Command* command) {
-  command->is_trial = budget_bytes < options.max_txn_read_bytes;
-  command->budget_bytes = std::min(budget_bytes, options.max_txn_read_bytes);
+void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* command) {
+  command->is_trial = budget_bytes < limits.txn_read_bytes_max;
+  command->budget_bytes = std::min(budget_bytes, limits.txn_read_bytes_max);
   // A put reads one value at most, and is never refused for that.
   if (!command->is_trial && std::holds_alternative<kv::PutOp>(command->operation))
     command->budget_bytes = 0;
@@ -124,19 +124,21 @@ ProposeDone EndAllowanceIfFull(WriteAllowance* allowance, ProposeDone done) {
 }  // namespace
 
 void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
-  const ServiceOptions& options = context_->options();
+  const RequestLimits limits = context_->limits();
   const auto shared = std::make_shared<Proposal>(std::move(proposal));
   kv::Command& command = shared->command;
   if (MayReadMuch(command.operation)) {
-    SetBudget(options, SkipsTrials(command.operation) ? UINT64_MAX : kFirstBudgetBytes, &command);
+    SetBudget(limits, SkipsTrials(command.operation) ? UINT64_MAX : kFirstBudgetBytes, &command);
   }
-  const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = options.max_txn_ops});
+  const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = limits.txn_ops_max});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   shared->Encode();
-  if (shared->encoded.size() > options.max_request_bytes) {
+  // No limit may refuse the command that would raise it.
+  if (shared->encoded.size() > limits.request_bytes_max &&
+      !std::holds_alternative<kv::SettingsOp>(command.operation)) {
     return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
   }
-  if (Status fits = CheckKeyLengths(command.operation, options.max_key_bytes); !fits.ok()) {
+  if (Status fits = CheckKeyLengths(command.operation, limits.key_bytes_max); !fits.ok()) {
     return std::move(done)(std::move(fits));
   }
   if (!command.origin.session.IsNone())
@@ -236,7 +238,7 @@ void Proposer::FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied>
     return std::move(done)(std::move(applied));
   }
   proposal->RestoreOperation();
-  SetBudget(context_->options(),
+  SetBudget(context_->limits(),
             command.budget_bytes < kSecondBudgetBytes ? kSecondBudgetBytes : UINT64_MAX, &command);
   proposal->Encode();
   AwaitTurn(proposal, std::move(done));

@@ -50,7 +50,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                                         .rate_limiter = shared->rate_limiter,
                                         .slow_requests = shared->slow_requests})),
       renewals(OrPool(environment.renewals, environment)),
-      authoriser(environment.node, &shared->tokens),
+      authoriser(environment.node, &shared->tokens, /*is_never_open=*/options.client_ca != nullptr),
       streams(std::make_shared<StreamRegistry>(context)),
       reads(context),
       writes(context),
@@ -99,9 +99,11 @@ void Services::Register(net::MethodTable* methods) {
   AddLock(parts_, methods);
   AddElection(parts_, methods);
   AddSession(parts_, methods);
+  AddSettings(parts_, methods);
   AddHistory(parts_, methods);
   AddStandby(parts_, methods);
   AddCluster(parts_, methods);
+  AddSetup(parts_, methods);
   AddMaintenance(parts_, methods);
   health_->AddTo(methods);
   net::AddReflection(methods);

@@ -19,7 +19,7 @@ void ReportStandby(const kv::Store& store, const Reply& reply) {
   response.set_auth_revision(store.auth().revision().value());
   response.set_auth_enabled(store.auth().enabled());
   response.set_part_bytes_max(
-      std::max(reply.context().options().max_request_bytes, 2 * kCopyOverheadBytes) -
+      std::max(reply.context().limits().request_bytes_max, 2 * kCopyOverheadBytes) -
       kCopyOverheadBytes);
   response.set_fence(static_cast<api::FenceStep>(store.switchover().fence()));
   response.set_fence_target_id(store.switchover().target_id());

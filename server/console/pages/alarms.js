@@ -1,5 +1,5 @@
 // Finds the problems of the cluster, and says what to do about each.
-import { call } from './api.js';
+import { call, session } from './api.js';
 import { cluster, linkBetween, nameOf, onCluster, poll, rehearsalState } from './cluster.js';
 import { formatBytes, formatCount, number, t } from './text.js';
 import { badge, button, confirmDanger, empty, fill, h, heading, icon, link, patch } from './ui.js';
@@ -17,7 +17,7 @@ function* raisedAlarms() {
       effect: t('Writes that need space fail. Reads and deletes work.'),
       steps: [
         t('Delete keys that you do not need. `keelctl tree` shows the largest prefixes.'),
-        t('Or enlarge the disk, or raise `--quota-backend-bytes` on all members.'),
+        t('Or enlarge the disk, or raise the quota with `keelctl settings set quota-backend-bytes SIZE`.'),
         t('Members clear this alarm when they have space. Clear it yourself only if it stays.'),
       ],
     } : {
@@ -121,7 +121,7 @@ function* problemsOfCluster() {
 }
 
 export function* missingProtections() {
-  const urls = [...cluster.members.flatMap((member) => [...member.clientUrls, ...member.peerUrls]), location.origin];
+  const urls = [...cluster.members.flatMap((each) => [...each.clientUrls, ...each.peerUrls]), session.isKeelctl ? '' : location.origin];
   const plain = urls.find((url) => url.startsWith('http:'));
   if (plain) {
     yield { level: 'neutral', title: t('TLS is off'),
@@ -137,7 +137,7 @@ export function* missingProtections() {
   if (report?.samples && !report.archive) {
     yield { level: 'neutral', page: 'backups', title: t('Backups are off'),
       effect: t('You can restore only the snapshots that you save yourself.'),
-      steps: [t('Start all members with `--archive=s3://BUCKET/PREFIX`, or with a directory that they share.')] };
+      steps: [t('Run `keelctl settings set archive s3://BUCKET/PREFIX`, or name a directory that all members share.')] };
   }
 }
 

@@ -1,7 +1,8 @@
-// Calls the JSON gateway of the member that served the page, as the user who has logged in.
+// Calls the JSON gateway of the member or keelctl that served the page, as the user who has logged in.
 //
 // The token is sent in a header and never in a cookie, so other sites cannot use it. It lasts as
 // long as the tab. The password is not stored.
+import { profile } from './profile.js';
 import { encodeUtf8, fromBase64, number, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
@@ -9,8 +10,9 @@ const TIMEOUTS_MS = { 'console/cluster': 5000, other: 15_000 }; // the poll find
 const READS = /^console\/|\b(authenticate|changes|get|kept|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
 
 export const session = {
-  user: sessionStorage.getItem('keel-user') ?? '',
-  token: sessionStorage.getItem('keel-token') ?? '',
+  isKeelctl: Boolean(profile),
+  user: profile?.user ?? sessionStorage.getItem('keel-user') ?? '',
+  token: profile?.token ?? sessionStorage.getItem('keel-token') ?? '',
   askForLogin: null, // app.js sets it to a function that resolves after a login
 };
 
@@ -31,6 +33,8 @@ const EXPLANATIONS = [
   ['in sync with leader', t('The learner has not caught up yet. Start it, or wait.')],
   ['root user does not', t('First add the user root, and give it the role root.')],
   ['for learner', t('This member is a learner. Open the console of a voter.')],
+  ['console works once', t('This link works only once. Stop keelctl console, and start it again.')],
+  ['user name is empty', t('The cluster requires a login. Start keelctl console again with --user or --cert.')],
   ['of this origin', t('Open the console by IP address or with TLS, or add this host name to --host-whitelist.')],
 ];
 
@@ -63,7 +67,8 @@ async function post(path, requests, signal, note) {
       throw new Error(t('This member does not support this yet. Upgrade it.'));
     }
     const failure = await response.json().catch(() => ({ message: `HTTP ${response.status}` }));
-    if (!needsLogin(failure)) throw toError(failure);
+    if (failure.message?.startsWith('outcome unknown')) noReply(path)(); // keelctl has lost its member
+    if (profile || !needsLogin(failure)) throw toError(failure);
     if (token === session.token) await session.askForLogin();
   }
 }

@@ -84,7 +84,7 @@ function drawSidebar() {
       page.name === 'alarms' && problems.length > 0 && badge(problems.length, problems[0].level));
   const user = cluster.auth_enabled && [
     h('span.user', icon('user'), h('span', session.user)),
-    button(t('Log out'), logOut, { kind: 'quiet', symbol: 'exit', hidesLabel: true }),
+    !session.isKeelctl && button(t('Log out'), logOut, { kind: 'quiet', symbol: 'exit', hidesLabel: true }),
   ];
   patch(sidebar,
     h('div.brand', logo(), h('strong', 'Keel'), h('span', { title: t('The member that serves this page') }, cluster.self?.name)),
@@ -94,9 +94,9 @@ function drawSidebar() {
 
 function drawBanner() {
   const others = cluster.members.filter((member) => !member.isSelf && member.consoleUrl);
-  const toLink = (member) => [' ', h('a', { href: member.consoleUrl }, member.name)];
-  const links = others.length > 0 && [' ', t('Other consoles:'), others.map(toLink)];
-  if (cluster.error) patch(banner, note('bad', cluster.error.message, ' ', t('The page is not up to date, and keeps trying.'), links));
+  const links = others.length > 0 && [' ', t('Other consoles:'), others.map((each) => [' ', h('a', { href: each.consoleUrl }, each.name)])];
+  const stale = cluster.header && t('The page is not up to date, and keeps trying.');
+  if (cluster.error) patch(banner, note('bad', cluster.error.message, ' ', stale, links));
   else patch(banner, !cluster.leader && note('bad', t('This member has no leader. Writes fail, and keys may be out of date.'), links));
   main.classList.toggle('stale', cluster.error !== null);
 }

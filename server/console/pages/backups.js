@@ -47,7 +47,7 @@ function restoreCard({ directory }) {
   return card(t('Restore a moment'), null, h('div.body',
     h('p', t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
     h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
-    h('p', t('You can restore any moment within --archive-retention. Before that, only the daily full snapshots are left.')),
+    h('p', t('You can restore any moment within archive-retention. Before that, only the daily full snapshots are left.')),
     field(t('Moment, in your time zone'), moment), shown));
 }
 
@@ -88,7 +88,7 @@ function snapshotCard(signal) {
 
 function drawArchive(archive) {
   if (!archive.directory) {
-    const hint = t('With --archive=s3://BUCKET/PREFIX or a shared directory on all members, you can restore any moment.');
+    const hint = t('After keelctl settings set archive ADDRESS, you can restore any moment.');
     return h('section.card', empty('archive', t('There is no archive'), hint));
   }
   const toRow = (base) => ({ cells: [timeOf(base), formatCount(base.revision), formatBytes(base.size_bytes)] });

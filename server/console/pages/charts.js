@@ -55,7 +55,7 @@ function drawChart(chart, { nowMs, spanMs, cursor, hovered }) {
     return point ? [{ member, value: point.value }] : [];
   });
   const tooltip = hovered === chart.field && h(`div.tooltip.${cursor > 0.5 ? 'left' : 'right'}`, h('small', formatClock(nowMs - ageMs)),
-    values.map(({ member, value }) => h('div', h(`span.dot.${member.colour}`, member.name), h('strong', chart.format(value)))));
+    values.map(({ member, value }) => h('div', h(`span.swatch.${member.colour}`, member.name), h('strong', chart.format(value)))));
   return h('figure.chart',
     h('figcaption', h('span', chart.title),
       h('strong', values.length > 0 ? chart.format(chart.total(values.map(({ value }) => value))) : '–')),
@@ -76,7 +76,7 @@ export function charts(signal) {
     // A young cluster fills the width too.
     const oldestMs = highest(cluster.members.map((member) => pointsOf(member, '', view.nowMs)[0]?.ageMs ?? 0));
     view.spanMs = Math.min(WINDOW_MS, Math.max(20_000, oldestMs));
-    const legend = cluster.members.filter(({ hasStarted }) => hasStarted).map((member) => h(`span.dot.${member.colour}`, member.name));
+    const legend = cluster.members.filter(({ hasStarted }) => hasStarted).map((member) => h(`span.swatch.${member.colour}`, member.name));
     patch(section, h('header', h('h2', t('Load')), h('div.legend', legend)), h('div.grid', CHARTS.map((chart) => drawChart(chart, view))));
   };
   section.onpointermove = section.onpointerleave = (event) => {

@@ -239,7 +239,7 @@ export const CHINESE = {
   'Open the console by IP address or with TLS, or add this host name to --host-whitelist.':
     '请通过 IP 地址或 TLS 打开控制台，或把此主机名加入 --host-whitelist。',
   'Optional: the key is deleted after this time, such as 30m.': '可选：经过这段时间后删除该键，例如 30m。',
-  'Or enlarge the disk, or raise `--quota-backend-bytes` on all members.': '或者扩容磁盘，或在所有成员上调高 `--quota-backend-bytes`。',
+  'Or enlarge the disk, or raise the quota with `keelctl settings set quota-backend-bytes SIZE`.': '或者扩容磁盘，或用 `keelctl settings set quota-backend-bytes SIZE` 调高配额。',
   'Or use a file:': '或使用文件：',
   'Other': '其他版本',
   'Other consoles:': '其他控制台：',
@@ -334,8 +334,8 @@ export const CHINESE = {
   'Somebody has changed this key meanwhile, as shown above. Save again to overwrite that change.': '此键刚被他人修改，如上所示。再次保存将覆盖该修改。',
   'Somebody has changed this key meanwhile. Close this dialog and look again.': '此键刚被他人修改。请关闭对话框并重新查看。',
   'Start': '开始',
-  'Start all members with `--archive=s3://BUCKET/PREFIX`, or with a directory that they share.':
-    '用 `--archive=s3://BUCKET/PREFIX` 或一个共享目录启动所有成员。',
+  'Run `keelctl settings set archive s3://BUCKET/PREFIX`, or name a directory that all members share.':
+    '运行 `keelctl settings set archive s3://BUCKET/PREFIX`，或指定一个所有成员共享的目录。',
   'Start it with the command from its details, or remove it.': '用其详情中的命令启动它，或将它移除。',
   'Start the members that are down, and check the network between them.': '启动已停止的成员，并检查成员之间的网络。',
   'Start the release': '开始发布',
@@ -352,6 +352,7 @@ export const CHINESE = {
   'TTL': 'TTL',
   'Targets': '灰度范围',
   'Text': '文本',
+  'The cluster requires a login. Start keelctl console again with --user or --cert.': '集群要求登录。请加上 --user 或 --cert 重新运行 keelctl console。',
   'The URL must look like https://10.0.0.4:2380.': 'URL 的格式应为 https://10.0.0.4:2380。',
   'The archive has gaps, whose moments cannot be restored. keelctl archive status lists them.':
     '归档有缺口，缺口内的时刻无法恢复。keelctl archive status 会列出它们。',
@@ -407,6 +408,7 @@ export const CHINESE = {
   'There is no archive': '没有归档',
   'There is no draft.': '没有草稿。',
   'These instances already get the candidate.': '这些实例已在灰度范围内。',
+  'This link works only once. Stop keelctl console, and start it again.': '此链接只能使用一次。请停止 keelctl console，然后重新运行。',
   'This changes the role of {name}.': '这会改变 {name} 的角色。',
   'This cluster is a standby': '这是一个备用集群',
   'This deletes the keys of the lease:': '这会删除该租约的键：',
@@ -458,8 +460,8 @@ export const CHINESE = {
   'Why? The history shows this.': '变更原因，会显示在历史中。',
   'Widen': '扩大范围',
   'Widen the release of {name}': '扩大 {name} 的发布范围',
-  'With --archive=s3://BUCKET/PREFIX or a shared directory on all members, you can restore any moment.':
-    '在所有成员上设置 --archive=s3://BUCKET/PREFIX 或一个共享目录后，你可以恢复到任意时刻。',
+  'After keelctl settings set archive ADDRESS, you can restore any moment.':
+    '运行 keelctl settings set archive ADDRESS 后，你可以恢复到任意时刻。',
   'Withdraw': '撤回',
   'Withdraw the draft for {name}?': '撤回 {name} 的草稿？',
   'Write a whole number, such as 5 or -5.': '请填写整数，例如 5 或 -5。',
@@ -472,8 +474,8 @@ export const CHINESE = {
   'Writes per second': '每秒写入',
   'Writes that need space fail. Reads and deletes work.': '需要空间的写入会失败，读取和删除不受影响。',
   'Writes to this prefix appear here at once.': '对此前缀的写入会立即显示在这里。',
-  'You can restore any moment within --archive-retention. Before that, only the daily full snapshots are left.':
-    '--archive-retention 之内的任意时刻都可以恢复。更早的数据只保留每日的完整快照。',
+  'You can restore any moment within archive-retention. Before that, only the daily full snapshots are left.':
+    'archive-retention 之内的任意时刻都可以恢复。更早的数据只保留每日的完整快照。',
   'You can restore only the snapshots that you save yourself.': '你只能恢复自己保存的快照。',
   'You can undo this for as long as the history has it.': '只要历史中还有这次变更，你就可以撤销。',
   'You see your own user and roles. Changes need the role root.': '这里只显示你自己的用户和角色。修改需要 root 角色。',

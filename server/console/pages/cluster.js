@@ -39,8 +39,8 @@ function toMember({ member, report, error, votes, is_pending }, selfId) {
     name: member.name ?? t('new member'),
     peerUrls: member.peerURLs ?? [],
     clientUrls: member.clientURLs ?? [],
-    // Other members choose these URLs, and the page links to them.
-    consoleUrl: member.clientURLs?.filter((url) => /^https?:\/\//.test(url)).map((url) => `${url}/console`)[0],
+    // Other members choose these URLs, and the page links to them. They would not accept the login of keelctl.
+    consoleUrl: !session.isKeelctl && member.clientURLs?.filter((url) => /^https?:\/\//.test(url)).map((url) => `${url}/console`)[0],
     hasStarted: Boolean(member.name),
     isLearner: Boolean(member.isLearner),
     isSelf: member.ID === selfId,

@@ -15,7 +15,7 @@ const sideOf = (version) => version && { bytes: fromBase64(version.value), size:
 
 export function kindOf({ before, after }) {
   if (!after) return badge(t('Deleted'), 'bad');
-  return before ? badge(t('Changed'), 'accent') : badge(t('Created'), 'good');
+  return before ? badge(t('Changed'), 'accent') : badge(t('Created'), 'neutral');
 }
 
 // ---- undo ----

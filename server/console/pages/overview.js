@@ -41,10 +41,10 @@ function protections() {
 function roleOf(member) {
   if (!member.hasStarted) return { text: t('Not started'), level: 'warn' };
   if (!member.isUp) return { text: t('Unreachable'), level: 'bad' };
-  if (member === cluster.leader) return { text: t('Leader'), level: 'accent' };
+  if (member === cluster.leader) return { text: t('Leader'), level: 'accent', status: 'good' };
   if (member.report && !member.report.leader) return { text: t('No leader'), level: 'warn' };
-  if (member.isLearner) return { text: t('Learner'), level: 'neutral' };
-  return member.votes ? { text: t('Follower'), level: 'neutral' } : { text: t('Catching up'), level: 'warn' };
+  if (member.isLearner) return { text: t('Learner'), level: 'neutral', status: 'good' };
+  return member.votes ? { text: t('Follower'), level: 'neutral', status: 'good' } : { text: t('Catching up'), level: 'warn' };
 }
 
 const diskShare = ({ report }) => (report?.disk_bytes ? 1 - number(report.disk_available_bytes) / report.disk_bytes : 0);
@@ -85,7 +85,7 @@ function mapMember({ member, x, y }) {
   const lag = number(linkBetween(cluster.leader, member)?.lag);
   const name = member.hasStarted ? member.name : '?';
   const caption = member.isUp && lag > 0 ? `${role.text} · −${formatCount(lag)}` : role.text;
-  return h(`g.node.${role.level}.${member.colour}`, { transform: `translate(${x} ${y})` },
+  return h(`g.node.${role.level}`, { transform: `translate(${x} ${y})` },
     h('circle.track', { r: 29 }),
     h('circle.disk', { r: 29, pathLength: 1, 'stroke-dasharray': `${diskShare(member)} 1`, transform: 'rotate(-90)' }),
     h('circle.body', { r: 23.5 }),
@@ -117,13 +117,13 @@ function memberTable() {
     const role = roleOf(member);
     const links = report?.links ?? [];
     const disk = report?.disk_bytes && [
-      meter(diskShare(member), report.is_disk_low ? 'bad' : member.colour),
+      meter(diskShare(member), report.is_disk_low ? 'bad' : 'accent'),
       h('small', t('{size} free', { size: formatBytes(report.disk_available_bytes) })),
     ];
     return {
       id: member.id,
       cells: [
-        [h(`strong.dot.${member.colour}`, member.name), h('small.mono', member.clientUrls[0]?.replace(/^\w+:\/\//, ''))],
+        [h(`strong.dot.${role.status ?? role.level}`, member.name), h('small.mono', member.clientUrls[0]?.replace(/^\w+:\/\//, ''))],
         badge(role.text, role.level),
         lagOf(member),
         links.length > 0 ? `${links.filter((each) => each.is_open).length} / ${links.length}` : '–',

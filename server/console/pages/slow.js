@@ -32,7 +32,7 @@ function toRow(request, longestMs) {
       [formatTime(request.time_ms), h('small', nameOf(request.member))],
       [h('strong', request.method.split('/').pop()), failed, key && h('small.mono', key)],
       [h('strong', formatMs(request.took_ms)), longest && h('span.stages', stages.map(toPart))],
-      longest ? [h(`span.dot.${longest.colour}`, longest.label), h('small', longest.advice)] : '–',
+      longest ? [h(`span.swatch.${longest.colour}`, longest.label), h('small', longest.advice)] : '–',
     ],
   };
 }

@@ -5,6 +5,8 @@
 #include <span>
 #include <utility>
 
+#include "kv/engine/table_files.h"
+
 namespace keel::node {
 
 namespace {
@@ -33,10 +35,14 @@ void ApplyLoop::Apply(std::vector<raft::Entry> entries) {
 
 void ApplyLoop::Install(std::unique_ptr<kv::Engine> engine, OnceCallback<std::string> done) {
   options_.roles.apply->Post([this, engine = std::move(engine), done = std::move(done)]() mutable {
-    if (ended_) return;
+    if (ended_ && !awaits_store_) return;
+    ended_ = awaits_store_ = false;
+    awaits_repair_ = false;
     queue_.clear();  // the core has overtaken them
     applied_count_ = 0;
     const Status status = machine_->Install(std::move(engine));
+    // The installation cannot end now, so only the next start can ask for another store.
+    if (kv::IsStoreDamage(status)) return OnFailure(Unavailable(std::string(status.message())));
     if (!status.ok()) return OnFailure(status);
     options_.roles.node->Post(
         [membership = machine_->membership(), done = std::move(done)]() mutable {
@@ -49,6 +55,8 @@ void ApplyLoop::Sync() {
   options_.roles.pool->Post([this] {
     const Status status = machine_->Sync();
     options_.roles.apply->Post([this, status] {
+      // The damaged store may have been replaced meanwhile.
+      if (kv::IsStoreDamage(status) && machine_->damage().ok()) return;
       if (!status.ok()) return OnFailure(status);
       // Each search in the old view would step over the records that have just reached LevelDB.
       if (!ended_) machine_->RenewView();
@@ -60,6 +68,7 @@ void ApplyLoop::Close(OnceCallback<Status> done) {
   options_.roles.apply->Post([this, done = std::move(done)]() mutable {
     const Status status = ended_ ? Status() : machine_->Sync();
     ended_ = true;
+    awaits_store_ = false;
     options_.roles.node->Post(
         [status, done = std::move(done)]() mutable { std::move(done)(status); });
   });
@@ -146,16 +155,12 @@ void ApplyLoop::RetryLater(const Status& damage) {
   if (std::exchange(damage_, damage) != damage) retries_ = 0;
   if (++retries_ > kRepairRetriesMax) {
     const std::string_view message = damage.message();
-    return OnFailure(
-        DataLoss(std::string(message.substr(0, message.rfind(';'))) +
-                 ", and no peer has sent a copy of it. If the other members are "
-                 "healthy, delete the store (kv/ in "
-                 "the data directory) and restart this member, so that they send it a "
-                 "new copy. If it is the only member, "
-                 "delete nothing: start it with --void-entry=" +
-                 std::to_string(queue_.front().index.value()) + ":" +
-                 std::to_string(queue_.front().term.value()) +
-                 ", which refuses the write that needs the value (docs/reference/recovery.md)"));
+    return OnFailure(machine_->store().engine().tables()->NoteDamage(
+        std::string(message.substr(0, message.rfind(';'))) +
+        ", and no peer has sent a copy of it. If no member has one, start with --void-entry=" +
+        std::to_string(queue_.front().index.value()) + ":" +
+        std::to_string(queue_.front().term.value()) +
+        ", which refuses the write that needs the value"));
   }
   scheduled_ = true;
   options_.roles.apply->PostAfter(kRepairRetryUs, [this] { ApplyNextBatch(); });
@@ -164,6 +169,7 @@ void ApplyLoop::RetryLater(const Status& damage) {
 void ApplyLoop::OnFailure(const Status& status) {
   if (ended_) return;
   ended_ = true;
+  awaits_store_ = kv::IsStoreDamage(status);
   options_.roles.node->Post([this, status] { options_.on_failed(status); });
 }
 

@@ -6,7 +6,8 @@
 //
 // ApplyLoop owns the StateMachine. Its public methods are called on the node role and only post
 // tasks; the callbacks run on the node role. After a failure, which is reported once, it applies
-// nothing more. If an entry needs a damaged value, the loop waits for its repair.
+// nothing more, unless the cause is a damaged store and a snapshot replaces that. If an entry needs
+// a damaged value, the loop waits for its repair.
 #pragma once
 
 #include <atomic>
@@ -78,6 +79,7 @@ class ApplyLoop {
   Status damage_;    // not OK while the next entry waits for a repair
   int retries_ = 0;  // for that damage
   bool ended_ = false;
+  bool awaits_store_ = false;  // it has ended because of damage, so Install may resume it
 };
 
 }  // namespace keel::node

@@ -71,6 +71,13 @@ void MaintenanceLoop::OnCompacted(const Compaction& job) {
   }
 }
 
+void MaintenanceLoop::OnCompactionFailed(const Status& why) {
+  has_compaction_ = false;
+  options_.on_failed(why);
+  for (CompactionWaiter& waiter : std::exchange(compaction_waiters_, {}))
+    std::move(waiter.done)(why);
+}
+
 void MaintenanceLoop::OnStateReplaced() {
   freed_ = Revision();
   ++state_;
@@ -170,7 +177,7 @@ bool MaintenanceLoop::StepCompaction() {
   Compaction& job = *compaction_;
   const Result<bool> is_done = options_.machine->Compact(job.target, kv::Compactor::kStepRecords);
   if (!is_done.ok()) {
-    options_.roles.node->Post([this, why = is_done.status()] { options_.on_failed(why); });
+    options_.roles.node->Post([this, why = is_done.status()] { OnCompactionFailed(why); });
   } else if (*is_done) {
     options_.roles.apply->Post([this, job] {
       options_.machine->RenewView();

@@ -31,7 +31,7 @@ class MaintenanceLoop {
   struct Options {
     Roles roles;
     StateMachine* machine = nullptr;
-    std::function<void(const Status&)> on_failed;  // final: the member must stop
+    std::function<void(const Status&)> on_failed;  // the job has ended
   };
   explicit MaintenanceLoop(Options options) : options_(std::move(options)) {}
 
@@ -79,6 +79,7 @@ class MaintenanceLoop {
   void StartCompaction();
   void StartCleanup();
   void OnCompacted(const Compaction& job);
+  void OnCompactionFailed(const Status& why);
   void OnCleanupEnded(const Status& status);
 
   // ---- on the pool ----

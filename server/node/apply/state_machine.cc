@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
+#include "kv/engine/table_files.h"
 #include "kv/store/compactor.h"
 
 namespace keel::node {
@@ -59,6 +60,7 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
     alarms_ = store_->alarms().raised();
   }
   engine_ = std::move(engine);
+  is_torn_ = false;
   archived_.store(store().archived().value(), std::memory_order_relaxed);
   return {};  // destroys the old store and then the old engine, unless they are still in use
 }
@@ -90,6 +92,12 @@ std::shared_ptr<const kv::ReadView> StateMachine::view() const {
 kv::Alarms::Raised StateMachine::alarms() const {
   const MutexLock lock(&mutex_);
   return alarms_;
+}
+
+Status StateMachine::damage() const {
+  const std::shared_ptr<kv::Store> current = ShareStore();
+  const kv::TableFiles* const tables = current->engine().tables();
+  return tables == nullptr ? Status() : tables->damage();
 }
 
 Status StateMachine::Defragment(std::string* from) {
@@ -150,7 +158,8 @@ Status StateMachine::ApplyToStore(std::span<const kv::LogEntry> entries, Status*
   const uint64_t damaged_reads = values == nullptr ? 0 : values->damaged_reads();
   outcomes_.clear();
   Status applied = own_store().Apply(entries, &outcomes_);
-  if (applied.code() != Code::kDataLoss || values == nullptr ||
+  is_torn_ = !applied.ok();
+  if (applied.code() != Code::kDataLoss || kv::IsStoreDamage(applied) || values == nullptr ||
       values->damaged_reads() == damaged_reads) {
     return applied;
   }

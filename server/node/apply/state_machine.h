@@ -2,7 +2,8 @@
 // proposed.
 //
 // StateMachine owns the engine, the store and the watch hub. A snapshot replaces the engine and the
-// store; existing views keep reading the old ones. After an error the member must stop.
+// store; existing views keep reading the old ones. After an error, only a snapshot makes it usable
+// again.
 //
 // Threads: Open() runs before the apply role starts. All other methods run on the apply role unless
 // their comment says otherwise. Any thread may use view() and hub().
@@ -91,7 +92,11 @@ class StateMachine {
   Status Sync();
   // Replaces view(): an old view prevents the engine from freeing the space that a Compactor has
   // released.
-  void RenewView() { own_store().RenewView(); }
+  void RenewView() {
+    if (!is_torn_) own_store().RenewView();
+  }
+  // Any thread. Returns the damage that any reader has found and only a new store repairs, or OK.
+  [[nodiscard]] Status damage() const;
 
   [[nodiscard]] const kv::Store& store() const { return own_store(); }
   // Any thread may read these counters.
@@ -124,6 +129,7 @@ class StateMachine {
   std::vector<kv::Outcome> outcomes_;
   std::vector<LeaseUpdate::Change> lease_changes_;  // since the last LeaseUpdate
   bool has_reported_leases_ = false;
+  bool is_torn_ = false;  // the store has failed within a batch, whose half nobody may see
 };
 
 }  // namespace keel::node

@@ -70,6 +70,11 @@ const MemberInfo* Membership::Find(NodeId id) const {
   return found != members_.end() && found->id == id ? &*found : nullptr;
 }
 
+bool Membership::IsReadReplica(NodeId id) const {
+  const MemberInfo* const member = Find(id);
+  return member != nullptr && member->is_read_replica;
+}
+
 void Membership::Set(MemberInfo member) {
   const auto found = std::lower_bound(members_.begin(), members_.end(), member, ById);
   if (found != members_.end() && found->id == member.id) {
@@ -94,7 +99,7 @@ std::string Membership::Encode() const {
     AppendLengthPrefixed(&bytes, member.name);
     AppendStrings(&bytes, member.peer_urls);
     AppendStrings(&bytes, member.client_urls);
-    bytes.push_back(member.votes_once_started ? 1 : 0);
+    bytes.push_back(member.is_read_replica ? '\2' : member.votes_once_started ? '\1' : '\0');
   }
   return bytes;
 }
@@ -113,10 +118,11 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     MemberInfo member;
     if (!reader.ReadVarint64(&id) || !reader.ReadLengthPrefixed(&name) ||
         !ReadStrings(&reader, &member.peer_urls) || !ReadStrings(&reader, &member.client_urls) ||
-        !reader.ReadByte(&flag) || flag > 1) {
+        !reader.ReadByte(&flag) || flag > 2) {
       return std::nullopt;
     }
     member.votes_once_started = flag == 1;
+    member.is_read_replica = flag == 2;
     member.id = NodeId(id);
     member.name = name;
     // Ids must ascend, so that equal memberships have equal bytes.

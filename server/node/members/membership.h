@@ -27,6 +27,8 @@ struct MemberInfo {
   // True for a member that was added as a learner and will become a voter: it is promoted after it
   // has started and caught up.
   bool votes_once_started = false;
+  // True for a learner that never votes, and unlike etcd's learners serves all requests.
+  bool is_read_replica = false;
 
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };
@@ -45,6 +47,7 @@ class Membership {
 
   [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
   [[nodiscard]] const MemberInfo* Find(NodeId id) const;
+  [[nodiscard]] bool IsReadReplica(NodeId id) const;
   void Set(MemberInfo member);
   // Removes the members that are not in `config`.
   void Prune(const raft::Config& config);

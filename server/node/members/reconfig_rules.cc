@@ -44,17 +44,33 @@ bool IsRisky(const raft::Config& config, const Membership& after,
   return added > 0 && removed == 0 && up < voters && up < MajorityOf(voters + added);
 }
 
+// A join may replace only a lost member, so that a wrong name or a repeated command costs none.
+bool ReplacesRunningMember(const Membership& after, std::span<const raft::ConfigOp> ops,
+                           const std::function<bool(NodeId)>& is_up) {
+  const auto joins = [&](const raft::ConfigOp& op) {
+    return op.kind == ConfigOpKind::kAddLearner &&
+           (!IsPermanentLearner(op.id, after) || after.IsReadReplica(op.id));
+  };
+  const auto removes_running = [&](const raft::ConfigOp& op) {
+    return op.kind == ConfigOpKind::kRemove && is_up(op.id);
+  };
+  return std::ranges::any_of(ops, joins) && std::ranges::any_of(ops, removes_running);
+}
+
 bool HasTooManyLearners(size_t learners_max, const raft::Config& config, const Membership& after,
                         std::span<const raft::ConfigOp> ops) {
+  const auto counts = [&after](NodeId id) {
+    return IsPermanentLearner(id, after) && !after.IsReadReplica(id);
+  };
   size_t learners = 0;
   for (const raft::ConfigOp& op : ops) {
     const bool is_new = op.kind == ConfigOpKind::kAddLearner && config.Find(op.id) == nullptr;
-    if (is_new && IsPermanentLearner(op.id, after)) ++learners;
+    if (is_new && counts(op.id)) ++learners;
   }
   if (learners == 0) return false;
   for (const raft::Member& member : config.members()) {
     const bool learns = member.learns && !member.promote_when_caught_up;
-    if (learns && IsPermanentLearner(member.id, after)) ++learners;
+    if (learns && counts(member.id)) ++learners;
   }
   return learners > learners_max;
 }
@@ -94,6 +110,7 @@ ConfigRefusal CheckReconfig(const ReconfigRules& rules, const raft::Config& conf
     return ConfigRefusal::kTooManyLearners;
   }
   if (IsAddressUsed(config, after, ops)) return ConfigRefusal::kAddressUsed;
+  if (ReplacesRunningMember(after, ops, is_up)) return ConfigRefusal::kUnhealthy;
   if (rules.strict && IsRisky(config, after, ops, is_up)) return ConfigRefusal::kUnhealthy;
   return ConfigRefusal::kNone;
 }

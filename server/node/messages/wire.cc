@@ -46,7 +46,6 @@ void Write(const raft::AppendRequest& /*m*/, peer::CoreMessage* /*out*/) {
 void Write(const raft::AppendReply& m, peer::CoreMessage* out) {
   peer::AppendReply* to = out->mutable_append_reply();
   to->set_success(m.success);
-  to->set_wants_snapshot(m.wants_snapshot);
   to->set_health(static_cast<uint32_t>(m.health));
   to->set_boot(m.boot.value());
   to->set_match(m.match.value());
@@ -75,6 +74,7 @@ void Write(const raft::HeartbeatReply& m, peer::CoreMessage* out) {
   to->set_applied(m.applied.value());
   to->set_is_disk_idle(m.is_disk_idle);
   to->set_disk_ms(m.disk_ms);
+  to->set_state_health(static_cast<uint32_t>(m.state_health));
 }
 
 void Write(const raft::TimeoutNow& /*m*/, peer::CoreMessage* out) { out->mutable_timeout_now(); }

@@ -65,7 +65,6 @@ std::optional<raft::Body> Body(peer::AppendRequest* from) {
 
 std::optional<raft::Body> Body(peer::AppendReply* from) {
   raft::AppendReply to{.success = from->success(),
-                       .wants_snapshot = from->wants_snapshot(),
                        .boot = raft::BootId(from->boot()),
                        .match = Index(from->match()),
                        .refused = Index(from->refused()),
@@ -85,13 +84,15 @@ std::optional<raft::Body> Body(peer::HeartbeatRequest* from) {
 }
 
 std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
+  if (from->state_health() > static_cast<uint32_t>(raft::StateHealth::kLost)) return std::nullopt;
   raft::HeartbeatReply to{.round = from->round(),
                           .boot = raft::BootId(from->boot()),
                           .commit = Index(from->commit()),
                           .received = Index(from->received()),
                           .applied = Index(from->applied()),
                           .is_disk_idle = from->is_disk_idle(),
-                          .disk_ms = from->disk_ms()};
+                          .disk_ms = from->disk_ms(),
+                          .state_health = static_cast<raft::StateHealth>(from->state_health())};
   if (!Read(from->health(), &to.health)) return std::nullopt;
   return to;
 }

@@ -4,20 +4,60 @@
 #include <variant>
 
 #include "base/clock.h"
+#include "kv/engine/table_files.h"
 
 namespace keel::node {
 
-// A member that has lost its state also needs a snapshot that ends where its log begins.
+namespace {
+
+// A member with an unusable store stops if no part of a snapshot arrives for this long. All stores
+// may be damaged, and then a restart at least serves clients until the damage is met again.
+constexpr uint64_t kNewStoreTimeoutMs = 30'000;
+
+}  // namespace
+
+// The report of the damage may still be on its way to the core.
+bool SnapshotInstallation::NeedsNewState() const {
+  return has_reported_damage_ || !options_.core->IsStateIntact();
+}
+
+void SnapshotInstallation::OnStoreFailed(const Status& status) {
+  const raft::Raft& core = *options_.core;
+  if (!kv::IsStoreDamage(status) || !core.config().HasVoterBesides(core.id())) {
+    return options_.on_failed(status);
+  }
+  // The failure may come from a store that has been replaced meanwhile.
+  if (options_.apply->machine().damage().ok()) return;
+  if (is_store_usable_.exchange(false)) store_failure_ = status;
+}
+
+void SnapshotInstallation::CheckStore(uint64_t now_ms) {
+  if (is_running()) return;
+  const Status damage = options_.apply->machine().damage();
+  if (damage.ok()) return;
+  if (!has_reported_damage_ || options_.core->IsStateIntact()) options_.on_damage(damage);
+  has_reported_damage_ = true;
+  if (options_.core->state_lost()) OnStoreFailed(damage);
+  if (is_store_usable_) return;
+  if (give_up_ms_ == 0) give_up_ms_ = now_ms + kNewStoreTimeoutMs;
+  if (now_ms < give_up_ms_) return;
+  options_.on_failed(store_failure_.WithContext(
+      "no leader has sent a new store; start this member again when a healthy one runs"));
+}
+
+// A member that needs a new state also takes a snapshot that is no newer than its old one.
 Index SnapshotInstallation::AppliedOrNone() const {
-  return options_.core->state_lost() ? Index() : options_.core->applied();
+  return NeedsNewState() ? Index() : options_.core->applied();
 }
 
 void SnapshotInstallation::OnChunk(NodeId from, SnapshotChunk chunk) {
+  give_up_ms_ = 0;
   receiver_.OnChunk(from, std::move(chunk), AppliedOrNone());
 }
 
 void SnapshotInstallation::RunPeriodicTasks(NodeId leader, uint64_t now_ms) {
   receiver_.RunPeriodicTasks({.now_ms = now_ms, .leader = leader, .applied = AppliedOrNone()});
+  CheckStore(now_ms);
 }
 
 bool SnapshotInstallation::MayPassToCore(const raft::Message& message) {
@@ -25,8 +65,7 @@ bool SnapshotInstallation::MayPassToCore(const raft::Message& message) {
   if (install == nullptr) return true;
   // This snapshot is already installed and only its acknowledgement was lost, so let the core send
   // another.
-  const raft::Raft& core = *options_.core;
-  if (!core.state_lost() && install->meta.last.index <= core.commit()) return true;
+  if (!NeedsNewState() && install->meta.last.index <= options_.core->commit()) return true;
   if (!receiver_.Has(install->meta.last)) return false;
   receiver_.Hold();
   return true;
@@ -59,6 +98,9 @@ void SnapshotInstallation::SaveConfig(const std::string& config_entry) {
   if (is_stopped_) return;
   const raft::SnapshotMeta& meta = *held_.front().snapshot;
   const std::string membership = options_.on_state_replaced(config_entry, meta.last.index);
+  is_store_usable_ = true;
+  give_up_ms_ = 0;
+  if (std::exchange(has_reported_damage_, false)) options_.on_damage(Status());
   RemoveOldStateLater();
   options_.record->SaveConfig(meta.last, meta.config->Encode(membership), [this] { RestartLog(); });
 }

@@ -5,9 +5,14 @@
 // then does the log restart after the snapshot. Later writes of the core must wait meanwhile, so
 // all its writes pass through this class on their way to the WalWriter.
 //
+// A snapshot also repairs a damaged store (raft/rebuild.cc), so this class reports damage to the
+// core. If the member's own work needs the damaged part, the store is *unusable*: the member then
+// serves no client, but votes and keeps its log. It stops if no snapshot comes.
+//
 // The node owns the object, and it belongs to the node role.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <deque>
 #include <functional>
@@ -38,24 +43,32 @@ class SnapshotInstallation {
     std::function<std::string(const std::string& config_entry, Index last)> on_state_replaced;
     std::function<void()> on_installed;
     std::function<void(const Status&)> on_failed;  // final: the member must stop
+    // Called with the damage when it is found, and with OK when the store has been replaced.
+    std::function<void(const Status&)> on_damage;
   };
   explicit SnapshotInstallation(Options options)
       : options_(std::move(options)), receiver_(options_.receiver) {}
 
   void OnChunk(NodeId from, SnapshotChunk chunk);
-  // Deletes an abandoned snapshot. The node calls it periodically.
+  // Looks for damage, and deletes an abandoned snapshot. The node calls it periodically.
   void RunPeriodicTasks(NodeId leader, uint64_t now_ms);
   // The core may handle an InstallSnapshot message only once the snapshot's data has arrived. The
   // data then stays until the core has decided whether to accept it.
   [[nodiscard]] bool MayPassToCore(const raft::Message& message);
   // Must be called after each step of the core, also if it has nothing to write.
   void Write(raft::Persist persist);
+  // Handles a failure of the member's own work on its store. Any but damage is final.
+  void OnStoreFailed(const Status& status);
   // A running installation does not go on to the log.
   void Shutdown() { is_stopped_ = true; }
 
   [[nodiscard]] bool is_running() const { return !held_.empty(); }
+  // Any thread may call this.
+  [[nodiscard]] bool is_store_usable() const { return is_store_usable_; }
 
  private:
+  void CheckStore(uint64_t now_ms);
+  [[nodiscard]] bool NeedsNewState() const;
   [[nodiscard]] Index AppliedOrNone() const;
   // The steps of an installation, in their order.
   void SaveVote();
@@ -71,6 +84,10 @@ class SnapshotInstallation {
   // Snapshots that the core has accepted, and whose data is still in the receiver.
   size_t accepted_count_ = 0;
   bool is_stopped_ = false;
+  bool has_reported_damage_ = false;
+  std::atomic<bool> is_store_usable_ = true;
+  Status store_failure_;     // why it is unusable
+  uint64_t give_up_ms_ = 0;  // 0: the wait for a snapshot begins anew at the next check
 };
 
 }  // namespace keel::node

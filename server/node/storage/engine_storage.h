@@ -24,6 +24,9 @@ class EngineStorage {
 
   // Opens the engine of the active state. At the member's first start it is empty.
   virtual Result<std::unique_ptr<kv::Engine>> OpenActive() = 0;
+  // Opens an empty engine that reports `damage`. It stands in for an active state that cannot be
+  // opened, which stays on the disk until a snapshot has replaced it.
+  virtual Result<std::unique_ptr<kv::Engine>> OpenStandIn(const Status& damage) { return damage; }
   // Opens an empty engine for an incoming snapshot and deletes the rest of an earlier one.
   virtual Result<std::unique_ptr<kv::Engine>> OpenIncoming() = 0;
   // Deletes an incoming snapshot that is no longer needed. Its engine must be closed.

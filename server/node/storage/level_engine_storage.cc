@@ -8,7 +8,7 @@ namespace keel::node {
 Result<std::unique_ptr<LevelEngineStorage>> LevelEngineStorage::Open(
     const kv::LevelOptions& options, const std::string& root) {
   KEEL_ASSIGN_OR_RETURN(kv::StoreDirectory directory,
-                        kv::StoreDirectory::Open(options.files, root));
+                        kv::StoreDirectory::OpenEvenIfDamaged(options.files, root));
   return std::unique_ptr<LevelEngineStorage>(new LevelEngineStorage(options, std::move(directory)));
 }
 
@@ -22,11 +22,20 @@ Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenAt(const std::string
 }
 
 void LevelEngineStorage::OpenActiveInBackground() {
+  if (!directory_.damage().ok()) return;
   opening_ = std::async(std::launch::async, [this] { return OpenAt(directory_.active()); });
 }
 
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenActive() {
+  KEEL_RETURN_IF_ERROR(directory_.damage());
   return opening_.valid() ? opening_.get() : OpenAt(directory_.active());
+}
+
+Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenStandIn(const Status& damage) {
+  KEEL_RETURN_IF_ERROR(directory_.Remove(directory_.stand_in()));
+  KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine, OpenAt(directory_.stand_in()));
+  (void)engine->tables()->NoteDamage(std::string(damage.message()));
+  return engine;
 }
 
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenIncoming() {
@@ -35,9 +44,10 @@ Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenIncoming() {
 }
 
 Status LevelEngineStorage::ActivateIncoming() {
-  const std::string old = directory_.active();
+  KEEL_ASSIGN_OR_RETURN(std::vector<std::string> stores, directory_.ListStores());
   KEEL_RETURN_IF_ERROR(directory_.Activate());
-  replaced_.push_back(old);
+  std::erase(stores, directory_.active());
+  replaced_ = std::move(stores);
   return {};
 }
 

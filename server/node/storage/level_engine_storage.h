@@ -27,6 +27,7 @@ class LevelEngineStorage final : public EngineStorage {
   void OpenActiveInBackground();
 
   Result<std::unique_ptr<kv::Engine>> OpenActive() override;
+  Result<std::unique_ptr<kv::Engine>> OpenStandIn(const Status& damage) override;
   Result<std::unique_ptr<kv::Engine>> OpenIncoming() override;
   Status RemoveIncoming() override { return directory_.ClearIncoming(); }
   Status ActivateIncoming() override;

@@ -56,8 +56,8 @@ void LogRetention::TrackFollowers(std::span<const raft::Progress> peers, Index o
   for (const raft::Progress& peer : peers) {
     Consumer& follower = followers_.try_emplace(peer.id, unknown).first->second;
     // The core forgets the match of a follower that restarts, so the last position stays then.
-    const bool follows_log =
-        peer.state != raft::FlowState::kSnapshot && !peer.match.IsNone() && peer.match >= base_;
+    const bool follows_log = peer.state != raft::FlowState::kSnapshot && !peer.IsRebuilding() &&
+                             !peer.match.IsNone() && peer.match >= base_;
     if (follows_log && peer.match != follower.position) follower = advance_to(peer.match);
     const uint64_t limit_bytes = now_ms < follower.catches_up_until_ms
                                      ? room_bytes_

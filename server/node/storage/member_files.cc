@@ -142,6 +142,27 @@ Result<std::unique_ptr<MemberFiles>> MemberFiles::Open(FileSystem* files, const 
   return opened;
 }
 
+Result<std::optional<MemberRecord>> MemberFiles::Inspect(FileSystem* files,
+                                                         const Options& options) {
+  MemberFiles member(files, options);
+  KEEL_ASSIGN_OR_RETURN(const bool is_made, files->Exists(member.PathOf("VERSION")));
+  if (!is_made) {
+    KEEL_ASSIGN_OR_RETURN(const bool exists, files->Exists(options.directory));
+    if (exists) KEEL_RETURN_IF_ERROR(member.CheckUnfinished());
+    return std::optional<MemberRecord>();
+  }
+  KEEL_RETURN_IF_ERROR(member.LoadRecord());
+  KEEL_ASSIGN_OR_RETURN(const std::string votes, member.Read("vote"));
+  for (const uint64_t offset : wal::kVoteSlotOffsets) {
+    const auto slot = wal::DecodeVoteSlot(votes.substr(std::min(offset, votes.size())));
+    if (slot.has_value() && slot->member == member.record_.member) {
+      return std::optional(member.record_);
+    }
+  }
+  return DataLoss(member.PathOf("vote") +
+                  " is damaged: replace this member (keelctl member replace)");
+}
+
 std::string MemberFiles::PathOf(const std::string& name) const {
   return options_.directory + "/" + name;
 }
@@ -243,7 +264,7 @@ Status MemberFiles::CheckFormat() {
   return CheckDirectoryFormat(version, options_.directory);
 }
 
-Status MemberFiles::Load() {
+Status MemberFiles::LoadRecord() {
   KEEL_RETURN_IF_ERROR(CheckFormat());
   KEEL_ASSIGN_OR_RETURN(const std::string bytes, Read("member"));
   const std::optional<MemberRecord> record = DecodeMemberRecord(bytes);
@@ -258,6 +279,11 @@ Status MemberFiles::Load() {
                               record_.cluster_token + "\", not \"" + options_.cluster_token +
                               "\": correct --initial-cluster-token or --data-dir");
   }
+  return {};
+}
+
+Status MemberFiles::Load() {
+  KEEL_RETURN_IF_ERROR(LoadRecord());
   Result<std::unique_ptr<wal::VoteFile>> vote = wal::VoteFile::Open(files_, VoteOptions());
   if (!vote.ok() && vote.status().code() == Code::kNotFound) {
     return DataLoss(PathOf("vote") +
@@ -293,6 +319,30 @@ Result<std::optional<Index>> MemberFiles::TakeStopMark() {
     return std::optional<Index>();
   }
   return std::optional(Index(DecodeFixed64(bytes->data())));
+}
+
+Result<bool> MemberFiles::ReadForceMark(FileSystem* files, const std::string& directory) {
+  MemberFiles member(files, {.directory = directory});
+  const Result<std::string> refusal = member.Read("forced");
+  if (refusal.status().code() == Code::kNotFound) return false;
+  if (!refusal.ok()) return refusal.status();
+  if (refusal->empty()) return true;
+  return FailedPrecondition(
+      "--force-new-cluster was refused, because " + *refusal +
+      ". To force a new cluster all the same, stop all other members for good, "
+      "delete " +
+      member.PathOf("forced") + ", and start again");
+}
+
+Status MemberFiles::SaveForceMark(const Status& outcome) {
+  return Replace("forced", std::string(outcome.message()));
+}
+
+Status MemberFiles::RemoveForceMark() {
+  KEEL_ASSIGN_OR_RETURN(const bool exists, files_->Exists(PathOf("forced")));
+  if (!exists) return {};
+  KEEL_RETURN_IF_ERROR(files_->Remove(PathOf("forced")));
+  return files_->SyncDirectory(options_.directory);
 }
 
 Status MemberFiles::Replace(const std::string& name, const std::string& bytes) {

@@ -5,6 +5,7 @@
 //   member    the member record below, replaced as a whole
 //   vote      term and vote (wal/vote_file.h), and the count of the member's starts
 //   stopped   the last applied index; exists only between a clean stop and the next start
+//   forced    exists if the last start had --force-new-cluster; holds the reason if it was refused
 //   applying  how far entries were applied (server/node/apply/apply_marker.h)
 //   wal/ kv/  the log, and the state
 //   restoring/
@@ -85,6 +86,10 @@ class MemberFiles {
   // node uses it; DATA_LOSS if the member record or the vote is damaged.
   [[nodiscard]] static Result<std::unique_ptr<MemberFiles>> Open(FileSystem* files,
                                                                  const Options& options);
+  // Returns the record, or the error that Open() would find in the directory's files. It neither
+  // locks nor changes anything. Returns nothing if Open() would create a new member.
+  [[nodiscard]] static Result<std::optional<MemberRecord>> Inspect(FileSystem* files,
+                                                                   const Options& options);
 
   [[nodiscard]] const MemberRecord& record() const { return record_; }
   // Replaces the record durably.
@@ -105,6 +110,12 @@ class MemberFiles {
   // Returns that index and removes it durably. Returns nothing after a crash.
   [[nodiscard]] Result<std::optional<Index>> TakeStopMark();
 
+  // Returns whether the last start had --force-new-cluster, or the error with which it was refused.
+  [[nodiscard]] static Result<bool> ReadForceMark(FileSystem* files, const std::string& directory);
+  [[nodiscard]] Result<bool> ReadForceMark() { return ReadForceMark(files_, options_.directory); }
+  Status SaveForceMark(const Status& outcome);
+  Status RemoveForceMark();
+
   [[nodiscard]] std::string wal_directory() const { return options_.directory + "/wal"; }
   [[nodiscard]] std::string kv_directory() const { return options_.directory + "/kv"; }
 
@@ -119,6 +130,7 @@ class MemberFiles {
   [[nodiscard]] Status ClearUnfinished();
   [[nodiscard]] Result<bool> IsWrittenByKeel(const std::string& name, std::string_view begin);
   [[nodiscard]] Status CheckFormat();
+  [[nodiscard]] Status LoadRecord();
   [[nodiscard]] Status Load();
   [[nodiscard]] Status WriteVersion();
   [[nodiscard]] Status Replace(const std::string& name, const std::string& bytes);

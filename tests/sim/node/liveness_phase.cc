@@ -123,7 +123,7 @@ std::string LivenessPhase::WhyNotSettled() {
     if (!slot.member->IsUp()) return Name(member.id) + " is down";
     const raft::Raft& other = slot.member->node().core();
     if (other.health() != raft::Health::kWhole) return Name(member.id) + " is damaged";
-    if (other.state_lost()) return Name(member.id) + " has lost its state";
+    if (!other.IsStateIntact()) return Name(member.id) + " needs a new state";
   }
   return "";
 }

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "kv/engine/table_files.h"
 #include "tests/sim/node/nemesis.h"
 
 namespace keel::nodesim {
@@ -266,6 +267,12 @@ bool Nemesis::StartLostState() {
   if (slot == nullptr || !MayLoseDisk(*slot)) return false;
   simulation_->MarkDataLoss(*slot);
   Count(FaultKind::kLostState);
+  kv::TableFiles* const tables = slot->member->node().view()->engine()->tables();
+  if (tables != nullptr && prng_.OneIn(2)) {
+    (void)tables->NoteDamage("the nemesis has damaged a table");
+    --slot->lost_data_at_start;  // the repair needs no restart
+    return true;
+  }
   simulation_->Kill(*slot, {.mode = simfs::LossMode::kNothing});
   const Status lost = slot->member->LoseState();
   KEEL_CHECK(lost.ok()) << lost;

@@ -1,4 +1,5 @@
-// The actions of an operator: config changes, leadership transfers, compaction and alarms.
+// The actions of an operator: config changes, leadership transfers, compaction, settings and
+// alarms.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -22,6 +23,17 @@ void ProposeCorruptAlarm(bool raise, node::Node* leader, node::ProposalDone done
                    .essential = true,
                    .leader_term = leader->core().term(),
                    .done = std::move(done)});
+}
+
+// The retention only grows beyond the profile's, so the archive's judge notices if the short first
+// value ever counts.
+kv::SettingsOp PickSettings(const ArchiveProfile& archive, uint64_t number) {
+  const auto action = static_cast<kv::SettingAction>(number % 3);
+  return {{{kv::Setting::kMaxKeyBytes, action, std::to_string(number)},
+           {kv::Setting::kArchiveInterval, action, std::to_string(20 + number % 230) + "ms"},
+           {kv::Setting::kArchiveRetention, kv::SettingAction::kSet,
+            std::to_string(archive.retention_ms * (10 + number % 2) / 10) + "ms"},
+           {kv::Setting::kArchiveRetention, kv::SettingAction::kSetFirst, "1ms"}}};
 }
 
 }  // namespace
@@ -136,14 +148,17 @@ bool Nemesis::StartReplace() {
   return ProposeChange(FaultKind::kReplace, raft::ReplaceVoter(leaves, spare->member->id()));
 }
 
-// Compacts the history up to the oldest revision that a watch still needs.
+// Compacts the history up to the oldest revision that a watch still needs, and changes some
+// settings.
 bool Nemesis::StartCompact() {
   MemberSlot* slot = PickUp();
   const Revision floor = simulation_->watch_clients().Floor();
   if (slot == nullptr || floor <= RevisionHistory::kFirst.Next()) return false;
   const kv::KeepHistoryOp keep{.prefix = "bank/", .versions = 1 + floor.value() % 20};
   for (const kv::Operation& operation :
-       {kv::Operation(keep), kv::Operation(kv::CompactOp{floor.Prev()})}) {
+       {kv::Operation(keep),
+        kv::Operation(PickSettings(simulation_->shared_archive().profile(), floor.value())),
+        kv::Operation(kv::CompactOp{floor.Prev()})}) {
     simulation_->tracker().Propose(slot->member, {.operation = operation},
                                    [](const node::ProposalOutcome*) {});
   }

@@ -25,14 +25,15 @@ std::optional<uint64_t> NumberBehind(const std::string& line, std::string_view w
 
 // The archiver that runs beside a node while its process lives.
 struct SharedArchive::Process {
-  Process(SharedArchive* shared_archive, node_test::SimMember* its_member)
+  Process(SharedArchive* shared_archive, node_test::SimMember* its_member, Term its_term = {})
       : member(its_member),
+        own_term(its_term),
         source(&member->node()),
         beside({.world = shared_archive->options_.world,
                 .clock = &member->clock(),
                 .store = &shared_archive->store_,
                 .source = &source},
-               shared_archive->ArchiverOptions(member->id()),
+               source.WithSettings(shared_archive->ArchiverOptions(member->id(), own_term)),
                [shared_archive](bool, const std::string& line) { shared_archive->OnLine(line); }) {}
 
   void SetSlow(bool slow) {
@@ -44,6 +45,8 @@ struct SharedArchive::Process {
   }
 
   node_test::SimMember* const member;
+  const Term own_term;
+  bool is_paused = false;
   uint64_t operations_left = 0;  // operations until the member dies; 0 means that it lives
   std::function<void()> dies;
   bool is_dead = false;
@@ -67,7 +70,7 @@ SharedArchive::SharedArchive(Options options) : options_(std::move(options)), pr
 // not look for the process that does so.
 SharedArchive::~SharedArchive() { disk_.SetHook({}); }
 
-server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) const {
+server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member, Term own_term) const {
   const ArchiveProfile& profile = options_.profile;
   return {.cluster_id = kCluster,
           .member = member,
@@ -83,7 +86,8 @@ server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) const {
           .tip_every_ms = 2'000,
           .tip_margin_ms = profile.tip_margin_ms,
           .retry_ms = 200,
-          .maintenance_every_segments = profile.merged_parts};
+          .maintenance_every_segments = profile.merged_parts,
+          .own_term = own_term};
 }
 
 void SharedArchive::OnOpened(node_test::SimMember* member) {
@@ -169,6 +173,7 @@ void SharedArchive::CancelDeaths() {
 void SharedArchive::SetPaused(NodeId member, bool paused) {
   const auto found = processes_.find(member);
   if (found == processes_.end()) return;
+  found->second->is_paused = paused;
   found->second->beside.ship.SetStalled(paused);
   found->second->beside.base.SetStalled(paused);
 }
@@ -198,7 +203,23 @@ void SharedArchive::OnLine(const std::string& line) {
   }
 }
 
+// Replaces an archiver whose settings have changed, as server::ArchiveRunner does.
+void SharedArchive::FollowSettings() {
+  for (auto& [id, process] : processes_) {
+    const bool is_disturbed =
+        process->is_paused || process->is_dead || process->operations_left > 0;
+    if (is_disturbed || !process->source.IsOutdated()) continue;
+    options_.log("archive: new settings on member " + std::to_string(id.value()));
+    options_.phases->End(sim::Phase::kHandOver, id.value());
+    process->source.Close();
+    const Term own_term = std::max(process->own_term, process->beside.archiver.counts().own_term);
+    process = std::make_unique<Process>(this, process->member, own_term);
+    process->SetSlow(is_slow_);
+  }
+}
+
 void SharedArchive::Watch() {
+  FollowSettings();
   for (const auto& [id, process] : processes_) {
     wall_ms_max_ = std::max(wall_ms_max_, process->member->clock().WallMs());
     WatchHandOver(id, process.get());

@@ -86,8 +86,9 @@ class SharedArchive {
   [[nodiscard]] Process* Current();
   void OnLine(const std::string& line);
   void Watch();
+  void FollowSettings();
   void WatchHandOver(NodeId id, Process* process);
-  [[nodiscard]] server::Archiver::Options ArchiverOptions(NodeId member) const;
+  [[nodiscard]] server::Archiver::Options ArchiverOptions(NodeId member, Term own_term) const;
 
   const Options options_;
   Prng prng_;

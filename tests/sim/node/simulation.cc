@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "base/check.h"
+#include "kv/engine/table_files.h"
+#include "kv/store/scrubber.h"
 #include "server/node/messages/envelope.h"
 
 namespace keel::nodesim {
@@ -65,6 +67,7 @@ Simulation::Simulation(const NodeProfile& profile, sim::TraceLog* trace_log)
                [this](const raft::Output& out) {
                  archive_judge_.OnCommitted(out.committed);
                  JudgeLogTime(out.committed);
+                 settings_.OnCommitted(out.committed);
                  leases_.OnAppended(out.persist.entries);
                  upgrades_.OnCommitted(out.committed);
                  listener_->OnOutput(out);
@@ -264,6 +267,9 @@ void Simulation::JudgeLogTime(std::span<const raft::Entry> committed) {
 
 // A member never takes back a revision that it has shown, not even after a crash.
 void Simulation::JudgeShownState(MemberSlot& slot) {
+  if (!settings_.Matches(*slot.member->node().view())) {
+    checker_.Report("settings", slot.member->id(), "its settings differ from those in its log");
+  }
   if (!slot.member->node().holds_state()) return;
   const Revision now = slot.member->node().view()->revision();
   const Revision before = std::exchange(slot.shown, now);
@@ -294,14 +300,15 @@ void Simulation::ManageMember(MemberSlot& slot) {
   }
   const raft::Raft& core = member.node().core();
   const bool is_back = slot.has_lost_data && member.starts() > slot.lost_data_at_start;
-  if (is_back && core.health() == raft::Health::kWhole && !core.state_lost() &&
+  if (is_back && core.health() == raft::Health::kWhole && core.IsStateIntact() &&
+      !kv::IsStoreDamage(kv::FindKnownDamage(member.node().view()->engine())) &&
       core.applied() >= checker_.committed()) {
     slot.has_lost_data = false;
   }
   if (member.failure().ok()) return;
   // A failed LevelDB write stops the member for good, so a full disk explains the failure.
   const bool is_full = profile_.level_engine && member.failure().code() == Code::kResourceExhausted;
-  // No peer had a copy of a damaged value, so the member tells its operator to delete the store.
+  // No peer had a copy of a damaged value, and no leader has sent a new store in time.
   const bool must_lose_state =
       slot.may_have_damaged_values &&
       member.failure().message().find("no peer has sent a copy") != std::string::npos;

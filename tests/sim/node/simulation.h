@@ -20,6 +20,7 @@
 #include "tests/sim/node/profile.h"
 #include "tests/sim/node/request_tracker.h"
 #include "tests/sim/node/sessions.h"
+#include "tests/sim/node/settings_model.h"
 #include "tests/sim/node/shared_archive.h"
 #include "tests/sim/node/steady_lease.h"
 #include "tests/sim/node/timeline.h"
@@ -123,6 +124,7 @@ class Simulation final : private sim::PhaseListener {
   sim::TraceHash trace_;
   CheckerFeed checker_feed_;
   RevisionHistory revision_history_;
+  SettingsModel settings_;
   RequestTracker tracker_;
   Clients clients_;
   Bank bank_;

@@ -20,6 +20,7 @@ Host::Host(HostContext* world, Slot slot, raft::SnapshotMeta base, Prng prng, No
       clock_(clock) {}
 
 bool Host::IsWhole() const {
+  if (IsUp() && !core().IsStateIntact()) return false;
   const bool is_state_lost = saved_.image()->meta.last.index < disk().base().last.index;
   return !disk().is_damaged() && !disk().is_wiped() && !disk().HasLied() && !is_state_lost;
 }

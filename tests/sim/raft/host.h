@@ -92,6 +92,7 @@ class Host final : public raft::Driver {
   // These require that the host is down.
   void DamageLog(Prng& prng, bool is_marked = true);
   void LoseState() { saved_.Lose(); }
+  void DamageState() { Feed(raft::StateDamaged{}); }
   void Wipe();
 
   // ---- requests; they require IsReachable() ----

@@ -222,6 +222,11 @@ bool Nemesis::StartLyingDisk() {
 bool Nemesis::StartLostState() {
   Host* const host = PickVoter();
   if (host == nullptr || !MayLoseDisk(*host)) return false;
+  if (host->IsReachable() && prng_.OneIn(2)) {
+    Count(FaultKind::kLostState);
+    host->DamageState();
+    return true;
+  }
   if (host->disk().base().last.index.IsNone()) return false;
   TakeDown(*host, FaultKind::kLostState, Duration());
   host->LoseState();

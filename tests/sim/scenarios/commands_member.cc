@@ -84,6 +84,11 @@ void CompactLog(ScenarioContext& stage, Words& words) {
   if (words.ok()) stage.cluster().Compact(node->id(), index);
 }
 
+void DamageState(ScenarioContext& stage, Words& words) {
+  const Node* node = stage.TakeUpNode(words);
+  if (node != nullptr) stage.cluster().Step(node->id(), StateDamaged{});
+}
+
 void MakeSnapshot(ScenarioContext& stage, Words& words) {
   Node* node = stage.TakeUpNode(words);
   if (node != nullptr && !node->ServeSnapshotRequest()) {
@@ -122,6 +127,7 @@ constexpr Command kMemberCommands[] = {
     {"join", "4", "starts a new member with an empty directory", true, Join},
     {"crash", "1 2", "stops members; incomplete writes are lost", true, Crash},
     {"restart", "1 [damaged from I | wiped | state-lost]", "restarts members", true, Restart},
+    {"damage-state", "1", "lets it find damage in its state", true, DamageState},
     {"stall-disk", "1", "holds back the writes of its disk", true,
      SetFlag<&Node::disk_stalled, true>},
     {"resume-disk", "1", "lets its disk complete writes again", true,

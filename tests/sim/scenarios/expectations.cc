@@ -92,6 +92,7 @@ void ExpectHealth(const Node& node, Words& words) {
   const std::string health = core.health() == Health::kDamaged ? "damaged"
                              : core.health() == Health::kEmpty ? "empty"
                              : core.state_lost()               ? "state-lost"
+                             : !core.IsStateIntact()           ? "state-damaged"
                                                                : "whole";
   Same(words, words.TakeRest(), health);
 }

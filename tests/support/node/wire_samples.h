@@ -41,8 +41,8 @@ inline std::vector<PeerMessage> EveryKind() {
   all.emplace_back(Core(raft::VoteRequest{true, true, Term(10), 4, At(8, 7)}));
   all.emplace_back(Core(raft::VoteReply{true, true, true, Term(10), 4}));
   all.emplace_back(Core(append));
-  all.emplace_back(Core(raft::AppendReply{true, true, raft::Health::kDamaged, raft::BootId(3),
-                                          Index(4), Index(5), At(6, 1)}));
+  all.emplace_back(Core(raft::AppendReply{true, raft::Health::kDamaged, raft::BootId(3), Index(4),
+                                          Index(5), At(6, 1)}));
   all.emplace_back(Core(raft::HeartbeatRequest{Index(4), 5, raft::BootId(6), Index(7)}));
   all.emplace_back(Core(raft::HeartbeatReply{5, raft::Health::kEmpty, raft::BootId(6), Index(7)}));
   all.emplace_back(Core(raft::TimeoutNow{}));

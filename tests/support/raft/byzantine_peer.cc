@@ -133,7 +133,6 @@ Body ByzantinePeer::AnyBody(Term term) {
       return AnyAppend(term);
     case 3:
       return AppendReply{.success = source_.Flag(),
-                         .wants_snapshot = source_.Below(8) == 0,
                          .health = AnyHealth(),
                          .boot = AnyBoot(),
                          .match = AnyIndex(),
@@ -153,7 +152,8 @@ Body ByzantinePeer::AnyBody(Term term) {
                             .received = AnyIndex(),
                             .applied = AnyIndex(),
                             .is_disk_idle = source_.Flag(),
-                            .disk_ms = source_.Wide()};
+                            .disk_ms = source_.Wide(),
+                            .state_health = static_cast<StateHealth>(source_.Below(3))};
     case 6:
       return TimeoutNow{};
     case 7: {

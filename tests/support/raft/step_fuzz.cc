@@ -169,6 +169,9 @@ class World {
       case 18:
         if (is_calm_) break;
         return peer.AnyMessageOfALeader();
+      case 19:
+        if (source_.Below(8) != 0) break;
+        return StateDamaged{};
       default:
         break;
     }

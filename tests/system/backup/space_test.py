@@ -74,9 +74,8 @@ def test_a_replay_frees_what_the_cluster_has_compacted(cluster):
     wait_for("the first base", lambda: list(archive.glob("*/base-*")))
     values = overwrite_and_compact(source)
     wait_until_archived(cluster)
-    source.stop()
     with staying_small("a rehearsal", source.data_dir / "rehearsal"):
-        cluster.start(archive=archive)
+        succeeds("settings", "reset", "archive-rehearsal-interval", member=source)
         wait_for("a rehearsal", lambda: "event=rehearsal_passed" in source.log(), TIMEOUT_S)
     source.stop()
     assert len(list(archive.glob("*/base-*"))) == 1, "a later base would shorten the replay"

@@ -113,6 +113,7 @@ def test_a_token_outlives_its_issuer_but_not_its_removal_or_a_forced_new_cluster
         assert REFUSALS[0] in next(events).cancel_reason
     assert accepts(late, own)
     leader.kill()
+    late.kill()
     leader.start("--force-new-cluster")
     cluster.wait_healthy([leader])
     assert accepts(leader, log_in(leader)) and not accepts(leader, own)

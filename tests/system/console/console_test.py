@@ -6,6 +6,7 @@ With CONSOLE_PAGES=$PWD/server/console/pages the browser takes the pages from th
 """
 
 import base64
+import colorsys
 import json
 import os
 import pathlib
@@ -52,6 +53,16 @@ def test_every_text_exists_in_both_languages():
         assert sorted(verbatim.findall(translation)) == sorted(verbatim.findall(text)), text
         assert text.isupper() or not translation.isascii(), f"{text!r} is translated"
     assert re.findall(r"\bh\('[^']*', '[A-Z][a-z]+[^']*'", code) == ["h('strong', 'Keel'"], "texts without t"
+
+
+def test_green_and_amber_are_only_for_a_status():
+    def is_green_or_amber(colour):
+        hue, saturation, _ = colorsys.rgb_to_hsv(*bytes.fromhex(colour))
+        return saturation > 0.1 and 15 < 360 * hue < 190
+    lines = [line.strip() for path in PAGES.iterdir() for line in path.read_text(encoding="utf-8").splitlines()]
+    definitions = {line.split(":")[0] for line in lines if any(map(is_green_or_amber, re.findall("#([0-9a-f]{6})", line)))}
+    assert definitions == {"--good", "--warn"}
+    assert {line.split()[0] for line in lines if re.search(r"var\(--(good|warn)\)", line)} == {".good", ".warn", ".healthy"}
 
 
 def test_the_pages_stay_small_and_readable():

@@ -62,7 +62,7 @@ export async function open(route = '', options = {}) {
   page.setDefaultTimeout(Number(process.env.CONSOLE_TIMEOUT_MS ?? 120_000));
   page.on('pageerror', (error) => problems.push(error.stack));
   page.on('console', (message) => /Content.Security.Policy|Trusted/.test(message.text()) && problems.push(message.text()));
-  page.on('request', (sent) => sent.url().replace(/^blob:/, '').startsWith(`${url}/`) || problems.push(`a request to ${sent.url()}`));
+  page.on('request', (sent) => sent.url() === route || sent.url().replace(/^blob:/, '').startsWith(`${url}/`) || problems.push(`a request to ${sent.url()}`));
   page.on('dialog', (dialog) => problems.push(`a script has opened "${dialog.message()}"`));
   // The variable names folders, separated by colons, whose files replace those in keeld.
   for (const folder of process.env.CONSOLE_PAGES?.split(':') ?? []) {
@@ -97,7 +97,7 @@ export async function open(route = '', options = {}) {
     await page.locator('[name=password]').fill(password);
     await page.keyboard.press('Enter');
   };
-  await page.go(route);
+  await (route.startsWith('file:') ? page.goto(route) : page.go(route));
   return page;
 }
 

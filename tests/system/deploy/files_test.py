@@ -91,6 +91,7 @@ def test_keelctl_cert_replaces_the_certificates_of_members_only_with_hosts(tmp_p
 def test_systemd_gives_up_only_after_wrong_flags(keeld):
     unit = dict(re.findall(r"^(\w+)=(.*)", (DEPLOY / "keeld.service").read_text(), re.MULTILINE))
     assert (unit["Restart"], unit["StartLimitIntervalSec"]) == ("on-failure", "0")
+    assert (unit["Type"], unit["TimeoutStartSec"]) == ("notify", "infinity")
     assert unit["RestartPreventExitStatus"] == str(run(keeld, "--no-such-flag")[0])
 
 

@@ -104,7 +104,8 @@ ROOT_ONLY = {
     "etcdserverpb.Maintenance": "Defragment Hash HashKV Snapshot MoveLeader Downgrade",
     "etcdserverpb.Auth": "AuthEnable AuthDisable UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole "
                          "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
-    "keel.api.Admin": "Upgrade GetClusterToken RevokeTokens",
+    "keel.api.Setup": "CreateToken ListTokens RevokeToken SaveCas",
+    "keel.api.Admin": "ListSettings SetSetting ResetSetting Upgrade GetClusterToken RevokeTokens",
     "keel.api.Standby": "Status Copy Promote Fence ReleaseLeases",
     "keel.api.History": "Keep",
     "keel.api.Console": "ListSlowRequests ListArchive",
@@ -116,6 +117,7 @@ TABLE = {
         "/etcdserverpb.Auth/AuthStatus", "/keel.api.Session/Open", "/grpc.health.v1.Health/Check")},
     **{f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo": [
         Attack("a file with its imports", field(4, b"keel.api.Console"), calls=5, messages=200)] for version in ("v1", "v1alpha")},
+    **{f"/keel.api.Setup/{name}": plain("FAILED_PRECONDITION") for name in ("GetCa", "Join")},
     "/grpc.health.v1.Health/Watch": [Attack("a long name", field(1, LONG), 3)],
     "/keel.api.Metrics/Get": [Attack("all metrics", b"", 20)],
     "/keel.api.Console/GetCluster": [Attack("all samples", b"\x08\xff\x7f", 20)],

@@ -116,6 +116,9 @@ void PrintOtherCommands() {
   PrintCommand("command/promote", kv::PromoteOp{.bump_revision = 2, .holds_leases = true});
   PrintCommand("command/fence", kv::FenceOp{.fence = kv::Fence::kWrites, .target_id = 2});
   PrintCommand("command/release", kv::ReleaseLeasesOp());
+  PrintCommand(
+      "command/settings",
+      kv::SettingsOp{{{kv::Setting::kArchiveRetention, kv::SettingAction::kSetFirst, "1h"}}});
   PrintCommand("command/void", kv::VoidOp());
   const node::Envelope envelope{
       .id = {.proposer = NodeId(2), .boot = raft::BootId(3), .sequence = 4},

@@ -71,6 +71,7 @@ def test_a_data_directory_opens_and_continues_its_archive(sample, expected):
     expect_contents(sample, expected)
     expect_same(sample.describe_members(), expected["membership"], "membership")
     expect_writes(sample, archives=True)
+    sample.keelctl("settings", "set", "archive", sample.archive)  # the sample was made at another path
     keys = sample.keys()
     sample.await_archive()
     assert sample.member.stop() == 0

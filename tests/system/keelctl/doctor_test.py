@@ -75,12 +75,13 @@ def test_no_backup_until_a_snapshot_is_saved(cluster):
 
 
 @pytest.mark.cluster(starts=False)
-def test_an_archive_on_only_some_members(cluster):
+def test_the_flag_of_one_member_gives_all_an_archive(cluster):
     start_with_archive(cluster, members=cluster.members[:1])
     for member in cluster.members[1:]:
         member.start()
     cluster.leader()
-    await_findings(cluster, ["archive-partial"], ignored=())
+    wait_for("all have an archive", lambda: all(member.metric("keel_archive_enabled") for member in cluster.members))
+    await_findings(cluster, [], ignored=())
 
 
 @pytest.mark.cluster(nodes=1, starts=False)

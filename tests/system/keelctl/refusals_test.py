@@ -55,8 +55,10 @@ COMMANDS = {
     "migrate": (f"--from={NOBODY} --dry-run", ()), "standby promote": ("", ()),
     "cluster upgrade": ("", ()), "switchover confirm": ("", ()), "switchover undo": ("", ()), "survivor": ("", (ALONE,)),
     "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
+    "settings list": ("", ()), "settings set": ("archive /nonexistent", ()), "settings reset": ("max-txn-ops", ()),
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
+    "console": ("surplus", ()),  # it would run until Ctrl-C; tests/system/console tests its refusals
     "demo": ("surplus", ()),  # demo_test.py runs it without an argument
     "apply": ("-f {folder}/keys.jsonl --format=json", ()), "render": ("--env=app/ --exec=true", ()),
     "schema set": ("app/ {folder}/schema.json", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),

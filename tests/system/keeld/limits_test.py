@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client, rpc
-from tests.support.cluster import STEADY_LEADER
+from tests.support.cluster import STEADY_LEADER, field
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 TIMEOUT_S = 60
@@ -90,19 +90,20 @@ def test_no_request_writes_a_key_above_16_kib(cluster):
         with pytest.raises(urllib.error.HTTPError) as refused:
             post(*write)
         assert json.load(refused.value)["message"] == (
-            "etcdserver: key is too long: it has 16385 bytes, and the limit is 16384: shorten it, or raise --max-key-bytes on all members")
+            "etcdserver: key is too long: it has 16385 bytes, and the limit is 16384: shorten it, or raise the setting max-key-bytes")
     for write in writes_of(b"k" * 16_384):
         post(*write)
 
 
 @pytest.mark.cluster(nodes=2, starts=False)
-def test_a_member_applies_reads_and_deletes_keys_above_its_own_limit(cluster):
+def test_a_member_applies_reads_and_deletes_keys_above_a_lowered_limit(cluster):
     (lenient, strict), key = cluster.members, "k" * 20_000
     lenient.start(max_key_bytes=len(key))
     strict.start()
     cluster.wait_healthy()
     with Client([lenient]) as writer, Client([strict]) as client:
-        put(writer, key, "old")
+        wait_for("the flag holds on the other member", lambda: strict.put(key, "old"))
+        strict.call("/keel.api.Admin/ResetSetting", field(1, b"max-key-bytes"))
         with pytest.raises(grpc.RpcError, match="key is too long") as refused:
             client.put(key, "new")
         assert refused.value.code() == grpc.StatusCode.INVALID_ARGUMENT

@@ -14,6 +14,7 @@ from tests.support.cluster import STEADY_LEADER, field
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 CHOOSE = random.Random(1)
+SERIALIZABLE = b"\x38\x01"  # the field of a RangeRequest
 
 
 def write(member, count, size=2_000):
@@ -70,6 +71,19 @@ def flip_bit(path, offset):
         os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
 
 
+def damage_table(member):
+    table = min(member.data_dir.glob("kv/*/*.ldb"))
+    flip_bit(table, table.stat().st_size - 1)  # no read needs the end of an open table again
+    wait_for("the log names the table", lambda: f'event=store_damaged reason="{table}' in member.log())
+
+
+def await_rebuild(cluster, member, pairs):
+    wait_for("the log reports the new store", lambda: "event=store_rebuilt" in member.log(), 60)
+    cluster.wait_healthy()
+    member.await_values(pairs)
+    wait_for("the old store is deleted", lambda: len(list(member.data_dir.glob("kv/store-*"))) == 1)
+
+
 @pytest.mark.cluster(extra=FAST_SCRUB)
 def test_the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(cluster):
     member, *others = cluster.members
@@ -92,23 +106,49 @@ def test_the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(clus
 
 
 @pytest.mark.cluster(extra=FAST_SCRUB)
-def test_a_member_with_a_damaged_table_is_unhealthy_until_its_advice_is_followed(cluster):
+def test_a_leader_with_a_damaged_table_hands_over_and_rebuilds_its_store(cluster):
+    pairs = write(cluster.leader(), 20)
+    for member in cluster.members:
+        member.stop()  # writes a table
+        member.start()
+        member.await_values(pairs)
+    member = cluster.leader()
+    damage_table(member)
+    await_rebuild(cluster, member, pairs)
+    assert "this member's store is damaged\"" in member.log(), "the reason of the handover"
+
+
+def test_a_member_whose_store_does_not_open_serves_nothing_until_a_peer_has_sent_one(cluster):
     member = cluster.follower()
+    pairs = write(member, 20)
+    member.stop()
+    for other in cluster.others(member):
+        other.kill()
+    table = min(member.data_dir.glob("kv/*/*.ldb"))
+    flip_bit(table, table.stat().st_size - 1)
+    member.start()
+    wait_for("the member runs without its state", lambda: member.metric("keel_raft_state_lost") == 1)
+    with pytest.raises(grpc.RpcError) as refusal:
+        member.call("/etcdserverpb.KV/Range", field(1, b"key/7") + SERIALIZABLE, 30)
+    assert refusal.value.code() == grpc.StatusCode.UNAVAILABLE
+    assert table.exists(), "the damaged store is kept"
+    for other in cluster.others(member):
+        other.start()
+    await_rebuild(cluster, member, pairs)
+
+
+@pytest.mark.cluster(nodes=1, extra=FAST_SCRUB)
+def test_the_only_member_reports_a_damaged_table_and_serves_what_it_can(cluster):
+    member = cluster.members[0]
     pairs = write(member, 20)
     member.stop()  # writes a table
     member.start()
     member.await_values(pairs)
-    table = min(member.data_dir.glob("kv/*/*.ldb"))
-    flip_bit(table, table.stat().st_size - 1)  # no read needs the end of an open table again
-    wait_for("the log names the table", lambda: f'event=store_damaged reason="{table}' in member.log())
+    damage_table(member)
     wait_for("the health check says why it fails", lambda: "DAMAGED" in member.fetch("/health")[1])
     wait_for("the metric is set", lambda: member.metric("keel_store_damaged") == 1)
-    assert b"delete kv/" in member.call("/etcdserverpb.Maintenance/Status", b"", 30)
-    member.stop()
-    shutil.rmtree(member.data_dir / "kv")
-    member.start()
-    cluster.wait_healthy()
-    member.await_values(pairs)
+    assert b"delete nothing" in member.call("/etcdserverpb.Maintenance/Status", b"", 30)
+    member.await_values(pairs | write(member, 3))
 
 
 @pytest.mark.cluster(nodes=1)

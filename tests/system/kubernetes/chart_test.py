@@ -135,12 +135,19 @@ def test_a_pod_that_lost_its_volume_replaces_its_member(release):
 
 
 def test_a_majority_of_empty_pods_starts_no_second_cluster(release):
+    _, _, ask, recover, *_ = shell_blocks("docs/guides/kubernetes.md", __file__)
     release.install("replicas=3")
+    release.keelctl("put", "greeting", "hello")
     release.kubectl("scale", "statefulset/keel", "--replicas=1")
     release.kubectl("delete", "pvc", "data-keel-1", "data-keel-2")
     release.kubectl("scale", "statefulset/keel", "--replicas=3")
     for name in ("keel-1", "keel-2"):
         release.wait_log(name, "already running")
+    lost = re.search(r"has the id (\w+)", release.run_block(ask, POD="keel-0"))[1]
+    with release.replacing(*pods(3)):
+        release.run_block(recover, POD="keel-0", ID=lost)
+    assert sorted(release.members()) == pods(3)
+    assert release.keelctl("get", "greeting", "--print-value-only") == "hello\n"
 
 
 def test_only_helm_changes_the_members(release):
@@ -225,7 +232,7 @@ def put_and_await_archive(release, value):
 
 
 def test_the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
-    _, _, back_up, restore, _, _ = shell_blocks("docs/guides/kubernetes.md", __file__)
+    *_, back_up, restore, _, _ = shell_blocks("docs/guides/kubernetes.md", __file__)
     credentials = release.node.path("/run/credentials")
     credentials.write_text(f"[default]\naws_access_key_id = {USER.access_key}\naws_secret_access_key = {USER.secret_key}\n")
     store = MotoForPods()  # this may fetch moto, which the node's network cannot
@@ -251,7 +258,7 @@ def test_the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
 
 
 def test_the_commands_of_the_documentation_work(release):
-    install, scale, _, _, back_up, restore = shell_blocks("docs/guides/kubernetes.md", __file__)
+    install, scale, *_, back_up, restore = shell_blocks("docs/guides/kubernetes.md", __file__)
     check_healthy(release.run_block(install, IMAGE="keel"))
     release.run_block(scale)
     release.wait_ready()

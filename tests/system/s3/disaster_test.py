@@ -242,7 +242,8 @@ def test_an_empty_cluster_in_the_place_of_a_restore_is_reported(cluster):
     cluster.destroy()
     for key in set(cluster.objects()) - old:
         cluster.store.call("DELETE", key)
-    cluster.start(f"--restore-from={cluster.archive}", "--archive-rehearsal-interval=1h")
+    cluster.start(f"--restore-from={cluster.archive}")
+    cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
     assert cluster.check_restored() == 30, "restored writes"
     await_log(member, "rehearsal_passed")
     assert member.metric("keel_archive_ambiguous") == 0, "the warning in a restored cluster"
@@ -296,8 +297,19 @@ def test_a_follower_with_another_key_or_address_says_so_at_once(cluster):
     await_more(cluster, 1, kind="tip")
     follower, key = cluster.follower(), cluster.directory / "other.key"
     key.write_text(secrets.token_hex(32), encoding="ascii")
-    for flag, words in ((f"--archive-key-file={key}", "the same --archive-key-file"), (f"--archive={cluster.archive}-typo", "-typo/")):
+    for flag, words, event, metric in (
+            (f"--archive-key-file={key}", "the same --archive-key-file", "archive_failed", "keel_archive_unwritable"),
+            (f"--archive={cluster.archive}-typo", "-typo", "flag_overridden", 'keel_flag_overridden{flag="archive"}')):
         follower.kill()
         follower.start(flag)
-        assert "archive_failed" in await_log(follower, words)
-        wait_for("the metric shows it", lambda: follower.metric("keel_archive_unwritable") == 1)
+        assert event in await_log(follower, words)
+        wait_for("the metric shows it", lambda: follower.metric(metric) == 1)
+
+
+@pytest.mark.cluster(nodes=2, archives=False)
+def test_one_command_switches_on_backups(cluster):
+    assert "bucket" in cluster.fails("settings", "set", "archive", "s3://typo/keel")
+    cluster.succeeds("settings", "set", "archive", cluster.archive)
+    cluster.load.write(5)
+    wait_until_archived(cluster)
+    assert cluster.restore_beside() == 5, "restored writes"

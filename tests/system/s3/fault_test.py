@@ -241,7 +241,8 @@ def test_an_archive_has_more_objects_than_a_listing(cluster):
     with cluster.load.running(pause_s=0.002):
         await_more(cluster, 1100)
     cluster.members[0].kill()
-    cluster.start("--archive-base-interval=1s")
+    cluster.start()
+    cluster.succeeds("settings", "set", "archive-base-interval", "1s")
     cluster.load.write(5)
     wait_for("there is a second base", lambda: len(cluster.objects("base")) > 1)
     wait_until_archived(cluster)

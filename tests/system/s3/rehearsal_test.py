@@ -96,15 +96,15 @@ def test_the_scratch_copy_is_encrypted_and_removed_after_a_crash(cluster):
     wait_until_archived(cluster)
     cluster.load.write(5)
     wait_until_archived(cluster)
-    member.kill()
     # A rehearsal reads the segments when it has unpacked the base.
     cluster.proxy.choose_fault = lambda request: "hang" if request.does("get", "segment") and scratch.exists() else None
-    cluster.start("--archive-rehearsal-interval=1h")
+    cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
     wait_for("the rehearsal waits for a segment", lambda: any(one.does("get") for one in cluster.proxy.injected()), 60)
     member.kill()
     assert any(path.is_file() for path in scratch.rglob("*")), "the crash has left a scratch copy"
     assert files_with_plain_values(scratch) == [], "files with readable values"
-    cluster.proxy.release()
+    # No new rehearsal begins, which would remove the copy at its end.
+    cluster.proxy.choose_fault = lambda request: "hang" if request.does("get", "segment") else None
     cluster.start()
     wait_for("the scratch copy is removed", lambda: not scratch.exists())
 
@@ -116,11 +116,12 @@ def test_a_rehearsal_finds_damage_before_the_newest_base(cluster):
     cluster.load.write(10)
     wait_until_archived(cluster)
     damaged = cluster.objects("segment")[0]
-    member.kill()
-    cluster.start("--archive-base-interval=100ms")
+    cluster.succeeds("settings", "set", "archive-base-interval", "100ms")
     with cluster.load.running():
         await_more(cluster, 3, kind="base")
+    cluster.succeeds("settings", "set", "archive-base-interval", "24h")
     member.kill()
     cluster.store.put(damaged, cluster.store.get(damaged)[:-1])
-    cluster.start("--archive-rehearsal-interval=1h")
+    cluster.start()
+    cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
     assert damaged.rpartition("/")[2] in await_log(member, "rehearsal_failed")

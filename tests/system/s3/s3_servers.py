@@ -117,9 +117,13 @@ class Server:
         return texts(self.call("GET", query={"prefix": prefix, "uploads": ""}), "Key")
 
 
+def fetch_moto():
+    return fetch_from_pypi("moto-" + MOTO[0].partition("==")[2], *MOTO)
+
+
 class Moto(Server):
     def __init__(self):
-        self.packages = fetch_from_pypi("moto-" + MOTO[0].partition("==")[2], *MOTO)
+        self.packages = fetch_moto()
         super().__init__()
         self.turn = threading.Lock()  # moto does not guard its buckets against parallel requests
 

@@ -91,7 +91,7 @@ TEST_F(ScrubTest, ADamagedTableIsFoundBehindTheCachesAndAgainAfterARestart) {
   ASSERT_TRUE(disk_.FlipBit(table, 8 * 9'000).ok());
   ExpectSameKeys();
   EXPECT_TRUE(FinishPass().status().message().starts_with(table + " near offset "));
-  EXPECT_NE(FindKnownDamage(engine_.get()).message().find("delete kv/"), std::string::npos);
+  EXPECT_NE(FindKnownDamage(engine_.get()).message().find("send it a new copy"), std::string::npos);
   Restart();
   EXPECT_EQ(scrubber_.Step(engine_.get()).status().code(), Code::kDataLoss);
   Put(999);  // the keys in the other blocks can still be written

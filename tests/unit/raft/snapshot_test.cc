@@ -200,9 +200,9 @@ TEST(Snapshot, SnapshotBelowTheLogsBaseIsNotSent) {
   EXPECT_EQ(cluster->node(3_node).state.commands.size(), 5u);
 }
 
-// Member 3 lost its state, and its log starts after entry 5. The new leader does not know this yet,
-// and its snapshot ends before entry 5 because it applies slowly.
-TEST(Snapshot, TooOldSnapshotIsReplacedAtOnce) {
+// Member 3 lost its state, and its log starts after entry 5. The new leader applies slowly,
+// so its snapshot would end before entry 5.
+TEST(Snapshot, LeaderWaitsUntilItsStateIsNewEnough) {
   auto cluster = std::make_unique<Cluster>(Options{.snapshot_timeout_ms = 60'000});
   cluster->Bootstrap(Ids({1, 2, 3}));
   cluster->Elect(1_node);
@@ -220,11 +220,11 @@ TEST(Snapshot, TooOldSnapshotIsReplacedAtOnce) {
   cluster->Restart(3_node, DiskCondition::kStateLost);
   cluster->Advance(300);
   ASSERT_TRUE(cluster->core(3_node).state_lost());
-  ASSERT_TRUE(cluster->node(2_node).ServeSnapshotRequest());
+  EXPECT_TRUE(cluster->node(2_node).snapshots_wanted.empty());
+  cluster->node(2_node).apply_paused = false;
   cluster->Advance(300);
   ASSERT_EQ(cluster->node(2_node).snapshots_wanted.size(), 1u);
-  EXPECT_EQ(cluster->node(2_node).snapshots_wanted[0].at_least, 5_index);
-  cluster->node(2_node).apply_paused = false;
+  EXPECT_EQ(cluster->node(2_node).snapshots_wanted[0].at_least, cluster->core(2_node).commit());
   cluster->node(2_node).snapshots_by_hand = false;
   cluster->Advance(1'000);
   EXPECT_FALSE(cluster->core(3_node).state_lost());

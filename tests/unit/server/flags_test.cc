@@ -352,8 +352,14 @@ TEST(Flags, ParsesValuesLikeEtcd) {
   for (const char* no : {"false", "False", "FALSE", "f", "F", "0", "off"}) {
     EXPECT_FALSE(Parse({std::string("--insecure=") + no})->insecure) << no;
   }
-  EXPECT_EQ(Parse({"--archive-interval=0.5h"})->archive_interval_ms, 1'800'000u);
-  EXPECT_EQ(Parse({"--archive-interval=20us"})->archive_interval_ms, 1u);
+  const auto interval_ms = [](const std::string& flag) {
+    constexpr kv::Setting kId = kv::Setting::kArchiveInterval;
+    return kv::SettingValue::Parse(kId, Parse({flag})->setting_flags.at(kId))
+        .value_or(kv::SettingValue())
+        .number;
+  };
+  EXPECT_EQ(interval_ms("--archive-interval=0.5h"), 1'800'000u);
+  EXPECT_EQ(interval_ms("--archive-interval=20us"), 1u);
 }
 
 TEST(Flags, AcceptsExperimentalFlagNames) {
@@ -400,10 +406,13 @@ TEST(Flags, InitialClusterMayNameAMemberMoreThanOnce) {
   EXPECT_EQ(members[0].peer_urls, (std::vector<std::string>{"http://h:1", "http://g:3"}));
 }
 
-TEST(Flags, TheArchiveIsWrittenLessOftenOnS3) {
-  EXPECT_EQ(Parse({"--archive=/a"})->archive_interval_ms, 250u);
-  EXPECT_EQ(Parse({"--archive=s3://b/a"})->archive_interval_ms, 1'100u);
-  EXPECT_EQ(Parse({"--archive=s3://b/a", "--archive-interval=50ms"})->archive_interval_ms, 50u);
+TEST(Flags, OnlyGivenFlagsAreComparedWithSettings) {
+  constexpr kv::Setting kId = kv::Setting::kCompactionRetention;
+  EXPECT_TRUE(Parse({})->setting_flags.empty());
+  EXPECT_EQ(Parse({"--auto-compaction-retention=5"})->setting_flags.at(kId), "5h");
+  EXPECT_EQ(Parse({"--auto-compaction-retention=5", "--auto-compaction-mode=revision"})
+                ->setting_flags.at(kId),
+            "5rev");
 }
 
 TEST(Flags, ARestoreHasAtMostOneTarget) {

@@ -123,7 +123,7 @@ TEST_F(ConsoleReportsTest, WritesItsOwnReportAndFetchesTheOthers) {
 TEST_F(ArchiveRunnerTest, WithoutAnArchiveItReportsAnEmptyOne) {
   ArchiveRunner archive(config_, &cluster_.at(0).files(), &cluster_.at(0).clock());
   ASSERT_TRUE(archive.Start(&cluster_.at(0).node()).ok());
-  EXPECT_FALSE(archive.is_running());
+  EXPECT_FALSE(archive.is_enabled());
   std::optional<std::string> listed;
   archive.List([&](Result<std::string> list) { listed = *list; });
   EXPECT_EQ(listed, "");
@@ -137,9 +137,8 @@ TEST_F(ArchiveRunnerTest, AMissingKeyStartsNothing) {
   config_.archive_key_file = "/missing";
   ArchiveRunner archive(config_, &cluster_.at(0).files(), &cluster_.at(0).clock());
   EXPECT_FALSE(archive.Start(&cluster_.at(0).node()).ok());
-  EXPECT_FALSE(archive.is_running());
-  archive.StopThreads();
-  archive.Release();
+  EXPECT_FALSE(archive.is_enabled());
+  archive.Stop();
 }
 
 TEST_F(ReadinessTest, AMemberIsJoiningUntilItHasANameAndAPlaceInTheConfig) {

@@ -32,6 +32,9 @@ inline constexpr std::string_view kHashKv = "/etcdserverpb.Maintenance/HashKV";
 inline constexpr std::string_view kSnapshot = "/etcdserverpb.Maintenance/Snapshot";
 inline constexpr std::string_view kMoveLeader = "/etcdserverpb.Maintenance/MoveLeader";
 
+inline constexpr std::string_view kListSettings = "/keel.api.Admin/ListSettings";
+inline constexpr std::string_view kSetSetting = "/keel.api.Admin/SetSetting";
+inline constexpr std::string_view kResetSetting = "/keel.api.Admin/ResetSetting";
 inline constexpr std::string_view kUpgrade = "/keel.api.Admin/Upgrade";
 inline constexpr std::string_view kClusterToken = "/keel.api.Admin/GetClusterToken";
 inline constexpr std::string_view kRevokeTokens = "/keel.api.Admin/RevokeTokens";
@@ -49,6 +52,14 @@ inline constexpr std::string_view kCampaign = "/v3electionpb.Election/Campaign";
 inline constexpr std::string_view kObserve = "/v3electionpb.Election/Observe";
 inline constexpr std::string_view kResign = "/v3electionpb.Election/Resign";
 
+inline constexpr std::string_view kGetCa = "/keel.api.Setup/GetCa";
+inline constexpr std::string_view kJoin = "/keel.api.Setup/Join";
+inline constexpr std::string_view kCreateToken = "/keel.api.Setup/CreateToken";
+inline constexpr std::string_view kListTokens = "/keel.api.Setup/ListTokens";
+inline constexpr std::string_view kRevokeToken = "/keel.api.Setup/RevokeToken";
+inline constexpr std::string_view kSaveCas = "/keel.api.Setup/SaveCas";
+
+inline constexpr std::string_view kAuthenticate = "/etcdserverpb.Auth/Authenticate";
 inline constexpr std::string_view kAuthEnable = "/etcdserverpb.Auth/AuthEnable";
 inline constexpr std::string_view kAuthDisable = "/etcdserverpb.Auth/AuthDisable";
 inline constexpr std::string_view kAuthStatus = "/etcdserverpb.Auth/AuthStatus";

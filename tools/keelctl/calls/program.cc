@@ -1,13 +1,16 @@
 #include "tools/keelctl/calls/program.h"
 
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
 #include <csignal>
+#include <filesystem>
 #include <thread>
 
 #include "base/process/spawn.h"
+#include "base/text.h"
 
 namespace keel::ctl {
 
@@ -26,6 +29,18 @@ Result<int> RunProgram(const std::vector<std::string>& words,
     }
     if (polls) std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
+}
+
+Result<std::string> FindKeeld(const std::string& path) {
+  std::error_code error;
+  const std::string beside = std::filesystem::read_symlink("/proc/self/exe", error).parent_path();
+  for (const std::string& directory : Split(beside + ":" + path, ':')) {
+    const std::string program = directory + "/keeld";
+    if (!directory.empty() && access(program.c_str(), X_OK) == 0)
+      return std::filesystem::absolute(program, error).string();
+  }
+  return NotFound("this command needs keeld, which is neither in " + beside +
+                  " nor in PATH: install the package keel-server, or run ./run build keeld");
 }
 
 int ExitCodeOfStatus(int status) {

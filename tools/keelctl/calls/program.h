@@ -19,4 +19,7 @@ namespace keel::ctl {
 // Converts the status from waitpid to an exit code as RunProgram does.
 [[nodiscard]] int ExitCodeOfStatus(int status);
 
+// Looks beside this program, and then in the directories of `path`.
+[[nodiscard]] Result<std::string> FindKeeld(const std::string& path);
+
 }  // namespace keel::ctl

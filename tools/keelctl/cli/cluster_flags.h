@@ -35,6 +35,9 @@ inline constexpr std::array<Flag, 4> kReplaceFlags = {{
      "its client URL, for that command (default: the old one, or the port below the peer URL's)"},
     {"wait", 0, FlagKind::kDuration, "10m", "how long to wait until the new member has caught up"},
 }};
+inline constexpr std::array<Flag, 1> kConsoleFlags = {{
+    {"no-browser", 0, FlagKind::kSwitch, "false", "only print the link"},
+}};
 inline constexpr std::array<Flag, 2> kDoctorFlags = {{
     {"watch-for", 0, FlagKind::kDuration, "1s", "how long to observe the cluster"},
     {"slow-sync", 0, FlagKind::kDuration, "64ms",

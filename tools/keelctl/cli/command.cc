@@ -1,5 +1,7 @@
 #include "tools/keelctl/cli/command.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 #include "base/fs/read_file.h"
@@ -13,6 +15,14 @@
 #include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
+
+constexpr char kHostProfile[] = "/etc/keel/keelctl.conf";
+
+std::string FindProfile(const Environment& environment) {
+  const std::string own = ProfilePath(environment);
+  const bool has_own = environment.contains("KEELCTL_CONFIG") || access(own.c_str(), F_OK) == 0;
+  return !has_own && access(kHostProfile, R_OK) == 0 ? kHostProfile : own;
+}
 
 Context::Context(Parts parts) : parts_(std::move(parts)) {}
 Context::~Context() = default;
@@ -55,6 +65,10 @@ void Context::ExplainError(std::string_view words) const {
   } else if (says("etcdserver: request is too large") || says("message larger than max")) {
     terminal().Note(
         "write less at once, or raise keeld's --max-request-bytes (1.5 MiB by default)");
+  } else if (says("127.0.0.1:2379") && !flags().IsSet("endpoints") &&
+             access(kHostProfile, F_OK) == 0) {
+    terminal().Note(std::string("only root can use this host's profile, ") + kHostProfile +
+                    ": try sudo");
   } else if (says("etcdserver: user name is empty")) {
     terminal().Note("this cluster has users and roles: give --user NAME, or a user's --cert");
   } else if (says("etcdserver: permission denied") && !UserName().empty()) {
@@ -112,16 +126,21 @@ ExitCode Refuse(Terminal* terminal, ExitCode code, const std::string& words) {
 // file.
 Status Complete(const Environment& environment, FlagValues* values) {
   KEEL_RETURN_IF_ERROR(FillFromEnvironment(environment, values));
-  const std::string path = ProfilePath(environment);
+  const std::string path = FindProfile(environment);
   const auto text = path.empty() ? Result<std::string>(std::string()) : ReadFile(path);
   if (!text.ok()) {
     const bool absent = text.status().code() == Code::kNotFound;
     if (absent && values->Text("profile").empty()) return {};
     return InvalidArgument("the configuration file: " + std::string(text.status().message()));
   }
-  const auto profiles = ParseProfiles(*text);
+  auto profiles = ParseProfiles(*text);
   if (!profiles.ok())
     return InvalidArgument(path + ": " + std::string(profiles.status().message()));
+  for (auto& [name, profile] : *profiles) {
+    const auto file = profile.extract("endpoints-file");
+    const std::string urls = file.empty() ? "" : ReadFile(file.mapped()).value_or("");
+    if (urls.starts_with("http")) profile["endpoints"] = Trim(urls);
+  }
   return FillFromProfile(*profiles, values);
 }
 

@@ -71,6 +71,7 @@ class Context {
   [[nodiscard]] const Settings& settings() const { return parts_.settings; }
   [[nodiscard]] Style& style() { return parts_.settings.style; }
   [[nodiscard]] Terminal& terminal() const { return *parts_.terminal; }
+  [[nodiscard]] const Environment& environment() const { return parts_.environment; }
   // Returns an environment variable; empty if it is not set.
   [[nodiscard]] std::string Variable(std::string_view name) const;
   // Created at the first call.
@@ -97,6 +98,9 @@ class Context {
   Parts parts_;
   std::unique_ptr<Calls> calls_;
 };
+
+// Returns the user's configuration file, or without one the file that `cluster init` has written.
+[[nodiscard]] std::string FindProfile(const Environment& environment);
 
 // Runs one command line. `line` does not contain the program's name.
 [[nodiscard]] ExitCode RunLine(std::span<const std::string> line, const Environment& environment,

@@ -56,6 +56,9 @@ ExitCode RunEndpointHealth(Context& context);
 ExitCode RunEndpointStatus(Context& context);
 ExitCode RunEndpointHashKv(Context& context);
 
+ExitCode RunSettingsList(Context& context);
+ExitCode RunSettingsSet(Context& context);
+ExitCode RunSettingsReset(Context& context);
 ExitCode RunAlarmList(Context& context);
 ExitCode RunAlarmDisarm(Context& context);
 ExitCode RunDefrag(Context& context);
@@ -105,9 +108,17 @@ ExitCode RunRoleDelete(Context& context);
 ExitCode RunRoleGrant(Context& context);
 ExitCode RunRoleRevoke(Context& context);
 
+ExitCode RunClusterInit(Context& context);
+ExitCode RunClusterJoin(Context& context);
+ExitCode RunTokenCreate(Context& context);
+ExitCode RunTokenList(Context& context);
+ExitCode RunTokenRevoke(Context& context);
+ExitCode RunAppAdd(Context& context);
+
 ExitCode RunDemo(Context& context);
 ExitCode RunStatus(Context& context);
 ExitCode RunDoctor(Context& context);
+ExitCode RunConsole(Context& context);
 ExitCode RunTree(Context& context);
 ExitCode RunStats(Context& context);
 ExitCode RunTop(Context& context);

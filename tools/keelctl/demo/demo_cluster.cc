@@ -12,6 +12,7 @@
 #include "keel/kv.h"
 #include "keel/maintenance.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/program.h"
 
 namespace keel::ctl {
 namespace {
@@ -20,16 +21,6 @@ constexpr size_t kDemoMembers = 3;
 constexpr std::chrono::minutes kDemoTimeout(1);
 constexpr std::chrono::milliseconds kDemoPollInterval(10);
 constexpr std::chrono::milliseconds kDemoProbeTimeout(500);
-
-Result<std::string> FindKeeld(const std::string& keelctl, const std::string& path) {
-  const std::string beside = std::filesystem::path(keelctl).parent_path();
-  for (const std::string& directory : Split(beside + ":" + path, ':')) {
-    const std::string program = directory + "/keeld";
-    if (!directory.empty() && access(program.c_str(), X_OK) == 0) return program;
-  }
-  return NotFound("the demo needs keeld, which is neither in " + beside +
-                  " nor in PATH: install the package keel-server, or run ./run build keeld");
-}
 
 client::ViewOptions AtMember(const DemoCluster::Member& member) {
   return {.timeout = kDemoProbeTimeout, .target = client::Target::At(member.endpoint)};
@@ -42,7 +33,7 @@ Result<std::unique_ptr<DemoCluster>> DemoCluster::Start(const std::string& path)
   std::error_code error;
   cluster->keelctl_ = std::filesystem::read_symlink("/proc/self/exe", error);
   if (error) return ErrnoStatus(error.value(), "/proc/self/exe");
-  KEEL_ASSIGN_OR_RETURN(cluster->keeld_, FindKeeld(cluster->keelctl_, path));
+  KEEL_ASSIGN_OR_RETURN(cluster->keeld_, FindKeeld(path));
   KEEL_ASSIGN_OR_RETURN(cluster->directory_, TempDirectory::Start("keel-demo"));
   std::filesystem::create_directory(cluster->archive(), error);
   if (error) return ErrnoStatus(error.value(), cluster->archive());

@@ -1,6 +1,7 @@
 #include "tools/keelctl/text/file.h"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,11 +27,12 @@ Status WriteAll(int file, const std::string& text, const std::string& path) {
 
 }  // namespace
 
-Status WriteFile(const std::string& path, const std::string& text) {
+Status WriteFile(const std::string& path, const std::string& text, uint32_t mode) {
   const std::string part = path + ".part";
-  const int file = open(part.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+  unlink(part.c_str());  // others may be able to read an old one
+  const int file = open(part.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (file < 0) return ErrnoStatus(errno, part);
-  Status status = WriteAll(file, text, part);
+  Status status = fchmod(file, mode) == 0 ? WriteAll(file, text, part) : ErrnoStatus(errno, part);
   if (close(file) != 0 && status.ok()) status = ErrnoStatus(errno, part);
   if (status.ok() && std::rename(part.c_str(), path.c_str()) != 0) {
     status = ErrnoStatus(errno, path);
@@ -40,6 +42,16 @@ Status WriteFile(const std::string& path, const std::string& text) {
     return status;
   }
   return SyncDirectoryOf(path);
+}
+
+Result<int> LockFile(const std::string& path) {
+  const int file = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  if (file < 0) return ErrnoStatus(errno, path);
+  if (flock(file, LOCK_EX | LOCK_NB) == 0) return file;
+  const int error = errno;
+  close(file);
+  if (error != EWOULDBLOCK) return ErrnoStatus(error, path);
+  return Aborted("another command is running, and holds " + path + ": wait until it has ended");
 }
 
 Result<std::unique_ptr<StagedFile>> StagedFile::IfDifferent(const std::string& path,

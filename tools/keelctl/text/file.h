@@ -10,8 +10,11 @@
 
 namespace keel::ctl {
 
-// Replaces the file atomically. Only the user may read it.
-Status WriteFile(const std::string& path, const std::string& text);
+// Replaces the file atomically. By default only the user may read it.
+Status WriteFile(const std::string& path, const std::string& text, uint32_t mode = 0600);
+// Creates the file if necessary, and locks it until the caller closes the descriptor. Returns
+// ABORTED if somebody else has the lock.
+[[nodiscard]] Result<int> LockFile(const std::string& path);
 
 // The new contents of a file, in a temporary file beside it. The destructor deletes that file.
 class StagedFile {

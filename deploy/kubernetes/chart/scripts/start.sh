@@ -1,6 +1,6 @@
 #!/bin/sh
 # Starts the member of a pod: first makes sure that the cluster knows it, then becomes keeld.
-# The arguments are flags of keeld. The StatefulSet sets POD, RELEASE, DOMAIN and RESTORE_FILE.
+# The arguments are flags of keeld. The StatefulSet sets POD, RELEASE, DOMAIN, RESTORE_FILE and RECOVER.
 set -eu
 trap 'exit 0' TERM
 
@@ -8,6 +8,8 @@ data=/var/lib/keel/data
 peer_url="https://$POD.$DOMAIN:2380"
 # This file outlives the container, but not the pod.
 started=/run/keel/started
+set -- --name="$POD" --data-dir="$data" --initial-cluster-token="$DOMAIN" \
+  --advertise-client-urls="https://$POD.$DOMAIN:2379" --initial-advertise-peer-urls="$peer_url" "$@"
 
 # keeld creates its log and its store only after it has become a member. A restore creates them too.
 has_data() { [ -d "$data/wal" ] || [ -e "$data/kv/ACTIVE" ]; }
@@ -42,6 +44,31 @@ is_wanted() {
   return 1
 }
 
+# Old volumes that come back must not form the lost cluster again.
+may_use_data() {
+  [ "$role" = lost ] && has_data || return 0
+  echo "$POD has data of the lost cluster, and waits for the new one of ${RECOVER%/*}; if nothing is lost, clear the value recover"
+  return 1
+}
+
+# RECOVER is POD/ID, and concerns only the volumes of the cluster with that id. Sets `role` for those.
+choose_role() {
+  role=none
+  [ -n "${RECOVER:-}" ] && has_data || return 0
+  cluster=$(keeld --check "$@" | sed -n 's/.* belongs to cluster //p')
+  [ -n "$cluster" ] || exit 1
+  if [ "$cluster" != "${RECOVER#*/}" ]; then
+    echo "recover=$RECOVER has no effect, because $POD belongs to the cluster $cluster"
+  elif [ "$POD" != "${RECOVER%/*}" ]; then
+    role=lost
+  else
+    role=survivor
+    # keeld ignores the flag if its last start had it too, which may have been in an earlier disaster.
+    [ -e "$data.recovered-$cluster" ] || rm -f "$data/forced"
+    touch "$data.recovered-$cluster"
+  fi
+}
+
 # Sets `state` to the value for --initial-cluster-state. Fails if the caller should try again.
 choose_state() {
   state=existing
@@ -50,11 +77,12 @@ choose_state() {
     # No majority answers. This cannot create a second cluster: keeld starts a new cluster only after
     # all of its members have reported that they are empty. Only then does it use --restore-from.
     has_data || state=new
-    return 0
+    may_use_data
+    return
   fi
   member=$(echo "$members" | grep -F ", $peer_url,") || true
   if has_data; then
-    [ -z "$member" ] || return 0
+    [ -z "$member" ] || { may_use_data; return; }
     # A scale-down removes the member before it deletes the pod, which must not join again meanwhile.
     if [ -e "$started" ]; then
       echo "$POD was removed from the cluster: to let it join again, delete the pod"
@@ -79,8 +107,8 @@ restore() {
 
 # Further pods would each restore a cluster of their own.
 if [ -n "${RESTORE_FILE:-}" ] && [ "$POD" = "$RELEASE-0" ] && ! has_data; then restore; fi
+choose_role "$@"
+[ "$role" != survivor ] || set -- "$@" --force-new-cluster
 until read_replicas && choose_state; do sleep 1; done
 touch "$started"
-exec keeld --name="$POD" --data-dir="$data" \
-  --advertise-client-urls="https://$POD.$DOMAIN:2379" --initial-advertise-peer-urls="$peer_url" \
-  --initial-cluster="$initial_cluster" --initial-cluster-state="$state" --initial-cluster-token="$DOMAIN" "$@"
+exec keeld --initial-cluster="$initial_cluster" --initial-cluster-state="$state" "$@"

@@ -47,10 +47,14 @@ securityContext:
 {{/* Every pod has the scripts, and a keelctl that connects as the user root. */}}
 {{- define "keel.env" -}}
 - {name: RELEASE, value: {{ quote .Release.Name }}}
-- {name: KEELCTL_ENDPOINTS, value: "https://{{ include "keel.host" . }}:2379"}
 - {name: KEELCTL_CACERT, value: /etc/keel/root-tls/ca.crt}
 - {name: KEELCTL_CERT, value: /etc/keel/root-tls/tls.crt}
 - {name: KEELCTL_KEY, value: /etc/keel/root-tls/tls.key}
+{{- end }}
+
+{{- define "keel.jobEnv" -}}
+{{ include "keel.env" . }}
+- {name: KEELCTL_ENDPOINTS, value: "https://{{ include "keel.host" . }}:2379"}
 {{- end }}
 
 {{- define "keel.mounts" -}}

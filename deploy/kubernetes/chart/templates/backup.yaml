@@ -26,7 +26,7 @@ spec:
               {{- include "keel.container" . | nindent 14 }}
               command: [/bin/sh, /etc/keel/scripts/backup.sh, "{{ int .Values.backup.keep }}"]
               env:
-                {{- include "keel.env" . | nindent 16 }}
+                {{- include "keel.jobEnv" . | nindent 16 }}
                 {{- include "keel.backupEnv" . | nindent 16 }}
               volumeMounts:
                 {{- include "keel.mounts" . | nindent 16 }}

@@ -21,6 +21,6 @@ spec:
         - name: remove-members
           {{- include "keel.container" . | nindent 10 }}
           command: [/bin/sh, /etc/keel/scripts/remove_members.sh, "{{ int .Values.replicas }}"]
-          env: {{- include "keel.env" . | nindent 12 }}
+          env: {{- include "keel.jobEnv" . | nindent 12 }}
           volumeMounts: {{- include "keel.mounts" . | nindent 12 }}
       volumes: {{- include "keel.volumes" . | nindent 8 }}

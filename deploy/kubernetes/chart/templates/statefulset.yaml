@@ -10,6 +10,12 @@
 {{- if and .Values.restore.time (not .Values.restore.from) }}
 {{- fail "restore.time needs restore.from" }}
 {{- end }}
+{{- if regexMatch "(?i)force[-_]new[-_]cluster" (toJson (list .Values.extraArgs .Values.extraEnv)) }}
+{{- fail "--force-new-cluster would apply to every pod: set recover=POD/ID instead (docs/guides/kubernetes.md)" }}
+{{- end }}
+{{- if and .Values.recover (not (regexMatch (printf "^%s-[0-9]+/[1-9a-f][0-9a-f]*$" .Release.Name) (toString .Values.recover))) }}
+{{- fail (printf "invalid recover %v: want POD/ID, with the pod and the id that keelctl survivor prints" .Values.recover) }}
+{{- end }}
 {{- range $name, $address := dict "archive.address" .Values.archive.address "restore.from" .Values.restore.from }}
 {{- if and $address (not (hasPrefix "s3://" $address)) }}
 {{- fail (printf "invalid %s %s: want s3://BUCKET/PREFIX" $name $address) }}
@@ -93,7 +99,12 @@ spec:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: DOMAIN, value: {{ include "keel.domain" . }}}
+            # Without a majority no pod is ready, and so the service for clients leads nowhere.
+            - {name: KEELCTL_ENDPOINTS, value: "https://$(POD).$(DOMAIN):2379"}
             {{- include "keel.env" . | nindent 12 }}
+            {{- with .Values.recover }}
+            - {name: RECOVER, value: {{ quote . }}}
+            {{- end }}
             {{- if .Values.backup.restore }}
             - {name: RESTORE_FILE, value: "/backups/{{ .Values.backup.restore }}"}
             {{- include "keel.backupEnv" . | nindent 12 }}

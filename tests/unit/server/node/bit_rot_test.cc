@@ -1,7 +1,7 @@
 // Flips one bit at a time in every file of a member, after the collector has moved its values,
 // while the member runs and while it is down. A member that calls itself healthy after a pass of
 // the scrubber must have all data, also after a restart. Any other must say why, and its peers must
-// be able to make it whole.
+// replace a damaged store without an operator.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -12,6 +12,7 @@
 #include <utility>
 #include <variant>
 
+#include "kv/engine/table_files.h"
 #include "kv/read/hash_keys.h"
 #include "kv/store/scrubber.h"
 #include "tests/support/node/sim_cluster.h"
@@ -64,18 +65,15 @@ class RottingCluster {
     }
     if (health.ok()) {
       ExpectAllData();
-      return "whole";
+      const bool is_new =
+          member().node().view()->engine()->tables()->directory() != "/data/kv/store-1";
+      EXPECT_FALSE(is_new && path.ends_with(".values")) << "peers repair single values";
+      return is_new ? "rebuilt" : "whole";
     }
     if (cluster_.size() == 1) return "unhealthy";
     EXPECT_NE(health.message().find("/data"), std::string::npos) << health;
-    EXPECT_FALSE(path.ends_with(".values")) << "peers repair values: " << health;
-    if (!path.starts_with("/data/kv/")) return "unhealthy";
-    if (member().IsUp()) member().KillProcess();
-    EXPECT_TRUE(member().LoseState().ok());
-    EXPECT_TRUE(member().Start().ok());
-    EXPECT_EQ(Scrub(), Status());
-    ExpectAllData();
-    return "rebuilt";
+    EXPECT_FALSE(path.starts_with("/data/kv/")) << "peers repair the store: " << health;
+    return "unhealthy";
   }
 
   // Damages the entry with this number after a start has checked the log. The member has applied
@@ -186,12 +184,14 @@ class RottingCluster {
   }
   // Runs one pass and waits for the repairs. Returns what the member's health check would say.
   Status Scrub() {
+    (void)cluster_.world().RunUntil([&] { return member().node().holds_state(); }, kPatienceUs);
     if (!CanRead() && !CanRead() && member().failure().ok()) return Unavailable("no read succeeds");
     kv::Scrubber scrubber;
     for (bool has_ended = false; !has_ended;) {
       KEEL_RETURN_IF_ERROR(member().failure());
-      KEEL_ASSIGN_OR_RETURN(const auto step, scrubber.Step(member().node().view()->engine()));
-      has_ended = step.has_ended_pass;
+      const auto step = scrubber.Step(member().node().view()->engine());
+      if (!step.ok() && !kv::IsStoreDamage(step.status())) return step.status();
+      has_ended = !step.ok() || step->has_ended_pass;
       cluster_.world().RunFor(30'000);
     }
     const auto damage = [&] { return kv::FindKnownDamage(member().node().view()->engine()); };

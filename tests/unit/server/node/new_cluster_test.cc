@@ -140,6 +140,30 @@ TEST(NewCluster, IsMadeCompletelyOrNotAtAllDespiteACrash) {
   EXPECT_GT(new_ones, 1);
 }
 
+TEST(NewCluster, StaysRefusedAfterAPowerFailureUntilTheFlagIsRemoved) {
+  Status answer = FailedPrecondition("a majority answered");
+  const auto ask = [&answer](SimMember*, node::Node::Environment* environment) {
+    environment->check_cluster_is_lost = [&answer](const node::ConfigAndMembers&) {
+      return answer;
+    };
+  };
+  SimCluster cluster({.seed = 65, .on_environment = ask});
+  ASSERT_TRUE(cluster.RunUntilSettled());
+  SimMember& member = cluster.at(0);
+  member.SetForcesNewCluster(true);
+  for (int start = 0; start < 2; ++start) {
+    member.KillWith(member.AnyLossNow());
+    const Status refused = member.Start();
+    EXPECT_NE(refused.message().find("a majority answered"), std::string::npos) << refused;
+    answer = Status();
+  }
+  member.KillProcess();
+  member.SetForcesNewCluster(false);
+  ASSERT_TRUE(member.Start().ok());
+  EXPECT_EQ(member.node().status().cluster_id, kOldCluster);
+  EXPECT_TRUE(cluster.RunUntilEqual());
+}
+
 TEST(NewCluster, IsRefusedForAMemberThatMayHaveLostData) {
   const auto cluster = StoppedCluster(63);
   SimMember& damaged = cluster->at(0);

@@ -174,7 +174,7 @@ TEST_F(NodeValuesTest, ALeaderThatWaitsForARepairDoesNotDenyANewLease) {
   EXPECT_TRUE(renewal->found || !renewal->led);
 }
 
-TEST_F(NodeValuesTest, AMemberStopsIfNoPeerHasAValueThatItNeeds) {
+TEST_F(NodeValuesTest, AMemberGetsANewStoreIfNoPeerHasAValueThatItNeeds) {
   Put(0, 10, 10);
   ASSERT_TRUE(cluster_.RunUntilEqual());
   SimMember& member = Follower();
@@ -184,9 +184,9 @@ TEST_F(NodeValuesTest, AMemberStopsIfNoPeerHasAValueThatItNeeds) {
   ASSERT_TRUE(Apply(kv::CompactOp{Revision(12)}));
   (void)cluster_.world().RunUntil([] { return false; }, 1'000'000);
   member.SetApplyStalled(false);
-  ASSERT_TRUE(cluster_.world().RunUntil([&] { return !member.failure().ok(); }, kTimeoutUs));
-  EXPECT_EQ(member.failure().code(), Code::kDataLoss);
-  EXPECT_NE(member.failure().message().find("delete the store"), std::string::npos);
+  ExpectEqualKeys();
+  EXPECT_EQ(member.failure(), Status());
+  EXPECT_TRUE(member.files().Exists("/data/kv/store-2").value());
 }
 
 TEST_F(NodeValuesTest, AStateThatASnapshotHasReplacedIsDeleted) {

@@ -295,20 +295,8 @@ TEST(Diagnosis, WantsAnArchiveOrARecentSnapshot) {
 
 TEST(Diagnosis, ReportsMembersThatWouldNotArchiveAsLeaders) {
   Survey survey = Archived();
-  survey.members[1] = Member(2, "keel_archive_enabled 0\n");
-  EXPECT_THAT(NamesOf(survey), ElementsAre("archive-partial"));
   survey.members[1] = Member(2, "keel_archive_enabled 1\nkeel_archive_unwritable 1\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("archive-unwritable"));
-}
-
-TEST(Diagnosis, ALeaderWithoutTheArchiveIsAFault) {
-  for (const uint64_t id : {1, 2}) {
-    Survey survey = Archived();
-    survey.members[id - 1] = Member(id, "keel_archive_enabled 0\n");
-    const Finding finding = Diagnose(Healthy(), survey).at(0);
-    EXPECT_EQ(finding.name, "archive-partial");
-    EXPECT_EQ(finding.severity == Finding::Severity::kFault, id == 1);
-  }
 }
 
 TEST(Diagnosis, ReportsAnAddressWithTheArchivesOfOtherClusters) {

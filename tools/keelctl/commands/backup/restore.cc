@@ -26,14 +26,8 @@ Result<restore::Target> TargetOf(const Context& context) {
         "--latest");
   }
   KEEL_ASSIGN_OR_RETURN(const client::Moment moment, TargetMomentOf(context));
-  restore::Target target;
-  if (moment.time_ms.has_value()) {
-    target.kind = restore::Target::Kind::kTime;
-    target.time_ms = *moment.time_ms;
-  } else if (!moment.revision.IsNone()) {
-    target.kind = restore::Target::Kind::kRevision;
-    target.revision = moment.revision;
-  } else if (!context.flags().Switch("latest")) {
+  const restore::Target target = RestoreTargetAt(moment);
+  if (target.kind == restore::Target::Kind::kLatest && !context.flags().Switch("latest")) {
     return InvalidArgument("an archive has no moment \"now\": use --latest for all that it has");
   }
   return target;
@@ -116,22 +110,12 @@ ExitCode RunRestore(Context& context) {
   restore::RestoreOptions& member = options.member;
   if (member.data_dir.empty()) member.data_dir = member.name + ".keel";
   auto progress = std::make_unique<Progress>(&context.terminal(), BytesOf("restored"));
-  member.on_progress = [&](const restore::RestoreOptions::Progress& at) {
-    if (at.total_bytes > 0) {
-      progress->SetTotal(at.total_bytes);
-      progress->Update(at.done_bytes);
-    }
-    return interrupt::StopRequested() ? Cancelled("interrupted; nothing was created") : Status();
-  };
+  member.on_progress = ShowRestoreProgress(progress.get());
   const auto point = restore::RestoreArchive(options);
   progress.reset();
   if (!point.ok()) return FailForArchive(context, point.status());
-  for (const std::string& damage : point->damaged_bases) {
-    context.terminal().Note("restored from an older base, because a newer one is damaged: " +
-                            damage);
-  }
   WarnAboutAge(context, *target);
-  if (!point->warning.empty()) context.terminal().Note("warning: " + point->warning);
+  WarnAboutRestore(context, *point);
   return context.Print(Show(context.style(), {.simple = [&] { return Summary(options, *point); },
                                               .json = [&] { return Json(*point); }}));
 }

@@ -229,11 +229,7 @@ ExitCode RunSnapshotRestore(Context& context) {
                                   .mark_compacted = flags.Switch("mark-compacted")};
   if (options.data_dir.empty()) options.data_dir = options.name + ".keel";
   auto progress = std::make_unique<Progress>(&context.terminal(), BytesOf("restored"));
-  options.on_progress = [&](const restore::RestoreOptions::Progress& at) {
-    progress->SetTotal(at.total_bytes);
-    progress->Update(at.done_bytes);
-    return interrupt::StopRequested() ? Cancelled("interrupted; nothing was created") : Status();
-  };
+  options.on_progress = ShowRestoreProgress(progress.get());
   const auto restored = RestoreAny(context, options);
   progress.reset();
   if (!restored.ok()) return FailFor(context, options.snapshot, restored.status());

@@ -177,13 +177,17 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
     warnings += "Warning: the comparison found only " + share +
                 " undamaged, so acknowledged writes may be missing.\n";
   }
-  return table.DrawPlain() + "\nRecover from " + chosen.name() + ".\n" + warnings +
+  return table.DrawPlain() + "\nRecover from " + chosen.name() + ". The lost cluster has the id " +
+         Hex(chosen.member.cluster_id) + ".\n" + warnings +
          "\n1. Stop all members, and keep the others from ever starting again, also at boot.\n2. "
          "On the host of " +
          chosen.name() + ", save a snapshot:\n     " + SaveCommandFor(chosen) + "\n3. Start " +
          chosen.name() +
-         " with its usual flags and --force-new-cluster.\n4. Remove that flag from its settings, "
-         "and add new members: see docs/reference/recovery.md.\n";
+         " with its usual flags and --force-new-cluster. If its last start had that flag too,\n   "
+         "first delete the file `forced` in its data directory.\n4. Remove that flag from its "
+         "settings, "
+         "and add new members: see docs/reference/recovery.md.\n\nWith the Helm chart, follow "
+         "docs/guides/kubernetes.md instead.\n";
 }
 
 std::string ChoiceAsJson(const SurvivorChoice& choice) {

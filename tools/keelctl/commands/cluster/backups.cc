@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -23,28 +22,16 @@ void CheckSnapshots(const Survey& survey, const Backups& backups, std::vector<Fi
   findings->push_back(
       {.severity = Finding::Severity::kWarning,
        .name = kNoBackup,
-       .what = "no member has --archive, and " +
+       .what = "the cluster has no archive, and " +
                (backups.snapshot_seconds == 0
-                    ? "none has served a snapshot since its start"
+                    ? "no member has served a snapshot since its start"
                     : "the newest snapshot is " + HumanSeconds(age_seconds) + " old"),
        .meaning = "if the disks of all members are lost, there may be nothing recent to restore",
-       .advice = "start all members with --archive=s3://BUCKET/PREFIX, or run `keelctl snapshot "
+       .advice = "run `keelctl settings set archive s3://BUCKET/PREFIX`, or run `keelctl snapshot "
                  "save` every day; docs/guides/backup.md has the steps"});
 }
 
-void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
-  if (!backups.without_archive.empty()) {
-    const SurveyedMember* const leader = survey.leader();
-    const bool has_stopped =
-        leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 1) == 0;
-    findings->push_back(
-        {.severity = has_stopped ? Finding::Severity::kFault : Finding::Severity::kWarning,
-         .name = "archive-partial",
-         .what = "--archive is set on " + Join(backups.with_archive, ", ") + ", but not on " +
-                 Join(backups.without_archive, ", "),
-         .meaning = "nothing is archived while a member without the flag leads",
-         .advice = "give all members the same --archive, and restart them one at a time"});
-  }
+void CheckArchivers(const Survey& survey, std::vector<Finding>* findings) {
   for (const SurveyedMember& each : survey.members) {
     const std::string read_log = "event=archive_failed in the log of " + each.name();
     if (each.metrics.ValueOr("keel_archive_unwritable", 0) != 0) {
@@ -53,9 +40,10 @@ void CheckArchivers(const Survey& survey, const Backups& backups, std::vector<Fi
            .name = "archive-unwritable",
            .what = "member " + each.name() + " cannot write the archive",
            .meaning = "nothing is archived while it leads",
-           .advice = "correct its --archive, its key file, its credentials or their "
-                     "permissions; " +
-                     read_log + " has the reason"});
+           .advice =
+               "correct the setting archive, or its mount, its key file, its credentials or their "
+               "permissions; " +
+               read_log + " has the reason"});
     }
     if (each.metrics.ValueOr("keel_archive_alarm", 0) == 0) continue;
     findings->push_back(
@@ -73,7 +61,7 @@ void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) 
   findings->push_back(
       {.severity = Finding::Severity::kWarning,
        .name = "archive-ambiguous",
-       .what = "the address of --archive also has the archives of other clusters",
+       .what = "the address of the archive also has the archives of other clusters",
        .meaning = "a restore does not choose this cluster unless you add its /ID to the address",
        .advice = "`keelctl archive status ADDRESS` lists them. If this cluster is empty and you "
                  "meant to restore, stop it, move its folder away, and start empty members with "
@@ -89,8 +77,10 @@ void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,
   const double interval = backups.rehearsal_interval_seconds;
   if (interval == 0) {
     finding.name = "rehearsals-off";
-    finding.what = "restores are not rehearsed, because --archive-rehearsal-interval is 0";
-    finding.advice = "remove that flag, or try `keelctl restore` yourself regularly";
+    finding.what = "restores are not rehearsed, because archive-rehearsal-interval is 0";
+    finding.advice =
+        "run `keelctl settings reset archive-rehearsal-interval`, or try `keelctl restore` "
+        "yourself regularly";
     return findings->push_back(std::move(finding));
   }
   if (backups.has_rehearsal_failed) {
@@ -153,7 +143,7 @@ std::vector<Finding> DiagnoseBackups(const Survey& survey) {
     CheckSnapshots(survey, *backups, &findings);
     return findings;
   }
-  CheckArchivers(survey, *backups, &findings);
+  CheckArchivers(survey, &findings);
   const SurveyedMember* leader = survey.leader();
   if (leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 0) != 0) {
     CheckAddress(*leader, &findings);

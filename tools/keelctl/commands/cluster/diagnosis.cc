@@ -158,7 +158,7 @@ void CheckAlarms(const Case& c) {
               .meaning = "writes that need space are refused; deletes still work",
               .advice = "delete keys (`keelctl tree` shows which are large), compact, defragment, "
                         "shorten kept history (`keelctl history keep`), "
-                        "free disk space or raise --quota-backend-bytes; then `keelctl alarm "
+                        "free disk space or raise quota-backend-bytes; then `keelctl alarm "
                         "disarm`"});
     }
   }
@@ -176,7 +176,7 @@ void CheckQuota(const Case& c) {
                     HumanBytes(static_cast<uint64_t>(quota)),
             .meaning = "at 100% writes are refused",
             .advice = "`keelctl tree` shows what uses the space; delete keys, or raise "
-                      "--quota-backend-bytes; `keelctl plan` says when it will be full"});
+                      "quota-backend-bytes; `keelctl plan` says when it will be full"});
     return;  // all members store the same data
   }
 }
@@ -320,7 +320,7 @@ void CheckDamage(const Case& c) {
     if (each.metrics.ValueOr("keel_store_damaged", 0) >= 1) {
       c.Find({.name = "store-damaged",
               .what = "member " + each.name() + " has a damaged table in its store",
-              .meaning = "it is no complete copy of the data, and may exit when it needs the table",
+              .meaning = "it is no complete copy of the data until a healthy leader sends one",
               .advice = "check its disk, and see docs/reference/recovery.md, A damaged store"});
     }
     if (!HasDamagedLog(each)) continue;

@@ -1,10 +1,14 @@
 // doctor: surveys the cluster twice, a moment apart, and prints what is wrong and what to do.
 #include <algorithm>
 #include <chrono>
+#include <map>
 
+#include "api/keel/setup.pb.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
+#include "tools/keelctl/commands/cluster/member_setup.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/rollout/describe.h"
 #include "tools/keelctl/text/units.h"
@@ -36,7 +40,8 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
   for (const auto& [port, expiry] :
        member.metrics.ByLabel("keel_tls_certificate_expiry_timestamp_seconds", "port")) {
     const double left = expiry - member.metrics.ValueOr("keel_clock_seconds", 0);
-    if (expiry == 0 || left >= kLeftSecondsMin) continue;
+    const bool renews = member.metrics.ValueOr("keel_tls_certificates_renew", 0) != 0;
+    if (renews || expiry == 0 || left >= kLeftSecondsMin) continue;
     findings->push_back(
         {.severity = Finding::Severity::kWarning,
          .name = "certificate-expires",
@@ -45,6 +50,39 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
          .meaning = "with an expired certificate, new connections to that port fail",
          .advice = "write a new certificate over the old files, which needs no restart; with "
                    "--auto-tls or --peer-auto-tls, restart the member"});
+  }
+}
+
+void CheckSealedCas(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
+  if (member.metrics.ValueOr("keel_tls_certificates_renew", 0) == 0) return;
+  const auto ca =
+      calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
+  if (!ca.ok() || ca->is_sealed()) return;
+  findings->push_back({.severity = Finding::Severity::kWarning,
+                       .name = "cas-not-in-backups",
+                       .what = "new backups do not contain the CAs of member " + member.name(),
+                       .meaning = "clients may not trust a restored cluster",
+                       .advice = "give all members the same files in --ca-dir, and run `keelctl "
+                                 "cluster init --recovery-key FILE` on one of them"});
+}
+
+// Metrics need no login, so they do not contain the values.
+void CheckOverriddenFlags(const Survey& survey, std::vector<Finding>* findings) {
+  std::map<std::string, std::vector<std::string>> members_by_flag;
+  for (const SurveyedMember& each : survey.members) {
+    for (const auto& [flag, differs] : each.metrics.ByLabel("keel_flag_overridden", "flag")) {
+      if (differs != 0) members_by_flag[flag].push_back(each.name());
+    }
+  }
+  for (const auto& [flag, names] : members_by_flag) {
+    findings->push_back({.severity = Finding::Severity::kWarning,
+                         .name = "flag-overridden",
+                         .what = "--" + flag + " on " + ListSomeNames(names) +
+                                 " differs from the cluster's setting",
+                         .meaning = "the cluster's setting holds, and the flag has no effect",
+                         .advice = "see the value with `keelctl settings list`; then remove the "
+                                   "flag, or run `keelctl settings set " +
+                                   flag + " VALUE`"});
   }
 }
 
@@ -93,7 +131,12 @@ ExitCode RunDoctor(Context& context) {
   Thresholds thresholds;
   thresholds.slow_sync_seconds = static_cast<double>(context.flags().DurationUs("slow-sync")) / 1e6;
   std::vector<Finding> findings = Diagnose(*before, *after, thresholds);
-  for (const SurveyedMember& each : after->members) CheckCertificates(each, &findings);
+  for (const SurveyedMember& each : after->members) {
+    CheckCertificates(each, &findings);
+    CheckSealedCas(context.calls(), each, &findings);
+  }
+  DiagnoseMemberSetup(*after, &findings);
+  CheckOverriddenFlags(*after, &findings);
   if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },

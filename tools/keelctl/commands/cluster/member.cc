@@ -5,6 +5,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/cluster/member_name.h"
+#include "tools/keelctl/commands/cluster/start_command.h"
 
 namespace keel::ctl {
 namespace {
@@ -42,6 +43,8 @@ ExitCode RunMemberAdd(Context& context) {
   }
   const std::string& urls = context.flags().Text("peer-urls");
   if (urls.empty()) return context.Fail(ExitCode::kBadArguments, "member peer urls not provided");
+  if (const Status allowed = CheckMembersAreAddedByHand(context); !allowed.ok())
+    return context.Fail(allowed);
   pb::MemberAddRequest request;
   for (const std::string& url : Split(urls, ',')) request.add_peerurls(url);
   request.set_islearner(context.flags().Switch("learner"));

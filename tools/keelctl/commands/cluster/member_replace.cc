@@ -429,6 +429,8 @@ ExitCode FailHalfway(Context& context, const Status& status) {
 }  // namespace
 
 ExitCode RunMemberReplace(Context& context) {
+  if (const Status allowed = CheckMembersAreAddedByHand(context); !allowed.ok())
+    return context.Fail(allowed);
   if (context.words().size() != 2) {
     return context.Fail(ExitCode::kBadArguments,
                         "member replace needs the old member (id or name) and the new peer URL");

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "api/keel/admin.pb.h"
+#include "api/keel/setup.pb.h"
 #include "base/text.h"
 #include "net/io/resolve.h"
 #include "net/io/url.h"
@@ -70,6 +71,16 @@ std::string InitialClusterWith(const etcdserverpb::MemberListResponse& list,
 }
 
 }  // namespace
+
+Status CheckMembersAreAddedByHand(Context& context) {
+  Calls& calls = context.calls();
+  if (!calls.options().tls.has_value() ||
+      !calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()).ok())
+    return {};
+  return FailedPrecondition(
+      "hosts join this cluster by themselves: run `keelctl token create`, and on the new host the "
+      "command that it prints; add --replace NAME there to replace a lost member");
+}
 
 std::string ExplainStart(Context& context, const etcdserverpb::MemberListResponse& list,
                          const NewMember& added) {

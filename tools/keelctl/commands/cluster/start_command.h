@@ -24,4 +24,7 @@ struct NewMember {
                                        const etcdserverpb::MemberListResponse& list,
                                        const NewMember& added);
 
+// Fails in a cluster that `cluster init` has made, where a host needs a token to get certificates.
+[[nodiscard]] Status CheckMembersAreAddedByHand(Context& context);
+
 }  // namespace keel::ctl

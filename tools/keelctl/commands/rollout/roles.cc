@@ -1,8 +1,7 @@
 // rollout roles: the permissions that separate proposers from releasers.
 #include <algorithm>
 
-#include "api/etcdserverpb/auth.pb.h"
-#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/rollout/common.h"
 #include "tools/keelctl/history/history_access.h"
@@ -11,13 +10,7 @@
 namespace keel::ctl {
 namespace {
 
-struct RolloutRole {
-  std::string name;
-  std::vector<client::KeyRange> reads;
-  std::vector<client::KeyRange> writes;  // it may read these too
-};
-
-std::vector<RolloutRole> ListRolloutRoles(const std::string& prefix) {
+std::vector<NewRole> ListRolloutRoles(const std::string& prefix) {
   using client::KeyRange;
   const auto promoted = KeyRange::Prefix(prefix);
   const auto drafts = KeyRange::Prefix(client::DraftKey(prefix));
@@ -33,32 +26,11 @@ std::vector<RolloutRole> ListRolloutRoles(const std::string& prefix) {
           {name + "-instance", {promoted, releases, candidates}, {reports}}};
 }
 
-Status CreateRole(Calls& calls, const RolloutRole& role) {
-  pb::AuthRoleAddRequest add;
-  add.set_name(role.name);
-  const Status added = calls.Any<pb::AuthRoleAddResponse>(method::kRoleAdd, add).status();
-  if (added.message().find("role name already exists") == std::string::npos)
-    KEEL_RETURN_IF_ERROR(added);
-  for (const auto* ranges : {&role.reads, &role.writes}) {
-    for (const client::KeyRange& range : *ranges) {
-      pb::AuthRoleGrantPermissionRequest grant;
-      grant.set_name(role.name);
-      grant.mutable_perm()->set_permtype(ranges == &role.reads ? authpb::Permission::READ
-                                                               : authpb::Permission::READWRITE);
-      grant.mutable_perm()->set_key(range.begin);
-      grant.mutable_perm()->set_range_end(range.end);
-      KEEL_RETURN_IF_ERROR(
-          calls.Any<pb::AuthRoleGrantPermissionResponse>(method::kRoleGrant, grant).status());
-    }
-  }
-  return {};
-}
-
 Status CreateRolloutRoles(Context& context, const std::string& prefix,
                           const client::Client& client) {
   std::string text;
   JsonArray json;
-  for (const RolloutRole& role : ListRolloutRoles(prefix)) {
+  for (const NewRole& role : ListRolloutRoles(prefix)) {
     const Status created = CreateRole(context.calls(), role);
     if (created.code() == Code::kPermissionDenied)
       return FailedPrecondition("only a user with the role root may create roles");

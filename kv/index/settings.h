@@ -1,0 +1,95 @@
+// The settings of the cluster (docs/reference/settings.md): their names, and their values.
+//
+// The values are one record of the state. No command's outcome depends on them; the members read
+// them from their views. Settings is a plain value. Views share it, so each change makes a new one.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+#include "kv/command/command.h"
+#include "kv/engine/engine.h"
+
+namespace keel::kv {
+
+enum class SettingType : uint8_t { kText, kCount, kBytes, kDuration, kHistory };
+
+// Says what a member's flag of the same name does.
+enum class FlagRule : uint8_t {
+  kEtcd,     // it holds on that member, as in etcd, while the cluster has no value
+  kFirst,    // it becomes the cluster's value if there is none
+  kArchive,  // the same, and the cluster has a value from the moment when it gets an archive
+};
+
+struct SettingInfo {
+  Setting id;
+  std::string_view name;
+  SettingType type;
+  FlagRule rule;
+  std::string_view default_text;
+  // The bounds for an operator's value, unless that is the default.
+  uint64_t min = 0;
+  uint64_t max = uint64_t{1} << 60;
+};
+
+// The settings that operators see.
+inline constexpr auto kSettings = [] {
+  using enum SettingType;
+  using enum FlagRule;
+  return std::to_array<SettingInfo>({
+      {Setting::kArchive, "archive", kText, kFirst, ""},
+      {Setting::kArchiveInterval, "archive-interval", kDuration, kArchive, "auto", 1},
+      {Setting::kArchiveBaseInterval, "archive-base-interval", kDuration, kArchive, "24h", 1},
+      {Setting::kArchiveRetention, "archive-retention", kDuration, kArchive, "168h"},
+      {Setting::kArchiveDailyBases, "archive-daily-bases", kCount, kArchive, "30"},
+      {Setting::kArchiveRehearsalInterval, "archive-rehearsal-interval", kDuration, kArchive,
+       "24h"},
+      {Setting::kCompactionRetention, "auto-compaction-retention", kHistory, kEtcd, "1h"},
+      {Setting::kQuotaBytes, "quota-backend-bytes", kBytes, kEtcd, "0", 1 << 20},
+      // With less, a login or a session might not fit.
+      {Setting::kMaxRequestBytes, "max-request-bytes", kBytes, kEtcd, "1572864", 4 << 10, 16 << 20},
+      {Setting::kMaxKeyBytes, "max-key-bytes", kBytes, kFirst, "16384", 1},
+      {Setting::kMaxTxnOps, "max-txn-ops", kCount, kEtcd, "128", 1},
+      {Setting::kMaxTxnReadBytes, "max-txn-read-bytes", kBytes, kFirst, "67108864", 1},
+  });
+}();
+
+struct SettingValue {
+  std::string text;
+  uint64_t number = 0;  // a duration is in milliseconds
+  bool counts_revisions = false;
+  Index since;  // the entry that has made it the cluster's value
+
+  // Returns nothing if `text` is not of the setting's type.
+  [[nodiscard]] static std::optional<SettingValue> Parse(Setting id, const std::string& text);
+  // Unlike the texts, "24h" and "1d" are equivalent.
+  [[nodiscard]] bool IsEquivalent(const SettingValue& other) const;
+};
+
+class Settings {
+ public:
+  [[nodiscard]] static Result<Settings> Load(Engine* engine);
+  void Save(WriteBatch* batch) const;
+
+  // Returns false, and changes nothing, if a value is not of its setting's type.
+  [[nodiscard]] bool Apply(const SettingsOp& op, Index index = {});
+  // A restored cluster may be a drill, so it must not inherit the archive of its source.
+  void ForgetArchiveAddress();
+
+  // Returns null if the setting has no value.
+  [[nodiscard]] const SettingValue* Find(Setting id) const;
+  [[nodiscard]] uint64_t NumberOr(Setting id, uint64_t fallback) const;
+  [[nodiscard]] std::string TextOr(Setting id, std::string_view fallback) const;
+  // Returns whether an archiver would work alike with both.
+  [[nodiscard]] bool HasSameArchive(const Settings& other) const;
+
+ private:
+  std::map<Setting, SettingValue> values_;
+};
+
+}  // namespace keel::kv

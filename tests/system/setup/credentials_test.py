@@ -1,0 +1,90 @@
+"""Tests who can use a cluster with its own CAs: applications, strangers, and the clients of a restored copy."""
+
+import shutil
+import subprocess
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.settings import program_path
+from tests.support.site import keelctl
+
+
+def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
+    a, = site.start("a")
+    app = a.add_app("shop", "--prefix=shop/")
+    keelctl("put", "shop/k", "v", **app)
+    keelctl("put", "other/k", "v", fails="permission denied", **app)
+    keelctl("token", "create", fails="permission denied", **app)
+    keelctl("get", "shop/k", f"--endpoints={a.endpoint}", f"--cacert={a.folder}/ca.pem", fails="user name is empty")
+    a.ctl("auth", "disable", fails="always needs logins")
+    assert a.add_app("shop", "--prefix=other/", "--read-only") == app
+    keelctl("get", "other/k", **app)
+    keelctl("put", "other/k", "v", fails="permission denied", **app)
+    a.ctl("app", "add", "shop", "--prefix=shop/", f"--dir={site.folder}/elsewhere", fails="--new-password")
+    keelctl("get", "shop/k", **a.add_app("shop", "--prefix=shop/", "--new-password"))
+    keelctl("get", "shop/k", fails="authentication failed", **app)
+    secrets = [site.folder / "shop/keel.env", a.folder / "root.pem", *a.folder.rglob("*.key")]
+    assert [path.stat().st_mode & 0o077 for path in secrets] == [0] * 5
+
+
+def test_a_member_is_closed_before_its_logins_are_on(site):
+    a, cas = site["a"], site.folder / "cas"
+    keelctl("cert", f"--dir={cas}")
+    flags = [f"--ca-dir={cas}", f"--data-dir={a.folder}", f"--listen-client-urls=https://{a.endpoint}",
+             f"--listen-peer-urls=https://127.0.0.1:{a.port + 1}"]
+    with subprocess.Popen(["setpriv", "--pdeathsig=KILL", program_path("keeld"), *flags], stderr=subprocess.PIPE, text=True) as member:
+        try:
+            assert any("ready to serve" in line for line in member.stderr)
+            address = f"--endpoints={a.endpoint}", f"--cacert={cas}/ca.pem"
+            keelctl("get", "k", *address, f"--cert={cas}/client.pem", f"--key={cas}/client.key")
+            for words in (["get", "k"], ["user", "add", "root:stolen"], ["token", "create"]):
+                keelctl(*words, *address, fails="only clients with a certificate")
+        finally:
+            member.kill()
+
+
+def test_only_the_recovery_key_brings_the_cas_back(site):
+    a, = site.start("a")
+    app, invitation = a.add_app("shop", "--prefix=shop/"), a.invite()
+    keelctl("put", "shop/k", "v", **app)
+    backup, key = site.folder / "backup.keel", shutil.move(a.folder / "recovery.key", site.folder)
+    a.ctl("snapshot", "save", backup)
+    stored = b"".join(path.read_bytes() for path in (a.folder / "data/wal").iterdir())
+    assert b"shop/k" in stored and b"PRIVATE KEY" not in stored and invitation[-1][-32:].encode() not in stored
+    restore, drill, new = f"--restore-from={backup}", site["drill"], site["new"]
+    a.init(restore, fails="never overwrites data")
+
+    assert "The CAs differ" in drill.init(restore)
+    keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", "--command-timeout=5s", fails="Error", **app)
+    assert keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", f"--cacert={drill.folder}/ca.pem", **app) == "shop/k\nv\n"
+
+    new.init(restore, f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
+    new.init(restore, f"--recovery-key={key}", fails="still runs")
+    a.kill()
+    assert "its clients trust it" in new.init(restore, f"--recovery-key={key}")
+    keelctl("put", "shop/later", "v", f"--endpoints={new.endpoint}", **app)
+    new.init(restore, f"--recovery-key={key}")
+    assert new.ctl("get", "shop/", "--prefix") == "shop/k\nv\nshop/later\nv\n"
+    site["b"].join([new.endpoint, *invitation[1:]], fails="is wrong or was revoked")
+    a.join(new.invite(), fails="from before a restore")
+    shutil.rmtree(a.folder / "data")
+    a.join(new.invite())
+    assert keelctl("get", "shop/k", **app) == "shop/k\nv\n"
+
+
+def test_new_cas_lock_out_a_host_that_has_the_old_ones(site):
+    """These are the steps of docs/reference/security.md."""
+    hosts = a, b = site.start("ab")
+    old, new = shutil.copytree(a.folder / "ca", site.folder / "old"), site.folder / "new"
+    stolen = shutil.copy(a.folder / "root.pem", old)
+    keelctl("cert", f"--dir={new}", "--days=36500")
+    for ending, sources in ((".pem", (old, new)), (".key", (new,)), (".pem", (new,))):
+        for host in hosts:
+            for name in ("ca" + ending, "peer-ca" + ending):
+                (host.folder / "ca" / name).write_bytes(b"".join((source / name).read_bytes() for source in sources))
+        wait_for("doctor notices the change", lambda: "cas-not-in-backups" in a.doctor())
+        for host in hosts:
+            host.init(f"--recovery-key={a.folder}/recovery.key")
+    b.kill()
+    b.init()
+    assert "cas-not-in-backups" not in a.doctor()
+    a.ctl("get", "k", f"--cert={stolen}", f"--key={stolen}", "--command-timeout=5s", fails="Error")

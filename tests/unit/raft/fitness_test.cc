@@ -1,0 +1,104 @@
+// Tests who leads when members differ in their priorities, disks and states.
+#include <gtest/gtest.h>
+
+#include "tests/support/raft/builders.h"
+#include "tests/support/raft/cluster.h"
+
+namespace keel::raft {
+namespace {
+
+class FitnessTest : public testing::Test {
+ protected:
+  FitnessTest() { HoldSnapshots(true); }
+  ~FitnessTest() override { EXPECT_EQ(cluster_->violations(), kNoViolations); }
+
+  void HoldSnapshots(bool holds) {
+    for (auto& [id, member] : cluster_->nodes()) member.snapshots_by_hand = holds;
+  }
+  void Prefer(NodeId id) {
+    cluster_->Change(1_node, {{.kind = ConfigOpKind::kSetPriority, .id = id, .priority = 5}});
+    cluster_->Settle();
+  }
+  void Damage(const std::vector<NodeId>& ids) {
+    for (const NodeId id : ids) cluster_->Step(id, StateDamaged{});
+    cluster_->Advance(300);
+  }
+  // Returns the term of member 2 a long time after a write.
+  Term TermAfterWrite() {
+    cluster_->Propose(cluster_->leader(), {"x"});
+    cluster_->Advance(30'000);
+    return cluster_->core(2_node).term();
+  }
+
+  const std::unique_ptr<Cluster> cluster_ = ClusterWithLeader();
+};
+
+TEST_F(FitnessTest, APreferredMemberLeadsAgainOnlyWithANewState) {
+  Prefer(1_node);
+  Damage(Ids({1}));
+  cluster_->Advance(30'000);
+  EXPECT_NE(cluster_->leader(), 1_node);
+  EXPECT_EQ(cluster_->core(2_node).term(), 2_term);
+  HoldSnapshots(false);
+  cluster_->Advance(10'000);
+  EXPECT_EQ(cluster_->leader(), 1_node);
+}
+
+TEST_F(FitnessTest, PriorityDoesNotCountAmongDamagedMembers) {
+  Prefer(2_node);
+  Damage(Ids({1, 2, 3}));
+  EXPECT_EQ(TermAfterWrite(), 1_term);
+}
+
+TEST_F(FitnessTest, ADamagedMemberLetsTheOthersCampaignFirst) {
+  Prefer(2_node);
+  Damage(Ids({2}));
+  cluster_->Crash(1_node);
+  cluster_->Advance(10'000);
+  EXPECT_EQ(cluster_->leader(), 3_node);
+  EXPECT_EQ(cluster_->core(3_node).term(), 2_term);
+}
+
+TEST_F(FitnessTest, ARequestedTransferAvoidsADamagedMember) {
+  Damage(Ids({2}));
+  cluster_->Transfer(1_node, 2_node);
+  EXPECT_EQ(cluster_->node(1_node).transfers.back().outcome, TransferOutcome::kUnknownTarget);
+  cluster_->Transfer(1_node, NodeId());
+  cluster_->Settle();
+  EXPECT_EQ(cluster_->leader(), 3_node);
+}
+
+TEST_F(FitnessTest, AStalledDiskIsWorseThanADamagedState) {
+  Damage(Ids({2, 3}));
+  cluster_->node(1_node).disk_stalled = true;
+  EXPECT_EQ(TermAfterWrite(), 2_term);
+  EXPECT_NE(cluster_->leader(), 1_node);
+}
+
+TEST_F(FitnessTest, AStalledStateMachineIsWorseThanADamagedState) {
+  Damage(Ids({2, 3}));
+  cluster_->node(1_node).apply_paused = true;
+  EXPECT_EQ(TermAfterWrite(), 2_term);
+  EXPECT_NE(cluster_->leader(), 1_node);
+}
+
+TEST_F(FitnessTest, AStalledLeaderYieldsEvenIfItHearsOnlyOneFollower) {
+  cluster_->Cut(Ids({1}), Ids({3}));
+  cluster_->Advance(3'000);
+  cluster_->node(1_node).disk_stalled = true;
+  EXPECT_EQ(TermAfterWrite(), 2_term);
+  EXPECT_EQ(cluster_->leader(), 2_node);
+}
+
+TEST_F(FitnessTest, ASnapshotNeverTakesADamagedStateBack) {
+  const SnapshotMeta old = cluster_->core(1_node).MetaAt(1_index);
+  cluster_->Propose(1_node, {"x"});
+  Damage(Ids({2}));
+  cluster_->Inject({1_node, 2_node, 1_term, InstallSnapshot{old}});
+  cluster_->Settle();
+  EXPECT_EQ(cluster_->core(2_node).applied(), 2_index);
+  EXPECT_FALSE(cluster_->core(2_node).IsStateIntact());
+}
+
+}  // namespace
+}  // namespace keel::raft

@@ -1,0 +1,84 @@
+// settings list, set, reset. The members know the names and check the values.
+#include <algorithm>
+#include <string>
+
+#include "api/keel/admin.pb.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/table.h"
+
+namespace keel::ctl {
+namespace {
+
+// The members give up the trial of an archive sooner.
+constexpr uint64_t kArchiveTrialTimeoutUs = 70'000'000;
+
+// Shows the setting that the command names, or else all.
+ExitCode CallSettings(Context& context, std::string_view path, const Calls::Message& request,
+                      const Limits& limits = {}) {
+  if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok()) {
+    return context.Print(probe);
+  }
+  const auto answer = context.calls().Any<api::SettingsResponse>(path, request, limits);
+  if (!answer.ok()) return context.Fail(answer.status());
+  Table table{.heading = {"NAME", "VALUE", "SOURCE", "FLAG"}};
+  JsonArray array;
+  for (const api::SettingsResponse::Setting& each : answer->settings()) {
+    if (!context.words().empty() && each.name() != context.words()[0]) continue;
+    const char* const source = each.is_stored()      ? "cluster"
+                               : each.flag().empty() ? "default"
+                                                     : "flag";
+    table.rows.push_back({each.name(), each.value().empty() ? "none" : each.value(), source,
+                          each.flag().empty() ? "-" : each.flag()});
+    array.Add(JsonObject()
+                  .Text("name", each.name())
+                  .Text("value", each.value())
+                  .Text("source", source)
+                  .Text("flag", each.flag())
+                  .End());
+  }
+  for (const std::string& name : answer->unreached_voters()) {
+    context.terminal().Note("Warning: member " + name +
+                            " does not answer, so it has not tried the archive. Run `keelctl "
+                            "doctor` when it is back.");
+  }
+  return context.Print(Show(context.style(), {.simple = [&] { return table.DrawPlain(); },
+                                              .json = [&] { return array.End() + "\n"; }}));
+}
+
+}  // namespace
+
+ExitCode RunSettingsList(Context& context) {
+  return CallSettings(context, method::kListSettings, api::ListSettingsRequest(),
+                      {.is_idempotent = true});
+}
+
+ExitCode RunSettingsSet(Context& context) {
+  if (context.words().size() != 2) {
+    return context.Fail(
+        ExitCode::kBadArguments,
+        "settings set takes a name and a value, such as: settings set archive-retention 30d");
+  }
+  api::SetSettingRequest request;
+  request.set_name(context.words()[0]);
+  request.set_new_value(context.words()[1]);
+  Limits limits;
+  if (request.name() == "archive") {
+    if (const Status led = context.calls().AwaitLeader(); !led.ok()) return context.Fail(led);
+    limits.timeout_us =
+        std::max(kArchiveTrialTimeoutUs, context.calls().options().command_timeout_us);
+  }
+  return CallSettings(context, method::kSetSetting, request, limits);
+}
+
+ExitCode RunSettingsReset(Context& context) {
+  if (context.words().size() != 1) {
+    return context.Fail(ExitCode::kBadArguments, "settings reset takes the name of one setting");
+  }
+  api::ResetSettingRequest request;
+  request.set_name(context.words()[0]);
+  return CallSettings(context, method::kResetSetting, request);
+}
+
+}  // namespace keel::ctl

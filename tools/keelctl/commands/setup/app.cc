@@ -1,0 +1,144 @@
+// app add: a user, a role and the credentials for an application.
+#include <algorithm>
+#include <filesystem>
+
+#include "backup/crypt.h"
+#include "base/bytes.h"
+#include "base/fs/read_file.h"
+#include "base/text.h"
+#include "tools/keelctl/calls/accounts.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/rollout/rollout.h"
+#include "tools/keelctl/text/file.h"
+#include "tools/keelctl/text/shell_command.h"
+
+namespace keel::ctl {
+namespace {
+
+constexpr size_t kAppPasswordBytes = 20;
+
+Result<NewRole> RoleOfApp(const FlagValues& flags, const std::string& name) {
+  using client::KeyRange;
+  NewRole role{.name = "app-" + name};
+  for (const std::string& prefix : SplitList(Join(flags.All("prefix"), ","))) {
+    role.reads.push_back(KeyRange::Prefix(client::ReleaseKey(prefix)));
+    role.reads.push_back(KeyRange::Prefix(client::CandidatePrefix(prefix)));
+    role.writes.push_back(KeyRange::Prefix(client::kInstancesPrefix + prefix));
+    std::vector<KeyRange>& own = flags.Switch("read-only") ? role.reads : role.writes;
+    own.push_back(KeyRange::Prefix(prefix));
+    own.push_back(KeyRange::Prefix("__keel/locks/" + prefix));
+  }
+  if (role.reads.empty())
+    return InvalidArgument("name the application's keys, as in --prefix " + name + "/");
+  return role;
+}
+
+// Returns the password that an earlier run has written for this user, or "" if there is no file.
+Result<std::string> ReadAppPassword(const std::filesystem::path& file, const std::string& name) {
+  const Result<std::string> text = ReadFile(file);
+  if (text.status().code() == Code::kNotFound) return std::string();
+  KEEL_RETURN_IF_ERROR(text.status());
+  const std::string start = "KEELCTL_USER=" + ShellQuote(name) + "\nKEELCTL_PASSWORD=";
+  const size_t at = text->find(start);
+  if (at != std::string::npos) return Split(text->substr(at + start.size()), '\n').front();
+  return FailedPrecondition(file.string() + " belongs to another user: choose another --dir");
+}
+
+Status WriteCredentials(Calls& calls, const NewUser& user, const std::filesystem::path& file) {
+  KEEL_ASSIGN_OR_RETURN(const auto list, calls.Any<pb::MemberListResponse>(
+                                             method::kMemberList, pb::MemberListRequest()));
+  std::vector<std::string> urls;
+  for (const pb::Member& member : list.members()) {
+    if (!member.islearner() && !member.clienturls().empty()) urls.push_back(member.clienturls(0));
+  }
+  std::string text = "KEELCTL_ENDPOINTS=" + ShellQuote(Join(urls, ",")) + "\n";
+  if (const auto& tls = calls.options().tls; tls.has_value() && !tls->trusted_ca_file.empty()) {
+    const std::string copy = file.parent_path() / "ca.pem";
+    KEEL_ASSIGN_OR_RETURN(const std::string ca, ReadFile(tls->trusted_ca_file));
+    if (ca.find("PRIVATE KEY") != std::string::npos)
+      return FailedPrecondition(tls->trusted_ca_file +
+                                " also contains a key: give --cacert only the CA");
+    KEEL_RETURN_IF_ERROR(WriteFile(copy, ca, 0644));
+    text += "KEELCTL_CACERT=" + ShellQuote(copy) + "\n";
+  }
+  return WriteFile(file, text + "KEELCTL_USER=" + ShellQuote(user.name) +
+                             "\nKEELCTL_PASSWORD=" + user.password + "\n");
+}
+
+Status TryLogin(Calls& calls, const NewUser& user) {
+  pb::AuthenticateRequest login;
+  login.set_name(user.name);
+  login.set_password(user.password);
+  return calls.Any<pb::AuthenticateResponse>(method::kAuthenticate, login, {.is_idempotent = true})
+      .status();
+}
+
+// Keeps the password of an existing user, unless the operator wants a new one.
+Status ChoosePassword(Context& context, const std::filesystem::path& file, NewUser* user) {
+  Calls& calls = context.calls();
+  KEEL_ASSIGN_OR_RETURN(const auto users, calls.Any<pb::AuthUserListResponse>(
+                                              method::kUserList, pb::AuthUserListRequest()));
+  KEEL_ASSIGN_OR_RETURN(user->password, ReadAppPassword(file, user->name));
+  const bool exists = std::ranges::count(users.users(), user->name) > 0;
+  if (exists && !context.flags().Switch("new-password")) {
+    const Status login = TryLogin(calls, *user);
+    if (login.message().find("authentication failed") == std::string::npos) return login;
+    return FailedPrecondition("the user " + user->name + " exists, and " + file.string() +
+                              " does not have its password: give the --dir that has it, or add "
+                              "--new-password, which locks out the programs with the old one");
+  }
+  // The password of a deleted user may have been stolen, so it is never used again.
+  KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(kAppPasswordBytes));
+  user->password = keel::Hex(random);
+  return {};
+}
+
+Status AddApp(Context& context) {
+  const std::string name = context.words().size() == 1 ? context.words()[0] : "";
+  if (name.empty() || name == "root" || name.find_first_of(":/\n") != std::string::npos)
+    return InvalidArgument(
+        "give the application one name, which is not root and has neither : nor /");
+  KEEL_ASSIGN_OR_RETURN(const NewRole role, RoleOfApp(context.flags(), name));
+  Calls& calls = context.calls();
+  KEEL_ASSIGN_OR_RETURN(const auto auth, calls.Any<pb::AuthStatusResponse>(
+                                             method::kAuthStatus, pb::AuthStatusRequest()));
+  if (!auth.enabled())
+    return FailedPrecondition(
+        "this cluster has no logins, so everybody may do everything: run `keelctl auth enable` "
+        "first");
+  const std::string directory =
+      context.flags().Text("dir").empty() ? name : context.flags().Text("dir");
+  std::error_code error;
+  const std::filesystem::path file = std::filesystem::absolute(directory, error) / "keel.env";
+  NewUser user{.name = name, .role = role.name};
+  KEEL_RETURN_IF_ERROR(ChoosePassword(context, file, &user));
+  std::filesystem::create_directories(directory, error);
+  if (error) return ErrnoStatus(error.value(), directory);
+  // The file comes first, so that an interruption cannot lose the password.
+  KEEL_RETURN_IF_ERROR(WriteCredentials(calls, user, file));
+  KEEL_RETURN_IF_ERROR(CreateRole(calls, role));
+  KEEL_RETURN_IF_ERROR(CreateUser(calls, user));
+  if (context.flags().Switch("new-password")) {
+    pb::AuthUserChangePasswordRequest change;
+    change.set_name(name);
+    change.set_password(user.password);
+    KEEL_RETURN_IF_ERROR(
+        calls.Any<pb::AuthUserChangePasswordResponse>(method::kUserPassword, change).status());
+  }
+  KEEL_RETURN_IF_ERROR(TryLogin(calls, user));
+  PrintAdvice(context, "The user " + name + " has the role " + role.name + ". Copy " +
+                           file.parent_path().string() +
+                           " to the application's host,\ncorrect the path in keel.env if it "
+                           "changes, and load the variables:\n\n"
+                           "  set -a; . " +
+                           ShellQuote(file) + "; set +a\n");
+  return {};
+}
+
+}  // namespace
+
+ExitCode RunAppAdd(Context& context) { return RunSetupCommand(context, AddApp); }
+
+}  // namespace keel::ctl

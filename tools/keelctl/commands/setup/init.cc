@@ -1,0 +1,250 @@
+// cluster init: starts a cluster on this host, empty or from a backup
+// (docs/design/cluster_setup.md).
+#include <algorithm>
+#include <optional>
+
+#include "backup/crypt.h"
+#include "backup/s3/address.h"
+#include "base/bytes.h"
+#include "base/timestamp.h"
+#include "net/io/system_clock.h"
+#include "server/restore/archive_restore.h"
+#include "server/restore/staging_directory.h"
+#include "tools/keelctl/calls/accounts.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/backup/archive_words.h"
+#include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/commands/backup/places.h"
+#include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/history/moment.h"
+#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/host.h"
+#include "tools/keelctl/text/file.h"
+
+namespace keel::ctl {
+namespace {
+
+using OldCluster = restore::RestoreOptions::OldCluster;
+
+class ClusterInit {
+ public:
+  ClusterInit(const Context& context, Host* host) : context_(context), host_(host) {}
+
+  Status Run() {
+    if (flags_.IsSet("recovery-key")) {
+      KEEL_ASSIGN_OR_RETURN(recovery_key_,
+                            backup::ReadKeyFile(&files_, flags_.Text("recovery-key")));
+    }
+    KEEL_RETURN_IF_ERROR(host_->ChooseMember(nullptr));
+    KEEL_RETURN_IF_ERROR(host_->HasData() ? CheckRepeat() : Found());
+    KEEL_RETURN_IF_ERROR(host_->Start());
+    KEEL_RETURN_IF_ERROR(EnableLogins());
+    KEEL_RETURN_IF_ERROR(SaveSealedCas());
+    PrintAdvice(context_, host_->DescribeUse() + "\n");
+    if (files_.Exists(key_path_).value_or(false)) {
+      PrintAdvice(context_,
+                  "Move the recovery key " + key_path_ +
+                      " to a safe place away from these hosts.\n"
+                      "With it, a cluster that is restored from a backup keeps its clients.\n\n");
+    }
+    KEEL_RETURN_IF_ERROR(PrintInvitation(context_, host_->calls(), {}));
+    if (flags_.IsSet("dir")) {
+      PrintAdvice(
+          context_,
+          "Without systemd, add --dir DIRECTORY. On this host, also add --address HOST:PORT.\n");
+    }
+    return {};
+  }
+
+ private:
+  [[nodiscard]] std::string DescribeBackup() const {
+    return backup_ + (flags_.IsSet("to") ? " at " + flags_.Text("to") : "");
+  }
+
+  Status CheckRepeat() const {
+    if (!backup_.empty() && !host_->WasRestoredFrom(DescribeBackup())) {
+      return FailedPrecondition("a restore never overwrites data: stop all members, move " +
+                                host_->data_dir() + " away, and repeat the command");
+    }
+    context_.terminal().Note(std::string("this host is already a member, and keeps its data") +
+                             (backup_.empty() ? "" : "; the backup was not restored again"));
+    return {};
+  }
+
+  Status Found() {
+    if (host_->is_set_up() && backup_.empty()) {
+      return FailedPrecondition(
+          "this host was a member, but its data is gone, and this command would start a second, "
+          "empty cluster. If the other members run, use `keelctl cluster join` with --replace " +
+          host_->member().name +
+          ". If all are lost, add --restore-from. To start without data, delete " +
+          host_->PathOf("keeld.flags"));
+    }
+    // The lock on the host shows that the command which has left this behind was killed.
+    if (files_.Exists(host_->data_dir() + "/restoring").value_or(false))
+      restore::RemoveTree(&files_, host_->data_dir());
+    KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(8));
+    cluster_.token = "keel-" + keel::Hex(random);
+    cluster_.cert_validity_s =
+        static_cast<int64_t>(flags_.DurationUs("cert-validity") / kUsPerSecond);
+    const LocalMember& member = host_->member();
+    const restore::RestoreOptions options{.files = &files_,
+                                          .clock = &clock_,
+                                          .snapshot = backup_,
+                                          .name = member.name,
+                                          .data_dir = host_->data_dir(),
+                                          .initial_cluster = member.name + "=" + member.peer_url(),
+                                          .token = cluster_.token};
+    if (backup_.empty()) {
+      KEEL_ASSIGN_OR_RETURN(cluster_.cas, MakeCas());
+      KEEL_RETURN_IF_ERROR(host_->Stage(cluster_));
+      KEEL_RETURN_IF_ERROR(restore::CreateEmpty(options));
+    } else {
+      KEEL_ASSIGN_OR_RETURN(const std::string state, RestoreBackup(options));
+      PrintAdvice(
+          context_,
+          "Restored " + state + ". " + about_cas_ +
+              "\nThe new cluster has no archive until you set one with `keelctl settings set`.\n");
+    }
+    return host_->Commit();
+  }
+
+  // ---- restoring ----
+
+  // Returns the restored state in words.
+  Result<std::string> RestoreBackup(restore::RestoreOptions options) {
+    KEEL_ASSIGN_OR_RETURN(options.key, KeyOf(context_));
+    Progress progress(&context_.terminal(), BytesOf("restored"));
+    options.on_progress = ShowRestoreProgress(&progress);
+    options.on_verified = [this](const OldCluster& old) { return StageRestored(old); };
+    if (IsSnapshot()) {
+      if (flags_.IsSet("to"))
+        return InvalidArgument("a snapshot has only one moment: leave out --to");
+      KEEL_ASSIGN_OR_RETURN(const restore::Restored restored, restore::Restore(options));
+      return "revision " + std::to_string(restored.snapshot.state.revision.value());
+    }
+    KEEL_ASSIGN_OR_RETURN(const client::Moment moment, MomentOf(context_, "to"));
+    KEEL_ASSIGN_OR_RETURN(const auto archive, OpenArchiveAt(context_, backup_));
+    KEEL_ASSIGN_OR_RETURN(
+        const restore::RestoredPoint point,
+        restore::RestoreArchive(
+            {.member = options, .archive = archive.get(), .target = RestoreTargetAt(moment)}));
+    WarnAboutRestore(context_, point);
+    return "revision " + std::to_string(point.old_revision.value()) + " of " +
+           FormatTimestamp(point.time_ms);
+  }
+
+  bool IsSnapshot() {
+    if (!backup::IsUrl(backup_)) return !files_.List(backup_).ok();
+    // Some servers answer the request for a folder with an empty object.
+    const auto object = files_.OpenReadable(backup_, AccessPattern::kSequential);
+    return object.ok() && (*object)->SizeBytes().value_or(0) > 0;
+  }
+
+  Status StageRestored(const OldCluster& old) {
+    api::SealedCas sealed;
+    (void)sealed.ParseFromString(old.sealed_cas);
+    const auto are_sealed = [&sealed](const api::Cas& cas) {
+      return backup::Sha256Of(cas.SerializeAsString()) == sealed.fingerprint();
+    };
+    Result<api::Cas> cas = host_->ReadCas();
+    if (recovery_key_.has_value()) {
+      cas = UnsealCas(sealed, *recovery_key_);
+    } else if (!cas.ok() || !host_->is_set_up()) {
+      cas = MakeCas();
+    }
+    KEEL_ASSIGN_OR_RETURN(cluster_.cas, std::move(cas));
+    about_cas_ = are_sealed(cluster_.cas)
+                     ? "The cluster has the CAs of the backup, so its clients trust it."
+                     : "The CAs differ from those of the backup, so give its clients " +
+                           host_->PathOf("ca.pem") + ".";
+    KEEL_RETURN_IF_ERROR(CheckStopped(old));
+    cluster_.restored_from = DescribeBackup();
+    return host_->Stage(cluster_);
+  }
+
+  // Clients would accept both clusters if they had the same CA. A drill under new CAs is harmless.
+  Status CheckStopped(const OldCluster& old) const {
+    std::vector<std::string> urls;
+    for (const auto& member : old.members) {
+      if (!member.client_urls.empty()) urls.push_back(member.client_urls.front());
+    }
+    const auto cas = QueryEach(urls, [this](const std::string& url) {
+      return FetchUnverifiedCa(context_, url).value_or(api::GetCaResponse()).ca();
+    });
+    const auto running = std::ranges::find(cas, cluster_.cas.ca());
+    if (interrupt::StopRequested()) return Cancelled("interrupted");
+    if (running == cas.end()) return {};
+    return FailedPrecondition(
+        "a member of the backup's cluster still runs at " + urls[running - cas.begin()] +
+        ", and clients could not tell the two clusters apart: stop all old members, or join them "
+        "with "
+        "`keelctl cluster join`. For a drill, use a new host or --dir, without --recovery-key");
+  }
+
+  // ---- the steps in the running cluster ----
+
+  Status EnableLogins() const {
+    Calls& calls = host_->calls();
+    KEEL_ASSIGN_OR_RETURN(const auto auth, calls.Any<pb::AuthStatusResponse>(
+                                               method::kAuthStatus, pb::AuthStatusRequest()));
+    if (auth.enabled()) return {};
+    KEEL_RETURN_IF_ERROR(CreateRole(calls, {.name = "root"}));
+    KEEL_RETURN_IF_ERROR(CreateUser(calls, {.name = "root", .role = "root"}));
+    return calls.Any<pb::AuthEnableResponse>(method::kAuthEnable, pb::AuthEnableRequest()).status();
+  }
+
+  // keeld never sees the recovery key.
+  Status SaveSealedCas() {
+    Calls& calls = host_->calls();
+    if (recovery_key_.has_value()) {
+      PrintAdvice(context_,
+                  "The recovery key of new backups is " + flags_.Text("recovery-key") + ".\n");
+    } else {
+      KEEL_ASSIGN_OR_RETURN(const auto now,
+                            calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()));
+      if (now.is_sealed()) return {};
+      KEEL_ASSIGN_OR_RETURN(const bool has_key, files_.Exists(key_path_));
+      if (!has_key) {
+        KEEL_ASSIGN_OR_RETURN(const std::string key, backup::RandomBytes(backup::kKeyBytes));
+        KEEL_RETURN_IF_ERROR(WriteFile(key_path_, keel::Hex(key) + "\n"));
+      }
+      KEEL_ASSIGN_OR_RETURN(recovery_key_, backup::ReadKeyFile(&files_, key_path_));
+    }
+    KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host_->ReadCas());
+    api::SaveCasRequest request;
+    KEEL_ASSIGN_OR_RETURN(*request.mutable_sealed(), SealCas(cas, *recovery_key_));
+    return calls.Any<api::SaveCasResponse>(method::kSaveCas, request, {.is_idempotent = true})
+        .status();
+  }
+
+  const Context& context_;
+  Host* const host_;
+  const FlagValues& flags_ = context_.flags();
+  const std::string backup_ = flags_.Text("restore-from");
+  const std::string key_path_ = host_->PathOf("recovery.key");
+  SnapshotFiles files_{backup_, &context_.terminal()};
+  const net::SystemClock clock_;
+  std::optional<std::string> recovery_key_;
+  Host::Cluster cluster_;
+  std::string about_cas_;
+};
+
+Status InitCluster(Context& context) {
+  if (context.arguments().before_dashes != 0)
+    return InvalidArgument("cluster init takes no arguments: give the address as --address HOST");
+  for (const std::string flag : {"restore-from", "to", "key-file", "cluster-id"}) {
+    if (context.flags().IsSet(flag) && context.flags().Text("restore-from").empty())
+      return InvalidArgument("--" + flag + " needs a backup: give --restore-from ADDRESS");
+  }
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
+  return ClusterInit(context, host.get()).Run();
+}
+
+}  // namespace
+
+ExitCode RunClusterInit(Context& context) { return RunSetupCommand(context, InitCluster); }
+
+}  // namespace keel::ctl

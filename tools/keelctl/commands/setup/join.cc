@@ -1,0 +1,164 @@
+// cluster join: makes this host a member of a running cluster (docs/design/cluster_setup.md).
+#include <algorithm>
+#include <chrono>
+
+#include "base/fs/read_file.h"
+#include "server/restore/restore.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/setup/host.h"
+#include "tools/keelctl/text/file.h"
+
+namespace keel::ctl {
+namespace {
+
+// The leader needs two election timeouts to notice that a member is lost.
+constexpr std::chrono::seconds kJoinRetryTime(15);
+constexpr std::chrono::milliseconds kJoinRetryInterval(200);
+
+Result<JoinToken> ReadJoinToken(const FlagValues& flags) {
+  if (flags.IsSet("token") == flags.IsSet("token-file"))
+    return InvalidArgument(
+        "give either --token or --token-file; `keelctl token create` makes a token");
+  if (flags.IsSet("token")) return JoinToken::Parse(flags.Text("token"));
+  KEEL_ASSIGN_OR_RETURN(const std::string text, ReadFile(flags.Text("token-file")));
+  return JoinToken::Parse(text);
+}
+
+// The member has joined before, so it needs neither a valid secret nor a cluster that answers.
+Status CheckSameCluster(const Context& context, const Host& host, const std::string& url,
+                        const JoinToken& token) {
+  KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host.ReadCas());
+  const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
+  const uint64_t own_id = restore::ReadClusterId(host.data_dir());
+  // A restored cluster has the old CAs, but a new id.
+  const bool has_other_id = there.ok() && own_id != 0 && there->header().cluster_id() != own_id;
+  if (token.IsFor(cas.ca()) && !has_other_id) return {};
+  return FailedPrecondition(
+      "this host has the data of another cluster, or from before a restore: if you no longer need "
+      "that member, stop keeld, move " +
+      host.data_dir() + " away, and repeat the command");
+}
+
+Status RefuseFalseCluster(const std::string& url) {
+  return FailedPrecondition("the server at " + url +
+                            " is not the cluster that has made this token, so it did not get the "
+                            "secret: check the address and the token");
+}
+
+// Returns the file of the CA, after it has been compared with the token.
+Result<std::string> FetchCa(const Context& context, const Host& host, const std::string& url,
+                            const JoinToken& token) {
+  const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
+  if (!there.ok()) {
+    return there.status().WithContext("cannot join at " + url +
+                                      ", which must be the client address of a running member");
+  }
+  if (!token.IsFor(there->ca())) return RefuseFalseCluster(url);
+  KEEL_RETURN_IF_ERROR(WriteFile(host.PathOf("ca.pem"), there->ca(), 0644));
+  return host.PathOf("ca.pem");
+}
+
+Result<api::JoinResponse> RequestJoin(const Context& context, const Host& host,
+                                      const std::string& url, const JoinToken& token) {
+  KEEL_ASSIGN_OR_RETURN(const std::string ca_file, FetchCa(context, host, url, token));
+  // Every member's certificate has this name, and no client's has. So any way to a member will do.
+  Calls calls(OptionsAt(context, url, {.trusted_ca_file = ca_file, .server_name = "localhost"}));
+  api::JoinRequest request;
+  request.set_secret(token.secret);
+  request.set_name(host.member().name);
+  request.add_peerurls(host.member().peer_url());
+  request.set_replaces(context.flags().Text("replace"));
+  request.set_read_replica(context.flags().Switch("read-replica"));
+  const std::chrono::microseconds timeout(context.flags().DurationUs("timeout"));
+  const auto deadline = std::chrono::steady_clock::now() +
+                        std::min<std::chrono::microseconds>(timeout, kJoinRetryTime);
+  while (true) {
+    Result<api::JoinResponse> joined = calls.At<api::JoinResponse>(url, method::kJoin, request);
+    if (joined.status().message().find("signed by no trusted CA") != std::string_view::npos)
+      return RefuseFalseCluster(url);
+    const Code code = joined.status().code();
+    const bool has_no_reply =
+        code == Code::kUnavailable || code == Code::kDeadlineExceeded || code == Code::kUnknown;
+    if (!has_no_reply && code != Code::kAborted) return joined;
+    if (std::chrono::steady_clock::now() >= deadline) {
+      if (!has_no_reply) return joined;
+      return FailedPrecondition("the cluster did not confirm the join (" +
+                                DescribeFailure(joined.status()) +
+                                "); it needs a majority of its members: run `keelctl doctor` on a "
+                                "member, then repeat the command");
+    }
+    interrupt::SleepUntil(std::chrono::steady_clock::now() + kJoinRetryInterval);
+  }
+}
+
+Host::Cluster ClusterOf(const api::JoinResponse& joined) {
+  Host::Cluster cluster{.cas = joined.cas(),
+                        .token = joined.cluster_token(),
+                        .cert_validity_s = joined.cert_validity_s()};
+  for (const pb::Member& member : joined.members()) {
+    if (member.name().empty() || member.peerurls().empty()) continue;
+    // keeld asks the first member first, and only the one that has answered surely knows of the
+    // join.
+    const bool has_answered = member.id() == joined.header().member_id();
+    cluster.peers.insert(has_answered ? cluster.peers.begin() : cluster.peers.end(),
+                         member.name() + "=" + member.peerurls(0));
+    if (!member.clienturls().empty()) cluster.endpoints.push_back(member.clienturls(0));
+  }
+  return cluster;
+}
+
+// On a host that has joined before, the flags have had no effect, and may contradict the facts.
+Status ReportRole(const Context& context, const Host& host) {
+  KEEL_ASSIGN_OR_RETURN(const auto list,
+                        host.calls().Any<pb::MemberListResponse>(
+                            method::kMemberList, pb::MemberListRequest(), {.is_idempotent = true}));
+  const bool is_replica = context.flags().Switch("read-replica");
+  const std::string& replaced = context.flags().Text("replace");
+  int voters = 0;
+  for (const pb::Member& member : list.members()) {
+    if (member.name().empty()) continue;
+    if (!member.islearner()) ++voters;
+    const bool is_self = member.id() == list.header().member_id();
+    if (is_self ? member.islearner() == is_replica : member.name() != replaced) continue;
+    return FailedPrecondition(
+        "this host has joined as " + host.member().name + " before, so " +
+        (is_self ? "it keeps its role: to change that, remove the member and its data first"
+                 : "it has not replaced " + replaced + ": use `keelctl member remove`"));
+  }
+  PrintAdvice(context, host.DescribeUse() + (is_replica ? "It is a read replica" : "It votes") +
+                           ". Voters in the cluster: " + std::to_string(voters) +
+                           (voters < 3 ? ". It needs 3 to survive the loss of one.\n" : ".\n"));
+  return {};
+}
+
+Status JoinCluster(Context& context) {
+  if (context.arguments().before_dashes != 1)
+    return InvalidArgument(
+        "name the address of one member; `keelctl token create` prints the whole command");
+  KEEL_ASSIGN_OR_RETURN(const net::Address address, ParseMemberAddress(context.words()[0]));
+  const std::string url = HttpsUrl(address.host, address.port);
+  KEEL_ASSIGN_OR_RETURN(const JoinToken token, ReadJoinToken(context.flags()));
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
+  KEEL_RETURN_IF_ERROR(host->ChooseMember(&address));
+  if (host->HasData()) {
+    KEEL_RETURN_IF_ERROR(CheckSameCluster(context, *host, url, token));
+  } else {
+    KEEL_ASSIGN_OR_RETURN(const api::JoinResponse joined, RequestJoin(context, *host, url, token));
+    context.terminal().Note("the cluster has added " + host->member().name + " at " +
+                            host->member().peer_url());
+    KEEL_RETURN_IF_ERROR(host->Stage(ClusterOf(joined)));
+    KEEL_RETURN_IF_ERROR(host->Commit());
+  }
+  KEEL_RETURN_IF_ERROR(host->Start());
+  return ReportRole(context, *host);
+}
+
+}  // namespace
+
+ExitCode RunClusterJoin(Context& context) { return RunSetupCommand(context, JoinCluster); }
+
+}  // namespace keel::ctl

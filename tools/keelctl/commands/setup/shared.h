@@ -1,0 +1,25 @@
+// The parts that several commands for setting up a cluster use. They block the main thread.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "tools/keelctl/cli/command.h"
+
+namespace keel::ctl {
+
+struct Invitation {
+  uint64_t ttl_us = 3'600'000'000;
+  std::string token_file = {};  // empty: print the token
+};
+// Makes a join token, and prints the command that uses it.
+Status PrintInvitation(const Context& context, Calls& calls, const Invitation& invitation);
+
+// Runs the work unless the output format is wrong, and turns its result into an exit code.
+[[nodiscard]] ExitCode RunSetupCommand(Context& context,
+                                       const std::function<Status(Context&)>& work);
+
+// Prints text for people. With `-w json` it goes to standard error.
+void PrintAdvice(const Context& context, const std::string& text);
+
+}  // namespace keel::ctl

@@ -1,0 +1,62 @@
+// token create, token list and token revoke.
+#include "backup/crypt.h"
+#include "base/bytes.h"
+#include "base/timestamp.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/setup/shared.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/table.h"
+#include "tools/keelctl/setup/cas.h"
+
+namespace keel::ctl {
+namespace {
+
+constexpr size_t kTokenIdDigits = 8;
+
+Status CreateToken(Context& context) {
+  return PrintInvitation(context, context.calls(),
+                         {.ttl_us = context.flags().DurationUs("ttl"),
+                          .token_file = context.flags().Text("token-file")});
+}
+
+Status RevokeToken(Context& context) {
+  if (context.words().size() != 1)
+    return InvalidArgument("name one token, or its id from `keelctl token list`");
+  // The id goes into the audit log, so it must never be a part of a token.
+  std::string id = context.words()[0];
+  if (id.size() > kTokenIdDigits) {
+    KEEL_ASSIGN_OR_RETURN(const JoinToken token, JoinToken::Parse(id));
+    id = keel::Hex(backup::Sha256Of(token.secret)).substr(0, kTokenIdDigits);
+  }
+  api::RevokeTokenRequest request;
+  request.set_token_id(id);
+  KEEL_RETURN_IF_ERROR(
+      context.calls().Any<api::RevokeTokenResponse>(method::kRevokeToken, request).status());
+  PrintAdvice(context,
+              "Token " + id + " is revoked. Hosts that have joined with it remain members.\n");
+  return {};
+}
+
+}  // namespace
+
+ExitCode RunTokenCreate(Context& context) { return RunSetupCommand(context, CreateToken); }
+ExitCode RunTokenRevoke(Context& context) { return RunSetupCommand(context, RevokeToken); }
+
+ExitCode RunTokenList(Context& context) {
+  const auto list = context.calls().Any<api::ListTokensResponse>(
+      method::kListTokens, api::ListTokensRequest(), {.is_idempotent = true});
+  if (!list.ok()) return context.Fail(list.status());
+  Table table{.heading = {"ID", "EXPIRES"}};
+  JsonArray json;
+  for (const api::JoinToken& token : list->tokens()) {
+    const std::string expiry = FormatTimestamp(token.expires_at_ms());
+    table.rows.push_back({token.id(), expiry});
+    json.Add(JsonObject().Text("id", token.id()).Text("expires", expiry).End());
+  }
+  return context.Print(Show(context.style(), {.simple = [&] { return table.DrawPlain(); },
+                                              .json = [&] { return json.End() + "\n"; },
+                                              .table = [&] { return table.Draw(); }}));
+}
+
+}  // namespace keel::ctl

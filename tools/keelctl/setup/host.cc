@@ -1,0 +1,353 @@
+#include "tools/keelctl/setup/host.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <cstdio>
+#include <filesystem>
+#include <utility>
+
+#include "base/fs/read_file.h"
+#include "base/process/command_output.h"
+#include "base/text.h"
+#include "net/io/url.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/program.h"
+#include "tools/keelctl/setup/cas.h"
+#include "tools/keelctl/text/file.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/shell_command.h"
+
+namespace keel::ctl {
+namespace {
+
+constexpr char kFlagsFile[] = "keeld.flags";
+constexpr char kStagedFlagsFile[] = "keeld.flags.staged";
+constexpr std::chrono::milliseconds kStartPollInterval(100);
+constexpr std::chrono::seconds kStartNoteInterval(10);
+
+// keelctl chooses the flags that begin with these words, or leaves them out on purpose.
+constexpr std::string_view kOwnFlags[] = {
+    "--name=",         "--data-dir",        "--listen-client-urls", "--listen-peer-urls",
+    "--advertise-",    "--initial-cluster", "--initial-advertise-", "--ca-dir",
+    "--cert-validity", "--restore-",        "--force-new-",         "--discovery-"};
+
+bool IsOperatorsFlag(std::string flag) {
+  std::ranges::replace(flag, '_', '-');
+  return flag.starts_with("--") && flag.find('\n') == std::string::npos &&
+         std::ranges::none_of(kOwnFlags,
+                              [&](std::string_view own) { return flag.starts_with(own); });
+}
+
+bool PathExists(const std::string& path) { return access(path.c_str(), F_OK) == 0; }
+
+std::array<std::pair<const char*, std::string*>, 4> FilesOfCas(api::Cas* cas) {
+  return {{{"ca/ca.pem", cas->mutable_ca()},
+           {"ca/ca.key", cas->mutable_ca_key()},
+           {"ca/peer-ca.pem", cas->mutable_peer_ca()},
+           {"ca/peer-ca.key", cas->mutable_peer_ca_key()}}};
+}
+
+std::string RestoreComment(const std::string& backup) { return "# Restored from " + Quote(backup); }
+
+}  // namespace
+
+Result<std::unique_ptr<Host>> Host::Open(const Context& context) {
+  std::unique_ptr<Host> host(new Host(context));
+  KEEL_RETURN_IF_ERROR(host->Prepare());
+  KEEL_RETURN_IF_ERROR(host->ReadFlags());
+  const std::string other_data = host->FlagValue("data-dir");
+  if (!host->is_set_up() && !host->flags_.empty() &&
+      (other_data.empty() || PathExists(other_data + "/VERSION"))) {
+    return FailedPrecondition(host->PathOf(kFlagsFile) +
+                              " belongs to a member that was set up by hand: stop that member and "
+                              "move the file away, or use another --dir");
+  }
+  // An earlier command was killed between making the data and committing the flags.
+  if (host->HasData() && PathExists(host->PathOf(kStagedFlagsFile)))
+    KEEL_RETURN_IF_ERROR(host->Commit());
+  if (host->HasData() && !host->is_set_up()) {
+    return FailedPrecondition(host->data_dir_ + " has a member's data, but " +
+                              host->PathOf(kFlagsFile) +
+                              " is missing: put that file back, or move the data away");
+  }
+  return host;
+}
+
+Host::~Host() {
+  if (lock_ < 0) return;
+  if (!HasData()) unlink(PathOf(kStagedFlagsFile).c_str());
+  close(lock_);
+}
+
+Status Host::Prepare() {
+  const std::vector<std::string>& words = context_.words();
+  extra_flags_.assign(words.begin() + static_cast<ptrdiff_t>(context_.arguments().before_dashes),
+                      words.end());
+  for (const std::string& flag : extra_flags_) {
+    if (IsOperatorsFlag(flag)) continue;
+    return InvalidArgument("cannot pass " + Quote(flag) +
+                           " to keeld: write --NAME=VALUE, and leave the flags for names, "
+                           "addresses, CAs and restores to keelctl");
+  }
+  KEEL_ASSIGN_OR_RETURN(keeld_, FindKeeld(context_.Variable("PATH")));
+  if (uses_systemd_) {
+    KEEL_ASSIGN_OR_RETURN(service_, KeeldService::OfSystemd(keeld_));
+    // keeld may read the CAs, but not change them. New files there get the folder's group.
+    KEEL_RETURN_IF_ERROR(RunQuietly("install -d -g keel -m 2750 /etc/keel/ca"));
+    KEEL_RETURN_IF_ERROR(RunQuietly("install -d -o keel -g keel -m 0700 /var/lib/keel"));
+  } else {
+    const std::string& given = context_.flags().Text("dir");
+    if (given.empty()) return InvalidArgument("--dir is empty: name a directory");
+    KEEL_RETURN_IF_ERROR(RunQuietly("install -d -m 0700 -- " + ShellQuote(given + "/ca")));
+    std::error_code error;
+    directory_ = std::filesystem::canonical(given, error);
+    if (error) return ErrnoStatus(error.value(), given);
+    data_dir_ = PathOf("data");
+    service_ = KeeldService::OfProcess({.keeld = keeld_, .directory = directory_});
+  }
+  KEEL_ASSIGN_OR_RETURN(lock_, LockFile(PathOf("setup.lock")));
+  return {};
+}
+
+// ---- the flags ----
+
+Status Host::ReadFlags() {
+  const Result<std::string> text = ReadFile(PathOf(kFlagsFile));
+  if (!text.ok()) return text.status().code() == Code::kNotFound ? Status() : text.status();
+  flags_ = Split(*text, '\n');
+  if (!is_set_up()) return {};
+  // A copy of the directory would start a second process on the files of the original.
+  if (FlagValue("ca-dir") != PathOf("ca")) {
+    return FailedPrecondition(PathOf(kFlagsFile) + " has --ca-dir=" + FlagValue("ca-dir") +
+                              ": if you have moved the directory, correct the paths in its files");
+  }
+  data_dir_ = FlagValue("data-dir");
+  return {};
+}
+
+std::string Host::FlagValue(const std::string& name) const {
+  const std::string start = "--" + name + "=";
+  std::string value;
+  for (const std::string& line : flags_) {
+    if (Trim(line).starts_with(start)) value = Trim(line).substr(start.size());
+  }
+  return value;
+}
+
+bool Host::HasData() const { return PathExists(data_dir_ + "/VERSION"); }
+
+bool Host::WasRestoredFrom(const std::string& backup) const {
+  return std::ranges::count(flags_, RestoreComment(backup)) > 0;
+}
+
+std::string Host::FormatFlags(const Cluster& cluster) const {
+  std::vector<std::string> members = cluster.peers;
+  members.push_back(member_.name + "=" + member_.peer_url());
+  std::vector<std::string> lines = {
+      "# keelctl has set up this member. Add your own flags at the end, one per line.",
+      "--name=" + member_.name,
+      "--data-dir=" + data_dir_,
+      "--ca-dir=" + PathOf("ca"),
+      "--cert-validity=" + std::to_string(cluster.cert_validity_s) + "s",
+      "--listen-client-urls=" + HttpsUrl(member_.listen_host, member_.client_port),
+      "--advertise-client-urls=" + member_.client_url(),
+      "--listen-peer-urls=" + HttpsUrl(member_.listen_host, member_.peer_port),
+      "--initial-advertise-peer-urls=" + member_.peer_url(),
+      "--initial-cluster=" + Join(members, ","),
+      "--initial-cluster-state=existing",
+      "--initial-cluster-token=" + cluster.token};
+  if (!cluster.restored_from.empty()) lines.push_back(RestoreComment(cluster.restored_from));
+  for (const std::string& line : flags_) {
+    const std::string flag(Trim(line));
+    if (IsOperatorsFlag(flag) && std::ranges::count(extra_flags_, flag) == 0) lines.push_back(flag);
+  }
+  lines.insert(lines.end(), extra_flags_.begin(), extra_flags_.end());
+  return Join(lines, "\n") + "\n";
+}
+
+// ---- setting up ----
+
+Status Host::ChooseMember(const net::Address* cluster) {
+  if (is_set_up()) {
+    const auto address_in = [this](const std::string& flag) {
+      return net::ParseUrl(Split(FlagValue(flag), ',').front()).value_or(net::Address());
+    };
+    member_ = {.name = FlagValue("name"),
+               .host = address_in("advertise-client-urls").host,
+               .listen_host = address_in("listen-client-urls").host,
+               .client_port = address_in("advertise-client-urls").port,
+               .peer_port = address_in("initial-advertise-peer-urls").port};
+  } else {
+    std::array<char, 256> host_name{};
+    gethostname(host_name.data(), host_name.size() - 1);
+    member_.name =
+        uses_systemd_ ? Split(host_name.data(), '.').front() : Split(directory_, '/').back();
+    if (cluster != nullptr && !context_.flags().IsSet("address")) {
+      KEEL_ASSIGN_OR_RETURN(member_.host, FindOwnHost(*cluster));
+    }
+  }
+  const LocalMember before = member_;
+  KEEL_RETURN_IF_ERROR(member_.Read(context_.flags()));
+  // A keeld that an interrupted command has started may create its data at any moment.
+  if (is_set_up() && !HasData()) KEEL_RETURN_IF_ERROR(service_->Stop());
+  return HasData() ? CheckUnchanged(before) : member_.CheckPorts();
+}
+
+Status Host::CheckUnchanged(const LocalMember& before) const {
+  const std::string fact =
+      "this host already has the member " + before.name + " at " + before.client_url();
+  if (member_ != before) {
+    return FailedPrecondition(
+        fact + ": give the same name and address, or another --dir for a second member");
+  }
+  for (const std::string& flag : extra_flags_) {
+    if (std::ranges::count(flags_, flag) > 0) continue;
+    return FailedPrecondition(fact + ": add " + flag + " to " + PathOf(kFlagsFile) +
+                              ", and restart keeld");
+  }
+  return {};
+}
+
+Result<api::Cas> Host::ReadCas() const {
+  api::Cas cas;
+  for (const auto& [name, text] : FilesOfCas(&cas)) {
+    KEEL_ASSIGN_OR_RETURN(*text, ReadFile(PathOf(name)));
+  }
+  return cas;
+}
+
+Status Host::Stage(const Cluster& cluster) {
+  api::Cas cas = cluster.cas;
+  for (const auto& [name, text] : FilesOfCas(&cas)) {
+    KEEL_RETURN_IF_ERROR(WriteFile(PathOf(name), *text, uses_systemd_ ? 0640 : 0600));
+  }
+  std::vector<std::string> endpoints = cluster.endpoints;
+  endpoints.insert(endpoints.begin(), member_.client_url());
+  const std::vector<std::string> profile = {"[default]",
+                                            "endpoints = " + Join(endpoints, ","),
+                                            "endpoints-file = " + data_dir_ + "/endpoints",
+                                            "cacert = " + PathOf("ca/ca.pem"),
+                                            "cert = " + PathOf("root.pem"),
+                                            "key = " + PathOf("root.pem")};
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf("keelctl.conf"), Join(profile, "\n") + "\n"));
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644));
+  // A restore is still building the data directory, so the check must not look at that.
+  return RunQuietly(ShellQuote(keeld_) +
+                    " --check --flagfile=" + ShellQuote(PathOf(kStagedFlagsFile)) +
+                    " --data-dir=" + ShellQuote(data_dir_ + ".unused"));
+}
+
+Status Host::Commit() {
+  if (uses_systemd_ && HasData())
+    KEEL_RETURN_IF_ERROR(RunQuietly("chown -R keel:keel " + ShellQuote(data_dir_)));
+  const std::string path = PathOf(kFlagsFile);
+  if (std::rename(PathOf(kStagedFlagsFile).c_str(), path.c_str()) != 0)
+    return ErrnoStatus(errno, path);
+  KEEL_RETURN_IF_ERROR(SyncDirectoryOf(path));
+  return ReadFlags();
+}
+
+// ---- starting ----
+
+// Every run does this, so that these files follow a replaced CA. The certificate and its key share
+// a file, so that they are replaced together.
+Status Host::WriteOperatorFiles() {
+  KEEL_ASSIGN_OR_RETURN(const api::Cas cas, ReadCas());
+  KEEL_ASSIGN_OR_RETURN(const net::tls::KeyPair root, MakeOperatorCertificate(cas));
+  KEEL_RETURN_IF_ERROR(WriteFile(PathOf("root.pem"), root.certificate + root.key));
+  return WriteFile(PathOf("ca.pem"), cas.ca(), 0644);
+}
+
+Status Host::Start() {
+  KEEL_RETURN_IF_ERROR(WriteOperatorFiles());
+  KEEL_RETURN_IF_ERROR(service_->Start());
+  // Behind NAT, a host may not reach its own public address.
+  const bool listens_everywhere = member_.listen_host == "0.0.0.0";
+  calls_ = std::make_unique<Calls>(OptionsAt(
+      context_,
+      HttpsUrl(listens_everywhere ? "127.0.0.1" : member_.listen_host, member_.client_port),
+      {.certificate_file = PathOf("root.pem"),
+       .key_file = PathOf("root.pem"),
+       .trusted_ca_file = PathOf("ca.pem"),
+       .server_name = member_.host}));
+  auto now = std::chrono::steady_clock::now();
+  const auto deadline = now + std::chrono::microseconds(context_.flags().DurationUs("timeout"));
+  const std::string hint = member_.name +
+                           " needs a majority of the members, and they must reach it at " +
+                           member_.peer_url() + ": check that address and the firewalls";
+  for (auto next_note = now + kStartNoteInterval;;
+       interrupt::SleepUntil(now + kStartPollInterval)) {
+    const Status serves = CheckServes();
+    if (serves.ok()) return {};
+    const bool runs = service_->IsRunning();
+    if (interrupt::StopRequested()) return Cancelled("interrupted");
+    if (!runs) return FailedPrecondition("keeld has stopped" + ExplainFailure());
+    now = std::chrono::steady_clock::now();
+    if (now >= deadline) {
+      return FailedPrecondition(
+          "keeld keeps trying, and you can repeat this command to wait longer. " + hint +
+          ExplainFailure());
+    }
+    if (now < next_note) continue;
+    next_note = now + kStartNoteInterval;
+    context_.terminal().Note("still waiting: a large store takes minutes to copy. Otherwise " +
+                             hint);
+  }
+}
+
+// The list shows the role that a member shall have, and its status the one that it has.
+Status Host::CheckServes() {
+  pb::MemberListRequest request;
+  request.set_linearizable(true);
+  KEEL_ASSIGN_OR_RETURN(const auto status,
+                        calls_->At<pb::StatusResponse>(calls_->options().endpoints.front(),
+                                                       method::kStatus, pb::StatusRequest()));
+  KEEL_ASSIGN_OR_RETURN(const auto list,
+                        calls_->At<pb::MemberListResponse>(calls_->options().endpoints.front(),
+                                                           method::kMemberList, request));
+  const auto self = std::ranges::find(list.members(), status.header().member_id(), &pb::Member::id);
+  const bool serves = self != list.members().end() && !self->clienturls().empty() &&
+                      self->islearner() == status.islearner();
+  return serves ? Status() : Unavailable("the member is catching up");
+}
+
+std::string Host::ExplainFailure() const {
+  const std::string command = service_->LogCommand();
+  const Result<std::string> line = ReadCommandOutput(
+      {.command = command + " | grep -o -e '^keeld: .*' -e 'event=.*reason=.*' | tail -n 1",
+       .output_bytes_max = 4096});
+  return "; its log (" + command + ") says: " + std::string(Trim(line.value_or("")));
+}
+
+std::string Host::DescribeUse() const {
+  const std::string profile = PathOf("keelctl.conf");
+  std::string text = "The member " + member_.name + " serves at " + member_.client_url() + ".\n";
+  if (!uses_systemd_) {
+    text += "To stop it: kill $(cat " + ShellQuote(PathOf("keeld.pid")) +
+            "). To start it again, repeat this command.\n";
+  }
+  if (FindProfile(context_.environment()) == profile)
+    return text + "keelctl now manages this cluster; try: keelctl status\n";
+  return text +
+         "To manage this cluster with keelctl: export KEELCTL_CONFIG=" + ShellQuote(profile) + "\n";
+}
+
+CallsOptions OptionsAt(const Context& context, const std::string& url, client::TlsOptions tls) {
+  const CallsOptions& given = context.settings().calls;
+  return {.endpoints = {url},
+          .dial_timeout_us = given.dial_timeout_us,
+          .command_timeout_us = given.command_timeout_us,
+          .tls = std::move(tls)};
+}
+
+Result<api::GetCaResponse> FetchUnverifiedCa(const Context& context, const std::string& url) {
+  Calls calls(OptionsAt(context, url, {.verifies_server = false}));
+  return calls.At<api::GetCaResponse>(url, method::kGetCa, api::GetCaRequest());
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,94 @@
+// The files and the service of the member on this host, for `cluster init` and `cluster join`.
+//
+// The files are in /etc/keel and /var/lib/keel/data, or all in --dir. keeld.flags is written last,
+// so a host that has it belongs to a cluster. These flags never let keeld found a cluster: with an
+// empty data directory, it can only take a place that a join has made for it.
+//
+// An open Host keeps other commands away from the files. It belongs to the main thread.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "api/keel/setup.pb.h"
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/setup/keeld_service.h"
+#include "tools/keelctl/setup/local_member.h"
+
+namespace keel::ctl {
+
+class Host {
+ public:
+  [[nodiscard]] static Result<std::unique_ptr<Host>> Open(const Context& context);
+  ~Host();
+  Host(const Host&) = delete;
+  Host& operator=(const Host&) = delete;
+
+  [[nodiscard]] std::string PathOf(const std::string& name) const {
+    return directory_ + "/" + name;
+  }
+  [[nodiscard]] const std::string& data_dir() const { return data_dir_; }
+  [[nodiscard]] const LocalMember& member() const { return member_; }
+  [[nodiscard]] bool is_set_up() const { return !FlagValue("ca-dir").empty(); }
+  [[nodiscard]] bool HasData() const;
+  [[nodiscard]] bool WasRestoredFrom(const std::string& backup) const;
+
+  // Sets member() from the command line and from earlier runs. Without an address there, it takes
+  // the one from which this host reaches `cluster`, which may be null. Unless the host has data,
+  // this also stops keeld, and checks that a new one could start.
+  Status ChooseMember(const net::Address* cluster);
+
+  [[nodiscard]] Result<api::Cas> ReadCas() const;
+  struct Cluster {
+    api::Cas cas;
+    std::string token;
+    int64_t cert_validity_s = 0;
+    std::vector<std::string> peers = {};      // the other members, as NAME=URL
+    std::vector<std::string> endpoints = {};  // their client URLs
+    std::string restored_from = {};
+  };
+  // Writes all files, but the flags under a temporary name, until Commit().
+  Status Stage(const Cluster& cluster);
+  Status Commit();
+
+  // Starts keeld, and waits until it has caught up, and votes unless it is a read replica.
+  Status Start();
+  // Calls this member as root. Requires that Start() has succeeded.
+  [[nodiscard]] Calls& calls() const { return *calls_; }
+  // Returns the lines that say how to use the member.
+  [[nodiscard]] std::string DescribeUse() const;
+
+ private:
+  explicit Host(const Context& context) : context_(context) {}
+
+  Status Prepare();
+  Status ReadFlags();
+  [[nodiscard]] std::string FlagValue(const std::string& name) const;
+  [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
+  Status CheckUnchanged(const LocalMember& before) const;
+  Status WriteOperatorFiles();
+  Status CheckServes();
+  [[nodiscard]] std::string ExplainFailure() const;
+
+  const Context& context_;
+  const bool uses_systemd_ = !context_.flags().IsSet("dir");
+  std::string directory_ = "/etc/keel";
+  std::string data_dir_ = "/var/lib/keel/data";
+  std::string keeld_;
+  int lock_ = -1;
+  std::vector<std::string> flags_;        // the lines of keeld.flags
+  std::vector<std::string> extra_flags_;  // from the command line, after --
+  LocalMember member_;
+  std::unique_ptr<KeeldService> service_;
+  std::unique_ptr<Calls> calls_;
+};
+
+// Returns options with the command's timeouts, and without the credentials of any profile.
+[[nodiscard]] CallsOptions OptionsAt(const Context& context, const std::string& url,
+                                     client::TlsOptions tls);
+// Anybody on the network may have sent the reply.
+[[nodiscard]] Result<api::GetCaResponse> FetchUnverifiedCa(const Context& context,
+                                                           const std::string& url);
+
+}  // namespace keel::ctl

@@ -402,7 +402,10 @@ void Node::RunPeriodicTasks() {
   status_.SetTimeOffset(stamp.time_ms - stamp.monotonic_ms);
   expiry_.RunPeriodicTasks(stamp);
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
-  if (apply_.CheckProgress()) steps_.Add(raft::Applied{});
+  if (apply_.CheckProgress()) {
+    steps_.Add(raft::Applied{});
+    proposals_.pending().OnApplyProgress(core_.commit(), now_ms);
+  }
   if (leadership_.is_own) retention_.TrackFollowers(core_.peers(), core_.applied(), now_ms);
   if (retention_.BeginCheck(now_ms)) RequestLogCompaction();
   MaybeFinishStop();

@@ -214,6 +214,15 @@ void PendingProposals::OnLeaderLost(NodeId leader, UnknownReason reason, uint64_
   });
 }
 
+void PendingProposals::OnApplyProgress(Index commit, uint64_t now_ms) {
+  for (const auto& [index, sequence] : in_log_) {
+    if (index > commit) return;
+    Entry* const entry = Find(sequence);
+    if (entry != nullptr && !entry->leader_lost)
+      entry->deadline_ms = now_ms + options_.proposal_timeout_ms;
+  }
+}
+
 void PendingProposals::Settle(uint64_t now_ms) {
   if (now_ms < first_deadline_ms_) return;
   first_deadline_ms_ = UINT64_MAX;

@@ -75,6 +75,9 @@ class PendingProposals {
   // Must be called when `leader` has lost the leadership or the connection to it has broken.
   void OnLeaderLost(NodeId leader, UnknownReason reason, uint64_t now_ms);
 
+  // Must be called while the state machine advances. The outcome of a committed proposal is certain
+  // to come then, so its timeout starts again, however long it or an earlier command takes.
+  void OnApplyProgress(Index commit, uint64_t now_ms);
   // Ends the proposals that have timed out.
   void Settle(uint64_t now_ms);
   // Ends the held proposals, because no leader is within reach.

@@ -57,6 +57,21 @@ TEST_F(PendingTest, AnAppliedProposalEndsOnce) {
   EXPECT_EQ(pending_.size_bytes(), 0u);
 }
 
+TEST_F(PendingTest, ACommittedProposalTimesOutOnlyWhenTheStateMachineStands) {
+  auto& committed = Propose("a");
+  pending_.OnAppended(TakeOne(), {Index(5), Term(2)});
+  auto& uncommitted = Propose("b");
+  pending_.OnAppended(TakeOne(), {Index(6), Term(2)});
+  for (int step = 0; step < 10; ++step) {
+    pending_.Settle(now_ms_ += 400);
+    pending_.OnApplyProgress(Index(5), now_ms_);
+  }
+  EXPECT_TRUE(committed.empty());
+  EXPECT_EQ(uncommitted.size(), 1u);
+  pending_.Settle(now_ms_ + 500);
+  EXPECT_TRUE(std::holds_alternative<Unknown>(committed.at(0)));
+}
+
 TEST_F(PendingTest, IsDroppedIfAnotherEntryTakesItsIndexAndItsTimeIsUp) {
   auto& outcomes = Propose("a");
   pending_.OnAppended(TakeOne(), {Index(5), Term(2)});

@@ -317,9 +317,7 @@ groups:
             {{ $labels.instance }} could not start again: {{ $labels.reason }}. Correct this before
             you restart any member; keeld --check with its flags shows the details.
       - alert: KeelCertificateExpires
-        expr: >-
-          keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-          unless ignoring (port) keel_tls_certificates_renew == 1
+        expr: keel_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m
         labels:
           severity: critical

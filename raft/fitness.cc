@@ -17,13 +17,22 @@ constexpr DurationMs kYieldsForgottenTimeouts = 900;
 
 }  // namespace
 
+// A handicap often comes and goes for all members at about the same time. So the wait before a
+// transfer starts again with each change.
+void Raft::OnHandicap(const Handicap& handicap) {
+  is_handicapped_ = handicap.is_handicapped;
+  for (Progress& peer : peers_) peer.steady_since = {};
+}
+
 Raft::Fitness Raft::Rate(NodeId member_id, bool keeps_up, StateHealth state) const {
   const Member* member = config().Find(member_id);
   if (member == nullptr || !member->votes || state == StateHealth::kLost) return {};
   const bool is_intact = state == StateHealth::kIntact;
+  const bool is_handicapped = member_id == id() ? is_handicapped_ : Peer(member_id)->is_handicapped;
   return {.can_lead = true,
           .keeps_up = keeps_up,
           .is_intact = is_intact,
+          .is_equipped = keeps_up && is_intact && !is_handicapped,
           .priority = keeps_up && is_intact ? member->priority : 0};
 }
 
@@ -97,8 +106,7 @@ void Raft::MaybeYield() {
     best = fitness;
   }
   if (target.IsNone()) return;
-  trace_("transfers leadership to ", target,
-         IsStateIntact() ? ", which has a higher priority" : ", whose state is intact");
+  trace_("transfers leadership to ", target, ", which is fitter");
   yields_ = {.count = yields_.count + 1, .last_at = now_};
   StartTransfer(target, /*is_requested=*/false);
 }
@@ -120,7 +128,7 @@ NodeId Raft::BestSuccessor() const {
   const auto rank = [this](const Progress& peer) {
     const Fitness fitness = FitnessOf(peer);
     return std::tuple(fitness.keeps_up, !peer.connection_broke, fitness.is_intact, peer.match,
-                      config().Find(peer.id)->priority);
+                      fitness.is_equipped, config().Find(peer.id)->priority);
   };
   const Progress* best = nullptr;
   for (const Progress& peer : peers_) {

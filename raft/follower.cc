@@ -141,7 +141,8 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
                       .applied = applied_,
                       .is_disk_idle = durability_.IsIdle() && log_.last().index < unsaved_from_,
                       .disk_ms = std::max(durability_.slowest_ms(), durability_.WaitingMs(now_)),
-                      .state_health = state_health_});
+                      .state_health = state_health_,
+                      .is_handicapped = is_handicapped_});
 }
 
 void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& install) {

@@ -99,9 +99,15 @@ struct PeerLost {
 // while it installs one, so the driver repeats it until Raft::state_health() shows it.
 struct StateDamaged {};
 
+// Says whether this member lacks something that a leader needs for its duties outside of Raft, such
+// as access to the archive. That only matters for the choice of the leader (fitness.cc).
+struct Handicap {
+  bool is_handicapped = false;
+};
+
 using Event = std::variant<Tick, Message, Propose, ReadRequest, ChangeConfig, TransferLeadership,
                            PersistDone, Applied, Compact, SnapshotReady, SnapshotFailed,
-                           EntriesFetched, PeerLost, StateDamaged>;
+                           EntriesFetched, PeerLost, StateDamaged, Handicap>;
 
 struct Input {
   Instant now;  // driver's monotonic clock at the event; never goes back

@@ -155,7 +155,11 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
   if (role_ != Role::kLeader || peer == nullptr) return;
   if (reply.round == kNoRound || reply.round > round_) return;
   if (!NoteHealth(*peer, reply.boot, reply.health)) return;
-  if (reply.round >= peer->round_acked) peer->state_health = reply.state_health;
+  if (reply.round >= peer->round_acked) {
+    peer->state_health = reply.state_health;
+    if (std::exchange(peer->is_handicapped, reply.is_handicapped) != reply.is_handicapped)
+      peer->steady_since = {};  // see OnHandicap
+  }
   if (peer->health == Health::kWhole) {
     peer->active = true;
     peer->heard_at = now_;

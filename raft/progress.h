@@ -88,6 +88,7 @@ struct Progress {
   bool damage_reported = false;  // the leader has told this boot of the peer that it is damaged
   Health health = Health::kWhole;
   Index heal_target;  // if damaged: the leader's last index when the damage was reported
+  bool is_handicapped = false;
 
   // The replacement of a damaged or lost state, beside the flow of entries (rebuild.cc).
   StateHealth state_health = StateHealth::kIntact;

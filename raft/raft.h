@@ -234,13 +234,15 @@ class Raft {
   // ---- fitness.cc ----
   // Of two members, the fitter one is better in the first of these fields in which they differ.
   struct Fitness {
-    bool can_lead = false;   // it is a voter that replies, and has its whole log and a state
-    bool keeps_up = false;   // neither its disk nor its state machine holds it back
-    bool is_intact = false;  // its state has no known damage
-    uint32_t priority = 0;   // 0 unless all of the above holds
+    bool can_lead = false;     // it is a voter that replies, and has its whole log and a state
+    bool keeps_up = false;     // neither its disk nor its state machine holds it back
+    bool is_intact = false;    // its state has no known damage
+    bool is_equipped = false;  // it has no Handicap; false unless all of the above holds
+    uint32_t priority = 0;     // 0 unless it keeps up and is intact
 
     friend auto operator<=>(const Fitness&, const Fitness&) = default;
   };
+  void OnHandicap(const Handicap& handicap);
   [[nodiscard]] Fitness Rate(NodeId member_id, bool keeps_up, StateHealth state) const;
   [[nodiscard]] Fitness OwnFitness() const;
   [[nodiscard]] Fitness FitnessOf(const Progress& peer) const;
@@ -295,6 +297,7 @@ class Raft {
   };
   Apply apply_;
   StateHealth state_health_ = StateHealth::kIntact;
+  bool is_handicapped_ = false;
 
   // State of every role.
   Role role_ = Role::kFollower;

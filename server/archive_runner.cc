@@ -237,6 +237,7 @@ Status ArchiveRunner::Start(node::Node* node) {
 void ArchiveRunner::FollowSettings() {
   control_->executor()->PostAfter(kFollowSettingsEveryUs, [this] { FollowSettings(); });
   if (!node_->holds_state()) return;  // it may be replaying former addresses
+  ReportHandicap();
   MutexLock lock(&mutex_);
   if (instance_ != nullptr && !instance_->IsOutdated()) return;
   lock.Unlock();
@@ -244,6 +245,15 @@ void ArchiveRunner::FollowSettings() {
   auto next = std::make_unique<Instance>(this);
   lock.Lock();
   instance_ = std::move(next);
+}
+
+// Only the leader archives, so a host without the credentials, the key or the mount should not
+// lead. The check of access is rare, and a leader knows better whether its archive works.
+void ArchiveRunner::ReportHandicap() {
+  const ArchiveCounts now = counts();
+  const bool is_handicapped = is_unwritable() && (!now.leads || now.has_alarm);
+  if (std::exchange(is_handicapped_, is_handicapped) != is_handicapped)
+    node_->SetHandicap(is_handicapped);
 }
 
 // An operator may be leaving a mount that hangs, so the wait for the old archiver has a limit. Like

@@ -55,6 +55,7 @@ class ArchiveRunner {
   class Instance;
 
   void FollowSettings();
+  void ReportHandicap();
   void Retire();
   void AddRehearsalsTo(admin::Page* page) const;
 
@@ -68,6 +69,7 @@ class ArchiveRunner {
   std::unique_ptr<Instance> instance_ KEEL_GUARDED_BY(mutex_);  // null while it is replaced
   std::atomic<Term> own_term_;                                  // see Archiver::Options
   std::vector<std::future<void>> retirements_;  // belongs to `control_` while that runs
+  bool is_handicapped_ = false;                 // likewise
   std::unique_ptr<RoleThread> control_;
 };
 

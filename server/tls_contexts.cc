@@ -130,14 +130,12 @@ peers::TlsOptions TlsContexts::peers() const {
 }
 
 void TlsContexts::AddTo(admin::Page* page) const {
-  page->Add({"keel_tls_certificates_renew",
-             "1 if this member renews its certificates itself, otherwise 0."},
-            config_.has_own_cas() ? 1.0 : 0.0);
   for (const auto& [port, source] :
        {std::pair("client", clients_.get()), std::pair("peer", peers_.get())}) {
     if (source == nullptr) continue;
     page->Add({"keel_tls_certificate_expiry_timestamp_seconds",
-               "When the certificate of the port expires, in seconds since 1970."},
+               "When the certificate of the port expires, or its CA with --ca-dir, in seconds "
+               "since 1970."},
               static_cast<double>(source->Current()->expires_s()), {{"port", port}});
   }
 }

@@ -201,6 +201,9 @@ Status Context::SetCertificate() {
         "a certificate and its key go together: one of the two files is missing");
   }
   KeyPair pair{.certificate = files_.certificate, .key = files_.key};
+  KEEL_ASSIGN_OR_RETURN(std::vector<CertificatePtr> chain,
+                        ParseCertificates(pair.certificate, options_.certificate_file));
+  expires_s_ = PeerCertificate(chain.front().get()).expires_s();
   if (options_.issued_valid_s != 0) {
     Result<KeyPair> issued = IssueCertificate({.common_name = "Keel member",
                                                .hosts = options_.issued_hosts,
@@ -210,9 +213,9 @@ Status Context::SetCertificate() {
     if (!issued.ok())
       return InvalidArgument(options_.key_file + ": " + std::string(issued.status().message()));
     pair = *std::move(issued);
+    issued_at_s_ = std::time(nullptr);
+    KEEL_ASSIGN_OR_RETURN(chain, ParseCertificates(pair.certificate, options_.certificate_file));
   }
-  KEEL_ASSIGN_OR_RETURN(std::vector<CertificatePtr> chain,
-                        ParseCertificates(pair.certificate, options_.certificate_file));
   KEEL_ASSIGN_OR_RETURN(const KeyPtr key, ParseKey(pair.key, options_.key_file));
   X509* const own = chain.front().get();
   if (X509_check_private_key(own, key.get()) != 1) {
@@ -220,7 +223,6 @@ Status Context::SetCertificate() {
     return InvalidArgument("the key in " + options_.key_file +
                            " does not belong to the certificate in " + options_.certificate_file);
   }
-  expires_s_ = PeerCertificate(own).expires_s();
   if (SSL_CTX_use_certificate(context_, own) != 1 ||
       SSL_CTX_use_PrivateKey(context_, key.get()) != 1) {
     return InvalidArgument(options_.certificate_file + ": " + TakeError("cannot be used"));
@@ -232,7 +234,7 @@ Status Context::SetCertificate() {
 bool Context::NeedsRenewal() const {
   if (options_.issued_valid_s == 0) return false;
   // The age is negative after the clock was set back.
-  const int64_t age_s = std::time(nullptr) - (expires_s_ - options_.issued_valid_s);
+  const int64_t age_s = std::time(nullptr) - issued_at_s_;
   return age_s < 0 || age_s > options_.issued_valid_s / 3;
 }
 

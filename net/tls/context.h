@@ -42,6 +42,7 @@ class Context {
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] const Files& files() const { return files_; }
   // When the certificate of this side expires, in seconds since 1970; 0 without a certificate.
+  // If this side issues its own certificates, it is the expiry of their CA.
   [[nodiscard]] int64_t expires_s() const { return expires_s_; }
   // Returns whether this side has issued its own certificate, and should issue another one.
   [[nodiscard]] bool NeedsRenewal() const;
@@ -63,6 +64,7 @@ class Context {
   const Files files_;
   std::string alpn_;  // the protocols, each after its length
   int64_t expires_s_ = 0;
+  int64_t issued_at_s_ = 0;
   std::unique_ptr<Revoked> revoked_;
   ssl_ctx_st* const context_;
 };

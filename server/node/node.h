@@ -184,6 +184,10 @@ class Node final : public TransportSink {
   void SetLogRoom(uint64_t size_bytes) {
     Post([this, size_bytes] { retention_.SetRoom(size_bytes); });
   }
+  // While this is set, the node leaves the leadership to the members for which it is not.
+  void SetHandicap(bool is_handicapped) {
+    Post([this, is_handicapped] { steps_.Add(raft::Handicap{is_handicapped}); });
+  }
 
   // ---- TransportSink: any thread ----
   void OnPeerMessage(NodeId from, PeerMessage message) override;

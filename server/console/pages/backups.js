@@ -38,15 +38,16 @@ function archiveTiles({ segments, size_bytes }) {
 
 function restoreCard({ directory }) {
   const shown = h('div');
+  const [start, to] = cluster.has_own_cas ? ['keelctl cluster init ', 'to'] : ['', 'restore-to-time'];
   const draw = (time) => {
-    const target = Number.isNaN(time.getTime()) ? '' : ` --restore-to-time=${time.toISOString()}`;
-    fill(shown, command(`--restore-from=${quoteForShell(directory)}${target}`));
+    const target = Number.isNaN(time.getTime()) ? '' : ` --${to}=${time.toISOString()}`;
+    fill(shown, command(`${start}--restore-from=${quoteForShell(directory)}${target}`));
   };
   const moment = input({ type: 'datetime-local', step: 1, oninput: () => draw(new Date(moment.value)) });
   draw(new Date(moment.value));
   return card(t('Restore a moment'), null, h('div.body',
     h('p', t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
-    h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
+    !cluster.has_own_cas && h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),
     h('p', t('You can restore any moment within archive-retention. Before that, only the daily full snapshots are left.')),
     field(t('Moment, in your time zone'), moment), shown));
 }

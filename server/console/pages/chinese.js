@@ -307,6 +307,7 @@ export const CHINESE = {
   'Roles': '角色',
   'Run `keelctl archive verify`, and look for `event=rehearsal_failed` in the logs.':
     '运行 `keelctl archive verify`，并在日志中查找 `event=rehearsal_failed`。',
+  'Run this on a member. It prints the command for the new host.': '在任一成员上运行此命令，它会输出新主机要运行的命令。',
   'Run this on its machine. Add the flags that the other members have, such as those for TLS and the archive.':
     '在它的机器上运行此命令。请加上其他成员使用的参数，例如 TLS 和归档的参数。',
   'Running version': '运行的版本',

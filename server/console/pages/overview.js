@@ -11,7 +11,7 @@ import {
 
 export function overviewPage(root, _, signal) {
   const live = h('div.stack');
-  const add = button(t('Add a member'), addMember, { kind: 'primary', symbol: 'plus', disabled: !cluster.is_root });
+  const add = button(t('Add a member'), () => (cluster.has_own_cas ? explainJoin() : addMember()), { kind: 'primary', symbol: 'plus', disabled: !cluster.is_root });
   if (add.disabled) add.title = t('This needs the role root.');
   fill(root, heading(t('Overview'), t('Cluster {id}', { id: formatId(cluster.header.cluster_id) }), add), live, charts(signal));
   onCluster(signal, () => patch(live, tiles(), protections(), card(t('Members'), null, h('div.members', memberMap(), memberTable()))));
@@ -138,7 +138,7 @@ function memberTable() {
 function showMember(member) {
   const { report } = member;
   const actions = cluster.is_root && [
-    !member.hasStarted && button(t('Show the start command'), () => showStartCommand(member.peerUrls, suggestName())),
+    !member.hasStarted && !cluster.has_own_cas && button(t('Show the start command'), () => showStartCommand(member.peerUrls, suggestName())),
     member.isLearner &&
       button(t('Promote to voter'), () => changeMember(member, t('Promote to voter'), 'cluster/member/promote', { ID: member.id })),
     // Only the leader can hand over its role.
@@ -187,6 +187,9 @@ function suggestName() {
     if (!cluster.members.some((member) => member.name === stem + count)) return stem + count;
   }
 }
+
+const explainJoin = () => dialog({ title: t('Add a member'),
+  content: [h('p', t('Run this on a member. It prints the command for the new host.')), command('keelctl token create')] });
 
 async function addMember() {
   const scheme = cluster.self?.peerUrls[0].split(':')[0] ?? 'https';

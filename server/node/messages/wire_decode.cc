@@ -92,7 +92,8 @@ std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
                           .applied = Index(from->applied()),
                           .is_disk_idle = from->is_disk_idle(),
                           .disk_ms = from->disk_ms(),
-                          .state_health = static_cast<raft::StateHealth>(from->state_health())};
+                          .state_health = static_cast<raft::StateHealth>(from->state_health()),
+                          .is_handicapped = from->is_handicapped()};
   if (!Read(from->health(), &to.health)) return std::nullopt;
   return to;
 }

@@ -56,6 +56,9 @@ COMMANDS = {
     "cluster upgrade": ("", ()), "switchover confirm": ("", ()), "switchover undo": ("", ()), "survivor": ("", (ALONE,)),
     "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
     "settings list": ("", ()), "settings set": ("archive /nonexistent", ()), "settings reset": ("max-txn-ops", ()),
+    "cluster init": ("surplus", ()),  # tests/system/setup runs it without an argument
+    "cluster join": (f"{NOBODY} --token=wrong --dir={{folder}}/joiner", ()), "app add": ("name --prefix=app/ --dir={folder}/app", ()),
+    "token create": ("", ()), "token list": ("", ()), "token revoke": ("0123abcd", ()),
     "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
     "console": ("surplus", ()),  # it would run until Ctrl-C; tests/system/console tests its refusals

@@ -116,6 +116,18 @@ def test_a_member_without_the_key_never_writes_plain_backups(cluster):
     assert list(archive.iterdir()) == []
 
 
+@pytest.mark.cluster(nodes=2, extra=[], starts=False)
+def test_a_leader_that_cannot_archive_yields_to_a_member_that_can(cluster):
+    (able, odd), archive, key = cluster.members, new_folder(cluster, "archive"), cluster.directory / "key"
+    key.write_text("1" * 64)
+    cluster.start(f"--archive={archive}", f"--archive-key-file={key}")
+    wait_until_archived(cluster)
+    restart(odd)
+    make_leader(cluster, odd)
+    wait_for("the other member leads", lambda: cluster.leader() is able, 120)
+    wait_until_archived(cluster)
+
+
 @pytest.mark.cluster(extra=["--quota-backend-bytes=1048576"])
 def test_the_flag_of_the_quota_holds_unless_the_cluster_has_a_value(cluster):
     member, generator = cluster.members[0], random.Random(1)

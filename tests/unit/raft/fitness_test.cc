@@ -44,6 +44,27 @@ TEST_F(FitnessTest, APreferredMemberLeadsAgainOnlyWithANewState) {
   EXPECT_EQ(cluster_->leader(), 1_node);
 }
 
+TEST_F(FitnessTest, AHandicapCountsMoreThanPriority) {
+  Prefer(1_node);
+  for (const NodeId id : Ids({1, 2})) cluster_->Step(id, Handicap{true});
+  EXPECT_EQ(TermAfterWrite(), 2_term);
+  EXPECT_EQ(cluster_->leader(), 3_node);
+  cluster_->Step(1_node, Handicap{false});
+  EXPECT_EQ(TermAfterWrite(), 3_term);
+  EXPECT_EQ(cluster_->leader(), 1_node);
+}
+
+TEST_F(FitnessTest, AHandicapOfAllMembersMovesNothing) {
+  for (const bool begins : {true, false}) {
+    cluster_->Advance(30'000);
+    for (const NodeId id : begins ? Ids({1, 2, 3}) : Ids({3, 2, 1})) {
+      cluster_->Step(id, Handicap{begins});
+      cluster_->Advance(1'000);
+    }
+  }
+  EXPECT_EQ(TermAfterWrite(), 1_term);
+}
+
 TEST_F(FitnessTest, PriorityDoesNotCountAmongDamagedMembers) {
   Prefer(2_node);
   Damage(Ids({1, 2, 3}));

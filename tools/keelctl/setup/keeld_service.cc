@@ -84,8 +84,8 @@ class ProcessService final : public KeeldService {
 };
 
 Status InstallUnit(const std::string& keeld) {
-  for (const char* const hidden : {"/home/", "/root/", "/tmp/", "/var/tmp/"}) {
-    if (!keeld.starts_with(hidden)) continue;
+  for (const std::string hidden : {"/home", "/root", "/tmp", "/var/tmp"}) {
+    if (!keeld.starts_with(hidden + "/")) continue;
     return FailedPrecondition("the service cannot run " + keeld + ", because its sandbox hides " +
                               hidden + ": install keeld and keelctl below /usr/local or /opt");
   }

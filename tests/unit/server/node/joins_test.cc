@@ -70,13 +70,13 @@ class JoinSimulation {
 
   // Each request has a new id, and may be planned on an old list of members.
   void Request(Host* host) {
-    node::Node& asked = cluster_.at(prng_.Between(1, 2)).node();
-    const node::NodeStatus status = asked.status();
+    node::Node& requested = cluster_.at(prng_.Between(1, 2)).node();
+    const node::NodeStatus status = requested.status();
     host->joiner.new_id = NodeId(prng_.Between(1, UINT32_MAX));
     const auto change = node::PlanJoin(*status.committed_config, *status.membership, host->joiner);
     if (!change.ok()) return;
     if (!change->ops.empty())
-      return asked.ChangeMembers(*change, [](const node::ProposalOutcome&) {});
+      return requested.ChangeMembers(*change, [](const node::ProposalOutcome&) {});
     const auto added =
         std::ranges::find(status.membership->members(), std::vector{host->joiner.peer_url},
                           &node::MemberInfo::peer_urls);

@@ -40,21 +40,22 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
   for (const auto& [port, expiry] :
        member.metrics.ByLabel("keel_tls_certificate_expiry_timestamp_seconds", "port")) {
     const double left = expiry - member.metrics.ValueOr("keel_clock_seconds", 0);
-    const bool renews = member.metrics.ValueOr("keel_tls_certificates_renew", 0) != 0;
-    if (renews || expiry == 0 || left >= kLeftSecondsMin) continue;
+    if (expiry == 0 || left >= kLeftSecondsMin) continue;
     findings->push_back(
         {.severity = Finding::Severity::kWarning,
          .name = "certificate-expires",
          .what = "the certificate of the " + port + " port of member " + member.name() +
                  (left > 0 ? " expires in " + HumanSeconds(left) : " has expired"),
          .meaning = "with an expired certificate, new connections to that port fail",
-         .advice = "write a new certificate over the old files, which needs no restart; with "
-                   "--auto-tls or --peer-auto-tls, restart the member"});
+         .advice =
+             "write a new certificate over the old files, which needs no restart; with "
+             "--auto-tls or --peer-auto-tls, restart the member; with --ca-dir, replace the CA"});
   }
 }
 
 void CheckSealedCas(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
-  if (member.metrics.ValueOr("keel_tls_certificates_renew", 0) == 0) return;
+  if (member.metrics.ByLabel("keel_tls_certificate_expiry_timestamp_seconds", "port").empty())
+    return;
   const auto ca =
       calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
   if (!ca.ok() || ca->is_sealed()) return;

@@ -140,7 +140,7 @@ class EtcdRestoration {
       KEEL_RETURN_IF_ERROR(ReportProgress(op.bytes.size()));
       return local.MustApply(std::move(op));
     };
-    KEEL_RETURN_IF_ERROR(LoadImage(ImageOf(database_), Revision(1), apply));
+    KEEL_RETURN_IF_ERROR(LoadImage(*database_, Revision(1), apply));
     KEEL_RETURN_IF_ERROR(local.MustApply(kv::PromoteOp()));
     // The alarms make the store refuse the same writes of the log as etcd. They are cleared later.
     for (const kv::AlarmOp& alarm : database_->facts().alarms) {

@@ -10,14 +10,13 @@ import pytest
 from etcd3 import etcdrpc as rpc
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import STEADY_LEADER, Cluster, end_client
-from tests.system.backup.calls import KEELCTL, succeeds, wait_until_archived
+from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.system.backup.calls import succeeds, wait_until_archived
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 TIMEOUT_S = 120
 # The cluster writes 96 MiB, and never has more than 4 MiB that are not compacted.
 ROUNDS, KEYS, VALUE_BYTES = 48, 8, 256 << 10
-LAST_KEY = f"stays{ROUNDS - 1}"
 PEAK_BYTES_MAX = 40 << 20
 
 
@@ -85,13 +84,6 @@ def test_a_replay_frees_what_the_cluster_has_compacted(cluster):
     with Cluster(cluster.program, nodes=1, starts=False) as restored, staying_small("--restore-from", restored.members[0].data_dir):
         restored.start(restore_from=archive)
         restored.members[0].await_values(values)
-    with Cluster(cluster.program, nodes=1, extra=cluster.extra) as standby, staying_small("standby follow", standby.directory / "work"):
-        copier = standby.start_client(KEELCTL, "standby", "follow", f"--archive={archive}", f"--work-dir={standby.directory}/work")
-        try:
-            standby.members[0].await_values({LAST_KEY: values[LAST_KEY]}, 3 * TIMEOUT_S)
-            standby.members[0].await_values(values)
-        finally:
-            end_client(copier, TIMEOUT_S)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)

@@ -54,7 +54,7 @@ COMMANDS = {
     "role delete": ("role", ()), "role grant-permission": ("role read key", ()), "role revoke-permission": ("role key", ()),
     "migrate": (f"--from={NOBODY} --dry-run", ()), "standby promote": ("", ()),
     "cluster upgrade": ("", ()), "switchover confirm": ("", ()), "switchover undo": ("", ()), "survivor": ("", (ALONE,)),
-    "standby follow": (f"--archive={NO_FILE} --work-dir={{folder}}/work", ()),
+    "standby follow": (f"--from={NOBODY} --work-dir={{folder}}/work", ()),
     "settings list": ("", ()), "settings set": ("archive /nonexistent", ()), "settings reset": ("max-txn-ops", ()),
     "cluster init": ("surplus", ()),  # tests/system/setup runs it without an argument
     "cluster join": (f"{NOBODY} --token=wrong --dir={{folder}}/joiner", ()), "app add": ("name --prefix=app/ --dir={folder}/app", ()),

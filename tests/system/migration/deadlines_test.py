@@ -16,6 +16,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, PATIENT_CLIENT, PATIENT_ENVIRONMENT, end_client
 from tests.support.proxy import Proxy
+from tests.system.backup.calls import wait_until_archived
 from tests.system.migration.clusters import ETCD, ETCDUTL, KEELCTL, endpoints, make_cluster, restore, run, save
 
 pytestmark = pytest.mark.cluster(make=make_cluster)
@@ -247,8 +248,8 @@ def test_standbys_and_restores_keep_deadlines(keel):
     wait_for("the first base", lambda: list(archive.glob("*/base-*")))
     with contextlib.ExitStack() as stack:
         standbys = live, cold = [stack.enter_context(make_cluster(keel.program, nodes=1)) for _ in range(2)]
-        copiers = [stack.enter_context(running(each, "standby", "follow", flag, f"--to={endpoints(each)}", f"--work-dir={each.directory}/work"))[0]
-                   for each, flag in ((live, f"--from={endpoints(keel)}"), (cold, f"--archive={archive}"))]
+        follow = ("standby", "follow", f"--from={endpoints(keel)}")
+        copiers = [stack.enter_context(running(each, *follow, f"--to={endpoints(each)}", f"--work-dir={each.directory}/work"))[0] for each in standbys]
 
         def catch_up():
             revision = revision_of(keel)
@@ -278,6 +279,7 @@ def test_standbys_and_restores_keep_deadlines(keel):
         wait_until_gone(cold, "short")
         assert read(cold, "new") == wanted["new"]
     check_restore(keel, ["snapshot", "restore", file], wanted)
+    wait_until_archived(keel)
     check_restore(keel, ["restore", f"--archive={archive}", f"--to-revision={revision}"], wanted)
     # This undo finds the old version only in the archive.
     keelctl(keel, "del new")

@@ -220,11 +220,11 @@ def test_a_running_etcd_is_migrated_through_interruptions(keel):
                        AS_ROOT, succeeds=False))
 
 
-def follow_and_promote(keel, source, flag):
+def follow_and_promote(keel, source):
     """Changes everything at the source while the standby follows, then loses the source."""
     client = Client(source.members[0])
     compacted = fill(client, KEYS, is_etcd=False)
-    with copying(keel, "standby", "follow", flag) as copier:
+    with copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier:
         wait_until_equal(keel, source, copier)
         client.call("UserAdd", name="bob", password=PASSWORDS["bob"])
         # One revision that is larger than any request.
@@ -287,18 +287,10 @@ def test_a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel)
 @pytest.mark.cluster(nodes=1)
 def test_a_standby_follows_a_running_cluster(keel):
     with make_cluster(keel.program, nodes=1) as source:
-        follow_and_promote(keel, source, f"--from={endpoints(source)}")
+        follow_and_promote(keel, source)
 
 
-@pytest.mark.cluster(nodes=1)
-def test_a_standby_follows_an_archive(keel):
-    (keel.directory / "archive").mkdir()
-    with make_cluster(keel.program, nodes=1, extra=[f"--archive={keel.directory}/archive"]) as source:
-        wait_for("the first base", lambda: list(keel.directory.glob("archive/*/base-*")))
-        follow_and_promote(keel, source, f"--archive={keel.directory}/archive")
-
-
-def lose_the_source_under_load(keel, source, flag):
+def lose_the_source_under_load(keel, source):
     """Prints what a disaster costs, and checks the promise that `standby promote` makes."""
     acknowledged = {}  # times by key
 
@@ -308,13 +300,13 @@ def lose_the_source_under_load(keel, source, flag):
             if failure_of(lambda key=key: client.put(key, bytes(1000))):
                 return
             acknowledged[key] = time.time()
-    with copying(keel, "standby", "follow", flag) as copier, concurrent.futures.ThreadPoolExecutor(8) as pool:
+    with copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier, concurrent.futures.ThreadPoolExecutor(8) as pool:
         try:
             wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
             began = time.time()
             pool.map(write, range(8))
             wait_for("it has copied some writes", lambda: complete_time_of(keel) > began + 2)
-            time.sleep(random.Random(flag.partition("=")[0]).random())
+            time.sleep(random.Random(1).random())
         finally:
             for member in source.members:
                 member.process.kill()
@@ -333,15 +325,7 @@ def lose_the_source_under_load(keel, source, flag):
 @pytest.mark.slow
 def test_a_disaster_with_a_running_source(keel):
     with make_cluster(keel.program) as source:
-        lose_the_source_under_load(keel, source, f"--from={endpoints(source)}")
-
-
-@pytest.mark.slow
-def test_a_disaster_with_an_archive(keel):
-    (keel.directory / "archive").mkdir()
-    with make_cluster(keel.program, extra=[f"--archive={keel.directory}/archive"]) as source:
-        wait_for("the first base", lambda: list(keel.directory.glob("archive/*/base-*")))
-        lose_the_source_under_load(keel, source, f"--archive={keel.directory}/archive")
+        lose_the_source_under_load(keel, source)
 
 
 @pytest.mark.cluster(nodes=1)

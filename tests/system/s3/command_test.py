@@ -99,20 +99,6 @@ def test_history_and_undo_read_the_archive(cluster):
     assert member.has("app/color", "green"), "the old value is back"
 
 
-@pytest.mark.cluster(nodes=1, extra=QUICK)
-def test_a_standby_follows_the_archive(cluster):
-    cluster.load.write(10)
-    wait_until_archived(cluster)
-    with cluster.beside() as standby:
-        follower = cluster.start_keelctl("standby", "follow", f"--archive={cluster.archive}", f"--to={standby.endpoint}")
-        for _ in range(2):
-            cluster.load.write(10)
-            count = str(cluster.load.acknowledged)
-            wait_for("the standby has all writes", lambda: follower.poll() is not None or standby.has("load/count", count), 60)
-            assert follower.poll() is None, follower.poll() is not None and cluster.finish(follower).stderr
-            cluster.load.check_state(standby)
-
-
 @pytest.mark.cluster(nodes=1, archives=False)
 def test_snapshots_go_through_pipes_and_fifos(cluster):
     cluster.fill(1)  # more than a pipe holds

@@ -39,14 +39,12 @@ class EtcdFilesTest : public testing::Test {
     WriteBytes(&files_, kSnapshotPath, bytes);
     KEEL_ASSIGN_OR_RETURN(const std::shared_ptr<const EtcdDatabase> database,
                           EtcdDatabase::Open({&files_, kSnapshotPath, requires_sum}));
-    return restore::LoadImage(
-        restore::ImageOf(database), Revision(1), [&](kv::SourceUpdate update) {
-          update.after = copy->store().state().revision;
-          const kv::KvError error =
-              copy->Apply(kv::EncodeUpdate(update, SIZE_MAX).front(), kv::Origin::OfCluster())
-                  .error;
-          return error == kv::KvError::kNone ? Status() : DataLoss(std::string(KvErrorText(error)));
-        });
+    return restore::LoadImage(*database, Revision(1), [&](kv::SourceUpdate update) {
+      update.after = copy->store().state().revision;
+      const kv::KvError error =
+          copy->Apply(kv::EncodeUpdate(update, SIZE_MAX).front(), kv::Origin::OfCluster()).error;
+      return error == kv::KvError::kNone ? Status() : DataLoss(std::string(KvErrorText(error)));
+    });
   }
 
   kv::StoreWorld world_;

@@ -44,12 +44,8 @@ inline constexpr std::string_view kMigrateDetails =
     "After an interruption, the same command continues. --user must be a root user of the "
     "source.\n";
 
-inline constexpr std::array<Flag, 10> kFollowFlags = {{
+inline constexpr std::array<Flag, 7> kFollowFlags = {{
     kFromFlag,
-    {"archive", 0, FlagKind::kText, "", "follow this archive instead of a running cluster"},
-    {"cluster-id", 0, FlagKind::kText, "",
-     "the source, if the directory has the archives of several clusters"},
-    kKeyFileFlag,
     kToFlag,
     kFromCaFlag,
     kFromCertFlag,

@@ -42,13 +42,13 @@ bool IsEnabled(const kv::CopiedAuth& auth) {
 }
 
 // This pass also finds damage in the image before anything is sent.
-Result<uint64_t> CountVersions(const restore::StoreImage& image, Revision after) {
+Result<uint64_t> CountVersions(const backup::EtcdDatabase& image, Revision after) {
   uint64_t count = 0;
   const auto add = [&](const kv::KeyValue& version) {
     count += version.mod > after ? 1 : 0;
     return interrupt::StopRequested() ? Cancelled("interrupted") : Status();
   };
-  KEEL_RETURN_IF_ERROR(image.for_each_version(add).status());
+  KEEL_RETURN_IF_ERROR(image.ForEachVersion(add).status());
   return count;
 }
 
@@ -156,7 +156,7 @@ Status Copier::Resume() {
 Status Copier::Load(const api::StandbyResponse& standby) {
   KEEL_ASSIGN_OR_RETURN(const Source::Image image,
                         BlameSource(source_.ReadImage(standby.is_standby())));
-  const Revision compacted = image.contents.compacted;
+  const Revision compacted = image.contents->facts().compacted;
   const bool is_same = image.is_repeatable && compacted.value() == standby.compacted();
   if (revision_ > Revision(1) && compacted > revision_.Next() && !is_same) {
     source_.RemoveDownloads();
@@ -164,7 +164,7 @@ Status Copier::Load(const api::StandbyResponse& standby) {
                       std::string(kStartAgain));
   }
   // Without the password, the copier would lock itself out.
-  if (IsEnabled(image.contents.auth) && options_.source_user.empty() &&
+  if (IsEnabled(image.contents->facts().auth) && options_.source_user.empty() &&
       !options_.target.tls.has_value()) {
     return FailedPrecondition(
         "the source has authentication on: add --user for one of its root users");
@@ -172,22 +172,19 @@ Status Copier::Load(const api::StandbyResponse& standby) {
   Progress progress(&terminal_, {.what = "copied", .write = [](double versions) {
                                    return HumanCount(versions) + " versions";
                                  }});
-  KEEL_ASSIGN_OR_RETURN(const uint64_t total, CountVersions(image.contents, revision_));
+  KEEL_ASSIGN_OR_RETURN(const uint64_t total, CountVersions(*image.contents, revision_));
   progress.SetTotal(total);
   uint64_t versions = 0;
-  return restore::LoadImage(image.contents, revision_, [&](kv::SourceUpdate update) {
+  return restore::LoadImage(*image.contents, revision_, [&](kv::SourceUpdate update) {
     progress.Update(versions += update.changes.size());
+    // The source goes on renewing its leases.
+    for (kv::CopiedLease& lease : update.leases) lease.remaining_s = 0;
     return Send(std::move(update));
   });
 }
 
 Status Copier::TryRound(Round round) {
-  KEEL_ASSIGN_OR_RETURN(Source::Head head, BlameSource(source_.ReadHead(revision_.Next())));
-  while (head.is_partial) {
-    while (revision_ < head.revision) KEEL_RETURN_IF_ERROR(CopyChanges(head));
-    ForgetLeases();
-    KEEL_ASSIGN_OR_RETURN(head, BlameSource(source_.ReadHead(revision_.Next())));
-  }
+  KEEL_ASSIGN_OR_RETURN(Source::Head head, BlameSource(source_.ReadHead()));
   if (head.revision < revision_) {
     return FailedPrecondition("the source is at revision " + std::to_string(head.revision.value()) +
                               ", before the standby's " + std::to_string(revision_.value()) +

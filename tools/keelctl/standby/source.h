@@ -1,4 +1,6 @@
-// The cluster that a standby follows: a running etcd or Keel, or the archive of a Keel cluster.
+// The cluster that a standby follows: a running etcd or Keel. The image and the users come from its
+// snapshot, because the API returns neither old versions nor the hashes of passwords. Later changes
+// come from a watch.
 //
 // The calls block; one thread at a time may make them. After UNAVAILABLE they may be repeated.
 #pragma once
@@ -9,7 +11,10 @@
 #include <string>
 #include <vector>
 
-#include "backup/store/object_store.h"
+#include "api/etcdserverpb/kv.pb.h"
+#include "base/fs/posix_file_system.h"
+#include "keel/watch.h"
+#include "net/io/system_clock.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
 #include "tools/restore/store_image.h"
@@ -18,44 +23,41 @@ namespace keel::ctl {
 
 class Source {
  public:
-  Source() = default;
-  Source(const Source&) = delete;
-  Source& operator=(const Source&) = delete;
-  virtual ~Source() = default;
+  // It keeps temporary files in `work_directory`, which the caller must create.
+  Source(Calls* calls, Terminal* terminal, const std::string& work_directory)
+      : calls_(*calls), terminal_(terminal), work_directory_(work_directory) {}
 
-  [[nodiscard]] virtual Result<uint64_t> ReadId() = 0;
+  [[nodiscard]] Result<uint64_t> ReadId();
 
   struct Image {
-    restore::StoreImage contents;
+    std::shared_ptr<const backup::EtcdDatabase> contents;
     // True if an interrupted load had the same versions, provided it has the same compacted
     // revision.
     bool is_repeatable = false;
   };
   // `resumes` says that the standby has a part of an earlier image.
-  [[nodiscard]] virtual Result<Image> ReadImage(bool resumes) = 0;
+  [[nodiscard]] Result<Image> ReadImage(bool resumes);
   // Also removes those of an earlier run that was killed, because they hold the source's secrets.
-  virtual void RemoveDownloads() {}
+  void RemoveDownloads();
 
   // Returns an error if the source shows that it has another history than the standby up to that
   // revision. A cluster that is created anew or restored may have the id of the earlier one.
-  virtual Status CheckHistory(Calls& /*standby*/, Revision /*at*/) { return {}; }
+  Status CheckHistory(Calls& standby, Revision at);
 
   // `revision` includes all writes that the source has acknowledged before `time_ms`.
   struct Head {
     Revision revision;
     uint64_t time_ms = 0;
-    bool is_partial = false;  // the source goes further once these changes have been read
   };
-  // In these two, `next` is the first revision that the standby lacks.
-  [[nodiscard]] virtual Result<Head> ReadHead(Revision next) = 0;
+  [[nodiscard]] Result<Head> ReadHead();
   // Returns an update with only `changes` and `through`. It waits a moment if there are no changes,
   // and returns OUT_OF_RANGE if they are compacted. After UNAVAILABLE, call CheckHistory again.
-  [[nodiscard]] virtual Result<kv::SourceUpdate> ReadChanges(Revision next) = 0;
+  // `next` is the first revision that the standby lacks.
+  [[nodiscard]] Result<kv::SourceUpdate> ReadChanges(Revision next);
 
-  [[nodiscard]] virtual Result<std::vector<kv::LeaseId>> ListLeases() = 0;
+  [[nodiscard]] Result<std::vector<kv::LeaseId>> ListLeases();
   // Returns the granted seconds of each lease, or 0 if it has ended.
-  [[nodiscard]] virtual Result<std::vector<uint64_t>> ReadTtls(
-      const std::vector<kv::LeaseId>& ids) = 0;
+  [[nodiscard]] Result<std::vector<uint64_t>> ReadTtls(const std::vector<kv::LeaseId>& ids);
 
   struct AuthVersion {
     Revision revision;
@@ -63,18 +65,24 @@ class Source {
     friend bool operator==(const AuthVersion&, const AuthVersion&) = default;
   };
   // Returns nothing if the source cannot tell, as etcd 3.4.
-  [[nodiscard]] virtual Result<std::optional<AuthVersion>> ReadAuthVersion() = 0;
-  [[nodiscard]] virtual Result<kv::CopiedAuth> ReadAuth() = 0;
-};
+  [[nodiscard]] Result<std::optional<AuthVersion>> ReadAuthVersion();
+  [[nodiscard]] Result<kv::CopiedAuth> ReadAuth();
 
-// A source keeps temporary files in `work_directory`, which the caller must create.
-[[nodiscard]] std::unique_ptr<Source> MakeLiveSource(Calls* calls, Terminal* terminal,
-                                                     const std::string& work_directory);
-struct ArchiveSourceOptions {
-  std::unique_ptr<backup::ObjectStore> archive;
-  std::string key;
-  std::string work_directory;
+ private:
+  [[nodiscard]] std::string UsersPath() const;
+  [[nodiscard]] std::string ImagePath() const;
+  Result<etcdserverpb::ResponseHeader> ReadHeader(const Limits& limits);
+  Result<std::shared_ptr<const backup::EtcdDatabase>> OpenSnapshot(const std::string& path,
+                                                                   bool downloads);
+
+  Calls& calls_;
+  Terminal* const terminal_;
+  const std::string work_directory_;
+  uint64_t id_ = 0;
+  PosixFileSystem files_;
+  net::SystemClock clock_;
+  std::optional<client::Watcher> watcher_;
+  Revision watched_;  // the last revision that the watcher has returned
 };
-[[nodiscard]] std::unique_ptr<Source> MakeArchiveSource(ArchiveSourceOptions options);
 
 }  // namespace keel::ctl

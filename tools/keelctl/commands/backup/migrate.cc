@@ -13,8 +13,6 @@
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
-#include "tools/keelctl/commands/backup/key_file.h"
-#include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/standby/comparison.h"
 #include "tools/keelctl/standby/copier.h"
@@ -161,8 +159,8 @@ class Migration {
     WorkDirectory work(context_);
     if (const Status opened = work.Open(); !opened.ok())
       return context_.Fail(ExitCode::kIo, opened.message());
-    const auto source = MakeLiveSource(&from_, &context_.terminal(), work.path());
-    Copier copier(source.get(), CopierOptions(context_), &context_.terminal());
+    Source source(&from_, &context_.terminal(), work.path());
+    Copier copier(&source, CopierOptions(context_), &context_.terminal());
     if (const Status verified = CopyAndVerify(&copier); !verified.ok())
       return FailToCopy(context_, verified);
     if (!context_.flags().Switch("switch")) {
@@ -383,29 +381,16 @@ ExitCode RunMigrate(Context& context) {
 }
 
 ExitCode RunStandbyFollow(Context& context) {
-  const FlagValues& flags = context.flags();
-  if (!context.words().empty() || flags.Text("from").empty() == flags.Text("archive").empty()) {
-    return context.Fail(
-        ExitCode::kBadArguments,
-        "standby follow takes either --from ENDPOINTS or --archive DIR, and no arguments");
+  if (!context.words().empty() || context.flags().Text("from").empty()) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "standby follow takes --from ENDPOINTS and no arguments");
   }
   WorkDirectory work(context);
   if (const Status opened = work.Open(); !opened.ok())
     return context.Fail(ExitCode::kIo, opened.message());
-  std::optional<Calls> from;
-  std::unique_ptr<Source> source;
-  if (flags.Text("archive").empty()) {
-    source =
-        MakeLiveSource(&from.emplace(SourceOptions(context)), &context.terminal(), work.path());
-  } else {
-    const auto key = KeyOf(context);
-    if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
-    auto archive = OpenArchiveAt(context, flags.Text("archive"));
-    if (!archive.ok()) return context.Fail(ExitCode::kIo, archive.status().message());
-    source = MakeArchiveSource(
-        {.archive = *std::move(archive), .key = *key, .work_directory = work.path()});
-  }
-  Copier copier(source.get(), CopierOptions(context), &context.terminal());
+  Calls from(SourceOptions(context));
+  Source source(&from, &context.terminal(), work.path());
+  Copier copier(&source, CopierOptions(context), &context.terminal());
   return FollowUntilPromoted(context, &copier);
 }
 

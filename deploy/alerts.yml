@@ -218,6 +218,24 @@ groups:
           summary: >-
             No moment of the last ten minutes of {{ $labels.job }} can be restored from its archive.
             Run keelctl doctor, and check that all members can write it.
+      - alert: KeelArchiveBaseFails
+        expr: keel_archive_base_failed == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} cannot write a full backup, so a restore takes ever longer.
+            The log line with event=archive_failed step=base gives the reason.
+      - alert: KeelArchiveDeletesFail
+        expr: keel_archive_cleaning_postponed == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} cannot merge or delete old objects, so the archive grows.
+            The log line with event=archive_cleaning_postponed gives the reason.
       - alert: KeelRehearsalFailed
         expr: keel_archive_rehearsal_failed == 1
         labels:

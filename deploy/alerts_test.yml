@@ -442,6 +442,44 @@ tests:
               summary: >-
                 No moment of the last ten minutes of keel can be restored from its archive. Run
                 keelctl doctor, and check that all members can write it.
+  - name: KeelArchiveBaseFails
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_base_failed{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_archive_base_failed{job="keel", instance="good"}'
+        values: 0x20 1x10
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: KeelArchiveBaseFails
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad cannot write a full backup, so a restore takes ever longer.
+                The log line with event=archive_failed step=base gives the reason.
+  - name: KeelArchiveDeletesFail
+    interval: 3m
+    input_series:
+      - series: 'keel_archive_cleaning_postponed{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_archive_cleaning_postponed{job="keel", instance="good"}'
+        values: 0x20 1x10
+    alert_rule_test:
+      - eval_time: 80m
+        alertname: KeelArchiveDeletesFail
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad cannot merge or delete old objects, so the archive grows.
+                The log line with event=archive_cleaning_postponed gives the reason.
   - name: KeelRehearsalFailed
     interval: 1m
     input_series:

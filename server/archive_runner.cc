@@ -351,6 +351,8 @@ void ArchiveRunner::AddTo(admin::Page* page) const {
       {"keel_archive_cleaning_postponed",
        "On the leader: 1 if old objects could not be merged or deleted, as with object lock."},
       now.is_cleaning_failing ? 1 : 0);
+  page->Add({"keel_archive_base_failed", "On the leader: 1 if its last base has failed."},
+            now.has_base_failed ? 1 : 0);
   page->Add({"keel_archive_exposure_seconds",
              "On the leader: the age of the oldest committed write that is not archived yet, in "
              "seconds; 0 on other members."},

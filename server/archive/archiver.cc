@@ -101,6 +101,7 @@ void Archiver::Forget() {
   counts_.covered = Index();
   counts_.restorable_ms = 0;
   counts_.is_cleaning_failing = false;
+  counts_.has_base_failed = false;
   counts_.has_alarm = false;
 }
 

@@ -95,7 +95,8 @@ struct ArchiveCounts {
   uint64_t rehearsal_passed_ms = 0;
   uint64_t rehearsal_failed_ms = 0;
   bool is_cleaning_failing = false;
-  Term own_term;  // the last term in which this archiver has found no other writer
+  bool has_base_failed = false;  // the last base of this leader, even if its segments succeed
+  Term own_term;                 // the last term in which this archiver has found no other writer
   uint64_t segments = 0;
   uint64_t bytes = 0;
   uint64_t bases = 0;

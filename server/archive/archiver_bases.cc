@@ -269,6 +269,10 @@ void Archiver::OnBase(const backup::BasePosition& place, const std::string& name
   writing_base_ = false;
   if (!leading_) return;
   cleaning_.next.removes_unfinished = true;
+  {
+    const MutexLock lock(&counts_mutex_);
+    counts_.has_base_failed = !status.ok();
+  }
   if (!CheckStep(status, "base")) {
     cleaning_.next.failed_base = name;
     if (!begins_chain) base_due_ms_ = environment_.clock->MonotonicMs() + kBaseRetryMs;

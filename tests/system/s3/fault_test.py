@@ -182,6 +182,18 @@ def test_refused_deletes_are_tried_again(cluster):
     assert cluster.restore_beside() == cluster.load.acknowledged, "restored writes"
 
 
+@pytest.mark.cluster(nodes=1, extra=(*QUICK, "--archive-base-interval=300ms"))
+def test_a_failed_base_shows_although_later_segments_succeed(cluster):
+    member = cluster.members[0]
+    wait_until_archived(cluster)
+    cluster.proxy.choose_fault = lambda request: "denied" if request.operation == "put" and "/base-" in request.key else None
+    with cluster.load.running():
+        wait_for("a base has failed", lambda: member.metric("keel_archive_base_failed") == 1, 60)
+    cluster.load.write(1)
+    wait_until_archived(cluster)
+    wait_for("doctor says so", lambda: "archive-base-failed" in cluster.finish(cluster.start_keelctl("doctor", "--watch-for=1ms")).stdout)
+
+
 def hang_second_parts(cluster):
     """Returns a function that waits until an upload has stored its first part, and hangs in its second."""
     proxy, seen = cluster.proxy, len(cluster.proxy.requests)

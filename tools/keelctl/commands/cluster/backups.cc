@@ -56,6 +56,18 @@ void CheckArchivers(const Survey& survey, std::vector<Finding>* findings) {
   }
 }
 
+void CheckBases(const SurveyedMember& leader, std::vector<Finding>* findings) {
+  if (leader.metrics.ValueOr("keel_archive_base_failed", 0) == 0) return;
+  findings->push_back(
+      {.severity = Finding::Severity::kWarning,
+       .name = "archive-base-failed",
+       .what = "the last full backup could not be written to the archive",
+       .meaning = "the archive grows, and a restore takes ever longer",
+       .advice = "check the storage's free space and its permissions for multipart uploads; "
+                 "event=archive_failed in the log of " +
+                 leader.name() + " has the reason"});
+}
+
 void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) {
   if (leader.metrics.ValueOr("keel_archive_ambiguous", 0) == 0) return;
   findings->push_back(
@@ -146,6 +158,7 @@ std::vector<Finding> DiagnoseBackups(const Survey& survey) {
   CheckArchivers(survey, &findings);
   const SurveyedMember* leader = survey.leader();
   if (leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 0) != 0) {
+    CheckBases(*leader, &findings);
     CheckAddress(*leader, &findings);
     CheckRehearsals(*leader, *backups, &findings);
   }

@@ -258,7 +258,7 @@ Result<RestoredPoint> RestoreArchive(const ArchiveRestoreOptions& options) {
   KEEL_RETURN_IF_ERROR(site.Complete());
   point.cluster_id = membership.cluster.id;
   point.member_id = membership.self->id.value();
-  point.revision = point.old_revision + member.bump_revision;
+  point.revision = point.old_revision + member.BumpAbove(point.old_revision);
   return point;
 }
 

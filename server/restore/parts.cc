@@ -74,7 +74,12 @@ Status InitializeClusterState(const RestoreOptions& options, Membership* members
   KEEL_ASSIGN_OR_RETURN(membership->cluster.version,
                         node::CheckVersion(engine, options.version_max));
   if (options.on_verified) KEEL_RETURN_IF_ERROR(ReportOldCluster(options, engine));
-  return kv::MakeRestored(engine, {.bump_revision = options.bump_revision,
+  std::string record;
+  KEEL_RETURN_IF_ERROR(
+      engine->Get(kv::layout::NameKey(kv::Family::kState, kv::kStateName), &record).status());
+  kv::StoreState old;
+  if (!kv::DecodeState(record, &old)) old = {};  // it is empty, or MakeRestored reports the damage
+  return kv::MakeRestored(engine, {.bump_revision = options.BumpAbove(old.revision),
                                    .mark_compacted = options.mark_compacted,
                                    .applied = kRestoredBase.index,
                                    .applied_term = kRestoredBase.term,

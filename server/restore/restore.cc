@@ -1,5 +1,6 @@
 #include "server/restore/restore.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -9,6 +10,11 @@
 #include "server/restore/staging_directory.h"
 
 namespace keel::restore {
+
+Revision RevisionOfClock(const Clock& clock) {
+  constexpr uint64_t kYear2026Ms = 1'767'225'600'000;
+  return Revision((std::max(clock.WallMs(), kYear2026Ms) - kYear2026Ms) * 1'000);
+}
 
 Result<Restored> Restore(const RestoreOptions& options) {
   KEEL_ASSIGN_OR_RETURN(auto members, ParseInitialCluster(options.initial_cluster));
@@ -31,7 +37,8 @@ Result<Restored> Restore(const RestoreOptions& options) {
     restored.snapshot = built.findings;
   }
   KEEL_RETURN_IF_ERROR(MakeMember(options, membership, site.path()));
-  restored.revision = restored.snapshot.state.revision + options.bump_revision;
+  const Revision old = restored.snapshot.state.revision;
+  restored.revision = old + options.BumpAbove(old);
   KEEL_RETURN_IF_ERROR(site.Complete());
   return restored;
 }

@@ -33,6 +33,7 @@ struct RestoreOptions {
   std::string initial_cluster;
   std::string token;
   uint64_t bump_revision = 1'000'000'000;
+  Revision first_revision = {};  // replaces the bump if it is above the revision of the backup
   bool mark_compacted = true;
   // A backup of a later cluster version is refused.
   uint32_t version_max = node::kClusterVersionMax;
@@ -51,7 +52,16 @@ struct RestoreOptions {
     std::string sealed_cas;
   };
   std::function<Status(const OldCluster&)> on_verified;
+
+  [[nodiscard]] uint64_t BumpAbove(Revision old) const {
+    return first_revision > old ? first_revision - old : bump_revision;
+  }
 };
+
+// Returns a first revision that no earlier restore has reached, even an unknown one: the
+// microseconds since 2026. No cluster makes a million revisions a second, and for 285 years the
+// number stays below 2^53, up to which JavaScript and Lua are exact.
+[[nodiscard]] Revision RevisionOfClock(const Clock& clock);
 
 struct Restored {
   uint64_t cluster_id = 0;

@@ -1,5 +1,6 @@
 """Tests who can use a cluster with its own CAs: applications, strangers, and the clients of a restored copy."""
 
+import json
 import shutil
 import subprocess
 
@@ -69,6 +70,22 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     shutil.rmtree(a.folder / "data")
     a.join(new.invite())
     assert keelctl("get", "shop/k", **app) == "shop/k\nv\n"
+
+
+def test_a_second_restore_of_a_backup_repeats_no_revision(site):
+    def put(host):
+        return json.loads(host.ctl("put", "k", "v", "-w=json"))["header"]["revision"]
+    a, = site.start("a")
+    backup, revisions = site.folder / "backup.keel", []
+    for name in ("first", "second", "of-restored", "of-restored-again"):
+        if name in ("first", "of-restored"):
+            a.ctl("snapshot", "save", backup)
+        revisions += [put(a), put(a)]
+        a.kill()
+        a = site[name]
+        a.init(f"--restore-from={backup}")
+    revisions.append(put(a))
+    assert revisions == sorted(set(revisions))
 
 
 def test_new_cas_lock_out_a_host_that_has_the_old_ones(site):

@@ -116,6 +116,7 @@ class ClusterInit {
   // Returns the restored state in words.
   Result<std::string> RestoreBackup(restore::RestoreOptions options) {
     KEEL_ASSIGN_OR_RETURN(options.key, KeyOf(context_));
+    options.first_revision = restore::RevisionOfClock(clock_);
     Progress progress(&context_.terminal(), BytesOf("restored"));
     options.on_progress = ShowRestoreProgress(&progress);
     options.on_verified = [this](const OldCluster& old) { return StageRestored(old); };

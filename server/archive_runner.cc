@@ -94,10 +94,11 @@ class ArchiveRunner::Instance {
     });
   }
 
- private:
   [[nodiscard]] std::string address() const {
     return source_.settings().TextOr(kv::Setting::kArchive, "");
   }
+
+ private:
   [[nodiscard]] Status Open();
   void CheckAccess(uint64_t pause_us);
   [[nodiscard]] Status TryAccess();
@@ -240,11 +241,31 @@ void ArchiveRunner::FollowSettings() {
   ReportHandicap();
   MutexLock lock(&mutex_);
   if (instance_ != nullptr && !instance_->IsOutdated()) return;
+  const std::string old_address = instance_ == nullptr ? "" : instance_->address();
   lock.Unlock();
+  if (!old_address.empty()) NoteMove(old_address);
   Retire();
   auto next = std::make_unique<Instance>(this);
   lock.Lock();
   instance_ = std::move(next);
+}
+
+// A forgotten --restore-from must not bring back the state from before a move as the newest one.
+// Every member writes the note, because the old storage may be failing.
+void ArchiveRunner::NoteMove(const std::string& old_address) {
+  const auto view = node_->view();
+  const kv::SettingValue* const now = view->settings().Find(kv::Setting::kArchive);
+  if (now == nullptr || now->text == old_address) return;
+  retirements_.push_back(std::async(std::launch::async, [this, old_address, entry = now->since] {
+    const auto deadline = std::chrono::steady_clock::now() + kRetireTimeout;
+    const auto is_late = [deadline] { return std::chrono::steady_clock::now() >= deadline; };
+    const auto place = backup::OpenStore(old_address, {disk_, clock_, is_late});
+    const std::string name = backup::MovedName(entry, {.written_ms = clock_->WallMs()});
+    const Status noted = place.ok()
+                             ? backup::ArchiveOfCluster(**place, node_->cluster_id())->Put(name, "")
+                             : place.status();
+    if (!noted.ok()) KEEL_LOG(kWarning, "archive_move_not_noted").Text("reason", noted.message());
+  }));
 }
 
 // Only the leader archives, so a host without the credentials, the key or the mount should not
@@ -266,8 +287,11 @@ void ArchiveRunner::Retire() {
   old->NoteOwnTerm();
   auto ended =
       std::async(std::launch::async, [ending = std::move(old)]() mutable { ending.reset(); });
-  if (ended.wait_for(kRetireTimeout) != std::future_status::ready)
-    retirements_.push_back(std::move(ended));
+  (void)ended.wait_for(kRetireTimeout);
+  retirements_.push_back(std::move(ended));
+  std::erase_if(retirements_, [](const std::future<void>& work) {
+    return work.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  });
 }
 
 void ArchiveRunner::Flush() {

@@ -55,6 +55,7 @@ class ArchiveRunner {
   class Instance;
 
   void FollowSettings();
+  void NoteMove(const std::string& old_address);
   void ReportHandicap();
   void Retire();
   void AddRehearsalsTo(admin::Page* page) const;

@@ -104,6 +104,8 @@ bool AddObject(const ObjectInfo& object, Catalogue* catalogue, std::optional<Sta
   } else if (parts.Is("parent", 3)) {
     catalogue->parent = ParentObject{parts.first, parts.stamp, Revision(numbers[0]),
                                      Revision(numbers[1]), numbers[2]};
+  } else if (parts.Is("moved", 0)) {
+    catalogue->moved = std::max(catalogue->moved, index);
   } else if (parts.Is("claim", 0)) {
     catalogue->claims.insert(parts.first);
   } else if (parts.Is("owner", 0)) {
@@ -149,6 +151,10 @@ std::string ParentName(const ParentObject& parent) {
                      parent.cluster_id,
                      {parent.revision.value(), parent.first_revision.value(), parent.founders},
                      parent.stamp});
+}
+
+std::string MovedName(Index entry, const Stamp& stamp) {
+  return FormatName({"moved", entry.value(), {}, stamp});
 }
 
 std::string ClaimName(uint64_t owner, const Stamp& stamp) {

@@ -92,6 +92,8 @@ struct IndexRange {
 [[nodiscard]] std::string StartName(Index base, const Stamp& stamp);
 [[nodiscard]] std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp);
 [[nodiscard]] std::string ParentName(const ParentObject& parent);
+// This empty object says that the entry has ended the archive, or given it another address.
+[[nodiscard]] std::string MovedName(Index entry, const Stamp& stamp);
 // These two are empty too; see ownership.h.
 [[nodiscard]] std::string ClaimName(uint64_t owner, const Stamp& stamp);
 [[nodiscard]] std::string OwnerName(uint64_t owner, const Stamp& stamp);
@@ -115,6 +117,7 @@ struct Catalogue {
   std::optional<RehearsalObject> passed_rehearsal;
   std::optional<RehearsalObject> failed_rehearsal;
   std::optional<ParentObject> parent;
+  Index moved;  // the last entry of a MovedName; if later ones follow, the cluster has come back
   std::set<uint64_t> claims;
   std::set<uint64_t> owners;
   std::string owner_name;  // of any owner note

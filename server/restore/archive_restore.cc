@@ -183,6 +183,14 @@ class Restoration {
                         "or after the gap (keelctl archive status shows both ends)");
     }
     const std::string lost = backup::DescribeLostEnd(catalogue_, end);
+    const bool has_moved = !catalogue_.moved.IsNone() && catalogue_.moved >= end.index;
+    if (target.kind == Target::Kind::kLatest && has_moved) {
+      return OutOfRange(
+          "the cluster has left this archive after " + at +
+          ", so it lacks all later writes: restore from the new address of the setting archive. "
+          "To get this old state all the same, choose its revision (keelctl: --to; keeld: "
+          "--restore-to-revision)");
+    }
     if (target.kind == Target::Kind::kLatest) {
       warning_ = catalogue_.HasGapNote(end.index)
                      ? "later writes were not archived, so the archive reaches only " +

@@ -58,6 +58,11 @@ def test_the_archive_starts_changes_moves_and_ends_without_a_restart(cluster):
     check_archived(cluster, first, "one")
     settings(member, "set", "archive", second)
     check_archived(cluster, second, "two")
+    wait_for("the old archive has a note", lambda: list(first.glob("*/moved-*")))
+    with Cluster(cluster.program, nodes=1, starts=False) as forgotten:
+        forgotten.members[0].start(f"--restore-from={first}")
+        wait_for("the restore is refused", lambda: "has left this archive" in forgotten.members[0].log(), 60)
+    succeeds("restore", f"--archive={first}", "--to=2", f"--data-dir={cluster.directory}/old")
     settings(member, "reset", "archive")
     assert member.metric("keel_archive_enabled") == 0
     settings(member, "set", "archive", first)

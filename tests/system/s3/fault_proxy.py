@@ -48,7 +48,7 @@ WRONG_SECRET = "wrong/Secret+5d20b8e6"
 SKEW_S_MAX = 900
 AUTHORIZATION = re.compile(r"AWS4-HMAC-SHA256 Credential=(\w+)/\d{8}/([\w-]+)/s3/aws4_request, ?SignedHeaders=(\S+), ?Signature=(\w+)")
 ERRORS = {"500": (500, "InternalError"), "503": (503, "SlowDown"), "expired": (400, "ExpiredToken"),
-          "error in 200": (200, "InternalError")}
+          "error in 200": (200, "InternalError"), "denied": (403, "AccessDenied")}
 UPLOAD_FAULTS = ("500", "503", "expired", "cut request", "flip request", "lose reply")
 DOWNLOAD_FAULTS = ("500", "503", "expired", "lose reply", "cut reply", "flip reply")
 

@@ -186,7 +186,7 @@ def test_refused_deletes_are_tried_again(cluster):
 def test_a_failed_base_shows_although_later_segments_succeed(cluster):
     member = cluster.members[0]
     wait_until_archived(cluster)
-    cluster.proxy.choose_fault = lambda request: "denied" if request.operation == "put" and "/base-" in request.key else None
+    cluster.proxy.choose_fault = lambda request: "denied" if request.does("put", "base") else None
     with cluster.load.running():
         wait_for("a base has failed", lambda: member.metric("keel_archive_base_failed") == 1, 60)
     cluster.load.write(1)

@@ -15,6 +15,7 @@
 #include "server/first_start.h"
 #include "server/node_options.h"
 #include "server/observe/log.h"
+#include "server/space/disk_space.h"
 #include "server/telemetry/endpoints_file.h"
 #include "server/telemetry/recovery_log.h"
 
@@ -154,6 +155,12 @@ Status Member::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(
       states_, node::LevelEngineStorage::Open(EngineOptionsOf(config_, directory_.files(), &clock_),
                                               directory_.member_files()->kv_directory()));
+  states_->SetRoomCheck([this, has_logged = false](uint64_t store_bytes) mutable {
+    Status fits = CheckRoomForStore(directory_.disk(), config_.data_dir + "/kv", store_bytes);
+    if (!std::exchange(has_logged, !fits.ok()) && !fits.ok())
+      KEEL_LOG(kError, "rebuild_waits").Text("reason", fits.message());
+    return fits;
+  });
   states_->OpenActiveInBackground();
   node::Node::Environment environment;
   environment.clock = &clock_;

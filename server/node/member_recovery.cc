@@ -314,7 +314,9 @@ Membership MemberRecovery::OnlySelf(const ConfigAndMembers& at_base) const {
   const NodeId self = options_.raft.id;
   const Membership membership = NewestMembership(at_base);
   const MemberInfo* info = membership.Find(self);
-  return Membership({info == nullptr ? MemberInfo{.id = self} : *info}, membership.version());
+  MemberInfo voter = info == nullptr ? MemberInfo{.id = self} : *info;
+  voter.is_read_replica = false;
+  return Membership({voter}, membership.version());
 }
 
 }  // namespace

@@ -62,6 +62,17 @@ bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_lo
   return is_low;
 }
 
+Status CheckRoomForStore(FileSystem* files, const std::string& directory, uint64_t store_bytes) {
+  const Result<DiskRoom> room = FindScarcestDisk(files, {directory});
+  if (!room.ok()) return {};
+  const uint64_t needed_bytes = store_bytes + std::min(store_bytes, room->free_bytes_min);
+  if (room->available_bytes >= needed_bytes) return {};
+  return ResourceExhausted("a new store needs " + std::to_string(needed_bytes) +
+                           " free bytes beside the damaged one: free that space. Or, if a majority "
+                           "of the members is healthy without this one, stop it, delete " +
+                           directory + ", and start it");
+}
+
 Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory) {
   const std::string path = ReservePath(directory);
   KEEL_ASSIGN_OR_RETURN(const bool exists, files->Exists(path));

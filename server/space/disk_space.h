@@ -42,9 +42,13 @@ struct DiskRoom {
 [[nodiscard]] Result<DiskRoom> FindScarcestDisk(FileSystem* files,
                                                 const std::vector<std::string>& directories);
 
-// Returns whether the disk is nearly full or has ever been. An empty file in the data directory
-// records it.
+// Returns whether the disk is or has ever been nearly full, or limited by a quota. An empty file in
+// the data directory records it.
 [[nodiscard]] bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_low);
+
+// Fails unless the disk has room for a second store of this size, and for the writes meanwhile.
+[[nodiscard]] Status CheckRoomForStore(FileSystem* files, const std::string& directory,
+                                       uint64_t store_bytes);
 
 // Creates the reserve file in the data directory if the disk has plenty of space. Returns whether
 // the file exists now.

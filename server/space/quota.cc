@@ -128,12 +128,14 @@ void Quota::Start() {
 }
 
 void Quota::PollDisk() {
-  options_.pool->Post([this, is_known = has_seen_low_disk_, is_first = disk_.directory.empty()] {
+  options_.pool->Post([this, is_known = has_seen_low_disk_, has_quota = has_had_quota_,
+                       is_first = disk_.directory.empty()] {
     const Result<DiskRoom> disk = FindScarcestDisk(options_.files, options_.directories);
     const Result<DiskRoom> log_disk =
         FindScarcestDisk(options_.files, {options_.directories.back()});
     if (log_disk.ok()) options_.node->SetLogRoom(log_disk->LogRoomBytes());
-    const bool is_low = disk.ok() && disk->IsLow();
+    // A member must clear its alarm even if the quota was taken away while it was down.
+    const bool is_low = has_quota || (disk.ok() && disk->IsLow());
     const bool was_low = !is_known && (is_first || is_low) &&
                          RememberLowDisk(options_.files, options_.directories.front(), is_low);
     options_.executor->Post([this, disk, was_low] {

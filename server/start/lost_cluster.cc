@@ -28,19 +28,28 @@ void AddMembersOf(const node::ConfigAndMembers& cluster, MembersById* members) {
 std::vector<node::MemberDescription> ProbeOthers(const SurvivingMember& self,
                                                  const MembersById& members) {
   using Answer = Result<node::MemberDescription>;
-  std::vector<std::future<Answer>> pending;
+  std::map<NodeId, std::future<Answer>> pending;
   for (const auto& [id, member] : members) {
     if (id == self.id) continue;
     const auto promise = std::make_shared<std::promise<Answer>>();
-    pending.push_back(promise->get_future());
+    pending.emplace(id, promise->get_future());
     self.prober_thread->Post([prober = self.prober, peer = member, promise] {
       prober->Probe(peer, [promise](Answer answer) { promise->set_value(std::move(answer)); });
     });
   }
   std::vector<node::MemberDescription> answers;
-  for (std::future<Answer>& future : pending) {
+  for (auto& [id, future] : pending) {
     Answer answer = future.get();
-    if (answer.ok() && answer->member != self.id) answers.push_back(*std::move(answer));
+    // A member that disagrees about a certificate is running, and may well have a majority.
+    const std::string failure(answer.status().message());
+    if (failure.find("certificate") != std::string::npos) {
+      node::MemberDescription& stranger = answers.emplace_back();
+      stranger.member = id;
+      stranger.cluster_id = self.cluster_id;
+      stranger.name = members.at(id).name + " [" + failure + "]";
+    } else if (answer.ok() && answer->member != self.id) {
+      answers.push_back(*std::move(answer));
+    }
   }
   return answers;
 }

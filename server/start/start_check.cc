@@ -22,6 +22,7 @@
 #include "net/io/system_clock.h"
 #include "net/tls/own_certificate.h"
 #include "server/config/free_ports.h"
+#include "server/join.h"
 #include "server/node/storage/member_files.h"
 
 namespace keel::server {
@@ -144,7 +145,9 @@ Status CheckMemberFiles(const Config& config, const Config* running) {
                         node::MemberFiles::Inspect(
                             &disk, {.directory = config.data_dir, .cluster_token = config.token}));
   if (!record.has_value()) {
-    if (running == nullptr) return {};
+    const bool has_founded =
+        config.has_own_cas() && config.joins && config.initial_members.size() == 1;
+    if (running == nullptr) return has_founded ? RefuseLostMember(config.name) : Status();
     return FailedPrecondition(config.data_dir +
                               " does not hold the data of the running member: correct --data-dir");
   }

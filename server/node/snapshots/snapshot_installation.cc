@@ -41,8 +41,12 @@ void SnapshotInstallation::CheckStore(uint64_t now_ms) {
   if (is_store_usable_) return;
   if (give_up_ms_ == 0) give_up_ms_ = now_ms + kNewStoreTimeoutMs;
   if (now_ms < give_up_ms_) return;
-  options_.on_failed(store_failure_.WithContext(
-      "no leader has sent a new store; start this member again when a healthy one runs"));
+  std::string advice =
+      "no leader has sent a new store; start this member again when a healthy one runs";
+  if (options_.core->log().base().index.IsNone())
+    advice +=
+        ". Or move kv/ out of its data directory first, because its log still has every write";
+  options_.on_failed(store_failure_.WithContext(advice));
 }
 
 // A member that needs a new state also takes a snapshot that is no newer than its old one.

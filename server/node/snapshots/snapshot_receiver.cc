@@ -71,7 +71,10 @@ void SnapshotReceiver::AddNext() {
   options_.roles.transfer->Post(
       [this, transfer = transfer_, incoming = incoming_, bytes = queue_.front()] {
         Status status;
-        if (incoming->installer == nullptr) {
+        // A member with a damaged store still votes, and a full disk would end that.
+        if (incoming->installer == nullptr && incoming->applied.IsNone())
+          status = options_.states->CheckRoomForRebuild();
+        if (incoming->installer == nullptr && status.ok()) {
           Result<std::unique_ptr<kv::Engine>> engine = options_.states->OpenIncoming();
           status = engine.status();
           if (engine.ok()) {

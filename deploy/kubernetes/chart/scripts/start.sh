@@ -66,6 +66,7 @@ choose_role() {
     # keeld ignores the flag if its last start had it too, which may have been in an earlier disaster.
     [ -e "$data.recovered-$cluster" ] || rm -f "$data/forced"
     touch "$data.recovered-$cluster"
+    [ ! -s "$data/forced" ] || echo "the recovery was refused: clear the value recover, and delete the pod $POD; you can set it again later"
   fi
 }
 

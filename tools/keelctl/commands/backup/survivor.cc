@@ -39,6 +39,7 @@ std::optional<Survivor> SurvivorInMetrics(const Metrics& metrics) {
     member.names.try_emplace(NodeId(ParseUint(peer, 16).value_or(0)));
   }
   member.names[member.id] = labels->name;
+  if (metrics.ValueOr("keel_store_damaged", 0) != 0) member.problem = "its store is damaged";
   if (metrics.ValueOr("keel_raft_state_lost", 0) != 0) member.problem = "its store is incomplete";
   if (metrics.ValueOr("keel_raft_damaged", 0) != 0) member.problem = "its log has lost entries";
   return survivor;
@@ -122,7 +123,11 @@ Result<std::vector<Survivor>> CollectSurvivors(Context& context) {
   std::vector<Survivor> survivors;
   for (const std::string& path : context.words()) {
     if (std::error_code ignored; std::filesystem::is_directory(path, ignored)) {
-      KEEL_ASSIGN_OR_RETURN(Survivor survivor, InspectDataDirectory(context, path));
+      // `cluster init` and the Helm chart keep the data one level below the directory that people
+      // know.
+      const bool is_parent = std::filesystem::exists(path + "/data/VERSION", ignored);
+      KEEL_ASSIGN_OR_RETURN(Survivor survivor,
+                            InspectDataDirectory(context, is_parent ? path + "/data" : path));
       survivors.push_back(std::move(survivor));
       continue;
     }
@@ -187,7 +192,8 @@ std::string ExplainChoice(const SurvivorChoice& choice) {
          "first delete the file `forced` in its data directory.\n4. Remove that flag from its "
          "settings, "
          "and add new members: see docs/reference/recovery.md.\n\nWith the Helm chart, follow "
-         "docs/guides/kubernetes.md instead.\n";
+         "docs/guides/kubernetes.md instead.\nAfter `keelctl cluster init`, docs/guides/hosts.md "
+         "has the commands for steps 3 and 4.\n";
 }
 
 std::string ChoiceAsJson(const SurvivorChoice& choice) {

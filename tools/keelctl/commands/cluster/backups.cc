@@ -77,7 +77,8 @@ void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) 
        .meaning = "a restore does not choose this cluster unless you add its /ID to the address",
        .advice = "`keelctl archive status ADDRESS` lists them. If this cluster is empty and you "
                  "meant to restore, stop it, move its folder away, and start empty members with "
-                 "--restore-from. If one is a drill, stop it and move its folder away. If they "
+                 "--restore-from. If one is a drill, or was replaced by this cluster, stop it and "
+                 "move its folder away. If they "
                  "share the address on purpose, give each its own, or always restore with /ID. "
                  "docs/reference/recovery.md has the steps"});
 }

@@ -252,6 +252,11 @@ void MetricsPage::AddShared(admin::Page* page) const {
   sources_.tls->AddTo(page);
   sources_.space->AddTo(page);
   sources_.start_monitor->AddTo(page);
+  page->Add({"keel_own_cas", "1 if this member has --ca-dir, as after keelctl cluster init."},
+            config_.has_own_cas() ? 1 : 0);
+  const auto members = sources_.node->status().membership;
+  page->Add({"keel_read_replica", "1 if this member is a read replica."},
+            members != nullptr && members->IsReadReplica(sources_.node->id()) ? 1 : 0);
   // A member that is catching up does not know yet whether logins are on, and serves no keys.
   const bool has_logins = !sources_.node->holds_state() || sources_.node->view()->auth().enabled();
   page->Add({"keel_open_doors_info", "1, with the protections that ports beyond loopback lack."}, 1,

@@ -30,6 +30,13 @@ bool Continues(const KeyMetadata& old, const KeyValue& next, Revision compacted)
   return next.mod <= compacted && next.create < next.mod;
 }
 
+// `keelctl cluster init` leaves a user that only a certificate opens. Such a cluster stays closed
+// even if its source has no logins.
+bool HasOnlyFirstUser(const AuthState& auth) {
+  return !auth.setup().sealed_cas.empty() && auth.users().size() == 1 &&
+         auth.users().begin()->second.password_hash.empty();
+}
+
 }  // namespace
 
 bool IsAllowedInStandby(const Command& command) {
@@ -133,7 +140,9 @@ Result<KvError> Standby::Copy(const CopyOp& op, LeaseApplier leases, bool is_ful
   KEEL_ASSIGN_OR_RETURN(const bool continues, ContinuesHistory(*update));
   if (!continues) return KvError::kUpdateDoesNotFit;
   if (IsOutdated(*update)) update->has_all_leases = false;
-  if (update->auth.revision >= (*parts_.auth)->revision()) {
+  const bool replaces_first_user =
+      update->is_loading && !update->auth.revision.IsNone() && HasOnlyFirstUser(**parts_.auth);
+  if (replaces_first_user || update->auth.revision >= (*parts_.auth)->revision()) {
     std::optional<AuthState> auth = (*parts_.auth)->MakeSuccessor(update->auth);
     if (!auth.has_value()) return KvError::kInvalidAuthManagement;
     auth->SaveOver(**parts_.auth, parts_.store, &parts_.pending->batch());
@@ -146,7 +155,8 @@ Result<KvError> Standby::Copy(const CopyOp& op, LeaseApplier leases, bool is_ful
 }
 
 bool Standby::IsStoreNew() const {
-  return parts_.store->revision == Revision(1) && (*parts_.auth)->users().empty() &&
+  return parts_.store->revision == Revision(1) &&
+         ((*parts_.auth)->users().empty() || HasOnlyFirstUser(**parts_.auth)) &&
          parts_.leases->leases().empty();
 }
 

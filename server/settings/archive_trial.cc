@@ -140,8 +140,9 @@ Status ArchiveTrial::Join(const Trial& trial) {
 
 void ArchiveTrial::Run(const std::string& address, OnceCallback<Result<Names>> done) {
   if (!backup::IsUrl(address) && !address.starts_with('/')) {
-    return std::move(done)(InvalidArgument(
-        "invalid address: want s3://BUCKET/PREFIX, or the absolute path of a shared directory"));
+    return std::move(done)(
+        InvalidArgument("invalid address: want s3://BUCKET/PREFIX, or the absolute path of a "
+                        "shared directory; `keelctl settings reset archive` ends the backups"));
   }
   if (Status bad = backup::CheckAddress(address); !bad.ok()) return std::move(done)(std::move(bad));
   if (is_busy_.exchange(true)) return std::move(done)(TrialIsBusy());

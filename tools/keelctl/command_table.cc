@@ -152,9 +152,7 @@ constexpr auto kConfigCommands = std::to_array<Command>({
      kServicesRegisterFlags, RunServicesRegister},
 });
 
-constexpr auto kClusterCommands = std::to_array<Command>({
-    {"top", "[options]", "Shows the status and the rates of the cluster, updated continuously", "",
-     kTopFlags, RunTop},
+constexpr auto kSetupCommands = std::to_array<Command>({
     {"cluster init", "[options] [-- flags of keeld]", "Starts a secure cluster on this host",
      kInitDetails, kInitFlags, RunClusterInit},
     {"cluster join", "<address of a member> [options] [-- flags of keeld]",
@@ -163,6 +161,35 @@ constexpr auto kClusterCommands = std::to_array<Command>({
      kTokenCreateDetails, kTokenCreateFlags, RunTokenCreate},
     {"token list", "", "Lists the valid join tokens", "", {}, RunTokenList},
     {"token revoke", "<token or its id>", "Ends a join token", "", {}, RunTokenRevoke},
+    {"app add", "<name> --prefix <prefix> [options]",
+     "Gives an application a user, a role and credentials", kAppAddDetails, kAppAddFlags,
+     RunAppAdd},
+    {"settings list",
+     "",
+     "Lists the settings of the cluster",
+     "SOURCE is cluster if the value holds on all members. FLAG is that of the member that "
+     "answers.\n",
+     {},
+     RunSettingsList},
+    {"settings set",
+     "<name> <value>",
+     "Changes a setting on all members, without a restart",
+     "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
+     "that address.\n",
+     {},
+     RunSettingsSet},
+    {"settings reset",
+     "<name>",
+     "Returns a setting to its default",
+     "For a flag of etcd, each member's flag holds again. `settings reset archive` ends the "
+     "backups.\n",
+     {},
+     RunSettingsReset},
+});
+
+constexpr auto kClusterCommands = std::to_array<Command>({
+    {"top", "[options]", "Shows the status and the rates of the cluster, updated continuously", "",
+     kTopFlags, RunTop},
     {"member add", "<memberName> [options]", "Adds a member to the cluster", "", kMemberAddFlags,
      RunMemberAdd},
     {"member remove",
@@ -210,27 +237,6 @@ constexpr auto kClusterCommands = std::to_array<Command>({
     {"endpoint hashkv", "",
      "Shows a hash of the keys at one revision for each endpoint, to compare them", "",
      kHashKvFlags, RunEndpointHashKv},
-    {"settings list",
-     "",
-     "Lists the settings of the cluster",
-     "SOURCE is cluster if the value holds on all members. FLAG is that of the member that "
-     "answers.\n",
-     {},
-     RunSettingsList},
-    {"settings set",
-     "<name> <value>",
-     "Changes a setting on all members, without a restart",
-     "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
-     "that address.\n",
-     {},
-     RunSettingsSet},
-    {"settings reset",
-     "<name>",
-     "Returns a setting to its default",
-     "For a flag of etcd, each member's flag holds again. `settings reset archive` ends the "
-     "backups.\n",
-     {},
-     RunSettingsReset},
     {"alarm list", "", "Lists all alarms", "", {}, RunAlarmList},
     {"alarm disarm", "", "Clears all alarms", "", {}, RunAlarmDisarm},
     {"defrag", "", "Defragments the storage of members to free disk space", "", kDefragFlags,
@@ -307,9 +313,6 @@ constexpr auto kCopyCommands = std::to_array<Command>({
 });
 
 constexpr auto kAuthCommands = std::to_array<Command>({
-    {"app add", "<name> --prefix <prefix> [options]",
-     "Gives an application a user, a role and credentials", kAppAddDetails, kAppAddFlags,
-     RunAppAdd},
     {"cert", "[options]", "Makes CAs and certificates for TLS", kCertDetails, kCertFlags, RunCert},
     {"auth enable", "[options]", "Enables authentication", kAuthEnableDetails, kAuthEnableFlags,
      RunAuthEnable},
@@ -367,6 +370,7 @@ constexpr auto kAboutCommands = std::to_array<Command>({
 
 constexpr auto kSections = std::to_array<Section>({
     {"Getting started", kStartCommands},
+    {"Setting up a cluster", kSetupCommands},
     {"Keys", kKeyCommands},
     {"Leases, locks and elections", kLeaseCommands},
     {"History", kHistoryCommands},

@@ -95,7 +95,8 @@ class EtcdRestoration {
     KEEL_RETURN_IF_ERROR(site.Complete());
     restored_.member.cluster_id = membership.cluster.id;
     restored_.member.member_id = membership.self->id.value();
-    restored_.member.revision = restored_.member.snapshot.state.revision + member_.bump_revision;
+    const Revision old = restored_.member.snapshot.state.revision;
+    restored_.member.revision = old + member_.BumpAbove(old);
     return restored_;
   }
 

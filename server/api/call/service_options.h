@@ -48,6 +48,7 @@ struct ServiceOptions {
   unsigned long bcrypt_cost = 0;
   std::map<kv::Setting, std::string> setting_flags;  // see server::Config
   bool has_archive_key = false;
+  bool has_encryption_key = false;
   // See server::ArchiveTrial::Run.
   std::function<void(const std::string& address, OnceCallback<Result<std::vector<std::string>>>)>
       try_archive;

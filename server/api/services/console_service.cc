@@ -226,6 +226,9 @@ void AddConsole(const PartsPtr& parts, ConsoleSources sources, net::MethodTable*
   const auto console = std::make_shared<ConsoleService>(std::move(sources));
   const auto get_cluster = [parts, console](const PartsPtr&, const api::GetClusterRequest& request,
                                             const Caller& caller, const Reply& reply) {
+    // A member without a store does not know whether logins are on.
+    if (parts->context->node().status().is_state_lost && caller.certificate_name.empty())
+      return reply.Fail(StatusOf(ApiError::kCatchingUp));
     const std::string turn = ReadTurnOf("console", caller);
     parts->shared->user_turns.Run(turn, &parts->context->client_thread(), [=] {
       console->GetCluster(parts, request, caller, reply, turn);

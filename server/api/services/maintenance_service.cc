@@ -132,7 +132,9 @@ void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
       response.set_raftappliedindex(status.applied.value());
       const raft::Member* self =
           status.config == nullptr ? nullptr : status.config->Find(status.id);
-      response.set_islearner(self != nullptr && self->learns && !self->votes);
+      // Clients avoid a member that calls itself a learner, because it would refuse them.
+      response.set_islearner(self != nullptr && self->learns && !self->votes &&
+                             !status.membership->IsReadReplica(status.id));
       AddErrors(status, context.node().alarms(), &response);
       reply.Send(response);
     });

@@ -35,7 +35,7 @@ std::string DescribeValues(const kv::SettingInfo& info) {
     case kv::SettingType::kCount:
       return "a number" + bounds;
     case kv::SettingType::kBytes:
-      return "a size" + bounds + " bytes, such as 2097152 or 2MiB";
+      return "a size" + bounds + " bytes, as a plain number or with the unit KiB, MiB, GiB or TiB";
     case kv::SettingType::kDuration:
       return std::string("a duration") + (info.min > 0 ? " above 0," : "") + " such as 90s or 24h";
     case kv::SettingType::kHistory:

@@ -30,8 +30,7 @@ api::JoinToken DescribeToken(std::string_view record) {
   return token;
 }
 
-Status CheckJoinSecret(const kv::ReadView& view, const std::string& secret, uint64_t now_ms) {
-  const std::string hash = backup::Sha256Of(secret);
+Status CheckJoinSecret(const kv::ReadView& view, const std::string& hash, uint64_t now_ms) {
   std::string problem = "is wrong or was revoked";
   for (const std::string& record : view.auth().setup().join_tokens) {
     if (!auth::SameSecret(HashIn(record), hash)) continue;
@@ -52,6 +51,13 @@ api::Cas CurrentCas(const PartsPtr& parts) {
   cas.set_peer_ca(peers->files().certificate);
   cas.set_peer_ca_key(peers->files().key);
   return cas;
+}
+
+// The hash begins with the id of the token, which keelctl can compute. New CAs end all tokens,
+// because the thief of the old ones may have made some.
+std::string HashJoinSecret(const PartsPtr& parts, const std::string& secret) {
+  return backup::Sha256Of(secret).substr(0, kJoinTokenIdBytes) +
+         backup::Hmac(CurrentCas(parts).ca(), secret);
 }
 
 bool HasCurrentCas(const PartsPtr& parts, const api::SealedCas& sealed) {
@@ -123,6 +129,23 @@ void AddJoiner(const PartsPtr& parts, const node::Joiner& joiner, const Reply& r
   });
 }
 
+Status CheckMayJoin(const PartsPtr& parts, const api::JoinRequest& message) {
+  // While the CAs are replaced, a thief of the old ones could fetch the new keys.
+  const std::string ca = CurrentCas(parts).ca();
+  if (ca.find("BEGIN CERTIFICATE") != ca.rfind("BEGIN CERTIFICATE"))
+    return FailedPrecondition("the cluster trusts several CAs: finish their replacement first");
+  const ServiceOptions& options = parts->context->options();
+  std::string missing;
+  if (options.has_archive_key && !message.has_archive_key_flag())
+    missing += " --archive-key-file=FILE";
+  if (options.has_encryption_key && !message.has_encryption_key_flag())
+    missing += " --encryption-key-file=FILE";
+  if (missing.empty()) return {};
+  return FailedPrecondition(
+      "the cluster encrypts its data or its backups, and this member would not: add `--" + missing +
+      "`");
+}
+
 void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const Caller& /*caller*/,
                  const Reply& reply) {
   constexpr size_t kRequestBytesMax = 1024;
@@ -132,8 +155,10 @@ void JoinCluster(const PartsPtr& parts, const api::JoinRequest& message, const C
   }
   parts->reads.Add([parts, message, reply](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
-    const Status valid = CheckJoinSecret(**view, message.secret(), parts->context->node().TimeMs());
+    const Status valid = CheckJoinSecret(**view, HashJoinSecret(parts, message.secret()),
+                                         parts->context->node().TimeMs());
     if (!valid.ok()) return reply.Fail(valid);
+    if (Status bad = CheckMayJoin(parts, message); !bad.ok()) return reply.Fail(std::move(bad));
     if (!reply.IsWanted()) return reply.Fail(Cancelled("the host has stopped waiting"));
     AddJoiner(parts,
               {.new_id = NodeId(parts->context->GenerateId()),
@@ -174,7 +199,7 @@ void CreateJoinToken(const PartsPtr& parts, const api::CreateTokenRequest& messa
   response.set_ca(CurrentCas(parts).ca());
   std::string record;
   kv::AppendBigEndian64(&record, parts->context->node().TimeMs() + message.for_ms());
-  record += backup::Sha256Of(response.secret());
+  record += HashJoinSecret(parts, response.secret());
   *response.mutable_token() = DescribeToken(record);
   ProposeSetup(parts, {.action = kv::AuthAction::kAddJoinToken, .secret = record}, caller, reply,
                std::move(response));

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, field
+from tests.system.faults.disk_test import SmallDiskCluster
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 CHOOSE = random.Random(1)
@@ -116,6 +117,21 @@ def test_a_leader_with_a_damaged_table_hands_over_and_rebuilds_its_store(cluster
     damage_table(member)
     await_rebuild(cluster, member, pairs)
     assert "this member's store is damaged\"" in member.log(), "the reason of the handover"
+
+
+@pytest.mark.cluster(make=SmallDiskCluster, extra=FAST_SCRUB)
+def test_a_rebuild_waits_until_a_second_store_fits(cluster):
+    member = cluster.small
+    pairs = write(member, 30, size=1_000_000)
+    member.stop()  # writes a table
+    member.start()
+    member.await_values(pairs)
+    with open(cluster.filler, "wb") as filler:
+        os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(cluster.mount).free - (28 << 20))
+    damage_table(member)
+    wait_for("the member says what it needs", lambda: "event=rebuild_waits" in member.log(), 60)
+    cluster.make_room()
+    await_rebuild(cluster, member, pairs)
 
 
 def test_a_member_whose_store_does_not_open_serves_nothing_until_a_peer_has_sent_one(cluster):

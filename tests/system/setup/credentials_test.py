@@ -5,6 +5,7 @@ import shutil
 import subprocess
 
 from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.settings import program_path
 from tests.support.site import keelctl
 
@@ -25,6 +26,41 @@ def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
     keelctl("get", "shop/k", fails="authentication failed", **app)
     secrets = [site.folder / "shop/keel.env", a.folder / "root.pem", *a.folder.rglob("*.key")]
     assert [path.stat().st_mode & 0o077 for path in secrets] == [0] * 5
+    again = "app", "add", "shop", "--prefix=less/", f"--dir={site.folder}/shop", "--new-password"
+    a.ctl("user", "grant-role", "shop", "root")
+    a.ctl(*again, fails="has the role root")
+    a.ctl("user", "delete", "shop")
+    a.ctl(*again, fails="left from an earlier user")
+
+
+def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
+    key, backup, b = site.folder / "key", site.folder / "backup.keel", site["b"]
+    key.write_text("1" * 64)
+    flags = "--", f"--archive-key-file={key}", f"--encryption-key-file={key}"
+    a, = site.start("a", *flags)
+    b.join(a.invite(), fails="--archive-key-file=FILE --encryption-key-file=FILE")
+    b.join(a.invite(), *flags)
+    a.ctl("snapshot", "save", backup, f"--key-file={key}")
+    restore = f"--restore-from={backup}", f"--key-file={key}"
+    site["c"].init(*restore, fails="the next ones would not be")
+    site["c"].init(*restore, *flags)
+
+
+def test_the_data_of_another_cluster_moves_in_by_a_snapshot_or_live(site, keeld):
+    with Cluster(keeld, nodes=1, extra=[STEADY_LEADER]) as source:
+        wait_for("a put", lambda: source.members[0].put("shop/k", "v"))
+        assert source.etcdctl("snapshot", "save", f"{site.folder}/etcd.db").returncode == 0
+        site["a"].init(f"--restore-from={site.folder}/etcd.db")
+        assert site["a"].ctl("get", "shop/k") == "shop/k\nv\n"
+        b, = site.start("b")
+        b.ctl("migrate", f"--from={source.members[0].client_url}", "--switch", f"--work-dir={site.folder}/work")
+    keelctl("get", "shop/k", f"--endpoints={b.endpoint}", f"--cacert={b.folder}/ca.pem", fails="only clients with a certificate")
+    b.init()
+    app = b.add_app("shop", "--prefix=shop/")
+    c, = site.start("c")
+    c.ctl("migrate", f"--from=https://{b.endpoint}", f"--from-cacert={b.folder}/ca.pem", f"--from-cert={b.folder}/root.pem",
+          f"--from-key={b.folder}/root.pem", "--switch", f"--work-dir={site.folder}/work")
+    assert keelctl("get", "shop/k", f"--endpoints={c.endpoint}", f"--cacert={c.folder}/ca.pem", **app) == "shop/k\nv\n"
 
 
 def test_a_member_is_closed_before_its_logins_are_on(site):
@@ -58,6 +94,7 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", "--command-timeout=5s", fails="Error", **app)
     assert keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", f"--cacert={drill.folder}/ca.pem", **app) == "shop/k\nv\n"
 
+    drill.init(restore, f"--recovery-key={key}", fails="never overwrites data")
     new.init(restore, f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
     new.init(restore, f"--recovery-key={key}", fails="still runs")
     a.kill()
@@ -70,6 +107,10 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     shutil.rmtree(a.folder / "data")
     a.join(new.invite())
     assert keelctl("get", "shop/k", **app) == "shop/k\nv\n"
+    for host, refusal in ((a, "still runs"), (new, "has restored that backup before")):
+        host.kill()
+        shutil.rmtree(host.folder / "data")
+        host.init(restore, f"--recovery-key={key}", fails=refusal)
 
 
 def test_a_second_restore_of_a_backup_repeats_no_revision(site):
@@ -94,14 +135,24 @@ def test_new_cas_lock_out_a_host_that_has_the_old_ones(site):
     old, new = shutil.copytree(a.folder / "ca", site.folder / "old"), site.folder / "new"
     stolen = shutil.copy(a.folder / "root.pem", old)
     keelctl("cert", f"--dir={new}", "--days=36500")
+    earlier, backup, key = a.invite(), site.folder / "backup.keel", site.folder / "new.key"
+    a.ctl("snapshot", "save", backup)
+    key.write_text("1" * 64)
     for ending, sources in ((".pem", (old, new)), (".key", (new,)), (".pem", (new,))):
         for host in hosts:
             for name in ("ca" + ending, "peer-ca" + ending):
                 (host.folder / "ca" / name).write_bytes(b"".join((source / name).read_bytes() for source in sources))
         wait_for("doctor notices the change", lambda: "cas-not-in-backups" in a.doctor())
         for host in hosts:
-            host.init(f"--recovery-key={a.folder}/recovery.key")
+            assert "Move the recovery key" not in host.init(f"--recovery-key={key}")
+        if ending == ".key":
+            site["thief"].join(a.invite(), fails="trusts several CAs")
     b.kill()
-    b.init()
+    b.join(earlier)
+    site["thief"].join([*earlier[:2], a.invite()[-1][:-32] + earlier[-1][-32:]], fails="is wrong or was revoked")
     assert "cas-not-in-backups" not in a.doctor()
     a.ctl("get", "k", f"--cert={stolen}", f"--key={stolen}", "--command-timeout=5s", fails="Error")
+    a.kill()
+    shutil.rmtree(a.folder / "data")
+    old_key, = a.folder.glob("recovery.key*")
+    a.init(f"--restore-from={backup}", f"--recovery-key={old_key}", fails="other CAs than the backup")

@@ -26,6 +26,7 @@ def test_two_hosts_join_at_once_and_all_commands_can_be_repeated(site):
     a.ctl("token", "revoke", printed[-1])
     a.init()
     b.init()
+    assert a.ctl("token", "list", "-w=json").strip() == "[]"
     c.kill()
     c.join(printed)
     c.join(printed, "--name=other", fails="already has the member c")
@@ -51,6 +52,8 @@ def test_a_wrong_expired_or_revoked_token_changes_nothing(site):
     b.join(a.invite(), "--name=a", fails="choose another --name")
     b.join(a.invite(), "--address=192.0.2.1", fails="an address of this host")
     b.join(a.invite(), f"--address={a.endpoint}", fails="uses the port")
+    b.join(a.invite(), "--", "--bogus=1", fails="bogus")
+    b.ctl("get", "k", fails="keelctl.conf")
     assert a.names() == ["a"] and not list(b.folder.rglob("*.key")) and not b.is_running()
     path = site.folder / "token"
     assert "keel1_" not in a.ctl("token", "create", f"--token-file={path}")
@@ -92,6 +95,8 @@ def test_a_lost_disk_starts_no_second_cluster_and_one_command_replaces_it(site):
         shutil.rmtree(host.folder / "data")
         started = subprocess.run([program_path("keeld"), f"--flagfile={host.folder}/keeld.flags"], capture_output=True, text=True, check=False)
         assert started.returncode != 0 and f"--replace {host.name}" in started.stderr
+        if host is a:
+            assert subprocess.run([*started.args, "--check"], capture_output=True, check=False).returncode == 1
         host.init(fails="second, empty cluster")
         host.join(invitation, fails=f"add --replace {host.name}")
         for _ in range(2):
@@ -106,7 +111,7 @@ def test_a_read_replica_serves_reads_and_watches_and_never_votes(site):
     replicas = site["r"], site["s"]
     for replica in replicas:
         replica.join(a.invite(), "--read-replica")
-    at_replica = {**app, "KEELCTL_ENDPOINTS": replicas[0].endpoint}
+    at_replica = {**app, "KEELCTL_ENDPOINTS": ",".join(replica.endpoint for replica in replicas)}
     with subprocess.Popen([program_path("keelctl"), "watch", "shop/k", "--rev=1"], env={**ENVIRONMENT, **at_replica},
                           stdout=subprocess.PIPE, text=True) as watch:
         try:
@@ -123,6 +128,28 @@ def test_a_read_replica_serves_reads_and_watches_and_never_votes(site):
     for replica in replicas:
         replica.kill()
     a.ctl("put", "shop/k", "alone")
+
+
+def test_a_read_replica_can_continue_a_lost_cluster_but_not_one_that_refuses_its_certificate(site):
+    a, r = *site.start("a"), site["r"]
+    r.join(a.invite(), "--read-replica")
+    a.ctl("put", "k", "v")
+    r.ctl("get", "k", f"--endpoints={r.endpoint}")
+    assert " replica " in r.ctl("status")
+    r.kill()
+    with open(r.folder / "keeld.flags", "a", encoding="utf-8") as flags:
+        flags.write("--force-new-cluster\n")
+    keelctl("cert", f"--dir={site.folder}/other")
+    for name in ("peer-ca.pem", "peer-ca.key"):
+        shutil.copy(site.folder / "other" / name, r.folder / "ca")
+    r.init(fails="a majority of the cluster answered")
+    a.kill()
+    assert "Recover from r" in keelctl("survivor", r.folder)
+    (r.folder / "data/forced").unlink()
+    r.init()
+    site["b"].join(r.invite())
+    r.ctl("move-leader", "b")
+    assert site["b"].ctl("get", "k") == "k\nv\n" and " replica " not in r.ctl("status")
 
 
 def kill_at_rename(number, *words):

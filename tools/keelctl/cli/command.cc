@@ -69,6 +69,10 @@ void Context::ExplainError(std::string_view words) const {
              access(kHostProfile, F_OK) == 0) {
     terminal().Note(std::string("only root can use this host's profile, ") + kHostProfile +
                     ": try sudo");
+  } else if (says("etcdserver: unhealthy cluster")) {
+    terminal().Note(
+        "with the members that are down, this change would endanger the majority: see keelctl "
+        "doctor");
   } else if (says("etcdserver: user name is empty")) {
     terminal().Note("this cluster has users and roles: give --user NAME, or a user's --cert");
   } else if (says("etcdserver: permission denied") && !UserName().empty()) {
@@ -124,13 +128,18 @@ ExitCode Refuse(Terminal* terminal, ExitCode code, const std::string& words) {
 
 // Fills in the flags that the command line does not set, from the environment and the configuration
 // file.
-Status Complete(const Environment& environment, FlagValues* values) {
+Status Complete(const Command& command, const Environment& environment, FlagValues* values) {
   KEEL_RETURN_IF_ERROR(FillFromEnvironment(environment, values));
   const std::string path = FindProfile(environment);
   const auto text = path.empty() ? Result<std::string>(std::string()) : ReadFile(path);
   if (!text.ok()) {
     const bool absent = text.status().code() == Code::kNotFound;
-    if (absent && values->Text("profile").empty()) return {};
+    // With a mistyped path, the default address could lead to another cluster.
+    const bool writes_it = command.name == "cluster init" || command.name == "cluster join";
+    const bool is_needed = environment.contains("KEELCTL_CONFIG") &&
+                           environment.at("KEELCTL_CONFIG") == path &&
+                           !values->IsSet("endpoints") && !writes_it;
+    if (absent && !is_needed && values->Text("profile").empty()) return {};
     return InvalidArgument("the configuration file: " + std::string(text.status().message()));
   }
   auto profiles = ParseProfiles(*text);
@@ -179,7 +188,7 @@ ExitCode RunLine(std::span<const std::string> line, const Environment& environme
                   std::string(found.command->name) + " takes no arguments, but got " +
                       Quote(arguments->words.front()) + hint);
   }
-  if (const Status status = Complete(environment, &values); !status.ok()) {
+  if (const Status status = Complete(*found.command, environment, &values); !status.ok()) {
     return Refuse(terminal, ExitCode::kBadArguments, std::string(status.message()));
   }
   auto settings = SettingsOf(values);

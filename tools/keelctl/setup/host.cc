@@ -1,5 +1,6 @@
 #include "tools/keelctl/setup/host.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -90,6 +91,11 @@ Status Host::Prepare() {
                       words.end());
   for (const std::string& flag : extra_flags_) {
     if (IsOperatorsFlag(flag)) continue;
+    if (flag.starts_with("--force-new-cluster")) {
+      return InvalidArgument(
+          "to continue from this member alone, stop keeld, add the line --force-new-cluster to its "
+          "keeld.flags, and run this command without that flag");
+    }
     return InvalidArgument("cannot pass " + Quote(flag) +
                            " to keeld: write --NAME=VALUE, and leave the flags for names, "
                            "addresses, CAs and restores to keelctl");
@@ -103,6 +109,12 @@ Status Host::Prepare() {
   } else {
     const std::string& given = context_.flags().Text("dir");
     if (given.empty()) return InvalidArgument("--dir is empty: name a directory");
+    // Otherwise keeld would run as this user, and leave files that their owner cannot read.
+    struct stat folder{};
+    if (stat((given + "/ca").c_str(), &folder) == 0 && folder.st_uid != geteuid()) {
+      return FailedPrecondition("the member in " + given + " belongs to the user " +
+                                std::to_string(folder.st_uid) + ": run this command as that user");
+    }
     KEEL_RETURN_IF_ERROR(RunQuietly("install -d -m 0700 -- " + ShellQuote(given + "/ca")));
     std::error_code error;
     directory_ = std::filesystem::canonical(given, error);
@@ -143,6 +155,17 @@ bool Host::HasData() const { return PathExists(data_dir_ + "/VERSION"); }
 
 bool Host::WasRestoredFrom(const std::string& backup) const {
   return std::ranges::count(flags_, RestoreComment(backup)) > 0;
+}
+
+bool Host::HasFlag(std::string_view start) const {
+  const auto matches = [start](const std::string& flag) { return Trim(flag).starts_with(start); };
+  return std::ranges::any_of(flags_, matches) || std::ranges::any_of(extra_flags_, matches);
+}
+
+std::vector<std::string> Host::ReadFormerEndpoints() const {
+  auto profiles = ParseProfiles(ReadFile(PathOf("keelctl.conf")).value_or(""));
+  if (!profiles.ok()) return {};
+  return SplitList((*profiles)["default"]["endpoints"]);
 }
 
 std::string Host::FormatFlags(const Cluster& cluster) const {
@@ -195,7 +218,35 @@ Status Host::ChooseMember(const net::Address* cluster) {
   KEEL_RETURN_IF_ERROR(member_.Read(context_.flags()));
   // A keeld that an interrupted command has started may create its data at any moment.
   if (is_set_up() && !HasData()) KEEL_RETURN_IF_ERROR(service_->Stop());
-  return HasData() ? CheckUnchanged(before) : member_.CheckPorts();
+  if (HasData()) return CheckUnchanged(before);
+  KEEL_RETURN_IF_ERROR(member_.CheckPorts());
+  return CheckOperatorsFlags();
+}
+
+// A mistake must show before a join changes the members, or a long restore begins. The real CAs are
+// not known yet.
+Status Host::CheckOperatorsFlags() const {
+  if (extra_flags_.empty() && std::ranges::none_of(flags_, IsOperatorsFlag)) return {};
+  const std::string trial = PathOf("trial");
+  std::error_code ignored;  // the writes report it
+  std::filesystem::create_directories(trial + "/ca", ignored);
+  KEEL_ASSIGN_OR_RETURN(const api::Cas cas, MakeCas());
+  KEEL_RETURN_IF_ERROR(WriteCas(cas, trial));
+  KEEL_RETURN_IF_ERROR(
+      WriteFile(trial + "/" + kStagedFlagsFile,
+                FormatFlags({.cas = cas, .token = "trial", .cert_validity_s = 3'600})));
+  Status checked = CheckFlags(trial);
+  std::filesystem::remove_all(trial, ignored);
+  return checked;
+}
+
+// A restore may still be building the data directory, so the check must not look at that.
+Status Host::CheckFlags(const std::string& parent) const {
+  return RunQuietly("cd " + ShellQuote(uses_systemd_ ? "/" : directory_) + " && " +
+                    ShellQuote(keeld_) +
+                    " --check --flagfile=" + ShellQuote(parent + "/" + kStagedFlagsFile) +
+                    " --ca-dir=" + ShellQuote(parent + "/ca") +
+                    " --initial-cluster-state=new --data-dir=" + ShellQuote(data_dir_ + ".unused"));
 }
 
 Status Host::CheckUnchanged(const LocalMember& before) const {
@@ -203,7 +254,10 @@ Status Host::CheckUnchanged(const LocalMember& before) const {
       "this host already has the member " + before.name + " at " + before.client_url();
   if (member_ != before) {
     return FailedPrecondition(
-        fact + ": give the same name and address, or another --dir for a second member");
+        fact +
+        ": give the same name and address, or another --dir for a second member. To correct them, "
+        "stop keeld, run `keelctl member remove` for it on another member, delete " +
+        data_dir_ + ", and join again without --replace");
   }
   for (const std::string& flag : extra_flags_) {
     if (std::ranges::count(flags_, flag) > 0) continue;
@@ -221,11 +275,15 @@ Result<api::Cas> Host::ReadCas() const {
   return cas;
 }
 
-Status Host::Stage(const Cluster& cluster) {
-  api::Cas cas = cluster.cas;
+Status Host::WriteCas(api::Cas cas, const std::string& parent) const {
   for (const auto& [name, text] : FilesOfCas(&cas)) {
-    KEEL_RETURN_IF_ERROR(WriteFile(PathOf(name), *text, uses_systemd_ ? 0640 : 0600));
+    KEEL_RETURN_IF_ERROR(WriteFile(parent + "/" + name, *text, uses_systemd_ ? 0640 : 0600));
   }
+  return {};
+}
+
+Status Host::Stage(const Cluster& cluster) {
+  KEEL_RETURN_IF_ERROR(WriteCas(cluster.cas, directory_));
   std::vector<std::string> endpoints = cluster.endpoints;
   endpoints.insert(endpoints.begin(), member_.client_url());
   const std::vector<std::string> profile = {"[default]",
@@ -236,10 +294,7 @@ Status Host::Stage(const Cluster& cluster) {
                                             "key = " + PathOf("root.pem")};
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf("keelctl.conf"), Join(profile, "\n") + "\n"));
   KEEL_RETURN_IF_ERROR(WriteFile(PathOf(kStagedFlagsFile), FormatFlags(cluster), 0644));
-  // A restore is still building the data directory, so the check must not look at that.
-  return RunQuietly(ShellQuote(keeld_) +
-                    " --check --flagfile=" + ShellQuote(PathOf(kStagedFlagsFile)) +
-                    " --data-dir=" + ShellQuote(data_dir_ + ".unused"));
+  return CheckFlags(directory_);
 }
 
 Status Host::Commit() {
@@ -300,7 +355,7 @@ Status Host::Start() {
   }
 }
 
-// The list shows the role that a member shall have, and its status the one that it has.
+// The list shows the role that a member shall have, and its status whether it still learns.
 Status Host::CheckServes() {
   pb::MemberListRequest request;
   request.set_linearizable(true);
@@ -311,8 +366,8 @@ Status Host::CheckServes() {
                         calls_->At<pb::MemberListResponse>(calls_->options().endpoints.front(),
                                                            method::kMemberList, request));
   const auto self = std::ranges::find(list.members(), status.header().member_id(), &pb::Member::id);
-  const bool serves = self != list.members().end() && !self->clienturls().empty() &&
-                      self->islearner() == status.islearner();
+  const bool serves =
+      self != list.members().end() && !self->clienturls().empty() && !status.islearner();
   return serves ? Status() : Unavailable("the member is catching up");
 }
 
@@ -321,7 +376,8 @@ std::string Host::ExplainFailure() const {
   const Result<std::string> line = ReadCommandOutput(
       {.command = command + " | grep -o -e '^keeld: .*' -e 'event=.*reason=.*' | tail -n 1",
        .output_bytes_max = 4096});
-  return "; its log (" + command + ") says: " + std::string(Trim(line.value_or("")));
+  const std::string text(Trim(line.value_or("")));
+  return text.empty() ? "; see its log: " + command : "; its log (" + command + ") says: " + text;
 }
 
 std::string Host::DescribeUse() const {
@@ -329,7 +385,7 @@ std::string Host::DescribeUse() const {
   std::string text = "The member " + member_.name + " serves at " + member_.client_url() + ".\n";
   if (!uses_systemd_) {
     text += "To stop it: kill $(cat " + ShellQuote(PathOf("keeld.pid")) +
-            "). To start it again, repeat this command.\n";
+            ")\nTo start it again: keelctl cluster init --dir " + ShellQuote(directory_) + "\n";
   }
   if (FindProfile(context_.environment()) == profile)
     return text + "keelctl now manages this cluster; try: keelctl status\n";

@@ -33,6 +33,10 @@ class Host {
   [[nodiscard]] bool is_set_up() const { return !FlagValue("ca-dir").empty(); }
   [[nodiscard]] bool HasData() const;
   [[nodiscard]] bool WasRestoredFrom(const std::string& backup) const;
+  // Returns whether keeld will get a flag that begins like this.
+  [[nodiscard]] bool HasFlag(std::string_view start) const;
+  // Returns the client URLs of the members that this host knew when it was set up.
+  [[nodiscard]] std::vector<std::string> ReadFormerEndpoints() const;
 
   // Sets member() from the command line and from earlier runs. Without an address there, it takes
   // the one from which this host reaches `cluster`, which may be null. Unless the host has data,
@@ -67,6 +71,9 @@ class Host {
   [[nodiscard]] std::string FlagValue(const std::string& name) const;
   [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
   Status CheckUnchanged(const LocalMember& before) const;
+  Status WriteCas(api::Cas cas, const std::string& parent) const;
+  Status CheckFlags(const std::string& parent) const;
+  Status CheckOperatorsFlags() const;
   Status WriteOperatorFiles();
   Status CheckServes();
   [[nodiscard]] std::string ExplainFailure() const;

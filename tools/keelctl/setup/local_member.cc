@@ -40,7 +40,11 @@ Status LocalMember::Read(const FlagValues& flags) {
   if (flags.IsSet("listen")) listen_host = flags.Text("listen");
   if (!listen_host.empty()) return {};
   listen_host = net::IsNumericHost(host) ? host : host == "localhost" ? "127.0.0.1" : "0.0.0.0";
-  return net::Resolve(host).status().WithContext("--address");
+  const auto found = net::Resolve(host);
+  if (!found.ok()) return found.status().WithContext("--address");
+  const auto is_ipv6 = [](const std::string& ip) { return ip.find(':') != std::string::npos; };
+  if (listen_host == "0.0.0.0" && std::ranges::all_of(*found, is_ipv6)) listen_host = "::";
+  return {};
 }
 
 Status LocalMember::CheckPorts() const {

@@ -103,6 +103,8 @@ std::map<std::string, MethodRow> AllMethods() {
         "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"}) {
     methods[path] = {Who::kAnyone, {}};
   }
+  // A new host has only its token, which Join checks itself.
+  methods["/keel.api.Setup/GetCa"] = methods["/keel.api.Setup/Join"] = {Who::kAnyone, {}};
   // These would change what the other rows rely on.
   for (const char* path : {"/etcdserverpb.Auth/AuthDisable", "/etcdserverpb.Auth/AuthEnable"}) {
     methods[path] = {Who::kRoot, {}};

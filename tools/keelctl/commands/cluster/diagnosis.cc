@@ -48,6 +48,8 @@ std::string AdviceToReplace(const Case& c, const SurveyedMember& member) {
   if (!c.after.read_ms) {
     return "once more than half of the members run; until then, replace and remove no member";
   }
+  if (c.after.HasOwnCas())
+    return "by the command that `keelctl token create` prints, with --replace " + member.name();
   return "by `keelctl member replace " + Hex(member.member.id()) + " NEW-PEER-URL`";
 }
 
@@ -61,13 +63,16 @@ void CheckMember(const Case& c, const SurveyedMember& member) {
          .advice = "wait; a store of several gigabytes takes minutes"});
   }
   if (member.endpoint.empty()) {
+    const std::string how = c.after.HasOwnCas()
+                                ? "repeat `keelctl cluster join` on its host"
+                                : "start it with --initial-cluster-state=existing and the "
+                                  "--initial-cluster-token of the other members";
     c.Find(
         {.name = "member-unstarted",
          .what = "member " + member.name() + " was added and has not started yet",
          .meaning = "the cluster has fewer members than intended, and may survive fewer failures",
          .advice =
-             "start it with --initial-cluster-state=existing and the --initial-cluster-token "
-             "of the other members; if it runs, its log says why it cannot join" +
+             how + "; if it runs, its log says why it cannot join" +
              (c.after.read_ms ? ". Or run `keelctl member remove " + Hex(member.member.id()) + "`"
                               : "")});
     return;
@@ -88,9 +93,11 @@ void CheckMember(const Case& c, const SurveyedMember& member) {
   const double down = voters - static_cast<double>(c.after.voters_up());
   c.Find({.name = "member-down",
           .what = what,
-          .meaning = "the cluster can lose " +
-                     Number(std::max(0.0, std::floor((voters - 1) / 2) - down)) +
-                     " more members before writes stop",
+          .meaning = !c.after.HasQuorum()
+                         ? "writes have stopped"
+                         : "the cluster can lose " +
+                               Number(std::max(0.0, std::floor((voters - 1) / 2) - down)) +
+                               " more members before writes stop",
           .advice =
               "check its process, its log and the network to it; if its disk is lost, replace it " +
               AdviceToReplace(c, member)});
@@ -120,8 +127,10 @@ void CheckQuorum(const Case& c) {
              "start the lost members again with their data directories, and remove none: no data "
              "is lost. If that is impossible, run `keelctl survivor`: it names the member to "
              "restart with --force-new-cluster, and writes that only lost members had are gone. "
-             "If no data directory is left, make a new cluster by `keelctl snapshot restore`: all "
-             "writes since the snapshot are gone. docs/reference/recovery.md has the steps"});
+             "If no data directory is left, restore the archive or a snapshot. " +
+             std::string(c.after.HasOwnCas() ? "docs/guides/hosts.md"
+                                             : "docs/reference/recovery.md") +
+             " has the steps"});
   } else if (!c.after.HasLeader() || (c.after.leader() == nullptr && !c.after.read_ms)) {
     c.Find({.name = "no-leader",
             .what = "there is no leader",

@@ -54,8 +54,7 @@ void CheckCertificates(const SurveyedMember& member, std::vector<Finding>* findi
 }
 
 void CheckSealedCas(Calls& calls, const SurveyedMember& member, std::vector<Finding>* findings) {
-  if (member.metrics.ByLabel("keel_tls_certificate_expiry_timestamp_seconds", "port").empty())
-    return;
+  if (member.metrics.ValueOr("keel_own_cas", 0) == 0) return;
   const auto ca =
       calls.At<api::GetCaResponse>(member.endpoint, method::kGetCa, api::GetCaRequest());
   if (!ca.ok() || ca->is_sealed()) return;

@@ -21,6 +21,7 @@ std::string RoleOf(const Survey& survey, const SurveyedMember& member) {
   if (survey.IsJoining(member)) return "joining";
   if (!member.answers) return survey.IsUp(member) ? "unreachable" : "down";
   if (member.leads()) return "leader";
+  if (member.metrics.ValueOr("keel_read_replica", 0) != 0) return "replica";
   return member.status.islearner() ? "learner" : "follower";
 }
 

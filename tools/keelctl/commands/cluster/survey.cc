@@ -159,6 +159,12 @@ std::optional<Survey> SurveyLeaderlessCluster(Calls& calls, uint64_t timeout_us)
 
 }  // namespace
 
+bool Survey::HasOwnCas() const {
+  return std::ranges::any_of(members, [](const SurveyedMember& each) {
+    return each.metrics.ValueOr("keel_own_cas", 0) != 0;
+  });
+}
+
 std::string SurveyedMember::name() const {
   if (!member.name().empty()) return member.name();
   if (member.id() != 0) return Hex(member.id());

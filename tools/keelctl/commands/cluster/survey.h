@@ -69,6 +69,8 @@ struct Survey {
   [[nodiscard]] size_t voters_up() const;
   // Returns whether the linearizable read succeeded or more than half of the voters are up.
   [[nodiscard]] bool HasQuorum() const;
+  // Hosts join such a cluster with `keelctl cluster join`.
+  [[nodiscard]] bool HasOwnCas() const;
   // Returns the newest cluster version that a member reports; 0 if none does.
   [[nodiscard]] uint32_t ClusterVersion() const;
 };

@@ -75,6 +75,29 @@ Status TryLogin(Calls& calls, const NewUser& user) {
       .status();
 }
 
+// The credentials must give nothing but what this command has granted to the application.
+Status CheckNoOtherRights(Calls& calls, const NewUser& user, bool exists) {
+  if (!exists) {
+    KEEL_ASSIGN_OR_RETURN(const auto list, calls.Any<pb::AuthRoleListResponse>(
+                                               method::kRoleList, pb::AuthRoleListRequest()));
+    if (std::ranges::count(list.roles(), user.role) == 0) return {};
+    return FailedPrecondition("the role " + user.role +
+                              " is left from an earlier user: run `keelctl role delete " +
+                              ShellQuote(user.role) + "` first");
+  }
+  pb::AuthUserGetRequest request;
+  request.set_name(user.name);
+  KEEL_ASSIGN_OR_RETURN(const auto found,
+                        calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request));
+  for (const std::string& role : found.roles()) {
+    if (role == user.role) continue;
+    return FailedPrecondition(
+        "the user " + user.name + " exists, and has the role " + role +
+        ": choose another name, or manage this user with `keelctl user` and `keelctl role`");
+  }
+  return {};
+}
+
 // Keeps the password of an existing user, unless the operator wants a new one.
 Status ChoosePassword(Context& context, const std::filesystem::path& file, NewUser* user) {
   Calls& calls = context.calls();
@@ -82,6 +105,7 @@ Status ChoosePassword(Context& context, const std::filesystem::path& file, NewUs
                                               method::kUserList, pb::AuthUserListRequest()));
   KEEL_ASSIGN_OR_RETURN(user->password, ReadAppPassword(file, user->name));
   const bool exists = std::ranges::count(users.users(), user->name) > 0;
+  KEEL_RETURN_IF_ERROR(CheckNoOtherRights(calls, *user, exists));
   if (exists && !context.flags().Switch("new-password")) {
     const Status login = TryLogin(calls, *user);
     if (login.message().find("authentication failed") == std::string::npos) return login;

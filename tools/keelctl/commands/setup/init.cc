@@ -21,7 +21,9 @@
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/setup/cas.h"
 #include "tools/keelctl/setup/host.h"
+#include "tools/keelctl/standby/copier.h"
 #include "tools/keelctl/text/file.h"
+#include "tools/restore/etcd_restore.h"
 
 namespace keel::ctl {
 namespace {
@@ -49,6 +51,20 @@ class ClusterInit {
                       " to a safe place away from these hosts.\n"
                       "With it, a cluster that is restored from a backup keeps its clients.\n\n");
     }
+    return Invite();
+  }
+
+ private:
+  // A token is as good as root's password, so a mere restart of a member makes none.
+  Status Invite() const {
+    KEEL_ASSIGN_OR_RETURN(const auto list, host_->calls().Any<pb::MemberListResponse>(
+                                               method::kMemberList, pb::MemberListRequest(),
+                                               {.is_idempotent = true}));
+    const bool only_seals = has_had_data_ && recovery_key_.has_value() && backup_.empty();
+    if (list.members_size() > 1 || only_seals) {
+      PrintAdvice(context_, "To add a host: keelctl token create\n");
+      return {};
+    }
     KEEL_RETURN_IF_ERROR(PrintInvitation(context_, host_->calls(), {}));
     if (flags_.IsSet("dir")) {
       PrintAdvice(
@@ -58,9 +74,9 @@ class ClusterInit {
     return {};
   }
 
- private:
   [[nodiscard]] std::string DescribeBackup() const {
-    return backup_ + (flags_.IsSet("to") ? " at " + flags_.Text("to") : "");
+    return backup_ + (flags_.IsSet("to") ? " at " + flags_.Text("to") : "") +
+           (recovery_key_.has_value() ? " with its CAs" : "");
   }
 
   Status CheckRepeat() const {
@@ -73,7 +89,7 @@ class ClusterInit {
     return {};
   }
 
-  Status Found() {
+  Status CheckMayFound() const {
     if (host_->is_set_up() && backup_.empty()) {
       return FailedPrecondition(
           "this host was a member, but its data is gone, and this command would start a second, "
@@ -82,6 +98,24 @@ class ClusterInit {
           ". If all are lost, add --restore-from. To start without data, delete " +
           host_->PathOf("keeld.flags"));
     }
+    // Neither the backup nor this host knows the members that have joined since.
+    if (host_->WasRestoredFrom(DescribeBackup())) {
+      return FailedPrecondition(
+          "this host has restored that backup before, and this command would start a second "
+          "cluster. If other members run, use `keelctl cluster join` with --replace " +
+          host_->member().name + ". If all are lost again, delete the line \"Restored from\" in " +
+          host_->PathOf("keeld.flags"));
+    }
+    if (flags_.IsSet("key-file") && !host_->HasFlag("--archive-key-file=")) {
+      return FailedPrecondition(
+          "the backup is encrypted, but the next ones would not be: add `-- "
+          "--archive-key-file=FILE`, or leave FILE empty if you want that");
+    }
+    return {};
+  }
+
+  Status Found() {
+    KEEL_RETURN_IF_ERROR(CheckMayFound());
     // The lock on the host shows that the command which has left this behind was killed.
     if (files_.Exists(host_->data_dir() + "/restoring").value_or(false))
       restore::RemoveTree(&files_, host_->data_dir());
@@ -120,9 +154,11 @@ class ClusterInit {
     Progress progress(&context_.terminal(), BytesOf("restored"));
     options.on_progress = ShowRestoreProgress(&progress);
     options.on_verified = [this](const OldCluster& old) { return StageRestored(old); };
-    if (IsSnapshot()) {
+    const bool is_of_etcd = restore::IsEtcdData(&files_, backup_);
+    if (is_of_etcd || IsSnapshot()) {
       if (flags_.IsSet("to"))
         return InvalidArgument("a snapshot has only one moment: leave out --to");
+      if (is_of_etcd) return RestoreEtcdData(options);
       KEEL_ASSIGN_OR_RETURN(const restore::Restored restored, restore::Restore(options));
       return "revision " + std::to_string(restored.snapshot.state.revision.value());
     }
@@ -135,6 +171,18 @@ class ClusterInit {
     WarnAboutRestore(context_, point);
     return "revision " + std::to_string(point.old_revision.value()) + " of " +
            FormatTimestamp(point.time_ms);
+  }
+
+  Result<std::string> RestoreEtcdData(const restore::RestoreOptions& options) {
+    // A directory may end with entries about which only the operator can decide.
+    if ((!backup::IsUrl(backup_) && files_.List(backup_).ok()) || !options.key.empty()) {
+      return InvalidArgument(
+          "for data of etcd, give a file of `etcdctl snapshot save`, and no --key-file");
+    }
+    KEEL_ASSIGN_OR_RETURN(
+        const restore::RestoredEtcd restored,
+        restore::RestoreEtcd({.member = options, .bump_revision = options.bump_revision}));
+    return "revision " + std::to_string(restored.member.snapshot.state.revision.value());
   }
 
   bool IsSnapshot() {
@@ -152,13 +200,21 @@ class ClusterInit {
     };
     Result<api::Cas> cas = host_->ReadCas();
     if (recovery_key_.has_value()) {
+      const bool has_others = cas.ok() && host_->is_set_up() && !are_sealed(*cas);
       cas = UnsealCas(sealed, *recovery_key_);
+      if (cas.ok() && has_others) {
+        return FailedPrecondition(
+            "this host has other CAs than the backup. If you have replaced the CAs since, leave "
+            "out --recovery-key to keep the new ones. To get those of the backup, move " +
+            host_->PathOf("ca") + " away first");
+      }
     } else if (!cas.ok() || !host_->is_set_up()) {
       cas = MakeCas();
     }
     KEEL_ASSIGN_OR_RETURN(cluster_.cas, std::move(cas));
     about_cas_ = are_sealed(cluster_.cas)
-                     ? "The cluster has the CAs of the backup, so its clients trust it."
+                     ? "The cluster has the CAs of the backup, so its clients trust it. If you had "
+                       "replaced the CAs after that backup, replace them again."
                      : "The CAs differ from those of the backup, so give its clients " +
                            host_->PathOf("ca.pem") + ".";
     KEEL_RETURN_IF_ERROR(CheckStopped(old));
@@ -168,7 +224,7 @@ class ClusterInit {
 
   // Clients would accept both clusters if they had the same CA. A drill under new CAs is harmless.
   Status CheckStopped(const OldCluster& old) const {
-    std::vector<std::string> urls;
+    std::vector<std::string> urls = host_->ReadFormerEndpoints();
     for (const auto& member : old.members) {
       if (!member.client_urls.empty()) urls.push_back(member.client_urls.front());
     }
@@ -192,9 +248,20 @@ class ClusterInit {
     KEEL_ASSIGN_OR_RETURN(const auto auth, calls.Any<pb::AuthStatusResponse>(
                                                method::kAuthStatus, pb::AuthStatusRequest()));
     if (auth.enabled()) return {};
+    KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse standby, ReadStandby(calls));
+    if (standby.is_standby()) return {};  // it has the users of its source
     KEEL_RETURN_IF_ERROR(CreateRole(calls, {.name = "root"}));
     KEEL_RETURN_IF_ERROR(CreateUser(calls, {.name = "root", .role = "root"}));
     return calls.Any<pb::AuthEnableResponse>(method::kAuthEnable, pb::AuthEnableRequest()).status();
+  }
+
+  // Nobody must take it for the current key, but older backups may need it.
+  Status SetOldKeyAside() {
+    const Result<std::string> old = backup::ReadKeyFile(&files_, key_path_);
+    if (!old.ok() || *old == recovery_key_) return {};
+    const std::string aside = key_path_ + ".until-" + FormatTimestamp(clock_.WallMs());
+    PrintAdvice(context_, "The key of older backups is now in " + aside + ".\n");
+    return files_.Rename({.from = key_path_, .to = aside});
   }
 
   // keeld never sees the recovery key.
@@ -203,6 +270,7 @@ class ClusterInit {
     if (recovery_key_.has_value()) {
       PrintAdvice(context_,
                   "The recovery key of new backups is " + flags_.Text("recovery-key") + ".\n");
+      KEEL_RETURN_IF_ERROR(SetOldKeyAside());
     } else {
       KEEL_ASSIGN_OR_RETURN(const auto now,
                             calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()));
@@ -223,6 +291,7 @@ class ClusterInit {
 
   const Context& context_;
   Host* const host_;
+  const bool has_had_data_ = host_->HasData();
   const FlagValues& flags_ = context_.flags();
   const std::string backup_ = flags_.Text("restore-from");
   const std::string key_path_ = host_->PathOf("recovery.key");

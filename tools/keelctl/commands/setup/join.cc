@@ -34,9 +34,14 @@ Status CheckSameCluster(const Context& context, const Host& host, const std::str
   KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host.ReadCas());
   const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
   const uint64_t own_id = restore::ReadClusterId(host.data_dir());
-  // A restored cluster has the old CAs, but a new id.
-  const bool has_other_id = there.ok() && own_id != 0 && there->header().cluster_id() != own_id;
-  if (token.IsFor(cas.ca()) && !has_other_id) return {};
+  // A restored cluster has the old CAs but a new id, and a cluster with new CAs keeps its id.
+  const bool knows_ids = there.ok() && own_id != 0;
+  if (knows_ids ? there->header().cluster_id() == own_id : token.IsFor(cas.ca())) return {};
+  if (!there.ok()) {
+    return FailedPrecondition(url +
+                              " does not answer, and the token is not for this host's CAs: to "
+                              "start the member that this host has, use `keelctl cluster init`");
+  }
   return FailedPrecondition(
       "this host has the data of another cluster, or from before a restore: if you no longer need "
       "that member, stop keeld, move " +
@@ -73,6 +78,8 @@ Result<api::JoinResponse> RequestJoin(const Context& context, const Host& host,
   request.add_peerurls(host.member().peer_url());
   request.set_replaces(context.flags().Text("replace"));
   request.set_read_replica(context.flags().Switch("read-replica"));
+  request.set_has_archive_key_flag(host.HasFlag("--archive-key-file="));
+  request.set_has_encryption_key_flag(host.HasFlag("--encryption-key-"));
   const std::chrono::microseconds timeout(context.flags().DurationUs("timeout"));
   const auto deadline = std::chrono::steady_clock::now() +
                         std::min<std::chrono::microseconds>(timeout, kJoinRetryTime);

@@ -9,6 +9,7 @@
 
 #include "server/discovery.h"
 #include "server/observe/log.h"
+#include "server/start/start_check.h"
 
 namespace keel::server {
 

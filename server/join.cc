@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/numbers.h"
+#include "server/start/start_check.h"
 
 namespace keel::server {
 
@@ -27,14 +28,6 @@ Status RefuseLostDirectory(const node::MemberInfo& lost, const node::MemberDescr
 }
 
 }  // namespace
-
-Status RefuseLostMember(const std::string& name) {
-  return FailedPrecondition(
-      "the member " + name +
-      " has run before, but its data directory is empty: if its disk is lost, run `keelctl token "
-      "create` on another member, and here the command that it prints, with --replace " +
-      name);
-}
 
 Result<Identity> FindSelf(const node::MemberDescription& answer, const JoiningMember& self) {
   if (answer.cluster_token != self.token) {

@@ -28,7 +28,4 @@ struct JoiningMember {
 [[nodiscard]] Result<Identity> FindSelf(const node::MemberDescription& answer,
                                         const JoiningMember& self);
 
-// The error for an empty data directory in a cluster that `keelctl cluster init` has made.
-[[nodiscard]] Status RefuseLostMember(const std::string& name);
-
 }  // namespace keel::server

@@ -22,7 +22,6 @@
 #include "net/io/system_clock.h"
 #include "net/tls/own_certificate.h"
 #include "server/config/free_ports.h"
-#include "server/join.h"
 #include "server/node/storage/member_files.h"
 
 namespace keel::server {
@@ -263,6 +262,14 @@ Status CheckMemberName(const Config& config, const node::MemberInfo* self) {
   if (self == nullptr || self->name.empty() || self->name == config.name) return {};
   return FailedPrecondition(config.data_dir + " belongs to the member \"" + self->name +
                             "\", not \"" + config.name + "\": correct --name or --data-dir");
+}
+
+Status RefuseLostMember(const std::string& name) {
+  return FailedPrecondition(
+      "the member " + name +
+      " has run before, but its data directory is empty: if its disk is lost, run `keelctl token "
+      "create` on another member, and here the command that it prints, with --replace " +
+      name);
 }
 
 Status CheckFileLimit(const Config& config) {

@@ -43,6 +43,8 @@ struct StartCheckOptions {
     const Config& config, const std::function<bool()>& must_stop);
 // Fails if the cluster knows the member by another name than --name. `self` may be null.
 [[nodiscard]] Status CheckMemberName(const Config& config, const node::MemberInfo* self);
+// The error for a member of `keelctl cluster init` or `cluster join` whose data is gone.
+[[nodiscard]] Status RefuseLostMember(const std::string& name);
 [[nodiscard]] Status CheckFileLimit(const Config& config);
 
 }  // namespace keel::server

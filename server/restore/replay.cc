@@ -18,6 +18,17 @@ namespace keel::restore {
 namespace {
 
 constexpr size_t kEntriesAtOnce = 256;
+// Space is freed only between two batches, and the store writes a long key many times over.
+constexpr size_t kReplayBatchBytes = size_t{256} << 10;
+
+std::span<const backup::ArchivedEntry> FirstBatchOf(
+    std::span<const backup::ArchivedEntry> entries) {
+  const size_t count_max = std::min(entries.size(), kEntriesAtOnce);
+  size_t count = 0;
+  for (size_t bytes = 0; count < count_max && bytes < kReplayBatchBytes; ++count)
+    bytes += entries[count].payload.size();
+  return entries.first(count);
+}
 
 Result<raft::Entry> ToLogEntry(const backup::ArchivedEntry& archived, Index index) {
   if (archived.kind > static_cast<uint8_t>(raft::EntryKind::kConfig)) {
@@ -89,7 +100,7 @@ class Replayer {
   Status Take(std::span<const backup::ArchivedEntry> entries) {
     while (!entries.empty()) {
       if (ReachedRevision()) break;
-      const auto next = entries.first(std::min(entries.size(), kEntriesAtOnce));
+      const auto next = FirstBatchOf(entries);
       size_t count = CountWithin(next, options_.target, machine_->store().state());
       if (count == 0 && options_.target.kind == Target::Kind::kRevision) {
         // A revocation may create more revisions than allowed by the target. This depends on the

@@ -37,14 +37,10 @@ function archiveTiles({ segments, size_bytes }) {
 }
 
 function restoreCard({ directory }) {
-  const shown = h('div');
   const [start, to] = cluster.has_own_cas ? ['keelctl cluster init ', 'to'] : ['', 'restore-to-time'];
-  const draw = (time) => {
-    const target = Number.isNaN(time.getTime()) ? '' : ` --${to}=${time.toISOString()}`;
-    fill(shown, command(`${start}--restore-from=${quoteForShell(directory)}${target}`));
-  };
-  const moment = input({ type: 'datetime-local', step: 1, oninput: () => draw(new Date(moment.value)) });
-  draw(new Date(moment.value));
+  const flags = (time) => command(`${start}--restore-from=${quoteForShell(directory)}${time ? ` --${to}=${time}` : ''}`);
+  const shown = h('div', flags());
+  const moment = input({ type: 'datetime-local', step: 1, oninput: () => fill(shown, flags(new Date(moment.value).toJSON())) });
   return card(t('Restore a moment'), null, h('div.body',
     h('p', t('Stop all members, move their data directories away, and add these flags. For a few keys, use their history instead.')),
     !cluster.has_own_cas && h('p', t('Each member needs the same --initial-cluster, and no --initial-cluster-state.')),

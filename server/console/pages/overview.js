@@ -11,7 +11,7 @@ import {
 
 export function overviewPage(root, _, signal) {
   const live = h('div.stack');
-  const add = button(t('Add a member'), () => (cluster.has_own_cas ? explainJoin() : addMember()), { kind: 'primary', symbol: 'plus', disabled: !cluster.is_root });
+  const add = button(t('Add a member'), addMember, { kind: 'primary', symbol: 'plus', disabled: !cluster.is_root });
   if (add.disabled) add.title = t('This needs the role root.');
   fill(root, heading(t('Overview'), t('Cluster {id}', { id: formatId(cluster.header.cluster_id) }), add), live, charts(signal));
   onCluster(signal, () => patch(live, tiles(), protections(), card(t('Members'), null, h('div.members', memberMap(), memberTable()))));
@@ -188,10 +188,9 @@ function suggestName() {
   }
 }
 
-const explainJoin = () => dialog({ title: t('Add a member'),
-  content: [h('p', t('Run this on a member. It prints the command for the new host.')), command('keelctl token create')] });
-
 async function addMember() {
+  const join = [h('p', t('Run this on a member. It prints the command for the new host.')), command('keelctl token create')];
+  if (cluster.has_own_cas) return void dialog({ title: t('Add a member'), content: join });
   const scheme = cluster.self?.peerUrls[0].split(':')[0] ?? 'https';
   const content = [
     h('p', t('Add the member here, and then start it. It votes only after it has caught up.')),

@@ -88,8 +88,8 @@ def test_no_ttl_begins_while_the_only_two_clocks_disagree(cluster):
         set_clock(member, 8 * HOUR_S)
     for member in (slow, right):
         member.start()
-    wait_for("other writes succeed", lambda: right.put("order", "teapot"))
     for member in (slow, right):
+        wait_for("other writes succeed", lambda one=member: one.put("order", "teapot"))
         body = json.dumps({"success": [{"request_put": {"key": "YQ==", "ttl_ms": HOUR_S * 1000}}]}).encode()
         with pytest.raises(urllib.error.HTTPError) as refusal:
             urllib.request.urlopen(f"{member.client_url}/v3/keel/txn", body, CALL_TIMEOUT_S)

@@ -33,6 +33,8 @@ constexpr std::chrono::seconds kFlushTimeout(3);
 constexpr std::chrono::milliseconds kFlushPoll(10);
 constexpr uint64_t kFollowSettingsEveryUs = 100'000;
 constexpr std::chrono::seconds kRetireTimeout(10);
+// A leader yields to a fitter member after five election timeouts.
+constexpr uint64_t kYieldTimeouts = 15;
 
 Result<std::string> ListArchive(const std::string& address, bool is_encrypted,
                                 backup::ObjectStore* archive) {
@@ -80,6 +82,13 @@ class ArchiveRunner::Instance {
   [[nodiscard]] Archiver* archiver() const { return archiver_.get(); }
   [[nodiscard]] Rehearsal* rehearsal() const { return rehearsal_.get(); }
 
+  // Returns whether the archiver pauses now.
+  bool PauseIfEmpty(bool may_pause) {
+    const bool pauses = may_pause && seems_empty_;
+    source_.SetPaused(pauses);
+    return pauses;
+  }
+
   void NoteOwnTerm() const {
     if (archiver_ == nullptr) return;
     const Term term = archiver_->counts().own_term;
@@ -108,6 +117,7 @@ class ArchiveRunner::Instance {
   Status opened_;
   std::atomic<bool> is_stopping_ = false;
   std::atomic<bool> is_unwritable_ = false;
+  std::atomic<bool> seems_empty_ = false;  // although the cluster has archived to this address
   bool has_written_ = false;  // belongs to the thread of rehearsals, like the next field
   bool has_seen_base_ = false;
   // Each of these outlives those below it.
@@ -206,7 +216,8 @@ Status ArchiveRunner::Instance::TryAccess() {
     has_written_ = true;
   }
   has_seen_base_ = !catalogue.bases.empty();
-  if (has_archived && !has_seen_base_) {
+  seems_empty_ = has_archived && !has_seen_base_;
+  if (seems_empty_) {
     return FailedPrecondition(store_->address() +
                               " is empty, but the cluster has an archive: check this member's "
                               "mount, or its AWS_ENDPOINT_URL");
@@ -272,7 +283,17 @@ void ArchiveRunner::NoteMove(const std::string& old_address) {
 // lead. The check of access is rare, and a leader knows better whether its archive works.
 void ArchiveRunner::ReportHandicap() {
   const ArchiveCounts now = counts();
-  const bool is_handicapped = is_unwritable() && (!now.leads || now.has_alarm);
+  const node::NodeStatus status = node_->status();
+  const uint64_t now_ms = clock_->MonotonicMs();
+  if (status.role != raft::Role::kLeader) followed_ms_ = now_ms;
+  // An empty directory may stand in for a missing mount. So a new leader begins a new archive there
+  // only after a member that sees the real one has had the time to take over.
+  const bool may_yield = now_ms < followed_ms_ + kYieldTimeouts * config_.election_ms &&
+                         status.config != nullptr && status.config->HasVoterBesides(status.id);
+  const MutexLock lock(&mutex_);
+  if (instance_ == nullptr) return;
+  const bool is_handicapped = instance_->PauseIfEmpty(may_yield) ||
+                              (instance_->is_unwritable() && (!now.leads || now.has_alarm));
   if (std::exchange(is_handicapped_, is_handicapped) != is_handicapped)
     node_->SetHandicap(is_handicapped);
 }

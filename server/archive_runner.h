@@ -71,6 +71,7 @@ class ArchiveRunner {
   std::atomic<Term> own_term_;                                  // see Archiver::Options
   std::vector<std::future<void>> retirements_;  // belongs to `control_` while that runs
   bool is_handicapped_ = false;                 // likewise
+  uint64_t followed_ms_ = 0;                    // likewise: when this member last did not lead
   std::unique_ptr<RoleThread> control_;
 };
 

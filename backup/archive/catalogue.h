@@ -117,7 +117,7 @@ struct Catalogue {
   std::optional<RehearsalObject> passed_rehearsal;
   std::optional<RehearsalObject> failed_rehearsal;
   std::optional<ParentObject> parent;
-  Index moved;  // the last entry of a MovedName; if later ones follow, the cluster has come back
+  Index moved;  // the last entry of a MovedName; if it is archived, the cluster has come back
   std::set<uint64_t> claims;
   std::set<uint64_t> owners;
   std::string owner_name;  // of any owner note

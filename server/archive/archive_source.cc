@@ -47,8 +47,8 @@ ArchiveSource::SourceStatus NodeArchiveSource::Poll() {
           .time_ms = node_->TimeMs(),
           .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()},
           // A new leader knows the settings only when it has applied an entry of its own term.
-          .has_current_settings =
-              view->applied_term() == status.term && settings_.HasSameArchive(view->settings())};
+          .has_current_settings = !is_paused_ && view->applied_term() == status.term &&
+                                  settings_.HasSameArchive(view->settings())};
 }
 
 void NodeArchiveSource::Read(const Piece& piece, OnceCallback<std::vector<raft::Entry>> done) {

@@ -7,6 +7,7 @@
 // Any thread may use it. The node must outlive it.
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "base/mutex.h"
@@ -20,6 +21,8 @@ class NodeArchiveSource final : public ArchiveSource {
   explicit NodeArchiveSource(node::Node* node) : node_(node), settings_(node->view()->settings()) {}
   // Drops the callbacks of unfinished reads, so that the archiver may be destroyed afterwards.
   void Close();
+  // While this is set, the archiver pauses too.
+  void SetPaused(bool is_paused) { is_paused_ = is_paused; }
 
   [[nodiscard]] const kv::Settings& settings() const { return settings_; }
   [[nodiscard]] bool IsOutdated() const {
@@ -43,6 +46,7 @@ class NodeArchiveSource final : public ArchiveSource {
 
   node::Node* const node_;
   const kv::Settings settings_;
+  std::atomic<bool> is_paused_ = false;
   const std::shared_ptr<Gate> gate_ = std::make_shared<Gate>();
 };
 

@@ -183,13 +183,14 @@ class Restoration {
                         "or after the gap (keelctl archive status shows both ends)");
     }
     const std::string lost = backup::DescribeLostEnd(catalogue_, end);
-    const bool has_moved = !catalogue_.moved.IsNone() && catalogue_.moved >= end.index;
+    const bool has_moved = catalogue_.moved > end.index;
+    const std::string use_revision =
+        "choose its last revision (keelctl: --to; keeld: --restore-to-revision)";
     if (target.kind == Target::Kind::kLatest && has_moved) {
-      return OutOfRange(
-          "the cluster has left this archive after " + at +
-          ", so it lacks all later writes: restore from the new address of the setting archive. "
-          "To get this old state all the same, choose its revision (keelctl: --to; keeld: "
-          "--restore-to-revision)");
+      return OutOfRange("the cluster has left this archive after " + at +
+                        ", so it lacks all later writes: if the setting archive got a new address, "
+                        "restore from there. To get this old state all the same, " +
+                        use_revision);
     }
     if (target.kind == Target::Kind::kLatest) {
       warning_ = catalogue_.HasGapNote(end.index)
@@ -204,9 +205,10 @@ class Restoration {
       KEEL_ASSIGN_OR_RETURN(const uint64_t whole_until_ms, WholeUntil(end));
       if (target.time_ms <= whole_until_ms) return {};
     }
-    const std::string use_latest =
-        "restore everything in the archive (keelctl: use --latest; keeld: remove --restore-to-time "
-        "and --restore-to-revision)";
+    const std::string use_latest = has_moved ? use_revision
+                                             : "restore everything in the archive (keelctl: use "
+                                               "--latest; keeld: remove --restore-to-time "
+                                               "and --restore-to-revision)";
     // The missing entries may have the same time in milliseconds as the last one.
     if (catalogue_.HasGapNote(end.index)) {
       return OutOfRange("the archive has a gap after " + at +

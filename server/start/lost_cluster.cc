@@ -42,11 +42,13 @@ std::vector<node::MemberDescription> ProbeOthers(const SurvivingMember& self,
     Answer answer = future.get();
     // A member that disagrees about a certificate is running, and may well have a majority.
     const std::string failure(answer.status().message());
-    if (failure.find("certificate") != std::string::npos) {
+    if (failure.find(" certificate") != std::string::npos) {
       node::MemberDescription& stranger = answers.emplace_back();
       stranger.member = id;
       stranger.cluster_id = self.cluster_id;
-      stranger.name = members.at(id).name + " [" + failure + "]";
+      stranger.name = members.at(id).name +
+                      ", or else a stranger at its address, which you must stop or block [" +
+                      failure + "]";
     } else if (answer.ok() && answer->member != self.id) {
       answers.push_back(*std::move(answer));
     }

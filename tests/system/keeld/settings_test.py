@@ -34,6 +34,11 @@ def new_folder(cluster, name):
     return cluster.directory / name
 
 
+def hiding(folder):
+    """Returns a runner for a member that has an empty directory there."""
+    return ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount -t tmpfs keel-test "$0" && exec "$@"', folder]
+
+
 def restart(member, *flags):
     member.kill()
     member.start(*flags)
@@ -97,7 +102,7 @@ def test_each_reachable_voter_tries_a_new_address(cluster):
     key.write_text("1" * 64)
     restart(odd, f"--archive-key-file={key}")
     assert f"{odd.name} cannot use this archive: all members need the same --archive-key-file" in refusal(member, "set", "archive", archive)
-    odd.runner = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount -t tmpfs keel-test "$0" && exec "$@"', archive]
+    odd.runner = hiding(archive)
     restart(odd)
     assert f"{odd.name} cannot use this archive: it does not see" in refusal(member, "set", "archive", archive)
     assert settings(member, "list")["archive"] == ("", "default")
@@ -121,15 +126,21 @@ def test_a_member_without_the_key_never_writes_plain_backups(cluster):
     assert list(archive.iterdir()) == []
 
 
-@pytest.mark.cluster(nodes=2, extra=[], starts=False)
-def test_a_leader_that_cannot_archive_yields_to_a_member_that_can(cluster):
-    (able, odd), archive, key = cluster.members, new_folder(cluster, "archive"), cluster.directory / "key"
+@pytest.mark.cluster(nodes=3, extra=["--election-timeout=2000", "--election-timeout-min=2000"], starts=False)
+@pytest.mark.parametrize("lacks", ["key", "mount"])
+def test_a_leader_that_cannot_archive_yields_to_a_member_that_can(cluster, lacks):
+    (able, odd, _), archive, key = cluster.members, new_folder(cluster, "archive"), cluster.directory / "key"
     key.write_text("1" * 64)
     cluster.start(f"--archive={archive}", f"--archive-key-file={key}")
     wait_until_archived(cluster)
-    restart(odd)
+    wait_for("the log records that", lambda: able.put("key", "value") and len(list(archive.glob("*/segment-*"))) > 8, 60)
+    make_leader(cluster, able)
+    if lacks == "mount":
+        odd.runner = hiding(archive)
+    restart(odd, *([f"--archive-key-file={key}"] if lacks == "mount" else []))
+    wait_for("it fails its check", lambda: odd.metric("keel_archive_unwritable") == 1, 60)
     make_leader(cluster, odd)
-    wait_for("the other member leads", lambda: cluster.leader() is able, 120)
+    wait_for("another member leads", lambda: cluster.leader() is not odd, 120)
     wait_until_archived(cluster)
 
 

@@ -31,6 +31,9 @@ def test_an_application_reaches_only_its_prefix_and_a_stranger_nothing(site):
     a.ctl(*again, fails="has the role root")
     a.ctl("user", "delete", "shop")
     a.ctl(*again, fails="left from an earlier user")
+    a.ctl("user", "add", "shop:pw")
+    a.ctl(*again, fails="left from an earlier user")
+    a.ctl(*again, "--prefix=shop/,other/")
 
 
 def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
@@ -107,10 +110,10 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     shutil.rmtree(a.folder / "data")
     a.join(new.invite())
     assert keelctl("get", "shop/k", **app) == "shop/k\nv\n"
-    for host, refusal in ((a, "still runs"), (new, "has restored that backup before")):
+    for host, refusal in ((a, "still runs"), (new, "has restored a backup before")):
         host.kill()
         shutil.rmtree(host.folder / "data")
-        host.init(restore, f"--recovery-key={key}", fails=refusal)
+        host.init(restore, fails=refusal)
 
 
 def test_a_second_restore_of_a_backup_repeats_no_revision(site):

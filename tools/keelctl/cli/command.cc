@@ -126,6 +126,16 @@ ExitCode Refuse(Terminal* terminal, ExitCode code, const std::string& words) {
   return code;
 }
 
+// These commands write the profile, or may be needed just when it is lost.
+bool WorksWithoutProfile(const Command& command) {
+  constexpr std::string_view kStarts[] = {
+      "archive ", "cert",    "cluster init",     "cluster join",    "completion",      "demo",
+      "man",      "restore", "snapshot restore", "snapshot status", "snapshot verify", "survivor",
+      "version"};
+  return std::ranges::any_of(
+      kStarts, [&](std::string_view start) { return command.name.starts_with(start); });
+}
+
 // Fills in the flags that the command line does not set, from the environment and the configuration
 // file.
 Status Complete(const Command& command, const Environment& environment, FlagValues* values) {
@@ -135,10 +145,9 @@ Status Complete(const Command& command, const Environment& environment, FlagValu
   if (!text.ok()) {
     const bool absent = text.status().code() == Code::kNotFound;
     // With a mistyped path, the default address could lead to another cluster.
-    const bool writes_it = command.name == "cluster init" || command.name == "cluster join";
     const bool is_needed = environment.contains("KEELCTL_CONFIG") &&
                            environment.at("KEELCTL_CONFIG") == path &&
-                           !values->IsSet("endpoints") && !writes_it;
+                           !values->IsSet("endpoints") && !WorksWithoutProfile(command);
     if (absent && !is_needed && values->Text("profile").empty()) return {};
     return InvalidArgument("the configuration file: " + std::string(text.status().message()));
   }

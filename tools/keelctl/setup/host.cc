@@ -27,6 +27,7 @@ namespace keel::ctl {
 namespace {
 
 constexpr char kFlagsFile[] = "keeld.flags";
+constexpr char kRestoreComment[] = "# Restored from ";
 constexpr char kStagedFlagsFile[] = "keeld.flags.staged";
 constexpr std::chrono::milliseconds kStartPollInterval(100);
 constexpr std::chrono::seconds kStartNoteInterval(10);
@@ -53,7 +54,7 @@ std::array<std::pair<const char*, std::string*>, 4> FilesOfCas(api::Cas* cas) {
            {"ca/peer-ca.key", cas->mutable_peer_ca_key()}}};
 }
 
-std::string RestoreComment(const std::string& backup) { return "# Restored from " + Quote(backup); }
+std::string RestoreComment(const std::string& backup) { return kRestoreComment + Quote(backup); }
 
 }  // namespace
 
@@ -152,6 +153,8 @@ std::string Host::FlagValue(const std::string& name) const {
 }
 
 bool Host::HasData() const { return PathExists(data_dir_ + "/VERSION"); }
+
+bool Host::WasRestored() const { return HasFlag(kRestoreComment); }
 
 bool Host::WasRestoredFrom(const std::string& backup) const {
   return std::ranges::count(flags_, RestoreComment(backup)) > 0;

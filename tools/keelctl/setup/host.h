@@ -32,6 +32,7 @@ class Host {
   [[nodiscard]] const LocalMember& member() const { return member_; }
   [[nodiscard]] bool is_set_up() const { return !FlagValue("ca-dir").empty(); }
   [[nodiscard]] bool HasData() const;
+  [[nodiscard]] bool WasRestored() const;
   [[nodiscard]] bool WasRestoredFrom(const std::string& backup) const;
   // Returns whether keeld will get a flag that begins like this.
   [[nodiscard]] bool HasFlag(std::string_view start) const;

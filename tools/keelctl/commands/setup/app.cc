@@ -75,27 +75,41 @@ Status TryLogin(Calls& calls, const NewUser& user) {
       .status();
 }
 
-// The credentials must give nothing but what this command has granted to the application.
-Status CheckNoOtherRights(Calls& calls, const NewUser& user, bool exists) {
-  if (!exists) {
-    KEEL_ASSIGN_OR_RETURN(const auto list, calls.Any<pb::AuthRoleListResponse>(
-                                               method::kRoleList, pb::AuthRoleListRequest()));
-    if (std::ranges::count(list.roles(), user.role) == 0) return {};
-    return FailedPrecondition("the role " + user.role +
+// An interrupted run leaves a role that grants nothing beyond the request.
+Status CheckLeftRole(Calls& calls, const NewRole& role) {
+  pb::AuthRoleGetRequest request;
+  request.set_role(role.name);
+  const auto found = calls.Any<pb::AuthRoleGetResponse>(method::kRoleGet, request);
+  if (found.status().message().find("role name not found") != std::string::npos) return {};
+  KEEL_RETURN_IF_ERROR(found.status());
+  for (const authpb::Permission& permission : found->perm()) {
+    const auto is_same = [&](const client::KeyRange& range) {
+      return range.begin == permission.key() && range.end == permission.range_end();
+    };
+    if (std::ranges::any_of(role.reads, is_same) || std::ranges::any_of(role.writes, is_same))
+      continue;
+    return FailedPrecondition("the role " + role.name +
                               " is left from an earlier user: run `keelctl role delete " +
-                              ShellQuote(user.role) + "` first");
-  }
-  pb::AuthUserGetRequest request;
-  request.set_name(user.name);
-  KEEL_ASSIGN_OR_RETURN(const auto found,
-                        calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request));
-  for (const std::string& role : found.roles()) {
-    if (role == user.role) continue;
-    return FailedPrecondition(
-        "the user " + user.name + " exists, and has the role " + role +
-        ": choose another name, or manage this user with `keelctl user` and `keelctl role`");
+                              ShellQuote(role.name) + "` first");
   }
   return {};
+}
+
+// The credentials must give nothing but what this command has granted to the application.
+Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& role) {
+  pb::AuthUserGetRequest request;
+  request.set_name(user);
+  const auto found = calls.Any<pb::AuthUserGetResponse>(method::kUserGet, request);
+  if (found.status().message().find("user name not found") != std::string::npos)
+    return CheckLeftRole(calls, role);
+  KEEL_RETURN_IF_ERROR(found.status());
+  for (const std::string& held : found->roles()) {
+    if (held == role.name) continue;
+    return FailedPrecondition(
+        "the user " + user + " exists, and has the role " + held +
+        ": choose another name, or manage this user with `keelctl user` and `keelctl role`");
+  }
+  return found->roles().empty() ? CheckLeftRole(calls, role) : Status();
 }
 
 // Keeps the password of an existing user, unless the operator wants a new one.
@@ -105,7 +119,6 @@ Status ChoosePassword(Context& context, const std::filesystem::path& file, NewUs
                                               method::kUserList, pb::AuthUserListRequest()));
   KEEL_ASSIGN_OR_RETURN(user->password, ReadAppPassword(file, user->name));
   const bool exists = std::ranges::count(users.users(), user->name) > 0;
-  KEEL_RETURN_IF_ERROR(CheckNoOtherRights(calls, *user, exists));
   if (exists && !context.flags().Switch("new-password")) {
     const Status login = TryLogin(calls, *user);
     if (login.message().find("authentication failed") == std::string::npos) return login;
@@ -137,6 +150,7 @@ Status AddApp(Context& context) {
   std::error_code error;
   const std::filesystem::path file = std::filesystem::absolute(directory, error) / "keel.env";
   NewUser user{.name = name, .role = role.name};
+  KEEL_RETURN_IF_ERROR(CheckNoOtherRights(calls, name, role));
   KEEL_RETURN_IF_ERROR(ChoosePassword(context, file, &user));
   std::filesystem::create_directories(directory, error);
   if (error) return ErrnoStatus(error.value(), directory);

@@ -55,7 +55,7 @@ class ClusterInit {
   }
 
  private:
-  // A token is as good as root's password, so a mere restart of a member makes none.
+  // A token is as good as root's password, so a cluster that has grown gets one only on request.
   Status Invite() const {
     KEEL_ASSIGN_OR_RETURN(const auto list, host_->calls().Any<pb::MemberListResponse>(
                                                method::kMemberList, pb::MemberListRequest(),
@@ -99,12 +99,14 @@ class ClusterInit {
           host_->PathOf("keeld.flags"));
     }
     // Neither the backup nor this host knows the members that have joined since.
-    if (host_->WasRestoredFrom(DescribeBackup())) {
+    if (host_->WasRestored()) {
       return FailedPrecondition(
-          "this host has restored that backup before, and this command would start a second "
-          "cluster. If other members run, use `keelctl cluster join` with --replace " +
-          host_->member().name + ". If all are lost again, delete the line \"Restored from\" in " +
-          host_->PathOf("keeld.flags"));
+          "this host has restored a backup before, so this command could start a second cluster. "
+          "If other members run, use `keelctl cluster join` with --replace " +
+          host_->member().name + ". If none does, delete the line \"Restored from\" in " +
+          host_->PathOf("keeld.flags") +
+          ". The backup in that line lacks all writes since then: those are in the restored "
+          "cluster's own archive");
     }
     if (flags_.IsSet("key-file") && !host_->HasFlag("--archive-key-file=")) {
       return FailedPrecondition(

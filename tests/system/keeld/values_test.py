@@ -122,12 +122,13 @@ def test_a_leader_with_a_damaged_table_hands_over_and_rebuilds_its_store(cluster
 @pytest.mark.cluster(make=SmallDiskCluster, extra=FAST_SCRUB)
 def test_a_rebuild_waits_until_a_second_store_fits(cluster):
     member = cluster.small
-    pairs = write(member, 30, size=1_000_000)
+    pairs = write(member, 48, size=1_000_000)
     member.stop()  # writes a table
     member.start()
     member.await_values(pairs)
+    # With less than 48 MiB, the member would rewrite its tables to free space, and the damage would be gone.
     with open(cluster.filler, "wb") as filler:
-        os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(cluster.mount).free - (28 << 20))
+        os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(cluster.mount).free - (60 << 20))
     damage_table(member)
     wait_for("the member says what it needs", lambda: "event=rebuild_waits" in member.log(), 60)
     cluster.make_room()

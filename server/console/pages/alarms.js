@@ -17,7 +17,7 @@ function* raisedAlarms() {
       effect: t('Writes that need space fail. Reads and deletes work.'),
       steps: [
         t('Delete keys that you do not need. `keelctl tree` shows the largest prefixes.'),
-        t('Or enlarge the disk, or raise the quota with `keelctl settings set quota-backend-bytes SIZE`.'),
+        t('Or enlarge the disk, or raise `quota-backend-bytes` with `keelctl settings`.'),
         t('Members clear this alarm when they have space. Clear it yourself only if it stays.'),
       ],
     } : {

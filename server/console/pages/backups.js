@@ -53,8 +53,7 @@ function snapshotCard(signal) {
   const nextSignal = renewable(signal);
   const drawIdle = () => patch(status, button(t('Download a snapshot'), save, { kind: 'plain', symbol: 'download' }));
   const save = async () => {
-    const blobs = [];
-    const parts = [];
+    const [blobs, parts] = [[], []];
     let size = 0;
     let revision;
     let remaining = Infinity;

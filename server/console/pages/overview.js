@@ -138,7 +138,7 @@ function memberTable() {
 function showMember(member) {
   const { report } = member;
   const actions = cluster.is_root && [
-    !member.hasStarted && !cluster.has_own_cas && button(t('Show the start command'), () => showStartCommand(member.peerUrls, suggestName())),
+    !member.hasStarted && button(t('Show the start command'), () => showStartCommand(member.peerUrls, suggestName())),
     member.isLearner &&
       button(t('Promote to voter'), () => changeMember(member, t('Promote to voter'), 'cluster/member/promote', { ID: member.id })),
     // Only the leader can hand over its role.
@@ -211,6 +211,7 @@ async function addMember() {
 
 function showStartCommand(peerUrls, name) {
   closeDialogs();
+  if (cluster.has_own_cas) return addMember();
   const all = [...cluster.members.filter((member) => member.hasStarted), { name, peerUrls }];
   const shown = h('div');
   const draw = (clientUrl) => {

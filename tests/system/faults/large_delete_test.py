@@ -15,6 +15,8 @@ KEYS = 1_000_000
 ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 # Applied at once, the delete takes more than 300 MiB.
 MORE_MEMORY_MAX = 128 << 20
+# The member first tries the delete with two small budgets (server/api/services/proposer.h). These entries change nothing.
+ENTRIES = 3
 
 pytestmark = [pytest.mark.heavy, pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, "--max-txn-ops=1000"])]
 
@@ -35,14 +37,14 @@ def begin_delete(client):
     """Returns the call as soon as the member has begun to apply it."""
     before = client.status().raftIndex
     call = client.kv.DeleteRange.future(rpc.DeleteRangeRequest(**ALL_KEYS), timeout=600)
-    wait_for("the delete is committed", lambda: client.status().raftIndex > before)
+    wait_for("the delete is committed", lambda: client.status().raftIndex >= before + ENTRIES)
     return call
 
 
 def test_it_takes_little_memory_and_the_member_answers_meanwhile(member):
     with Client([member]) as client, concurrent.futures.ThreadPoolExecutor() as pool:
         pathlib.Path(f"/proc/{member.process.pid}/clear_refs").write_text("5", encoding="ascii")
-        before = member.memory_bytes()
+        before, index = member.memory_bytes(), client.status().raftIndex
         call = begin_delete(client)
         readiness = pool.submit(member.fetch, "/readyz")
         counts = []
@@ -50,6 +52,7 @@ def test_it_takes_little_memory_and_the_member_answers_meanwhile(member):
             assert member.fetch("/livez")[0] == 200
             counts.append(count_keys(client))
         assert call.result().deleted == KEYS and readiness.result()[0] == 200
+        assert client.status().raftIndex == index + ENTRIES
         assert counts[0] == KEYS, "a probe has waited for the end of the delete"
         assert set(counts) <= {KEYS, 0}, "a reader has seen a part of the delete"
         assert member.memory_bytes("VmHWM") - before < MORE_MEMORY_MAX

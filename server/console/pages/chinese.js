@@ -239,7 +239,7 @@ export const CHINESE = {
   'Open the console by IP address or with TLS, or add this host name to --host-whitelist.':
     '请通过 IP 地址或 TLS 打开控制台，或把此主机名加入 --host-whitelist。',
   'Optional: the key is deleted after this time, such as 30m.': '可选：经过这段时间后删除该键，例如 30m。',
-  'Or enlarge the disk, or raise `quota-backend-bytes` with `keelctl settings`.': '或者扩容磁盘，或用 `keelctl settings` 调高配额。',
+  'Or enlarge the disk, or raise `quota-backend-bytes` with `keelctl settings`.': '扩容磁盘，或用 `keelctl settings` 调高 `quota-backend-bytes`。',
   'Or use a file:': '或使用文件：',
   'Other': '其他版本',
   'Other consoles:': '其他控制台：',

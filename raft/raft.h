@@ -232,7 +232,7 @@ class Raft {
   void ExpireTransfer();
 
   // ---- fitness.cc ----
-  // Of two members, the fitter one is better in the first of these fields in which they differ.
+  // The leader compares two members field by field, from the top. The first difference decides.
   struct Fitness {
     bool can_lead = false;     // it is a voter that replies, and has its whole log and a state
     bool keeps_up = false;     // neither its disk nor its state machine holds it back

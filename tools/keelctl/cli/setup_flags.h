@@ -30,8 +30,8 @@ inline constexpr auto kInitFlags = std::to_array<Flag>({
 });
 inline constexpr std::string_view kInitDetails =
     "Makes the CAs, installs and starts the service, switches on logins, writes your profile, and\n"
-    "prints the command for the other hosts. You can repeat it at any time: it finishes what is\n"
-    "missing, and never replaces a cluster. Flags after -- go to keeld.\n"
+    "prints the command for the other hosts, unless one has joined. You can repeat it: it starts\n"
+    "the member, finishes what is missing, and never replaces data. Flags after -- go to keeld.\n"
     "\n"
     "  keelctl cluster init --address 10.0.0.1\n"
     "  keelctl cluster init --address 127.0.0.1:4001 --dir a\n";

@@ -7,6 +7,7 @@
 #include "kv/index/settings.h"
 #include "kv/index/state.h"
 #include "kv/store/standby.h"
+#include "kv/store/switchover.h"
 
 namespace keel::kv {
 
@@ -131,6 +132,7 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   batch.Delete(layout::NameKey(Family::kState, kArchivedName));
   batch.Delete(layout::NameKey(Family::kState, kFencedName));
   batch.Delete(layout::NameKey(Family::kState, kLeasesHeldName));
+  batch.Delete(layout::NameKey(Family::kState, kPredecessorName));
   batch.Delete(layout::NameKey(Family::kAuth, TokenKeys::kRecordName));
   batch.Delete(layout::NameKey(Family::kAuth, SetupRecords::kJoinTokensName));
   if (!options.membership.empty()) {

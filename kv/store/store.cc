@@ -334,8 +334,11 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
 }
 
 Result<Outcome> Store::Promote(const PromoteOp& op) {
+  const uint64_t source_id = standby().value_or(StandbyState()).source_id;
   KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
-  if (refused != KvError::kNone || !op.holds_leases) return Outcome{.error = refused};
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  if (op.bump_revision == 0) switchover_.SetPredecessor(source_id, &pending_.batch());
+  if (!op.holds_leases) return Outcome();
   switchover_.HoldLeases(true, &pending_.batch());
   // Held leases are renewed without a clock, so no checkpoint may shorten them afterwards.
   LeaseCheckpointOp clearing;

@@ -19,6 +19,11 @@ Status Switchover::Load(Engine* engine) {
   std::string record;
   KEEL_ASSIGN_OR_RETURN(holds_leases_,
                         engine->Get(layout::NameKey(Family::kState, kLeasesHeldName), &record));
+  const std::string predecessor_key = layout::NameKey(Family::kState, kPredecessorName);
+  KEEL_ASSIGN_OR_RETURN(const bool has_predecessor, engine->Get(predecessor_key, &record));
+  if (has_predecessor && !ByteReader(record).ReadVarint64(&predecessor_id_)) {
+    return UndecodableRecord(predecessor_key);
+  }
   const std::string key = layout::NameKey(Family::kState, kFencedName);
   KEEL_ASSIGN_OR_RETURN(const bool is_fenced, engine->Get(key, &record));
   if (!is_fenced) return {};
@@ -53,6 +58,13 @@ void Switchover::HoldLeases(bool holds, WriteBatch* batch) {
   const std::string key = layout::NameKey(Family::kState, kLeasesHeldName);
   if (holds) return batch->Put(key, "1");
   batch->Delete(key);
+}
+
+void Switchover::SetPredecessor(uint64_t cluster_id, WriteBatch* batch) {
+  predecessor_id_ = cluster_id;
+  std::string record;
+  AppendVarint64(&record, cluster_id);
+  batch->Put(layout::NameKey(Family::kState, kPredecessorName), record);
 }
 
 }  // namespace keel::kv

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 
 #include "kv/command/command.h"
 #include "kv/command/error.h"
@@ -15,6 +16,8 @@
 #include "kv/index/layout.h"
 
 namespace keel::kv {
+
+inline constexpr std::string_view kPredecessorName = "predecessor";  // in the state family
 
 // Returns whether a fenced cluster applies the command.
 [[nodiscard]] bool IsAllowedWhileFenced(const Command& command);
@@ -26,14 +29,19 @@ class Switchover {
   [[nodiscard]] Fence fence() const { return fence_.fence; }
   [[nodiscard]] uint64_t target_id() const { return fence_.target_id; }
   [[nodiscard]] bool holds_leases() const { return holds_leases_; }
+  // The source whose history this cluster continues without a loss; 0: none. Clients learn from it
+  // that their watches and leases may go on here, although the cluster id has changed.
+  [[nodiscard]] uint64_t predecessor_id() const { return predecessor_id_; }
 
   // A fence is for one target, and advances step by step. Repeating a step changes nothing.
   [[nodiscard]] KvError SetFence(const FenceOp& op, WriteBatch* batch);
   void HoldLeases(bool holds, WriteBatch* batch);
+  void SetPredecessor(uint64_t cluster_id, WriteBatch* batch);
 
  private:
   FenceOp fence_;
   bool holds_leases_ = false;
+  uint64_t predecessor_id_ = 0;
 };
 
 }  // namespace keel::kv

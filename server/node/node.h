@@ -148,6 +148,7 @@ class Node final : public TransportSink {
   // see it before holds_state() is true.
   [[nodiscard]] std::shared_ptr<const kv::ReadView> view() const { return apply_.machine().view(); }
   [[nodiscard]] kv::WatchHub& hub() { return apply_.machine().hub(); }
+  [[nodiscard]] uint64_t predecessor_id() const { return apply_.machine().predecessor_id(); }
   [[nodiscard]] const kv::OperationCounts& operations() const { return apply_.machine().counts(); }
   // The time that a leader would stamp on entries now, as this node knows it.
   [[nodiscard]] uint64_t TimeMs() const {

@@ -102,6 +102,7 @@ class ResponseHeader(Message):
     member_id: int
     revision: int
     raft_term: int
+    predecessor_id: int
 
 class StatusRequest(Message): ...
 

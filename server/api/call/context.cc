@@ -28,6 +28,7 @@ Context::Context(const ServiceOptions& options, const Environment& environment)
 etcdserverpb::ResponseHeader Context::Header(Revision revision) const {
   etcdserverpb::ResponseHeader header;
   header.set_cluster_id(node().cluster_id());
+  header.set_predecessor_id(node().predecessor_id());
   header.set_member_id(node().id().value());
   header.set_revision(static_cast<int64_t>(revision.value()));
   header.set_raft_term(node().term().value());

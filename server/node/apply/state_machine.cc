@@ -62,6 +62,7 @@ Status StateMachine::OpenStore(std::shared_ptr<kv::Engine> engine) {
   engine_ = std::move(engine);
   is_torn_ = false;
   archived_.store(store().archived().value(), std::memory_order_relaxed);
+  predecessor_id_.store(store().switchover().predecessor_id(), std::memory_order_relaxed);
   return {};  // destroys the old store and then the old engine, unless they are still in use
 }
 
@@ -206,6 +207,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
   entries = entries.first(batch.entries);
   if (entries.empty()) return batch;
   archived_.store(store().archived().value(), std::memory_order_relaxed);
+  predecessor_id_.store(store().switchover().predecessor_id(), std::memory_order_relaxed);
   for (size_t i = 0; i < entries.size(); ++i) {
     if (!decoded[i].is_awaited) continue;
     if (batch.own.empty()) batch.own.reserve(entries.size() - i);

@@ -82,6 +82,8 @@ class StateMachine {
   [[nodiscard]] uint64_t changes() const { return changes_.load(std::memory_order_relaxed); }
   // Any thread. The archive contains the log up to here.
   [[nodiscard]] Index archived() const { return Index(archived_.load(std::memory_order_relaxed)); }
+  // Any thread. See kv::Switchover.
+  [[nodiscard]] uint64_t predecessor_id() const { return predecessor_id_; }
   // Any thread. The alarms that were raised after the last batch.
   [[nodiscard]] kv::Alarms::Raised alarms() const;
   // Any thread. The approximate size of the state on disk.
@@ -123,6 +125,7 @@ class StateMachine {
   std::shared_ptr<kv::Store> store_ KEEL_GUARDED_BY(mutex_);  // also owns engine_
   kv::Alarms::Raised alarms_ KEEL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> archived_ = 0;
+  std::atomic<uint64_t> predecessor_id_ = 0;
   std::atomic<uint64_t> changes_ = 0;
   std::unique_ptr<kv::WatchHub> hub_;
   std::vector<std::string> configs_;  // of the current batch; its entries point into these strings

@@ -341,6 +341,25 @@ TEST(Switchover, ARestoreReleasesHeldLeases) {
   EXPECT_FALSE(world.store().switchover().holds_leases());
 }
 
+TEST(Switchover, TheTargetNamesItsSourceUntilItIsRestored) {
+  StoreWorld world;
+  BecomeStandby(&world);
+  EXPECT_EQ(world.store().switchover().predecessor_id(), 0u);
+  ASSERT_EQ(world.Apply(PromoteOp()).error, KvError::kNone);
+  world.Restart();
+  EXPECT_EQ(world.store().switchover().predecessor_id(), 7u);
+  ASSERT_TRUE(MakeRestored(&world.engine(), {}).ok());
+  world.Restart();
+  EXPECT_EQ(world.store().switchover().predecessor_id(), 0u);
+}
+
+TEST(Switchover, AStandbyThatMayLackWritesNamesNoPredecessor) {
+  StoreWorld world;
+  BecomeStandby(&world);
+  ASSERT_EQ(world.Apply(PromoteOp{.bump_revision = 1'000}).error, KvError::kNone);
+  EXPECT_EQ(world.store().switchover().predecessor_id(), 0u);
+}
+
 TEST(Switchover, HeldLeasesHaveTheirFullTimeUntilTheyAreReleased) {
   StoreWorld world;
   BecomeStandby(&world);

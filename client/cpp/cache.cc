@@ -46,7 +46,10 @@ class Cache::State : public std::enable_shared_from_this<State> {
   void OnRead(const GetResult& got) {
     if (watched_.IsNone()) {
       watched_ = got.header.revision;
-      watcher_.emplace(client_, WatchRequest{.range = KeyRange::All(), .start = watched_.Next()},
+      watcher_.emplace(client_,
+                       WatchRequest{.range = KeyRange::All(),
+                                    .start = watched_.Next(),
+                                    .cluster_id = got.header.cluster_id},
                        options_, [weak = weak_from_this()](const Result<WatchBatch>& batch) {
                          if (const auto self = weak.lock()) self->OnBatch(batch);
                        });

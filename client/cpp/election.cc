@@ -3,6 +3,7 @@
 #include "api/v3electionpb/v3election.pb.h"
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/held_lease.h"
+#include "client/cpp/core/home_cluster.h"
 #include "client/cpp/core/lock_queue.h"
 #include "client/cpp/core/view_call.h"
 #include "keel/kv.h"
@@ -93,8 +94,8 @@ Status Elections::Observe(const std::string& name,
     }
     Watcher watcher(client_, {.range = changing, .start = found.header.revision.Next()}, patient);
     const Status changed = watcher.Next().status();
-    // If the start revision was compacted, the next read returns the current leader.
-    if (!changed.ok() && changed.code() != Code::kOutOfRange) return changed;
+    // After a compaction or a restore, the next read returns the current leader.
+    if (!changed.ok() && !NeedsNewRead(changed)) return changed;
   }
 }
 

@@ -6,6 +6,7 @@
 #include "client/cpp/core/callback.h"
 #include "client/cpp/core/dispatcher.h"
 #include "client/cpp/core/held_lease.h"
+#include "client/cpp/core/home_cluster.h"
 
 namespace keel::client {
 
@@ -40,6 +41,7 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
   std::atomic<uint64_t> certain_until_us = 0;
 
   // ---- the executor ----
+  HomeCluster home;
   uint64_t ttl_us = kFirstTtlUs;
   TimerId renewal_timer;
   TimerId expiry_timer;
@@ -87,6 +89,10 @@ struct Lease::State : std::enable_shared_from_this<Lease::State> {
 
   void OnRenewed(uint64_t began_us, const Result<RenewResult>& answer) {
     if (ended || client->core()->closing()) return;
+    if (answer.ok()) {
+      if (const Status changed = home.CheckLease(answer->header); !changed.ok())
+        return Lose(changed);
+    }
     if (answer.ok() ? answer->ttl.count() <= 0 : answer.status().code() == Code::kNotFound) {
       gone = true;
       return Lose(NotFound("the lease has expired or was revoked"));
@@ -120,16 +126,18 @@ Result<Lease> Lease::Grant(const Client* client, Options options) {
   KEEL_ASSIGN_OR_RETURN(const GrantResult granted, Leases(client).Grant({.ttl = options.ttl}));
   options.ttl = granted.ttl;
   options.revokes = true;
-  return StartRenewing(client, granted.id, std::move(options), began_us);
+  return StartRenewing(client, granted.id, std::move(options), began_us, granted.header.cluster_id);
 }
 
 Lease Lease::Keep(const Client* client, LeaseId id, Options options) {
-  return StartRenewing(client, id, std::move(options), client->core()->NowUs());
+  return StartRenewing(client, id, std::move(options), client->core()->NowUs(), 0);
 }
 
-Lease Lease::StartRenewing(const Client* client, LeaseId id, Options options, uint64_t renewed_us) {
+Lease Lease::StartRenewing(const Client* client, LeaseId id, Options options, uint64_t renewed_us,
+                           uint64_t cluster_id) {
   auto state = std::make_shared<State>(client, id, std::move(options.on_lost));
   state->revokes = options.revokes;
+  state->home = HomeCluster(cluster_id);
   state->certain_until_us = renewed_us + ToUs(options.ttl);
   state->ttl_us = std::min(kFirstTtlUs, ToUs(options.ttl));
   client->core()->executor().Post([state] { state->Start(); });

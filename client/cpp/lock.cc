@@ -61,7 +61,7 @@ Result<Lock> Lock::AwaitTurn(const Client* client, std::string name, std::string
   lock.lease_id_ = holding.id;
   lock.lease_ = std::move(holding.own);
   lock.monitor_ = std::move(monitor);
-  lock.monitor_->Start(lock.key_, lock.revision_);
+  lock.monitor_->Start(lock.key_, lock.revision_, turn->home);
   return lock;
 }
 

@@ -15,6 +15,7 @@
 #include "base/numbers.h"
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/home_cluster.h"
 #include "client/cpp/core/shard_layout.h"
 #include "keel/watch.h"
 
@@ -223,7 +224,7 @@ class ShardWait final : public ShardCall {
           router_->ClientOf(place.cluster),
           WatchRequest{.range = range, .start = place.ToStored(request_.after).Next()},
           ViewOptions{.prefix = router_->options.prefix}, Bind([this](Result<WatchBatch> batch) {
-            if (batch.ok() || batch.status().code() == Code::kOutOfRange) return End(true);
+            if (batch.ok() || NeedsNewRead(batch.status())) return End(true);
             Fail(batch.status());
           })));
     }

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "base/bytes.h"
+#include "client/cpp/core/home_cluster.h"
 #include "client/cpp/core/outcome.h"
 
 namespace keel::client {
@@ -37,6 +38,7 @@ constexpr auto kKindRules = std::to_array<KindRule>({
     {Code::kAlreadyExists, "", ErrorKind::kAlreadyExists},
     {Code::kNotFound, "requested lease not found", ErrorKind::kLeaseNotFound},
     {Code::kNotFound, "the lease has expired", ErrorKind::kLeaseNotFound},
+    {Code::kFailedPrecondition, kClusterChangedWords, ErrorKind::kClusterChanged},
     {Code::kUnimplemented, "", ErrorKind::kUnsupported},
     {Code::kCancelled, "", ErrorKind::kClosed},
 });

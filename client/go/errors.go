@@ -25,6 +25,9 @@ var (
 	ErrNotFound = errors.New("keel: not found")
 	// ErrCompacted means that the cluster no longer has the revision of a read or watch.
 	ErrCompacted = errors.New("keel: compacted")
+	// ErrClusterChanged means that another cluster has answered, as after a restore. That ends a
+	// watch, and a lease with any lock or leadership. Other calls go on with the new cluster.
+	ErrClusterChanged = errors.New("keel: cluster changed")
 	// ErrOutOfRange means that a counter would have passed its [Min] or [Max], or 64 bits.
 	ErrOutOfRange = errors.New("keel: counter out of range")
 	// ErrAlreadyExists means that a put with [CreateOnly] has found its key.

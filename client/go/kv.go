@@ -104,7 +104,9 @@ func (c *Client) list(ctx context.Context, prefix string, settings listSettings,
 	if revision != 0 {
 		*settings.revision = revision
 	} else if !hasMore {
-		*settings.revision, err = c.currentRevision(ctx, Prefix(prefix))
+		var header *pb.ResponseHeader
+		header, err = c.currentHeader(ctx, Prefix(prefix))
+		*settings.revision = header.GetRevision()
 		return err
 	}
 	for listed := 0; hasMore && (settings.limit == 0 || listed < settings.limit); {
@@ -134,11 +136,11 @@ func (c *Client) list(ctx context.Context, prefix string, settings listSettings,
 	return nil
 }
 
-// currentRevision needs no other permission than to read the range.
-func (c *Client) currentRevision(ctx context.Context, keys Range) (int64, error) {
+// currentHeader needs no other permission than to read the range.
+func (c *Client) currentHeader(ctx context.Context, keys Range) (*pb.ResponseHeader, error) {
 	var reply pb.RangeResponse
 	err := c.call(ctx, methodGet, &pb.RangeRequest{Key: []byte(keys.start), CountOnly: true}, &reply)
-	return reply.Header.GetRevision(), err
+	return reply.Header, err
 }
 
 // A read asks for the first keys of a range.

@@ -23,8 +23,9 @@ type Lease struct {
 	ctx context.Context
 	end context.CancelCauseFunc
 
-	mu  sync.Mutex
-	ttl time.Duration
+	mu   sync.Mutex
+	home homeCluster
+	ttl  time.Duration
 	// The lease cannot expire before this time.
 	certainUntil time.Time
 }
@@ -49,7 +50,7 @@ func (c *Client) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
 		var err error
 		if l.ttl <= 0 {
 			err = l.grant(ctx, ttl)
-		} else if err = l.renew(ctx); errors.Is(err, ErrLeaseNotFound) {
+		} else if err = l.renew(ctx); isLeaseLost(err) {
 			l.ttl, err = 0, nil
 		}
 		if err != nil {
@@ -74,6 +75,7 @@ func (l *Lease) grant(ctx context.Context, ttl time.Duration) error {
 		return invalidReplyError(methodGrant)
 	}
 	l.id = LeaseID(reply.ID)
+	l.home = homeCluster{firstID: reply.Header.GetClusterId(), id: reply.Header.GetClusterId()}
 	l.extend(sentAt, reply.TTL)
 	return nil
 }
@@ -84,11 +86,25 @@ func (l *Lease) renew(ctx context.Context) error {
 	if err := l.client.call(ctx, methodKeepAlive, &pb.LeaseKeepAliveRequest{ID: int64(l.id)}, &reply); err != nil {
 		return err
 	}
+	if err := l.checkCluster(reply.Header); err != nil {
+		return err
+	}
 	if reply.TTL <= 0 {
 		return errLeaseGone
 	}
 	l.extend(sentAt, reply.TTL)
 	return nil
+}
+
+// checkCluster returns [ErrClusterChanged] if a reply comes from a cluster in which the lease is void.
+func (l *Lease) checkCluster(reply *pb.ResponseHeader) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.home.checkLease(reply)
+}
+
+func isLeaseLost(err error) bool {
+	return errors.Is(err, ErrLeaseNotFound) || errors.Is(err, ErrClusterChanged)
 }
 
 // extend counts from when the request was sent, so the client gives up no later than the cluster.
@@ -107,7 +123,7 @@ func (l *Lease) ID() LeaseID { return l.id }
 func (l *Lease) Done() <-chan struct{} { return l.ctx.Done() }
 
 // Err returns nil while the lease is certain to exist, and from then on the reason why it is not:
-// [ErrLeaseNotFound], or [ErrClosed] after [Client.Close].
+// [ErrLeaseNotFound], [ErrClusterChanged] after a restore, or [ErrClosed] after [Client.Close].
 func (l *Lease) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +169,7 @@ func (l *Lease) keepRenewing() {
 		left := time.Until(l.certainUntil)
 		c.tasks.sleep(l.ctx, max(left-l.ttl/3*2, min(left, renewalPauseMin)))
 		ctx, cancel := context.WithDeadline(l.ctx, l.certainUntil)
-		if err := l.renew(ctx); errors.Is(err, ErrLeaseNotFound) || errors.Is(err, ErrClosed) {
+		if err := l.renew(ctx); isLeaseLost(err) || errors.Is(err, ErrClosed) {
 			l.end(err)
 		}
 		cancel()

@@ -80,16 +80,18 @@ func (c *Client) findLeader(ctx context.Context, election string) (leader KeyVal
 // It may skip states that last only a moment. Its last element is an error, such as that of the context.
 func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[KeyValue, error] {
 	return func(yield func(KeyValue, error) bool) {
-		var reported int64
+		var reported KeyValue
 		for hasWorked := false; ; hasWorked = true {
 			leader, revision, err := c.findLeader(ctx, election)
 			changing := Prefix(c.queuePrefix(election))
 			if leader.Key != "" {
 				changing = Key(leader.Key)
-				if leader.ModRevision != reported && !yield(leader, nil) {
+				// A restored cluster may use a revision again.
+				isNew := leader.ModRevision != reported.ModRevision || leader.Key != reported.Key
+				if isNew && !yield(leader, nil) {
 					return
 				}
-				reported = leader.ModRevision
+				reported = leader
 			}
 			if err == nil {
 				err = c.awaitChange(ctx, changing, revision)

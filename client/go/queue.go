@@ -83,6 +83,10 @@ func (p *place) monitor() {
 	for pause := monitorDelay; c.tasks.sleep(ctx, pause); {
 		var reply pb.RangeResponse
 		err := c.call(ctx, methodGet, &pb.RangeRequest{Key: []byte(p.key), KeysOnly: true}, &reply)
+		if changed := p.lease.checkCluster(reply.Header); changed != nil {
+			p.lease.end(changed)
+			return
+		}
 		if err == nil && (len(reply.Kvs) == 0 || reply.Kvs[0].CreateRevision != p.revision) {
 			_ = p.lease.revoke(c.tasks.ctx, errorf(ErrLeaseNotFound, "the holder's key %q was deleted: acquire it again", p.key))
 			return
@@ -124,7 +128,7 @@ func (q *queue) awaitTurn(ctx context.Context, ttl time.Duration) (place, error)
 			return place{}, errorf(ErrConflict, "others were ahead in the queue of %q: %w", q.name, ctx.Err())
 		}
 		// A client that has lost its lease while waiting has held nothing, so it queues again.
-		if !errors.Is(err, ErrLeaseNotFound) {
+		if !isLeaseLost(err) {
 			return place{}, q.client.explainDenial(q.name, err)
 		}
 	}
@@ -147,6 +151,9 @@ func (q *queue) wait(ctx context.Context, p *place) error {
 		youngestBefore := byAge(q.client.queuePrefix(q.name), pb.RangeRequest_DESCEND)
 		youngestBefore.KeysOnly, youngestBefore.MaxCreateRevision = true, p.revision-1
 		seen, err := q.client.Commit(ctx, Txn{If: []Condition{p.Held()}, Then: []Op{opRange(youngestBefore)}})
+		if err == nil {
+			err = p.lease.checkCluster(seen.header)
+		}
 		switch {
 		case isUncheckedLogin(err) && p.Err() == nil:
 			// Somebody else's wrong passwords must not cost a waiter its place.
@@ -183,7 +190,7 @@ func (c *Client) awaitChange(ctx context.Context, keys Range, since int64) error
 		defer watcher.Close()
 		_, err = watcher.Next()
 	}
-	if errors.Is(err, ErrCompacted) {
+	if errors.Is(err, ErrCompacted) || errors.Is(err, ErrClusterChanged) {
 		return nil
 	}
 	return err

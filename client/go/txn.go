@@ -28,6 +28,7 @@ type TxnResult struct {
 	// Results has one element for each operation of the list that was executed.
 	Results []OpResult
 
+	header *pb.ResponseHeader
 	timeMs int64
 }
 
@@ -186,6 +187,7 @@ func txnResultOf(reply *pb.TxnResponse) TxnResult {
 		Revision:  reply.Header.GetRevision(),
 		ClusterID: reply.Header.GetClusterId(),
 		Results:   make([]OpResult, len(reply.Responses)),
+		header:    reply.Header,
 		timeMs:    extensionsOf(reply).int(fieldTxnTime),
 	}
 	for i, response := range reply.Responses {

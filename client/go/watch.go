@@ -56,6 +56,7 @@ type Watcher struct {
 	wantsPrevious bool
 	isBrief       bool
 
+	home   homeCluster
 	stream *watchStream
 	// A new stream starts at the revision next. All changes up to delivered are in pending or gone.
 	next, delivered int64
@@ -85,11 +86,14 @@ func (c *Client) Watch(ctx context.Context, keys Range, options ...WatchOption) 
 	if !w.isBrief {
 		// The member of the watch may be behind, so its own revision could bring changes of the past.
 		// This call also reports wrong settings as every other call does.
-		revision, err := c.currentRevision(opening, keys)
+		header, err := c.currentHeader(opening, keys)
+		if err == nil {
+			err = w.home.checkWatch(header)
+		}
 		if err != nil {
 			return nil, err
 		}
-		w.next = cmp.Or(w.next, revision+1)
+		w.next = cmp.Or(w.next, header.GetRevision()+1)
 	}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	if err := w.connect(opening); err != nil {
@@ -130,9 +134,9 @@ func (w *Watcher) Events() iter.Seq2[Event, error] {
 
 // Next waits for changes, and returns those of one or more whole revisions.
 //
-// An error ends the watch. After [ErrCompacted], list the keys again with [RevisionInto], and watch
-// from the revision after that. If the context has ended, the error is [ErrClosed], and also matches
-// the context's error.
+// An error ends the watch. After [ErrCompacted] or [ErrClusterChanged], list the keys again with
+// [RevisionInto], and watch from the revision after that. If the context has ended, the error is
+// [ErrClosed], and also matches the context's error.
 func (w *Watcher) Next() ([]Event, error) {
 	if err := w.await(); err != nil {
 		return nil, err
@@ -236,6 +240,9 @@ func (w *Watcher) receive() error {
 		return w.onFailure(err)
 	}
 	w.client.pool.onStreamMessage(w.stream.member)
+	if err := w.home.checkWatch(response.Header); err != nil {
+		return err
+	}
 	switch {
 	case response.CompactRevision != 0:
 		return errorf(ErrCompacted, "the watch has lost the revisions from %d on: everything below %d has been compacted",

@@ -12,6 +12,7 @@ import (
 const (
 	fieldExpiresAt      = 1000 // mvccpb.KeyValue
 	fieldSkipCount      = 1000 // etcdserverpb.RangeRequest
+	fieldPredecessorID  = 1000 // etcdserverpb.ResponseHeader
 	fieldPutTTL         = 1000 // keel.api.PutRequest
 	fieldPutCreateOnly  = 1002
 	fieldRequestAdd     = 1000 // keel.api.RequestOp

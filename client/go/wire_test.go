@@ -27,6 +27,7 @@ func TestTheFieldsAreThoseOfTheProtoFiles(t *testing.T) {
 		{"keel/kv.proto", "RequestOp", "AddRequest request_add", fieldRequestAdd},
 		{"keel/kv.proto", "ResponseOp", "AddResponse response_add", fieldResponseAdd},
 		{"etcdserverpb/kv.proto", "RangeRequest", "bool skip_count", fieldSkipCount},
+		{"etcdserverpb/header.proto", "ResponseHeader", "uint64 predecessor_id", fieldPredecessorID},
 		{"keel/kv.proto", "AddRequest", "bytes key", fieldAddKey},
 		{"keel/kv.proto", "AddRequest", "int64 delta", fieldAddDelta},
 		{"keel/kv.proto", "AddRequest", "optional int64 min", fieldAddMin},

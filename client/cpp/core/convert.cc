@@ -43,7 +43,8 @@ Header ToHeader(const etcdserverpb::ResponseHeader& from) {
   return {.cluster_id = from.cluster_id(),
           .member = NodeId(from.member_id()),
           .revision = ToRevision(from.revision()),
-          .term = Term(from.raft_term())};
+          .term = Term(from.raft_term()),
+          .predecessor_id = from.predecessor_id()};
 }
 
 KeyValue ToKeyValue(std::string_view prefix, mvccpb::KeyValue* from) {

@@ -37,7 +37,7 @@ struct Queue {
     std::string key;
     Revision as_of;
   };
-  [[nodiscard]] Result<Before> Poll() const;
+  [[nodiscard]] Result<Before> Poll();
   [[nodiscard]] Status AwaitEnd(const Before& before) const;
   void Leave() const;
   // Returns how long the next step may wait, or 0 if the timeout has passed.
@@ -59,10 +59,11 @@ Status Queue::Join() {
   const PutRequest put{.key = turn.key, .value = queue_request.value, .lease = queue_request.lease};
   KEEL_ASSIGN_OR_RETURN(const TxnResult joined, kv.Commit(Txn().Then(put)));
   turn.revision = joined.header.revision;
+  turn.home = HomeCluster(joined.header.cluster_id);
   return {};
 }
 
-Result<Queue::Before> Queue::Poll() const {
+Result<Queue::Before> Queue::Poll() {
   const GetRequest youngest_before{.range = KeyRange::Prefix(queue_request.name + "/"),
                                    .limit = 1,
                                    .order = GetRequest::Order::kDescend,
@@ -73,6 +74,7 @@ Result<Queue::Before> Queue::Poll() const {
   KEEL_ASSIGN_OR_RETURN(
       const TxnResult seen,
       kv.Commit(Txn().Then(youngest_before, GetRequest{.range = KeyRange::One(turn.key)})));
+  KEEL_RETURN_IF_ERROR(turn.home.CheckLease(seen.header));
   const std::vector<KeyValue>& mine = seen.Get(1).kvs;
   if (mine.empty() || mine[0].create_revision != turn.revision) {
     return FailedPrecondition("the lease ran out while waiting for \"" + queue_request.name + "\"");
@@ -87,8 +89,8 @@ Status Queue::AwaitEnd(const Before& before) const {
                   {.range = KeyRange::One(before.key), .start = before.as_of.Next(), .puts = false},
                   view);
   const Result<std::optional<WatchBatch>> batch = watcher.NextFor(AdaptiveTimeout());
-  // If the start revision was compacted, report no error: the caller looks the key up again.
-  return batch.status().code() == Code::kOutOfRange ? Status() : batch.status();
+  // After a compaction or a restore, report no error: the caller looks the key up again.
+  return NeedsNewRead(batch.status()) ? Status() : batch.status();
 }
 
 // Waits until the cluster has deleted the key, without a timeout: the key would last as long as the

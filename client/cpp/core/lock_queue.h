@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "client/cpp/core/home_cluster.h"
 #include "keel/client.h"
 #include "keel/types.h"
 
@@ -35,6 +36,7 @@ struct QueueRequest {
 struct Turn {
   std::string key;
   Revision revision;
+  HomeCluster home;
 };
 
 // Waits until the client is first in the queue. After a failure the client has left the queue,

@@ -25,9 +25,10 @@ LossMonitor::LossMonitor(const Client* client, ViewOptions view,
       kv_(client, view_),
       on_lost_(client->core(), std::move(on_lost)) {}
 
-void LossMonitor::Start(std::string key, Revision held_at) {
+void LossMonitor::Start(std::string key, Revision held_at, HomeCluster home) {
   key_ = std::move(key);
   held_at_ = held_at;
+  home_ = home;
   client_->core()->Post([self = shared_from_this()] { self->ReadAfter(kMonitorDelay); });
 }
 
@@ -42,11 +43,14 @@ void LossMonitor::ReadAfter(Milliseconds delay) {
 
 void LossMonitor::OnRead(const Result<GetResult>& read) {
   if (!read.ok()) return ReadAfter(kMonitorRetryPause);
+  if (const Status changed = home_.CheckLease(read->header); !changed.ok()) return Lose(changed);
   if (read->kvs.empty() || read->kvs[0].create_revision > held_at_) return LoseKey();
   const MutexLock lock(&mutex_);
   if (is_closed_) return;
-  const WatchRequest deletion{
-      .range = KeyRange::One(key_), .start = read->header.revision.Next(), .puts = false};
+  const WatchRequest deletion{.range = KeyRange::One(key_),
+                              .start = read->header.revision.Next(),
+                              .puts = false,
+                              .cluster_id = read->header.cluster_id};
   watcher_ = std::make_unique<Watcher>(
       client_, deletion, view_, [self = shared_from_this()](const Result<WatchBatch>& batch) {
         batch.ok() ? self->LoseKey() : self->ReadAfter(kMonitorRetryPause);

@@ -11,6 +11,7 @@
 
 #include "base/mutex.h"
 #include "client/cpp/core/callback.h"
+#include "client/cpp/core/home_cluster.h"
 #include "keel/kv.h"
 #include "keel/watch.h"
 
@@ -20,8 +21,8 @@ class LossMonitor : public std::enable_shared_from_this<LossMonitor> {
  public:
   LossMonitor(const Client* client, ViewOptions view, std::function<void(const Status&)> on_lost);
 
-  // Starts to watch the key that the client has held at this revision.
-  void Start(std::string key, Revision held_at);
+  // Starts to watch the key that the client has held at this revision of this cluster.
+  void Start(std::string key, Revision held_at, HomeCluster home);
   // Reports the loss, unless that has been done. Call it on the I/O thread.
   void Lose(const Status& why);
   // Ends the watch, and waits for a running `on_lost`.
@@ -39,6 +40,7 @@ class LossMonitor : public std::enable_shared_from_this<LossMonitor> {
   Callback<const Status&> on_lost_;
   std::string key_;
   Revision held_at_;
+  HomeCluster home_;
   std::atomic<bool> is_lost_ = false;
   std::atomic<bool> is_closed_ = false;
   Mutex mutex_;

@@ -201,7 +201,17 @@ net::Flow Watcher::State::OnMessage(std::string_view message) {
 }
 
 bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
-  const Revision now = ToRevision(response->header().revision());
+  const Header header = ToHeader(response->header());
+  if (const Status changed = home_.CheckWatch(header); !changed.ok()) {
+    LeaveStream();
+    {
+      const MutexLock lock(&mutex_);
+      end_header_ = header;
+    }
+    End(changed);
+    return false;
+  }
+  const Revision now = header.revision;
   if (response->canceled()) return OnCanceled(*response);
   if (response->created()) {
     const MutexLock lock(&mutex_);
@@ -215,7 +225,7 @@ bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
     const bool is_wanted =
         response->watch_id() == kAllWatches && std::exchange(is_progress_wanted_, false);
     if (!request_.progress && !is_wanted) return true;
-    return Deliver({.header = ToHeader(response->header())});
+    return Deliver({.header = header});
   }
   for (auto& from : *response->mutable_events()) {
     Event event = ToEvent(prefix_, &from);
@@ -226,7 +236,7 @@ bool Watcher::State::OnResponse(etcdserverpb::WatchResponse* response) {
   if (response->fragment() || pieces_.empty()) return true;
   delivered_ = pieces_.back().kv.mod_revision;
   Advance(delivered_.Next());
-  return Deliver({.header = ToHeader(response->header()), .events = std::exchange(pieces_, {})});
+  return Deliver({.header = header, .events = std::exchange(pieces_, {})});
 }
 
 bool Watcher::State::OnCanceled(const etcdserverpb::WatchResponse& response) {

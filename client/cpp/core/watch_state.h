@@ -15,6 +15,7 @@
 #include "base/mutex.h"
 #include "client/cpp/core/callback.h"
 #include "client/cpp/core/dispatcher.h"
+#include "client/cpp/core/home_cluster.h"
 #include "keel/watch.h"
 
 namespace keel::client {
@@ -75,6 +76,7 @@ struct Watcher::State final : public Cancellable, public std::enable_shared_from
   Callback<Result<WatchBatch>> on_batch_;
 
   // ---- the executor ----
+  HomeCluster home_{request_.cluster_id};
   Stream stream_;
   TimerId progress_timer_;
   bool is_progress_wanted_ = false;  // the user has requested progress and has no reply yet

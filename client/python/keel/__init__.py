@@ -30,6 +30,7 @@ from ._entries import Entry, Event
 from ._errors import (
     AlreadyExistsError,
     ClosedError,
+    ClusterChangedError,
     CompactedError,
     ConfigRejectedError,
     ConflictError,
@@ -79,6 +80,7 @@ __all__ = [
     "AsyncWatch",
     "Client",
     "ClosedError",
+    "ClusterChangedError",
     "CompactedError",
     "Condition",
     "ConfigRejectedError",

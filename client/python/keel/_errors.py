@@ -45,6 +45,13 @@ class CompactedError(KeelError):
     """The cluster no longer has the revision. Read the keys again, and go on from there."""
 
 
+class ClusterChangedError(KeelError):
+    """Another cluster has answered, as after a restore. That ends a watch, a lease or a lock.
+
+    Read the keys and watch again, or take a new lease. Other calls go on with the new cluster.
+    """
+
+
 class CounterOutOfRangeError(KeelError):
     """The counter would leave its bounds or overflow 64 bits."""
 

@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from ._core.leases import LeaseKeeper
 from ._core.waiting import run_blocking
-from ._errors import KeelError, OutcomeUnknownError
+from ._errors import KeelError, LeaseNotFoundError, OutcomeUnknownError
 from ._operations import to_ttl
 from ._settings import Duration, to_wait
 from ._store import Store
@@ -40,6 +40,15 @@ class _Lease:
     def alive(self) -> bool:
         """False once the lease has ended, or may have expired because no renewal got through."""
         return self._keeper.is_alive
+
+    @property
+    def error(self) -> KeelError | None:
+        """Why `alive` is false: `ClusterChangedError` after a restore, or `LeaseNotFoundError`."""
+        if self.alive:
+            return None
+        return self._keeper.cluster_change or LeaseNotFoundError(
+            "the lease has ended, or may have expired"
+        )
 
     async def _wait_lost(self, timeout: Duration | None) -> bool:
         return not self.alive or await self._store.waiter.wait(self._keeper.ended, to_wait(timeout))

@@ -23,6 +23,7 @@ from ._core.watches import Subscription
 from ._entries import Entry
 from ._errors import (
     ClosedError,
+    ClusterChangedError,
     CompactedError,
     KeelError,
     LeaseNotFoundError,
@@ -141,6 +142,7 @@ async def _wait_for_predecessor(store: Store, queue: Range, turn: Turn, deadline
             raise
         await store.waiter.sleep(_CHECK_INTERVAL_S)
         return True
+    turn.keeper.check_cluster(reply.header)
     if not reply.succeeded or not turn.keeper.is_alive:
         raise LeaseNotFoundError(f"the lease was lost while waiting for {name!r}")
     kvs = reply.responses[0].response_range.kvs
@@ -148,7 +150,7 @@ async def _wait_for_predecessor(store: Store, queue: Range, turn: Turn, deadline
         return False
     watcher = Watcher(store, kvs[0].key, bytes, reply.header.revision + 1)
     try:
-        with contextlib.suppress(CompactedError):
+        with contextlib.suppress(CompactedError, ClusterChangedError):
             while turn.keeper.is_alive:
                 left_s = deadline - time.monotonic()
                 if left_s <= 0:
@@ -171,6 +173,9 @@ async def _monitor(turn: Turn) -> None:
         except KeelError:
             pause_s = _MONITOR_RETRY_S
             continue
+        keeper.check_cluster(reply.header)
+        if keeper.cluster_change:
+            return None
         if not reply.kvs or reply.kvs[0].create_revision != turn.revision:
             keeper.ended.set()
             return keeper.abandon()
@@ -312,7 +317,7 @@ class _Observer(Generic[T]):
                 self._store, keys, self._type, reply.header.revision + 1
             )
             try:
-                with contextlib.suppress(CompactedError):
+                with contextlib.suppress(CompactedError, ClusterChangedError):
                     if not self._is_closed:
                         await watcher._poll(None)
             finally:

@@ -10,6 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from . import _proto as pb
 from ._codec import check_value_type
+from ._core.home_cluster import HomeCluster
 from ._core.methods import RANGE
 from ._core.waiting import run_blocking
 from ._core.watches import Subscription
@@ -51,8 +52,10 @@ class Watcher(Generic[T]):
         if not subscription.next_revision:
             # The member that serves the watch may lag, and would begin with changes of the past.
             request = pb.RangeRequest(key=self._begin, count_only=True)
-            revision = (await self._store.call(RANGE, request)).header.revision
-            subscription.next_revision = subscription.next_revision or revision + 1
+            header = (await self._store.call(RANGE, request)).header
+            if not subscription.next_revision:
+                subscription.next_revision = header.revision + 1
+                subscription.home = HomeCluster(header.cluster_id)
         if not self._is_added:
             self._is_added = True
             if not engine.post(engine.watches.add, subscription):
@@ -114,8 +117,8 @@ class Watcher(Generic[T]):
 class Watch(Watcher[T], Iterator[Event[T]]):
     """An iterator over all changes of some keys, each once and in order, whatever members fail.
 
-    It raises `CompactedError` if the cluster no longer has the next revision. It is also a context
-    manager, which closes the watch.
+    It raises `CompactedError` if the cluster no longer has the next revision, and
+    `ClusterChangedError` after a restore. It is also a context manager, which closes the watch.
     """
 
     def __next__(self) -> Event[T]:

@@ -118,6 +118,10 @@ Result<kv::SourceUpdate> Source::ReadChanges(Revision next) {
     auto batch = watcher_->NextFor(bytes == 0 ? kChangesWait : std::chrono::milliseconds(0));
     if (!batch.ok()) {
       watcher_.reset();
+      // The copier then compares the clusters, as after any lost connection.
+      if (client::ErrorKindOf(batch.status()) == client::ErrorKind::kClusterChanged) {
+        return Unavailable("the watch was interrupted");
+      }
       return batch.status();
     }
     if (!batch->has_value()) break;

@@ -94,7 +94,8 @@ class Lease {
     // Called once, on the I/O thread, as soon as the lease is lost. NOT_FOUND: the lease expired or
     // was revoked. DEADLINE_EXCEEDED: the client could not renew the lease, for example because the
     // network failed, and it may have expired. The client then stops renewing it, since its keys
-    // may already belong to another client.
+    // may already belong to another client. ErrorKind::kClusterChanged: a restored cluster has
+    // answered a renewal.
     std::function<void(const Status&)> on_lost;
   };
 
@@ -122,8 +123,9 @@ class Lease {
   struct State;
   explicit Lease(std::shared_ptr<State> state);
   // `renewed_us`: when the lease was granted or last renewed, by the client's clock.
-  static Lease StartRenewing(const Client* client, LeaseId id, Options options,
-                             uint64_t renewed_us);
+  // `cluster_id`: the cluster that has granted it; 0: unknown.
+  static Lease StartRenewing(const Client* client, LeaseId id, Options options, uint64_t renewed_us,
+                             uint64_t cluster_id);
   Status End(Milliseconds timeout);
 
   std::shared_ptr<State> state_;

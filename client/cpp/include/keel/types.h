@@ -22,6 +22,8 @@ struct Header {
   NodeId member;
   Revision revision;
   Term term;
+  // The cluster from which this one has taken over in a switchover; 0: none.
+  uint64_t predecessor_id = 0;
 };
 
 struct KeyValue {
@@ -69,9 +71,10 @@ enum class ErrorKind : uint8_t {
   kOutOfRange,  // of a counter
   kAlreadyExists,
   kLeaseNotFound,
-  kUnsupported,  // the server is etcd
-  kConflict,     // of a transaction, until its timeout
-  kClosed,       // the client was closed, or the operation was cancelled
+  kUnsupported,     // the server is etcd
+  kConflict,        // of a transaction, until its timeout
+  kClosed,          // the client was closed, or the operation was cancelled
+  kClusterChanged,  // a restore has ended a watch, a lease, or a lock
   kOther,
 };
 [[nodiscard]] ErrorKind ErrorKindOf(const Status& status);

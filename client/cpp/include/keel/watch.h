@@ -8,7 +8,7 @@
 // if the next revision was compacted before it could be read, the watch ends with OUT_OF_RANGE, and
 // compact_revision() returns the lowest revision that is left. A watch also ends after repeated
 // failures that the network does not explain, such as a change larger than
-// Options::message_bytes_max.
+// Options::message_bytes_max. After a restore it ends with ErrorKind::kClusterChanged.
 //
 //   Watcher watcher(&client, {.range = KeyRange::Prefix("orders/")});
 //   for (const WatchBatch& batch : watcher) { ... }
@@ -66,6 +66,9 @@ struct WatchRequest {
   // How often the watcher asks the server for its progress, so that a watch without events can
   // continue at a revision that is not compacted yet. 0: it waits for the server's own reports.
   Milliseconds progress_interval{10'000};
+  // The cluster from which `start` was read, so that the watch also notices a restore between that
+  // read and its own beginning. 0: the cluster that creates the watch.
+  uint64_t cluster_id = 0;
 };
 
 class Watcher {

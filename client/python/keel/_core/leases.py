@@ -8,7 +8,8 @@ import time
 from typing import TYPE_CHECKING
 
 from .. import _proto as pb
-from .._errors import KeelError, LeaseNotFoundError
+from .._errors import ClusterChangedError, KeelError, LeaseNotFoundError
+from .home_cluster import HomeCluster
 from .methods import GRANT, KEEP_ALIVE, REVOKE
 from .waiting import ASYNCIO, Signal, Waiter
 
@@ -28,6 +29,8 @@ class LeaseKeeper:
         self.ttl_s = granted.TTL
         self.ended = Signal()  # set when the lease is lost or revoked
         self.engine = engine
+        self.cluster_change: ClusterChangedError | None = None  # set if that has ended the lease
+        self._home = HomeCluster(granted.header.cluster_id)
         self._renewed_at = began  # the lease cannot expire before its TTL has passed since then
         self._is_gone = False
 
@@ -41,7 +44,7 @@ class LeaseKeeper:
             # A grant that has waited for an election says too little about the remaining time.
             if time.monotonic() > began + keeper.ttl_s / 3:
                 await keeper._renew(waiter, timeout_s)
-            if not keeper._is_gone and keeper._left_s() > 0:
+            if not keeper.ended.is_set and keeper._left_s() > 0:
                 break
             timeout_s = max(_RETRY_S, timeout_s - (time.monotonic() - began))
         # Closing has already revoked the leases, and would miss this one.
@@ -54,6 +57,12 @@ class LeaseKeeper:
         if not self.ended.is_set and self._left_s() <= 0:
             self.ended.set()  # Once this has returned False, it must never return True again.
         return not self.ended.is_set and not self.engine.thread.is_inherited
+
+    def check_cluster(self, reply: pb.ResponseHeader) -> None:
+        """Ends the lease if the reply comes from a cluster in which it is void."""
+        if not self.ended.is_set and (changed := self._home.check_lease(reply)):
+            self.cluster_change = changed
+            self.ended.set()
 
     async def revoke(self, waiter: Waiter, timeout_s: float) -> None:
         """Ends the lease. In a forked child it does nothing, since the lease is the parent's."""
@@ -91,13 +100,15 @@ class LeaseKeeper:
             except KeelError:
                 await asyncio.sleep(min(_RETRY_S, self._left_s()))
         # A lease whose revocation is under way stays listed, so that closing the client repeats it.
-        if self._is_gone or self._left_s() <= 0:
+        if self._is_gone or self.cluster_change or self._left_s() <= 0:
             self.engine.leases.discard(self)
 
     async def _renew(self, waiter: Waiter, timeout_s: float) -> None:
         began = time.monotonic()
         request = pb.LeaseKeepAliveRequest(ID=self.id)
-        if (await self.engine.call(waiter, KEEP_ALIVE, request, timeout_s)).TTL > 0:
+        reply = await self.engine.call(waiter, KEEP_ALIVE, request, timeout_s)
+        self.check_cluster(reply.header)
+        if reply.TTL > 0:
             self._renewed_at = began
         else:
             self._is_gone = True

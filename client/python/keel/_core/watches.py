@@ -14,6 +14,7 @@ from .. import _proto as pb
 from .._errors import CompactedError, KeelError, PermissionDeniedError
 from .failure import Failure, Outcome
 from .hedging import stay_s
+from .home_cluster import HomeCluster
 from .login import is_unchecked_login
 from .members import Member
 from .methods import WATCH
@@ -40,6 +41,7 @@ class Subscription:
 
     def __init__(self, begin: bytes, end: bytes, start: int, wants_previous: bool) -> None:
         self.next_revision = start
+        self.home = HomeCluster()
         self.delivered_revision = 0  # the reader wants no events up to this one
         self.early_start = 0  # where the current stream begins, if that is before `next_revision`
         self.rejections = 0  # how often in a row a member was too busy to create it
@@ -247,6 +249,10 @@ class WatchStream:
             self._on_events(subscription, reply, len(message))
 
     def _on_created(self, subscription: Subscription, reply: pb.WatchResponse) -> None:
+        if changed := subscription.home.check_watch(reply.header):
+            self.remove(subscription, changed)
+            if reply.canceled or self._stream is None:
+                return None
         if reply.canceled:
             return self._on_canceled(subscription, reply)
         self._by_id[reply.watch_id], self._ids[subscription] = subscription, reply.watch_id

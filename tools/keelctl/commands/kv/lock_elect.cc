@@ -93,7 +93,8 @@ class QueueHolder {
         key_(key),
         monitor_(std::make_shared<client::LossMonitor>(&context.calls().client(),
                                                        client::ViewOptions(), nullptr)) {
-    monitor_->Start(key, Revision(static_cast<uint64_t>(granted.revision())));
+    monitor_->Start(key, Revision(static_cast<uint64_t>(granted.revision())),
+                    client::HomeCluster(granted.cluster_id()));
   }
   QueueHolder(const QueueHolder&) = delete;
   QueueHolder& operator=(const QueueHolder&) = delete;

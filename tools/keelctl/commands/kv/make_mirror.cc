@@ -5,8 +5,8 @@
 // somebody else has put there, so they are removed only with --delete.
 //
 // Once both sides have answered, the mirror waits for members that restart. When the source has
-// compacted changes that were not copied yet, it copies all keys again, and removes the keys that
-// it has copied before and that are gone.
+// compacted changes that were not copied yet, or was restored, it copies all keys again, and
+// removes the keys that it has copied before and that are gone.
 #include <algorithm>
 #include <chrono>
 #include <optional>
@@ -139,6 +139,11 @@ class Mirror {
       const auto revision = CopyAll();
       Status status = revision.ok() ? Follow(*revision) : revision.status();
       if (interrupt::StopRequested()) return Cancelled("interrupted");
+      has_new_source_ = client::ErrorKindOf(status) == client::ErrorKind::kClusterChanged;
+      if (has_new_source_) {
+        context_.terminal().Note("the source is another cluster now: copying all keys again");
+        continue;
+      }
       if (!IsCompacted(status.message())) return status;
       context_.terminal().Note(
           "the source has compacted changes that were not copied yet: copying all keys again");
@@ -177,6 +182,11 @@ class Mirror {
   // Removes the keys of the destination that follow the last key of the source, and the copied keys
   // that the source does not have any more.
   Status FinishCopy(uint64_t keys, KeyCursor* there) {
+    if (has_new_source_ && keys == 0 && !gone_.empty()) {
+      return FailedPrecondition("the new source has no key under " + Quote(options_.prefix) +
+                                ", so the destination may have the only copy: restore the source, "
+                                "and start the mirror again; nothing was deleted");
+    }
     if (options_.deletes && keys == 0 && !is_complete_) {
       const auto rest = there->Peek();
       if (!rest.ok()) return rest.status();
@@ -199,10 +209,11 @@ class Mirror {
   }
 
   // Copies every change after `revision`. Returns only by failure or interruption, or when the
-  // source has compacted the next change.
+  // source has compacted the next change or was restored.
   Status Follow(int64_t revision) {
     std::optional<client::Watcher> watcher;
     Revision next(static_cast<uint64_t>(revision) + 1);
+    uint64_t cluster_id = 0;
     while (true) {
       ShowTotal();
       if (interrupt::StopRequested()) return Cancelled("interrupted");
@@ -210,9 +221,11 @@ class Mirror {
         // This call also logs in.
         const auto status = from_.Call<pb::StatusResponse>(method::kStatus, pb::StatusRequest());
         if (!status.ok()) return status.status();
+        if (cluster_id == 0) cluster_id = status->header().cluster_id();
         watcher.emplace(&context_.calls().client(),
                         client::WatchRequest{.range = client::KeyRange::Prefix(options_.prefix),
-                                             .start = next});
+                                             .start = next,
+                                             .cluster_id = cluster_id});
       }
       const auto batch = watcher->NextFor(kMirrorPollInterval);
       if (!watcher->compact_revision().IsNone()) {
@@ -341,7 +354,8 @@ class Mirror {
   bool may_compare_ = true;      // the user may read the destination
   uint64_t surplus_ = 0;         // number of keys that only the destination has
   std::string first_surplus_;
-  bool is_complete_ = false;  // all keys were copied once
+  bool has_new_source_ = false;  // the running copy follows a change of the source's cluster id
+  bool is_complete_ = false;     // all keys were copied once
   // Without --delete: the destination's keys that this mirror has put there, and those among them
   // that a new copy has not found in the source yet.
   std::unordered_set<std::string> copied_;

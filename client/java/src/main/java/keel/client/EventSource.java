@@ -19,10 +19,10 @@ final class EventSource implements WatchStream.Sink {
   private final WatchStream stream;
   private final CompletableFuture<Void> established = new CompletableFuture<>();
 
-  private EventSource(Caller caller, WatchCreateRequest request) {
+  private EventSource(Caller caller, long clusterId, WatchCreateRequest request) {
     values = caller.values();
     watch = new Watch<>(caller.threads());
-    stream = new WatchStream(caller.dispatcher(), request, caller.timeoutUs(), this);
+    stream = new WatchStream(caller.dispatcher(), request, clusterId, caller.timeoutUs(), this);
   }
 
   /** Opens a watch, and waits until a member has accepted it. */
@@ -30,14 +30,18 @@ final class EventSource implements WatchStream.Sink {
     RangeRequest keys = range.toPlainRequest("a watch");
     long deadlineUs = Time.nowUs() + caller.timeoutUs();
     long startRevision = options.startRevision;
+    long clusterId = 0;
     if (startRevision == 0) {
       // The member of the watch may be behind, so its own revision could bring changes of the past.
       var read = RangeRequest.newBuilder().setKey(keys.getKey()).setCountOnly(true).build();
-      startRevision = caller.call(Operation.range(read)).getHeader().getRevision() + 1;
+      var header = caller.call(Operation.range(read)).getHeader();
+      startRevision = header.getRevision() + 1;
+      clusterId = header.getClusterId();
     }
     var source =
         new EventSource(
             caller.withTimeoutUs(Math.max(0, deadlineUs - Time.nowUs())),
+            clusterId,
             WatchCreateRequest.newBuilder()
                 .setKey(keys.getKey())
                 .setRangeEnd(keys.getRangeEnd())

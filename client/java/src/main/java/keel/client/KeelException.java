@@ -92,6 +92,20 @@ public class KeelException extends RuntimeException {
     }
   }
 
+  /**
+   * Another cluster has answered, as after a restore. That ends a watch, and a lease with its lock
+   * or leadership. Read the keys and watch again, or take a new lease. Other calls go on with the
+   * new cluster.
+   */
+  public static final class ClusterChanged extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public ClusterChanged(String message) {
+      super(message);
+    }
+  }
+
   /** A counter would leave its bounds. Nothing was written. */
   public static final class OutOfRange extends KeelException {
     private static final long serialVersionUID = 1;

@@ -17,6 +17,7 @@ final class LeaderSource {
   private final RangeRequest first;
   private final Watch<KeyValue> leaders;
   private long reportedRevision;
+  private long reportedLease;
 
   private LeaderSource(Caller caller, CharSequence election) {
     // Like any watch, this one outlasts an outage.
@@ -37,7 +38,7 @@ final class LeaderSource {
     while (true) {
       try {
         reportAndAwaitChange();
-      } catch (KeelException.Compacted e) {
+      } catch (KeelException.Compacted | KeelException.ClusterChanged e) {
         // The next read returns the current leader.
       } catch (KeelException e) {
         if (!Dispatcher.isUncheckedLogin(e)) {
@@ -59,7 +60,10 @@ final class LeaderSource {
     if (found.getKvsCount() > 0) {
       var leader = new KeyValue(found.getKvs(0), caller.values());
       changing = Range.key(leader.binaryKey());
-      if (leader.modRevision() != reportedRevision) {
+      // A restored cluster may use a revision again.
+      long lease = found.getKvs(0).getLease();
+      if (leader.modRevision() != reportedRevision || lease != reportedLease) {
+        reportedLease = lease;
         reportedRevision = leader.modRevision();
         leaders.add(leader, found.getSerializedSize() + EventSource.OVERHEAD_BYTES);
       }

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import keel.client.internal.HomeCluster;
 import keel.client.internal.KeyMonitor;
 import keel.client.internal.Renewer;
 import keel.client.internal.Request;
@@ -12,6 +13,7 @@ import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.LeaseGrantRequest;
 import keel.client.internal.etcdserverpb.LeaseGrantResponse;
 import keel.client.internal.etcdserverpb.LeaseRevokeRequest;
+import keel.client.internal.etcdserverpb.ResponseHeader;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -28,6 +30,7 @@ public final class Lease implements AutoCloseable {
   private final Caller caller;
   private final long id;
   private final Duration ttl;
+  private final HomeCluster home;
   private final Renewer renewer;
   private final AtomicBoolean isClosed = new AtomicBoolean();
   private CompletableFuture<byte[]> revocation;
@@ -36,7 +39,8 @@ public final class Lease implements AutoCloseable {
     this.caller = caller;
     this.id = grant.getID();
     this.ttl = Duration.ofSeconds(grant.getTTL());
-    this.renewer = new Renewer(caller.dispatcher(), id, grant.getTTL(), requestedUs);
+    this.home = new HomeCluster(grant.getHeader().getClusterId());
+    this.renewer = new Renewer(caller.dispatcher(), home, id, grant.getTTL(), requestedUs);
   }
 
   private Lease start() {
@@ -45,12 +49,17 @@ public final class Lease implements AutoCloseable {
         .end()
         .thenAccept(
             reason -> {
-              if (reason instanceof KeelException.LeaseNotFound) {
+              if (isLoss(reason)) {
                 caller.leases().remove(this);
               }
             });
     renewer.start();
     return this;
+  }
+
+  private static boolean isLoss(KeelException reason) {
+    return reason instanceof KeelException.LeaseNotFound
+        || reason instanceof KeelException.ClusterChanged;
   }
 
   static Lease grant(Caller caller, Duration ttl) {
@@ -86,7 +95,8 @@ public final class Lease implements AutoCloseable {
 
   /**
    * Returns a future that completes with the reason when the lease is lost: it has expired, was not
-   * renewed in time, or its client was closed. After {@link #close} it never completes.
+   * renewed in time, its cluster was restored, or its client was closed. After {@link #close} it
+   * never completes.
    */
   public CompletableFuture<KeelException> onLost() {
     var lost = new CompletableFuture<KeelException>();
@@ -94,7 +104,7 @@ public final class Lease implements AutoCloseable {
         .end()
         .thenAccept(
             reason -> {
-              if (!isClosed.get() || reason instanceof KeelException.LeaseNotFound) {
+              if (!isClosed.get() || isLoss(reason)) {
                 caller.threads().runBlocking(() -> lost.complete(reason));
               }
             });
@@ -124,6 +134,14 @@ public final class Lease implements AutoCloseable {
     }
   }
 
+  /** Throws if the reply comes from a cluster in which the lease is void. */
+  void checkCluster(ResponseHeader reply) {
+    KeelException changed = home.checkLease(reply);
+    if (changed != null) {
+      throw changed;
+    }
+  }
+
   /** Makes the lease count as lost, and revokes it, when this key is gone. */
   void endWith(Key key, long createRevision) {
     Runnable lose =
@@ -133,7 +151,9 @@ public final class Lease implements AutoCloseable {
                   "the holder's key \"" + key + "\" was deleted: acquire it again"));
           revoke();
         };
-    var monitor = new KeyMonitor(caller.dispatcher(), Key.encode(key), createRevision, lose);
+    var monitor =
+        new KeyMonitor(
+            caller.dispatcher(), Key.encode(key), createRevision, home, renewer::fail, lose);
     monitor.start();
     renewer.end().thenRun(monitor::stop);
   }

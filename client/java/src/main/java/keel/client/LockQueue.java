@@ -48,7 +48,7 @@ final class LockQueue {
       try {
         var queue = new LockQueue(caller, name, lease);
         turn = queue.awaitTurn(queue.join(bytes), deadlineUs);
-      } catch (KeelException.LeaseNotFound e) {
+      } catch (KeelException.LeaseNotFound | KeelException.ClusterChanged e) {
         // A client that has lost its lease while waiting has held nothing, so it queues again.
       } catch (KeelException.Denied e) {
         throw explainDenial(caller, name, e);
@@ -127,6 +127,7 @@ final class LockQueue {
         LockSupport.parkNanos(LOGIN_PAUSE.toNanos());
         continue;
       }
+      lease.checkCluster(seen.reply.getHeader());
       if (!lease.isAlive()
           || seen.get(1).filter(own -> own.createRevision() == revision).isEmpty()) {
         throw new KeelException.LeaseNotFound("the lease was lost while waiting");
@@ -148,7 +149,7 @@ final class LockQueue {
     Caller hurried = caller.withTimeoutUs(waitUs);
     try (Watch<Event> watch = EventSource.open(hurried, Range.key(previous.binaryKey()), options)) {
       watch.poll(Duration.of(waitUs, ChronoUnit.MICROS));
-    } catch (KeelException.Compacted | KeelException.Unavailable e) {
+    } catch (KeelException.Compacted | KeelException.ClusterChanged | KeelException.Unavailable e) {
       // The caller looks at the queue again, which works even if no stream is left for a watch.
     }
   }

@@ -28,7 +28,7 @@ import keel.client.internal.Time;
  *
  * <p>A watch buffers about 4 MiB for a slow reader, and then lets the cluster wait. If it cannot go
  * on, the reader gets the remaining changes and then the error, such as {@link
- * KeelException.Compacted}.
+ * KeelException.Compacted}, or {@link KeelException.ClusterChanged} after a restore.
  *
  * @param <T> the type of a change
  */

@@ -2,6 +2,7 @@ package keel.client.internal;
 
 import com.google.protobuf.ByteString;
 import java.util.List;
+import java.util.function.Consumer;
 import keel.client.KeelException;
 import keel.client.internal.etcdserverpb.RangeRequest;
 import keel.client.internal.etcdserverpb.RangeResponse;
@@ -21,15 +22,27 @@ public final class KeyMonitor implements WatchStream.Sink {
   private final Dispatcher dispatcher;
   private final ByteString key;
   private final long createRevision;
+  private final HomeCluster home;
+  private final Consumer<KeelException> onChanged;
   private final Runnable onGone;
   private volatile boolean isStopped;
   private WatchStream watch;
 
-  /** Creates a monitor that calls {@code onGone} on the loop. */
-  public KeyMonitor(Dispatcher dispatcher, ByteString key, long createRevision, Runnable onGone) {
+  /**
+   * Creates a monitor that calls {@code onGone}, or {@code onChanged} after a restore, on the loop.
+   */
+  public KeyMonitor(
+      Dispatcher dispatcher,
+      ByteString key,
+      long createRevision,
+      HomeCluster home,
+      Consumer<KeelException> onChanged,
+      Runnable onGone) {
     this.dispatcher = dispatcher;
     this.key = key;
     this.createRevision = createRevision;
+    this.home = home;
+    this.onChanged = onChanged;
     this.onGone = onGone;
   }
 
@@ -58,14 +71,18 @@ public final class KeyMonitor implements WatchStream.Sink {
   }
 
   private void onRead(RangeResponse reply, KeelException error) {
+    KeelException changed = error == null ? home.checkLease(reply.getHeader()) : null;
     if (error != null) {
       onEnd(error);
+    } else if (changed != null) {
+      onChanged.accept(changed);
     } else if (reply.getKvsCount() == 0 || reply.getKvs(0).getCreateRevision() != createRevision) {
       onGone.run();
     } else if (!isStopped) {
       long next = reply.getHeader().getRevision() + 1;
       var request = WatchCreateRequest.newBuilder().setKey(key).setStartRevision(next).build();
-      watch = new WatchStream(dispatcher, request, TIMEOUT_US, this);
+      watch =
+          new WatchStream(dispatcher, request, reply.getHeader().getClusterId(), TIMEOUT_US, this);
       watch.start();
     }
   }

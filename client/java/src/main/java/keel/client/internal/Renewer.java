@@ -16,6 +16,7 @@ public final class Renewer implements Dispatcher.Task {
 
   private final Dispatcher dispatcher;
   private final Request request;
+  private final HomeCluster home;
   private final long ttlUs;
   private final CompletableFuture<KeelException> end = new CompletableFuture<>();
   // Before this time the lease cannot expire.
@@ -25,8 +26,10 @@ public final class Renewer implements Dispatcher.Task {
   private String lastFailure = "";
 
   /** Takes over a lease whose grant was requested at {@code requestedUs}. */
-  public Renewer(Dispatcher dispatcher, long id, long ttlSeconds, long requestedUs) {
+  public Renewer(
+      Dispatcher dispatcher, HomeCluster home, long id, long ttlSeconds, long requestedUs) {
     this.dispatcher = dispatcher;
+    this.home = home;
     this.request =
         new Request(
             Rpc.KEEP_ALIVE,
@@ -98,7 +101,10 @@ public final class Renewer implements Dispatcher.Task {
       // Once isAlive() has been false it stays so. The expiry timer reports the loss.
       return;
     }
-    if (error == null ? reply.getTTL() <= 0 : error instanceof KeelException.LeaseNotFound) {
+    KeelException changed = error == null ? home.checkLease(reply.getHeader()) : null;
+    if (changed != null) {
+      fail(changed);
+    } else if (error == null ? reply.getTTL() <= 0 : error instanceof KeelException.LeaseNotFound) {
       fail(new KeelException.LeaseNotFound("the lease has expired or was revoked"));
     } else if (error != null) {
       lastFailure = "; the last failure: " + error.getMessage();

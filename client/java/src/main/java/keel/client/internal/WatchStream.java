@@ -34,6 +34,7 @@ public final class WatchStream implements Dispatcher.Task {
 
   private final Dispatcher dispatcher;
   private final WatchCreateRequest request;
+  private final HomeCluster home;
   private final Sink sink;
   private final Dispatcher.Patience patience;
   private Stream stream;
@@ -59,10 +60,19 @@ public final class WatchStream implements Dispatcher.Task {
     void onEnd(KeelException error);
   }
 
-  /** Creates a watch with a start revision. It fails unless a member accepts it in time. */
-  public WatchStream(Dispatcher dispatcher, WatchCreateRequest request, long timeoutUs, Sink sink) {
+  /**
+   * Creates a watch with a start revision, which comes from the cluster with this id, or 0 if that
+   * is unknown. It fails unless a member accepts it in time.
+   */
+  public WatchStream(
+      Dispatcher dispatcher,
+      WatchCreateRequest request,
+      long clusterId,
+      long timeoutUs,
+      Sink sink) {
     this.dispatcher = dispatcher;
     this.request = request;
+    this.home = new HomeCluster(clusterId);
     this.sink = sink;
     this.patience = dispatcher.new Patience(timeoutUs);
     this.nextRevision = request.getStartRevision();
@@ -264,7 +274,10 @@ public final class WatchStream implements Dispatcher.Task {
     }
 
     private void onReply(WatchResponse reply) {
-      if (reply.getCanceled()) {
+      KeelException changed = home.checkWatch(reply.getHeader());
+      if (changed != null) {
+        fail(changed);
+      } else if (reply.getCanceled()) {
         onCanceled(reply);
       } else if (reply.getCreated()) {
         isCreated = true;

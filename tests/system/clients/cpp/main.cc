@@ -19,6 +19,8 @@ namespace {
 // Anything that the suite has named. The client comes first, because it must outlive its views.
 struct Object {
   std::shared_ptr<Client> client;
+  std::mutex mutex;
+  Json loss;  // the error that `on_lost` has got; the mutex guards it
   std::optional<Watcher> watcher;
   std::optional<Lease> lease;
   std::optional<Lock> lock;
@@ -67,8 +69,13 @@ void Observe(const std::shared_ptr<Object>& object, const Json& request) {
 // Runs a request that creates something with a name.
 Json Create(const std::shared_ptr<Object>& object, const std::string& op, const Json& request) {
   const Client* const client = object->client.get();
+  const auto on_lost = [held = object.get()](const Status& why) {
+    const std::lock_guard lock(held->mutex);
+    held->loss = ToJson(why);
+  };
   const AcquireOptions acquire{.ttl = Seconds(request.value("ttl_s", 0)),
-                               .timeout = Milliseconds(request.value("wait_ms", 0))};
+                               .timeout = Milliseconds(request.value("wait_ms", 0)),
+                               .on_lost = on_lost};
   if (op == "watch") {
     const WatchRequest watch{.range = RangeOf(request),
                              .start = Revision(request.value("start", uint64_t{0})),
@@ -78,7 +85,7 @@ Json Create(const std::shared_ptr<Object>& object, const std::string& op, const 
                                 const Result<WatchBatch>& batch) { PrintBatch(name, batch); });
     Unwrap(object->watcher->WaitUntilCreated(Kv(client).view().timeout));
   } else if (op == "lease") {
-    object->lease = Unwrap(Lease::Grant(client, {.ttl = acquire.ttl}));
+    object->lease = Unwrap(Lease::Grant(client, {.ttl = acquire.ttl, .on_lost = on_lost}));
     return {{"lease", object->lease->id().value()}};
   } else if (op == "lock") {
     Result<Lock> lock = Lock::Acquire(client, request.at("lock").get<std::string>(), acquire);
@@ -147,8 +154,11 @@ class Driver {
     const std::shared_ptr<Object> object = Find(request.at("name"));
     if (object->live) return object->live->Run(op, request);
     if (op == "alive") {
-      if (object->lease) return {{"alive", object->lease->alive()}};
-      return {{"alive", object->lock ? object->lock->alive() : object->election.value().alive()}};
+      const bool is_alive = object->lease  ? object->lease->alive()
+                            : object->lock ? object->lock->alive()
+                                           : object->election.value().alive();
+      const std::lock_guard lock(object->mutex);
+      return {{"alive", is_alive}, {"loss", object->loss}};
     }
     if (op == "proclaim") {
       Unwrap(object->election.value().Proclaim(BytesOf(request.at("value"))));

@@ -56,6 +56,7 @@ Json ToJson(const Status& error) {
       {ErrorKind::kDenied, "denied"},
       {ErrorKind::kTls, "tls"},
       {ErrorKind::kCompacted, "compacted"},
+      {ErrorKind::kClusterChanged, "cluster_changed"},
       {ErrorKind::kOutOfRange, "out_of_range"},
       {ErrorKind::kAlreadyExists, "already_exists"},
       {ErrorKind::kLeaseNotFound, "lease_not_found"},

@@ -26,6 +26,7 @@ KINDS = {
     keel.PermissionDeniedError: "denied",
     keel.TlsError: "tls",
     keel.CompactedError: "compacted",
+    keel.ClusterChangedError: "cluster_changed",
     keel.CounterOutOfRangeError: "out_of_range",
     keel.AlreadyExistsError: "already_exists",
     keel.LeaseNotFoundError: "lease_not_found",
@@ -371,7 +372,8 @@ async def op_observe(client, request):
 
 
 async def op_alive(_, request):
-    return {"alive": objects[request["name"]].alive}
+    held = objects[request["name"]]
+    return {"alive": held.alive, "loss": held.error and show_error(held.error)}
 
 
 def show_config(config):

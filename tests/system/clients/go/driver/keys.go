@@ -29,7 +29,10 @@ func handleWithKeel(r *request) (object, error) {
 	case "close":
 		return nil, closeNamed(r.Name)
 	case "alive":
-		return object{"alive": lookUp[interface{ Err() error }](r.Name).Err() == nil}, nil
+		if err := lookUp[interface{ Err() error }](r.Name).Err(); err != nil {
+			return object{"alive": false, "loss": errorReply(err)}, nil
+		}
+		return object{"alive": true}, nil
 	case "proclaim":
 		return nil, lookUp[*keel.Leadership](r.Name).Proclaim(background, r.value())
 	case "current":

@@ -22,6 +22,7 @@ var errorKinds = map[error]string{
 	keel.ErrPermissionDenied: "denied",
 	keel.ErrTLS:              "tls",
 	keel.ErrCompacted:        "compacted",
+	keel.ErrClusterChanged:   "cluster_changed",
 	keel.ErrOutOfRange:       "out_of_range",
 	keel.ErrAlreadyExists:    "already_exists",
 	keel.ErrLeaseNotFound:    "lease_not_found",

@@ -19,6 +19,7 @@ import java.util.function.Function;
 import keel.client.Event;
 import keel.client.KeelClient;
 import keel.client.KeelClientBuilder;
+import keel.client.KeelException;
 import keel.client.Leadership;
 import keel.client.Lease;
 import keel.client.Listing;
@@ -33,6 +34,7 @@ public final class Driver {
   private static final int THREADS = 64;
 
   private final Map<String, AutoCloseable> objects = new ConcurrentHashMap<>();
+  private final Map<String, CompletableFuture<KeelException>> losses = new ConcurrentHashMap<>();
 
   record Person(String name, long age, List<String> tags) {}
 
@@ -65,8 +67,9 @@ public final class Driver {
             ((Leadership) objects.get(name)).proclaim(Wire.bytes(request.get("value")));
         case "alive" -> {
           AutoCloseable held = objects.get(name);
-          return Wire.object(
-              "alive", held instanceof Lock lock ? lock.isAlive() : ((Lease) held).isAlive());
+          boolean isAlive = held instanceof Lock lock ? lock.isAlive() : ((Lease) held).isAlive();
+          KeelException loss = losses.get(name).getNow(null);
+          return Wire.object("alive", isAlive).set("loss", loss == null ? null : Wire.show(loss));
         }
         case "current" -> {
           return Live.show((LiveConfig<?>) objects.get(name));
@@ -217,6 +220,11 @@ public final class Driver {
 
   private <T extends AutoCloseable> T keep(String name, T object) {
     objects.put(name, object);
+    if (object instanceof Lock lock) {
+      losses.put(name, lock.onLost());
+    } else if (object instanceof Lease lease) {
+      losses.put(name, lease.onLost());
+    }
     return object;
   }
 

@@ -28,6 +28,7 @@ final class Wire {
           Map.entry(KeelException.Denied.class, "denied"),
           Map.entry(KeelException.Tls.class, "tls"),
           Map.entry(KeelException.Compacted.class, "compacted"),
+          Map.entry(KeelException.ClusterChanged.class, "cluster_changed"),
           Map.entry(KeelException.OutOfRange.class, "out_of_range"),
           Map.entry(KeelException.AlreadyExists.class, "already_exists"),
           Map.entry(KeelException.LeaseNotFound.class, "lease_not_found"),

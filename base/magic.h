@@ -29,8 +29,7 @@ inline constexpr std::string_view kSnapshotFile = "keel.snp";
 inline constexpr std::string_view kSnapshotTrailer = "keel.end";
 inline constexpr std::string_view kArchiveSegment = "keel.seg";
 inline constexpr std::string_view kArchiveTrailer = "keel.fin";
-inline constexpr std::string_view kArchiveTip = "keel.tip";
-inline constexpr std::string_view kArchiveGap = "keel.gap";
+inline constexpr std::string_view kArchiveManifest = "keel.man";
 
 // ---- between members: it seeds the checksum of every frame ----
 inline constexpr std::string_view kPeerFrames = "keel.nt3";

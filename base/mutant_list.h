@@ -138,21 +138,24 @@
   X(kVoteSamePair56, "each vote overwrites the pair of slots that has the last one")               \
   X(kVoteUnsynced, "a vote is granted without a sync")
 
-// The bugs of the continuous archive, in backup/archive and server/archive. They break guarantees
-// of Keel.
+// The bugs of the continuous archive, in backup/archive and server/backup/archiver. They break
+// guarantees of Keel.
 #define KEEL_ARCHIVE_MUTANT_LIST(X)                                                               \
   X(kArchiveBytesUnsynced, "an archived file gets its name before its bytes are synced")          \
   X(kArchiveNameUnsynced, "an archived file counts before its name is synced")                    \
-  X(kArchiveNotResynced, "a new leader relies on names that the old leader had not synced")       \
   X(kArchiveParentUnsynced, "a leader that finds the archive's directory does not sync its name") \
   X(kArchiveMarkedEarly, "the log is compacted up to the committed, not the archived index")      \
-  X(kArchiveGapNotRecorded, "a gap whose note could not be written stays without one")            \
+  X(kArchiveGapNotRecorded, "a gap is not recorded until a base follows it")                      \
   X(kArchiveGapSkipped, "entries missing from the log are skipped, and the archive continues")    \
-  X(kArchiveReplayedTwice, "entries that two leaders archived are replayed twice")                \
+  X(kArchiveReplayedTwice, "entries that a segment and its pieces hold are replayed twice")       \
   X(kArchiveBaseAhead, "a base is named after a later moment than its state")                     \
   X(kArchivePrunesNeeded, "retention deletes the segment that follows the oldest base")           \
-  X(kArchivePrunesUnmerged, "a segment is deleted although the merged one ends before it")        \
-  X(kArchiveTipAhead, "the tip covers moments with unfinished writes")                            \
+  X(kArchivePrunesUnmerged, "pieces are deleted before their whole segment is stored")            \
+  X(kArchiveTipAhead, "a manifest vouches for moments whose writes are not stored")               \
+  X(kArchiveForkIgnored, "a manifest replaces its parent, even if that has gone on")              \
+  X(kArchiveTrustsListing, "an object counts as lost because a listing lacks it")                 \
+  X(kArchiveRetryDiffers, "an upload is repeated with other bytes under the same name")           \
+  X(kArchiveManifestEarly, "a manifest is written before its record is committed")                \
   X(kArchiveHidesExposure, "the archive's backlog is reported only after a failure")
 
 namespace keel::mutants {

@@ -15,9 +15,10 @@ readonly PACKAGES_PYTEST="python3-pytest python3-pytest-xdist python3-pytest-tim
   etcd-client"
 # Debian's clients of etcd, for the conformance tests, and doxygen, which generates the SDK's
 # reference. jsonnet evaluates etcd's mixin, and pip fetches OpenTelemetry's messages and a light
-# S3 server. botocore checks Keel's signatures. nodejs and npm may also come from elsewhere.
+# S3 server. botocore checks Keel's signatures, and the guide on backups uses awscli and rclone.
+# nodejs and npm may also come from elsewhere.
 readonly PACKAGES_CONFORMANCE="nghttp2-client pkg-config golang-go golang-etcd-server-dev curl doxygen jsonnet python3-pip
-  python3-botocore python3-etcd3 python3-yaml systemd systemd-container dbus strace"
+  python3-botocore python3-etcd3 python3-yaml systemd systemd-container dbus strace awscli rclone"
 # The newest Python clients are installed in their own virtual environment. The tests of etcd
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"

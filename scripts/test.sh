@@ -202,6 +202,7 @@ stage_slow() {
   run_ctest release --label-regex '^slow$' || failed=1
   run_pytest -m slow --languages cpp,python,go,java --ignore=tests/system/s3 || failed=1
   run_pytest -m 'not soak' --store seaweedfs tests/system/s3 || failed=1
+  run_pytest -m 'not soak' --store minio tests/system/s3 || failed=1
   return "${failed}"
 }
 

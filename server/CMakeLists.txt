@@ -1,15 +1,15 @@
 # The folders of the server, lowest layer first.
-foreach(folder auth observe node archive restore peer api admin console)
+foreach(folder auth observe node backup/archiver backup/restore peer api admin console)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
 endforeach()
 
-# Layer 4: the program keeld, which combines the layers below.
+# Layer 5: the program keeld, which combines the layers below.
 find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
-     *.cc config/*.cc rehearsal/*.cc settings/*.cc space/*.cc start/*.cc telemetry/*.cc)
+     *.cc backup/*.cc config/*.cc settings/*.cc space/*.cc start/*.cc telemetry/*.cc threads/*.cc)
 list(REMOVE_ITEM sources main.cc)
 keel_library(keeld_parts SOURCES ${sources}
              DEPS base base_fs net backup backup_s3 encryption node archiver restore peer server_api admin console

@@ -19,13 +19,13 @@
 #include "server/admin/metrics.h"
 #include "server/api/call/audit_file.h"
 #include "server/api/services/console_service.h"
+#include "server/backup/archive_trial.h"
 #include "server/client_port.h"
 #include "server/config/config.h"
 #include "server/node/node.h"
-#include "server/role_threads.h"
-#include "server/settings/archive_trial.h"
 #include "server/telemetry/connection_failures.h"
 #include "server/telemetry/trace_exporter.h"
+#include "server/threads/role_threads.h"
 
 namespace keel::server {
 

@@ -53,15 +53,15 @@ std::string ConsoleReports::Encode() const {
   // The main thread may still be starting the archive until the first sample exists.
   if (!sampled_report_.empty() && environment_.archive->is_enabled()) {
     const ArchiveCounts counts = environment_.archive->counts();
-    const RehearsalCounts rehearsals = environment_.archive->rehearsal_counts();
+    const backup::Rehearsals rehearsals = RecordedArchive(*view).rehearsals;
     api::MemberReport::Archive* const archive = report.mutable_archive();
-    archive->set_has_alarm(counts.has_alarm);
+    archive->set_has_alarm(counts.leader.has_alarm);
     archive->set_exposure_ms(counts.exposure_ms);
-    archive->set_restorable_ms(counts.restorable_ms);
+    archive->set_restorable_ms(counts.leader.restorable_ms);
     archive->set_rehearsal_interval_ms(environment_.archive->rehearsal_interval_ms());
     archive->set_rehearsal_passed_ms(rehearsals.passed_ms);
-    archive->set_rehearsal_failed_ms(rehearsals.failed_ms);
-    archive->set_rehearsals_skipped(rehearsals.skipped);
+    archive->set_rehearsal_failed_ms(rehearsals.has_failed ? rehearsals.failed_ms : 0);
+    archive->set_rehearsals_skipped(environment_.archive->rehearsals_skipped());
     archive->set_is_unwritable(environment_.archive->is_unwritable());
   }
   // Protobuf merges messages that follow each other.

@@ -15,13 +15,13 @@
 #include "base/executor.h"
 #include "base/once_callback.h"
 #include "base/result.h"
-#include "server/archive_runner.h"
+#include "server/backup/archive_runner.h"
+#include "server/backup/archive_trial.h"
 #include "server/config/config.h"
 #include "server/load_sampler.h"
 #include "server/node/members/bootstrap.h"
 #include "server/node/node.h"
 #include "server/peer/peer_transport.h"
-#include "server/settings/archive_trial.h"
 
 namespace keel::server {
 

@@ -19,10 +19,10 @@
 #include "encryption/data_directory.h"
 #include "encryption/encrypted_files.h"
 #include "server/config/config.h"
-#include "server/inbox.h"
 #include "server/node/published_status.h"
 #include "server/node/storage/member_files.h"
 #include "server/telemetry/measured_files.h"
+#include "server/threads/inbox.h"
 
 namespace keel::server {
 

@@ -9,7 +9,7 @@
 
 #include "base/result.h"
 #include "server/config/config.h"
-#include "server/inbox.h"
+#include "server/threads/inbox.h"
 
 namespace keel::server {
 

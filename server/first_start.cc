@@ -7,6 +7,8 @@
 #include <memory>
 #include <optional>
 
+#include "base/text.h"
+#include "base/timestamp.h"
 #include "server/discovery.h"
 #include "server/observe/log.h"
 #include "server/start/start_check.h"
@@ -31,9 +33,22 @@ Status JoinAs(const Identity& identity, node::MemberFiles* files) {
   return files->Save(record);
 }
 
+std::string DescribeRestore(const restore::Target& target,
+                            const std::vector<node::MemberInfo>& members) {
+  std::vector<std::string> names;
+  for (const node::MemberInfo& member : members) names.push_back(member.name);
+  std::ranges::sort(names);
+  using Kind = restore::Target::Kind;
+  return (target.kind == Kind::kLatest ? "the newest moment"
+          : target.kind == Kind::kTime ? "the moment " + FormatTimestamp(target.time_ms)
+                                       : "revision " + std::to_string(target.revision.value())) +
+         " for " + Join(names, ", ");
+}
+
 }  // namespace
 
-Status FirstStart::BecomeMember(node::MemberFiles* files) {
+Status FirstStart::BecomeMember(node::MemberFiles* files, std::string encryption_key) {
+  encryption_key_ = std::move(encryption_key);
   if (files->record().phase == node::MemberPhase::kNew) restore_.Discard();
   if (files->record().phase < node::MemberPhase::kMember) {
     KEEL_RETURN_IF_ERROR(JoinOrFound(files));
@@ -101,30 +116,33 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
   };
   KEEL_RETURN_IF_ERROR(node::Bootstrap::Validate(options));
   KEEL_LOG(kInfo, "bootstrap_begins").Number("members", options.initial.size());
-  options.restores =
+  const bool restores =
       !config_.restore_from.empty() && files->record().phase == node::MemberPhase::kNew;
-  if (options.restores) {
-    KEEL_RETURN_IF_ERROR(RunBootstrap(options));
-    witnesses_.clear();  // all have answered as new members
-    const Status built = restore_.Build(&options);
-    if (built.code() == Code::kCancelled) return built;
-    // An outage of the storage, or a missing mount, may pass.
-    needs_operator_ =
-        !built.ok() && built.code() != Code::kUnavailable && built.code() != Code::kNotFound;
-    // This code makes the member remove its new directory.
-    if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
-    if (const auto survivor = FindSurvivor(members); survivor.has_value()) {
-      witnesses_ = {*survivor};
-      needs_operator_ = true;
-      return FailedPrecondition(
-          "the cluster of the backup is still running: run `keelctl member replace` instead of "
-          "restoring it");
-    }
-  }
+  if (restores) options.restore_plan = DescribeRestore(config_.restore_target, members);
   KEEL_RETURN_IF_ERROR(RunBootstrap(std::move(options)));
+  if (restores) KEEL_RETURN_IF_ERROR(Restore(members, files));
   const node::MemberRecord& record = files->record();
   KEEL_LOG(kInfo, "bootstrap_done").Id("cluster", record.cluster_id).Id("member", record.member);
   return {};
+}
+
+Status FirstStart::Restore(const std::vector<node::MemberInfo>& members, node::MemberFiles* files) {
+  witnesses_.clear();  // all have answered as new members
+  const Status built = restore_.Build(members, files->record().member, encryption_key_);
+  if (built.code() == Code::kCancelled) return built;
+  // An outage of the storage, or a missing mount, may pass.
+  needs_operator_ =
+      !built.ok() && built.code() != Code::kUnavailable && built.code() != Code::kNotFound;
+  // This code makes the member remove its new directory.
+  if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
+  if (const auto survivor = FindSurvivor(members); survivor.has_value()) {
+    witnesses_ = {*survivor};
+    needs_operator_ = true;
+    return FailedPrecondition(
+        "the cluster of the backup is still running: run `keelctl member replace` instead of "
+        "restoring it");
+  }
+  return restore_.Save(files);
 }
 
 Status FirstStart::RunBootstrap(node::Bootstrap::Options options) {

@@ -14,11 +14,11 @@
 #include "base/clock.h"
 #include "base/once_callback.h"
 #include "base/result.h"
+#include "server/backup/founding_restore.h"
 #include "server/config/config.h"
-#include "server/founding_restore.h"
-#include "server/inbox.h"
 #include "server/join.h"
 #include "server/node/members/bootstrap.h"
+#include "server/threads/inbox.h"
 
 namespace keel::server {
 
@@ -48,7 +48,7 @@ class FirstStart {
   // Does nothing if `files` already belong to a member of a cluster. Returns FAILED_PRECONDITION if
   // the cluster refuses this member, and CANCELLED after a signal. After an error, a bootstrap may
   // use `files` until the roles have ended.
-  [[nodiscard]] Status BecomeMember(node::MemberFiles* files);
+  [[nodiscard]] Status BecomeMember(node::MemberFiles* files, std::string encryption_key = {});
   // Returns whether a restore was refused, and must not be repeated without an operator. Each
   // attempt reads the whole backup. And if the cluster still runs, an attempt during a partition
   // would start a second one.
@@ -65,11 +65,14 @@ class FirstStart {
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
   [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,
                              node::MemberFiles* files);
+  [[nodiscard]] Status Restore(const std::vector<node::MemberInfo>& members,
+                               node::MemberFiles* files);
   [[nodiscard]] Result<Identity> TryFindIdentity(const std::vector<node::MemberInfo>& members);
 
   const Config& config_;
   const Environment environment_;
   FoundingRestore restore_;
+  std::string encryption_key_;  // the master key, under which a restore writes
   // The members that may know a running cluster, if the bootstrap is refused.
   std::vector<node::MemberInfo> witnesses_;
   bool needs_operator_ = false;

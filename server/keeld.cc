@@ -24,7 +24,6 @@
 #include "server/config/flags.h"
 #include "server/config/free_ports.h"
 #include "server/config/machine.h"
-#include "server/inbox.h"
 #include "server/member.h"
 #include "server/observe/async_log.h"
 #include "server/observe/crash_report.h"
@@ -32,6 +31,7 @@
 #include "server/space/disk_space.h"
 #include "server/start/start_check.h"
 #include "server/start/start_monitor.h"
+#include "server/threads/inbox.h"
 
 extern char** environ;
 

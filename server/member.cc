@@ -142,7 +142,7 @@ Status Member::OpenDirectory() {
     new_id = identity.member;
   }
   KEEL_RETURN_IF_ERROR(directory_.Open(new_id));
-  const Status became = first_start.BecomeMember(directory_.member_files());
+  const Status became = first_start.BecomeMember(directory_.member_files(), keys.key);
   RunOn(threads_->core.executor(), [&] { waiting_ports->Close(); });
   // A refused start leaves nothing, so that the next one may have any flags.
   if (became.code() == Code::kFailedPrecondition) directory_.EraseIfNew();

@@ -10,6 +10,7 @@
 #include "base/numbers.h"
 #include "base/text.h"
 #include "server/admin/call_metrics.h"
+#include "server/backup/archive_metrics.h"
 #include "server/settings/flag_reconciler.h"
 
 namespace keel::server {
@@ -247,7 +248,7 @@ void MetricsPage::AddLimits(admin::Page* page) const {
 }
 
 void MetricsPage::AddShared(admin::Page* page) const {
-  sources_.archive->AddTo(page);
+  AddArchiveMetrics(config_, *sources_.archive, *sources_.node->view(), page);
   AddOverriddenFlags(config_, sources_.node->view()->settings(), page);
   sources_.tls->AddTo(page);
   sources_.space->AddTo(page);

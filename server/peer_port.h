@@ -19,10 +19,10 @@
 #include "base/once_callback.h"
 #include "net/io/event_loop.h"
 #include "server/config/config.h"
-#include "server/inbox.h"
 #include "server/node/members/bootstrap.h"
 #include "server/node/node.h"
 #include "server/peer/peer_transport.h"
+#include "server/threads/inbox.h"
 
 namespace keel::server {
 

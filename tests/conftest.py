@@ -32,7 +32,7 @@ def pytest_addoption(parser):
                     help="use another program, such as keeld=build/tsan/bin/keeld or keeld=etcd; may be repeated")
     group.addoption("--seed", type=int, default=OPTIONS.seed, help="seed of the tests that make random calls")
     group.addoption("--languages", default=OPTIONS.languages, help="client libraries to test, out of cpp,python,go,java")
-    group.addoption("--store", default=OPTIONS.store, choices=["moto", "seaweedfs"], help="S3 server to test with")
+    group.addoption("--store", default=OPTIONS.store, choices=["moto", "seaweedfs", "minio"], help="S3 server to test with")
 
 
 def pytest_configure(config):

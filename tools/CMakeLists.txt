@@ -1,3 +1,3 @@
-foreach(folder flags restore archive keelctl waldump)
+foreach(folder flags backup keelctl waldump)
   add_subdirectory(${folder})
 endforeach()

@@ -12,97 +12,118 @@ namespace {
 constexpr size_t kFetchedMax = 8;
 constexpr uint64_t kFetchedBytesMax = uint64_t{32} << 20;
 
-Result<Segment> CheckSegment(const SegmentSource& source, const SegmentObject& object,
+Result<Segment> CheckSegment(const Archive& archive, const ObjectId& object,
                              const Result<std::string>& bytes) {
   KEEL_RETURN_IF_ERROR(bytes.status());
   KEEL_ASSIGN_OR_RETURN(Segment segment,
-                        OpenSegment({.name = object.name, .bytes = *bytes, .key = source.key}));
-  if (segment.header.previous.index.Next() != object.first ||
-      segment.trailer.last.index != object.last) {
-    return DataLoss(object.name + ": its entries do not match its name");
+                        OpenSegment({.name = object.Path(), .bytes = *bytes, .key = archive.key}));
+  if (segment.header.cluster_id == archive.catalogue().cluster_id) return segment;
+  return DataLoss(object.Path() + ": it belongs to another cluster");
+}
+
+// Returns the entries of `segment` after `*at` and up to `last`, and moves `*at` to their end. A
+// segment repeats the entries of its pieces.
+Result<std::vector<ArchivedEntry>> Follow(Segment segment, Index last, ArchivePosition* at) {
+  if (segment.trailer.last.index < at->index) return std::vector<ArchivedEntry>();
+  std::vector<ArchivedEntry>& entries = segment.entries;
+  ArchivePosition reached = segment.header.previous;
+  auto first = entries.begin();
+  for (; reached.index < at->index; ++first) Advance(*first, &reached);
+  if (reached != *at) {
+    return DataLoss("its entries do not continue the archive at index " +
+                    std::to_string(at->index.value() + 1) + ": they are of another history");
   }
-  if (source.cluster_id != 0 && segment.header.cluster_id != source.cluster_id) {
-    return DataLoss(object.name + ": it belongs to another cluster than the base");
+  if (!KEEL_MUTANT(kArchiveReplayedTwice)) entries.erase(entries.begin(), first);
+  if (segment.trailer.last.index <= last) {
+    *at = segment.trailer.last;
+  } else {
+    entries.resize(last - at->index);
+    for (const ArchivedEntry& entry : entries) Advance(entry, at);
   }
-  return segment;
+  return std::move(entries);
 }
 
 }  // namespace
 
-Result<Segment> ReadSegment(const SegmentSource& source, const SegmentObject& object) {
+Result<Segment> ReadSegment(const Archive& archive, const ObjectId& object) {
   return ReadAgainIfDamaged(
-      [&] { return CheckSegment(source, object, source.store->Get(object.name)); });
+      [&] { return CheckSegment(archive, object, archive.folder->Get(object.Path())); });
 }
 
-Result<Segment> SegmentQueue::ReadFirst() {
-  if (!source_.store->is_remote()) return ReadSegment(source_, chain_.front());
+Status ReportMissing(const ObjectId& object) {
+  return DataLoss(object.Path() + " is missing, although the archive's manifest promises it");
+}
+
+ArchiveReader::ArchiveReader(const Archive& archive, std::span<const Run> runs)
+    : source_{.folder = archive.folder,
+              .key = archive.key,
+              .manifest = {.catalogue = {.cluster_id = archive.catalogue().cluster_id}}},
+      runs_(runs.begin(), runs.end()) {
+  if (!runs.empty()) at_ = runs.front().begin;
+}
+
+void ArchiveReader::Extend(const Archive& archive) {
+  planned_.clear();
+  runs_.clear();
+  position_ = 0;
+  for (const Run& run : archive.catalogue().runs) {
+    const Index end = runs_.empty() ? at_.index : runs_.back().end.index;
+    if (run.begin.index <= end && end < run.end.index) runs_.push_back(run);
+  }
+  if (runs_.empty() || runs_.front().timeline != last_.timeline) return;
+  const Run& run = runs_.front();
+  position_ = std::clamp(last_.number, run.first, run.open_number()) - run.first;
+  if (last_.number == run.open_number()) position_ += std::min(last_.piece, run.pieces);
+}
+
+void ArchiveReader::PlanAhead() {
+  const bool is_remote = source_.folder->is_remote();
   uint64_t size_bytes = 0;
-  for (size_t i = 0; i < std::min(chain_.size(), kFetchedMax) && size_bytes < kFetchedBytesMax;
-       ++i) {
-    size_bytes += chain_[i].size_bytes;
-    if (i < fetched_.size()) continue;
-    fetched_.push_back(
-        std::async(std::launch::async, &ObjectStore::Get, source_.store, chain_[i].name));
+  for (const Planned& planned : planned_) size_bytes += planned.size_bytes;
+  while (!runs_.empty() && planned_.size() < kFetchedMax && size_bytes < kFetchedBytesMax) {
+    const Run& run = runs_.front();
+    if (position_ == run.objects()) {
+      runs_.pop_front();
+      position_ = 0;
+      continue;
+    }
+    Planned planned{.object = run.ObjectAt(position_),
+                    .run_end = run.end,
+                    .ends_run = ++position_ == run.objects(),
+                    .size_bytes = run.size_bytes / run.objects()};
+    planned.bytes = std::async(is_remote ? std::launch::async : std::launch::deferred,
+                               &ObjectStore::Get, source_.folder, planned.object.Path());
+    size_bytes += planned.size_bytes;
+    planned_.push_back(std::move(planned));
   }
-  const Result<std::string> bytes = fetched_.front().get();
-  fetched_.pop_front();
-  Result<Segment> segment = CheckSegment(source_, chain_.front(), bytes);
-  return segment.ok() || !bytes.ok() ? std::move(segment) : ReadSegment(source_, chain_.front());
 }
 
-Result<Segment> SegmentQueue::Take(SegmentObject* object) {
-  *object = chain_.front();
-  Result<Segment> segment = ReadFirst();
-  if (segment.status().code() == Code::kNotFound) {
-    const Result<Catalogue> now = ListCatalogue(source_.store);
-    const auto chain =
-        now.ok() ? now->ChainBehind(object->first.Prev()) : std::vector<SegmentObject>();
-    if (!chain.empty() && chain.front().name != object->name) {
-      fetched_.clear();
-      chain_.assign(chain.begin(), chain.end());
-      return Take(object);
-    }
-  }
-  chain_.pop_front();
+Result<Segment> ArchiveReader::Read(Planned* planned) const {
+  const ObjectId& object = planned->object;
+  Result<Segment> segment = CheckSegment(source_, object, planned->bytes.get());
+  if (segment.status().code() == Code::kDataLoss) segment = ReadSegment(source_, object);
+  // A running leader deletes the pieces some time after it has stored the whole segment.
+  if (segment.status().code() == Code::kNotFound && object.piece != 0)
+    segment = ReadSegment(source_, object.Whole());
+  if (segment.status().code() == Code::kNotFound) return ReportMissing(object);
   return segment;
 }
 
-Result<std::vector<ArchivedEntry>> Follow(Segment segment, JoinPosition* place) {
-  ArchivePosition at = segment.header.previous;
-  const ArchivePosition wanted = place->at;
-  size_t skipped = 0;
-  for (; at.index < wanted.index && skipped < segment.entries.size(); ++skipped) {
-    Advance(segment.entries[skipped], &at);
-  }
-  const bool fits = at.index == wanted.index && at.term == wanted.term &&
-                    at.time_ms == wanted.time_ms &&
-                    (!place->knows_chain || at.chain == wanted.chain);
-  if (!fits) {
-    return DataLoss(
-        "the segment from index " + std::to_string(segment.header.previous.index.value() + 1) +
-        " to " + std::to_string(segment.trailer.last.index.value()) +
-        ": its entries do not continue the archive at index " +
-        std::to_string(wanted.index.value() + 1) +
-        ": they are of another history, so take the segments and the base from one cluster");
-  }
-  if (!KEEL_MUTANT(kArchiveReplayedTwice)) {
-    segment.entries.erase(segment.entries.begin(),
-                          segment.entries.begin() + static_cast<ptrdiff_t>(skipped));
-  }
-  *place = {.at = segment.trailer.last, .knows_chain = true};
-  return std::move(segment.entries);
-}
-
-ArchiveReader::ArchiveReader(const Options& options)
-    : segments_({options.store, options.key, options.cluster_id},
-                options.catalogue->ChainBehind(options.base.index)),
-      place_{.at = options.base} {}
-
 Result<std::vector<ArchivedEntry>> ArchiveReader::Next() {
-  if (segments_.empty()) return std::vector<ArchivedEntry>();
-  SegmentObject object;
-  KEEL_ASSIGN_OR_RETURN(Segment segment, segments_.Take(&object));
-  return Follow(std::move(segment), &place_);
+  for (PlanAhead(); !planned_.empty(); PlanAhead()) {
+    Planned planned = std::move(planned_.front());
+    planned_.pop_front();
+    if (at_.index >= planned.run_end.index) continue;
+    KEEL_ASSIGN_OR_RETURN(Segment segment, Read(&planned));
+    last_ = planned.object;
+    bytes_read_ += segment.trailer.file_bytes;
+    auto entries = Follow(std::move(segment), planned.run_end.index, &at_);
+    if (!entries.ok()) return entries.status().WithContext(last_.Path());
+    if ((planned.ends_run || at_.index == planned.run_end.index) && at_ != planned.run_end)
+      return DataLoss(last_.Path() + ": it does not end as the archive's manifest says");
+    if (!entries->empty()) return entries;
+  }
+  return std::vector<ArchivedEntry>();
 }
 
 }  // namespace keel::backup

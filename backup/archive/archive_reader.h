@@ -1,80 +1,59 @@
 // Reads the entries of an archive that follow a base, in log order, and verifies all of them.
 //
-// Segments may overlap if two leaders wrote at the same time or small segments were merged; the
-// reader returns each entry once. The hash chain must connect each segment to its predecessor. All
-// calls block; one thread at a time uses the reader.
+// The hash chain must connect each segment to its predecessor, and each run must end as its
+// catalogue says. From a remote store, the reader fetches several objects in advance on other
+// threads. All calls block; one thread at a time uses a reader.
 #pragma once
 
 #include <deque>
 #include <future>
-#include <optional>
+#include <memory>
 #include <string>
-#include <utility>
 #include <vector>
 
-#include "backup/archive/catalogue.h"
+#include "backup/archive/find.h"
 #include "backup/archive/segment.h"
-#include "backup/store/object_store.h"
 #include "base/result.h"
 
 namespace keel::backup {
 
-// Returns the entries of `segment` after `*place`, and moves `*place` to their end. If the hash of
-// `*place` is unknown, the segment provides it, and only index, term and time must match. Returns
-// DATA_LOSS if segment and position have different histories.
-struct JoinPosition {
-  ArchivePosition at;
-  bool knows_chain = false;
-};
-[[nodiscard]] Result<std::vector<ArchivedEntry>> Follow(Segment segment, JoinPosition* place);
-
-struct SegmentSource {
-  ObjectStore* store = nullptr;
-  std::string key;          // from the key file; empty: none was given
-  uint64_t cluster_id = 0;  // 0: any
-};
-// Reads a segment and checks that its entries match its name.
-[[nodiscard]] Result<Segment> ReadSegment(const SegmentSource& source, const SegmentObject& object);
-
-// Reads a chain of segments. From a remote store it fetches several in advance, on other threads.
-// If a running leader has replaced a segment by a merged one, it continues with that.
-class SegmentQueue {
- public:
-  SegmentQueue(SegmentSource source, const std::vector<SegmentObject>& chain)
-      : source_(std::move(source)), chain_(chain.begin(), chain.end()) {}
-
-  [[nodiscard]] bool empty() const { return chain_.empty(); }
-  // Requires !empty(). Sets `object` also after a failure, and then moves on.
-  [[nodiscard]] Result<Segment> Take(SegmentObject* object);
-
- private:
-  [[nodiscard]] Result<Segment> ReadFirst();
-
-  const SegmentSource source_;
-  std::deque<SegmentObject> chain_;
-  std::deque<std::future<Result<std::string>>> fetched_;  // the first ones of the chain
-};
+// Returns NOT_FOUND if the object does not exist.
+[[nodiscard]] Result<Segment> ReadSegment(const Archive& archive, const ObjectId& object);
+// Returns the DATA_LOSS for an object that the catalogue promises and the store does not have.
+[[nodiscard]] Status ReportMissing(const ObjectId& object);
 
 class ArchiveReader {
  public:
-  struct Options {
-    ObjectStore* store = nullptr;
-    std::string key;  // from the key file; empty: none was given
-    uint64_t cluster_id = 0;
-    const Catalogue* catalogue = nullptr;
-    ArchivePosition base;  // its hash is unknown
-  };
-  explicit ArchiveReader(const Options& options);
+  // Reads these runs of the archive, which must follow each other.
+  ArchiveReader(const Archive& archive, std::span<const Run> runs);
 
-  // Returns the entries of the next segment, or none at the end of the chain. A failure is final.
+  // Goes on from the current position with a newer state of the same archive.
+  void Extend(const Archive& archive);
+  // Returns the entries of the next object, or none at the end. A failure is final.
   [[nodiscard]] Result<std::vector<ArchivedEntry>> Next();
   // Returns the position after the last entry that Next returned.
-  [[nodiscard]] const ArchivePosition& at() const { return place_.at; }
-  [[nodiscard]] bool knows_chain() const { return place_.knows_chain; }
+  [[nodiscard]] const ArchivePosition& at() const { return at_; }
+  [[nodiscard]] uint64_t bytes_read() const { return bytes_read_; }
 
  private:
-  SegmentQueue segments_;
-  JoinPosition place_;
+  struct Planned {
+    ObjectId object;
+    ArchivePosition run_end;
+    bool ends_run = false;
+    uint64_t size_bytes = 0;  // the average of its run
+    std::future<Result<std::string>> bytes = {};
+  };
+
+  void PlanAhead();
+  [[nodiscard]] Result<Segment> Read(Planned* planned) const;
+
+  Archive source_;         // without a catalogue
+  std::deque<Run> runs_;   // those that are not planned completely
+  uint64_t position_ = 0;  // of the next object to plan in the first run
+  std::deque<Planned> planned_;
+  ObjectId last_;
+  ArchivePosition at_;
+  uint64_t bytes_read_ = 0;
 };
 
 }  // namespace keel::backup

@@ -18,12 +18,11 @@ namespace keel::backup {
 class BaseWriter {
  public:
   struct Options {
-    ObjectStore* store = nullptr;
+    std::shared_ptr<ObjectStore> folder;  // the timeline's
     std::shared_ptr<const kv::ReadView> view;
-    BasePosition place;  // the position of the view
+    Base base;  // without its position and its sizes
     uint64_t cluster_id = 0;
     uint64_t member_id = 0;
-    Stamp stamp;
     std::string key;  // from a key file; empty: not encrypted
   };
   explicit BaseWriter(Options options);
@@ -31,15 +30,13 @@ class BaseWriter {
   // Writes the next chunk. Returns true when the base is durable and has its final name. A failure
   // is final.
   [[nodiscard]] Result<bool> Step();
-  [[nodiscard]] uint64_t bytes_written() const { return bytes_written_; }
-  [[nodiscard]] const BasePosition& place() const { return options_.place; }
-  [[nodiscard]] std::string name() const { return BaseName(options_.place, options_.stamp); }
+  // Its raw bytes grow with each step.
+  [[nodiscard]] const Base& base() const { return options_.base; }
 
  private:
   Options options_;
   kv::SnapshotReader reader_;
   std::unique_ptr<SnapshotWriter> writer_;
-  uint64_t bytes_written_ = 0;
 };
 
 }  // namespace keel::backup

@@ -2,275 +2,322 @@
 
 #include <algorithm>
 #include <charconv>
-#include <functional>
-#include <tuple>
-#include <utility>
+#include <numeric>
 
-#include "base/checksum.h"
-#include "base/mutant.h"
+#include "backup/crypt.h"
 #include "base/numbers.h"
 #include "base/text.h"
+#include "kv/command/codec.h"
 
 namespace keel::backup {
 
+// These are outside the anonymous namespace, because the codec finds them by their arguments.
+template <class T, class Named>
+concept IsA = std::is_same_v<std::remove_const_t<T>, Named>;
+
+static void VisitAll(auto& codec, auto&... fields) { (codec(fields), ...); }
+
+static void Visit(auto& a, IsA<ArchivePosition> auto& v) {
+  VisitAll(a, v.index, v.term, v.time_ms, v.chain);
+}
+static void Visit(auto& a, IsA<Base> auto& v) {
+  VisitAll(a, v.timeline, v.number, v.at.index, v.at.term, v.at.revision, v.at.time_ms,
+           v.at.state_hash, v.written_ms, v.uptime_ms, v.size_bytes, v.raw_bytes, v.is_lost);
+}
+static void Visit(auto& a, IsA<Run> auto& v) {
+  VisitAll(a, v.timeline, v.first, v.segments, v.pieces);
+  Visit(a, v.begin);
+  Visit(a, v.end);
+  VisitAll(a, v.revision, v.size_bytes, v.raw_bytes, v.is_lost);
+}
+static void Visit(auto& a, IsA<Timeline> auto& v) { VisitAll(a, v.id, v.last_serial); }
+static void Visit(auto& a, IsA<LeftAddress> auto& v) {
+  VisitAll(a, v.address, v.serial, v.uptime_ms);
+}
+static void Visit(auto& a, IsA<Rehearsals> auto& v) {
+  VisitAll(a, v.first_serial, v.claimed_ms, v.claimed_by, v.passed_ms, v.failed_ms, v.has_failed,
+           v.through, v.damaged_through, v.revision, v.took_ms, v.raw_bytes);
+}
+
 namespace {
 
-constexpr size_t kIndexDigits = 16;
-constexpr size_t kCheckDigits = 8;
+constexpr size_t kTimelineDigits = 16;
+constexpr size_t kNumberDigits = 10;
+constexpr size_t kPieceDigits = 4;
+// So many timelines of its parent are enough to name the parent's newest manifest.
+constexpr size_t kReplacedTimelinesMax = 64;
 
-std::string PaddedHex(uint64_t number) {
-  const std::string text = HexNumber(number);
-  return std::string(kIndexDigits - text.size(), '0') + text;
+void VisitBody(auto& a, auto& v) {
+  VisitAll(a, v.cluster_id, v.family_id, v.parent_id, v.parent_revision, v.address, v.key_id,
+           v.first_serial, v.bases_ended, v.start, v.is_cut_off);
+  a.Many(v.replaced);
+  a.Many(v.left);
+  a.Many(v.timelines);
+  a.Many(v.bases);
+  a.Many(v.runs);
 }
 
-// A name has a kind, a first number in hexadecimal, further decimal numbers, and a stamp.
-struct NameParts {
-  std::string kind;
-  uint64_t first = 0;
-  std::vector<uint64_t> numbers;
-  Stamp stamp;
-
-  [[nodiscard]] bool Is(std::string_view its_kind, size_t count) const {
-    return kind == its_kind && numbers.size() == count;
-  }
-};
-
-std::string FormatName(const NameParts& parts) {
-  std::string name = parts.kind + "-" + PaddedHex(parts.first);
-  for (const uint64_t number : parts.numbers) {
-    name += "-" + (parts.kind == "segment" ? PaddedHex(number) : std::to_string(number));
-  }
-  name +=
-      "-" + std::to_string(parts.stamp.term.value()) + "-" + std::to_string(parts.stamp.written_ms);
-  name += "-" + PaddedHex(Checksum(name)).substr(0, kCheckDigits);
-  return name + (parts.kind == "base" ? ".keel" : parts.kind == "segment" ? ".kseg" : "");
+void VisitTail(auto& a, auto& v, auto& last_run) {
+  VisitAll(a, v.checkpoint.index, v.checkpoint.hash, v.uptime_ms);
+  a.Many(last_run);
 }
 
-std::optional<NameParts> ParseName(std::string_view name) {
-  const std::vector<std::string> words = Split(name, '-');
-  if (words.size() < 5) return std::nullopt;
-  // Any mistake makes the comparison below fail.
-  const auto number_at = [&](size_t at, int base) {
-    uint64_t number = 0;
-    std::from_chars(words[at].data(), words[at].data() + words[at].size(), number, base);
-    return number;
-  };
-  const size_t stamp_at = words.size() - 3;
-  NameParts parts{.kind = words[0],
-                  .first = number_at(1, 16),
-                  .stamp = {Term(number_at(stamp_at, 10)), number_at(stamp_at + 1, 10)}};
-  for (size_t at = 2; at < stamp_at; ++at) {
-    parts.numbers.push_back(number_at(at, parts.kind == "segment" ? 16 : 10));
-  }
-  return FormatName(parts) == name ? std::optional(std::move(parts)) : std::nullopt;
+std::string PadWithZeros(const std::string& digits, size_t width) {
+  return std::string(width - std::min(width, digits.size()), '0') + digits;
 }
 
-struct StartObject {
-  Index base;
-  std::string name;
-};
-
-// Keeps the note that `rank` prefers, and marks the other one as obsolete.
-template <class Note, class Rank>
-void KeepNewer(Note note, std::optional<Note>* newest, const Rank& rank, Catalogue* catalogue) {
-  if (!newest->has_value()) return void(*newest = std::move(note));
-  if (std::invoke(rank, **newest) < std::invoke(rank, note)) std::swap(note, **newest);
-  catalogue->obsolete_names.push_back(std::move(note.name));
+// Any mistake gives a number that does not format back to the name.
+uint64_t LeadingNumber(std::string_view text, int base) {
+  uint64_t number = 0;
+  std::from_chars(text.data(), text.data() + text.size(), number, base);
+  return number;
 }
 
-// Returns false if the name is unknown.
-bool AddObject(const ObjectInfo& object, Catalogue* catalogue, std::optional<StartObject>* start) {
-  const NameParts parts = ParseName(object.name).value_or(NameParts());
-  const Index index(parts.first);
-  const std::vector<uint64_t>& numbers = parts.numbers;
-  if (parts.Is("base", 3)) {
-    catalogue->bases.push_back({index, Term(numbers[0]), Revision(numbers[1]), numbers[2],
-                                object.name, object.size_bytes, parts.stamp});
-  } else if (parts.Is("segment", 1) && !index.IsNone() && Index(numbers[0]) >= index) {
-    catalogue->segments.push_back(
-        {index, Index(numbers[0]), object.name, object.size_bytes, parts.stamp});
-  } else if (parts.Is("gap", 0)) {
-    catalogue->gaps.push_back({index, object.name});
-  } else if (parts.Is("tip", 0)) {
-    const auto rank = [](const TipObject& tip) { return std::tuple(tip.index, tip.stamp); };
-    KeepNewer(TipObject{index, parts.stamp, object.name}, &catalogue->tip, rank, catalogue);
-  } else if (parts.Is("start", 0)) {
-    KeepNewer(StartObject{index, object.name}, start, &StartObject::base, catalogue);
-  } else if (parts.Is("passed", 0) || parts.Is("failed", 0)) {
-    const bool has_passed = parts.kind == "passed";
-    KeepNewer(RehearsalObject{parts.stamp, Revision(parts.first), has_passed, object.name},
-              has_passed ? &catalogue->passed_rehearsal : &catalogue->failed_rehearsal,
-              &RehearsalObject::stamp, catalogue);
-  } else if (parts.Is("parent", 3)) {
-    catalogue->parent = ParentObject{parts.first, parts.stamp, Revision(numbers[0]),
-                                     Revision(numbers[1]), numbers[2]};
-  } else if (parts.Is("moved", 0)) {
-    catalogue->moved = std::max(catalogue->moved, index);
-  } else if (parts.Is("claim", 0)) {
-    catalogue->claims.insert(parts.first);
-  } else if (parts.Is("owner", 0)) {
-    catalogue->owners.insert(parts.first);
-    catalogue->owner_name = object.name;
-  } else {
-    return false;
+bool IsOrdered(const Catalogue& catalogue) {
+  Index end;
+  for (const Run& run : catalogue.runs) {
+    if (run.begin.index < end || run.end.index < run.begin.index) return false;
+    end = run.end.index;
   }
-  return true;
+  return std::ranges::is_sorted(catalogue.bases, {}, [](const Base& one) { return one.at.index; });
 }
 
 }  // namespace
 
-std::string BaseName(const BasePosition& place, const Stamp& stamp) {
-  return FormatName({"base",
-                     place.index.value(),
-                     {place.term.value(), place.revision.value(), place.time_ms},
-                     stamp});
+std::string TimelineName(uint64_t timeline) {
+  return PadWithZeros(HexNumber(timeline), kTimelineDigits);
 }
 
-std::string SegmentName(const IndexRange& range, const Stamp& stamp) {
-  return FormatName({"segment", range.first.value(), {range.last.value()}, stamp});
+std::optional<uint64_t> ParseTimelineName(std::string_view name) {
+  const uint64_t id = LeadingNumber(name, 16);
+  return TimelineName(id) == name ? std::optional(id) : std::nullopt;
 }
 
-std::string GapName(Index behind, const Stamp& stamp) {
-  return FormatName({"gap", behind.value(), {}, stamp});
+std::string ObjectId::Name() const {
+  const std::string digits = PadWithZeros(std::to_string(number), kNumberDigits);
+  if (kind == Kind::kBase) return "base-" + digits + ".keel";
+  return "segment-" + digits +
+         (piece == 0 ? "" : "-" + PadWithZeros(std::to_string(piece), kPieceDigits)) + ".kseg";
 }
 
-std::string TipName(Index index, const Stamp& stamp) {
-  return FormatName({"tip", index.value(), {}, stamp});
+std::string ObjectId::Path() const { return TimelineName(timeline) + "/" + Name(); }
+
+std::optional<ObjectId> ObjectId::Parse(uint64_t timeline, std::string_view name) {
+  const std::vector<std::string> words = Split(name, '-');
+  if (words.size() < 2) return std::nullopt;
+  const ObjectId id{.timeline = timeline,
+                    .kind = words[0] == "base" ? Kind::kBase : Kind::kSegment,
+                    .number = LeadingNumber(words[1], 10),
+                    .piece = words.size() > 2 ? LeadingNumber(words[2], 10) : 0};
+  return id.Name() == name ? std::optional(id) : std::nullopt;
 }
 
-std::string StartName(Index base, const Stamp& stamp) {
-  return FormatName({"start", base.value(), {}, stamp});
+ObjectId Run::ObjectAt(uint64_t position) const {
+  if (position < segments) return {.timeline = timeline, .number = first + position};
+  return {.timeline = timeline, .number = open_number(), .piece = position - segments + 1};
 }
 
-std::string RehearsalName(Revision revision, bool has_passed, const Stamp& stamp) {
-  return FormatName({has_passed ? "passed" : "failed", revision.value(), {}, stamp});
+bool Run::Has(const ObjectId& object) const {
+  if (object.timeline != timeline || object.kind != ObjectId::Kind::kSegment) return false;
+  return object.piece == 0 ? first <= object.number && object.number < open_number()
+                           : object.number == open_number() && object.piece <= pieces;
 }
 
-std::string ParentName(const ParentObject& parent) {
-  return FormatName({"parent",
-                     parent.cluster_id,
-                     {parent.revision.value(), parent.first_revision.value(), parent.founders},
-                     parent.stamp});
+Run Run::Next(uint64_t its_timeline) const {
+  return {.timeline = its_timeline,
+          .first = its_timeline == timeline ? open_number() : 1,
+          .begin = end,
+          .end = end,
+          .revision = revision};
 }
 
-std::string MovedName(Index entry, const Stamp& stamp) {
-  return FormatName({"moved", entry.value(), {}, stamp});
+uint64_t Stretch::log_bytes() const {
+  return std::accumulate(runs.begin(), runs.end(), uint64_t{0},
+                         [](uint64_t sum, const Run& run) { return sum + run.raw_bytes; });
 }
 
-std::string ClaimName(uint64_t owner, const Stamp& stamp) {
-  return FormatName({"claim", owner, {}, stamp});
+std::span<const Run> Catalogue::RunsAfter(Index base) const {
+  const auto first =
+      std::ranges::lower_bound(runs, base, {}, [](const Run& run) { return run.begin.index; });
+  auto last = first;
+  for (Index at = base; last != runs.end() && last->begin.index == at; ++last) at = last->end.index;
+  return {first, last};
 }
 
-std::string OwnerName(uint64_t owner, const Stamp& stamp) {
-  return FormatName({"owner", owner, {}, stamp});
+ArchivePosition Catalogue::EndAfter(const Base& base) const {
+  const std::span<const Run> after = RunsAfter(base.at.index);
+  if (!after.empty()) return after.back().end;
+  return {.index = base.at.index, .term = base.at.term, .time_ms = base.at.time_ms};
 }
 
-std::optional<Stamp> StampOf(std::string_view name) {
-  const std::optional<NameParts> parts = ParseName(name);
-  return parts.has_value() ? std::optional(parts->stamp) : std::nullopt;
-}
-
-std::string NameBeforeSegmentsAfter(Index index) {
-  return "segment-" + PaddedHex(index.Next().value());
-}
-
-Catalogue Catalogue::Of(const std::vector<ObjectInfo>& objects) {
-  Catalogue catalogue;
-  std::optional<StartObject> start;
-  for (const ObjectInfo& object : objects) {
-    if (!AddObject(object, &catalogue, &start)) catalogue.unknown_names.push_back(object.name);
-    catalogue.size_bytes += object.size_bytes;
+const Base* Catalogue::BaseOfEnd() const {
+  for (auto base = bases.rbegin(); base != bases.rend() && !is_cut_off; ++base) {
+    const std::span<const Run> after = RunsAfter(base->at.index);
+    if (after.empty() || &after.back() != &runs.back() || std::ranges::any_of(after, &Run::is_lost))
+      return nullptr;
+    if (!base->is_lost) return &*base;
   }
-  catalogue.objects = objects.size();
-  std::ranges::sort(catalogue.bases, {},
-                    [](const BaseObject& base) { return std::tuple(base.index, base.stamp); });
-  std::ranges::sort(catalogue.segments, {}, [](const SegmentObject& segment) {
-    return std::tuple(segment.first, segment.last, segment.stamp);
+  return nullptr;
+}
+
+std::span<const Base> Catalogue::DailyBases() const {
+  return {bases.begin(),
+          std::ranges::find_if(bases, [this](const Base& base) { return base.at.index >= start; })};
+}
+
+std::span<const Base> Catalogue::RecentBases() const {
+  return std::span(bases).subspan(DailyBases().size());
+}
+
+std::vector<Gap> Catalogue::Gaps() const {
+  std::vector<Gap> gaps;
+  std::optional<ArchivePosition> end;
+  for (const Base& base : RecentBases()) {
+    if (end.has_value() && base.at.index <= end->index) continue;
+    if (end.has_value()) gaps.push_back({*end, base.at});
+    end = EndAfter(base);
+  }
+  if (end.has_value() && is_cut_off) gaps.push_back({*end, std::nullopt});
+  return gaps;
+}
+
+Stretch Catalogue::StretchOf(const Base& base) const {
+  const std::span<const Run> after = RunsAfter(base.at.index);
+  const Index next = &base == &bases.back() ? Index(UINT64_MAX) : (&base + 1)->at.index;
+  return {&base, {after.begin(), std::ranges::find_if(after, [next](const Run& run) {
+                    return run.begin.index >= next;
+                  })}};
+}
+
+std::optional<Stretch> Catalogue::LongestStretch() const {
+  std::optional<Stretch> longest;
+  for (const Base& base : RecentBases()) {
+    const Stretch stretch = StretchOf(base);
+    if (base.is_lost || std::ranges::any_of(stretch.runs, &Run::is_lost)) continue;
+    if (!longest.has_value() || stretch.log_bytes() >= longest->log_bytes()) longest = stretch;
+  }
+  return longest;
+}
+
+bool Catalogue::Promises(const ObjectId& object) const {
+  return std::ranges::any_of(bases, [&](const Base& base) { return base.id() == object; }) ||
+         std::ranges::any_of(runs, [&](const Run& run) { return run.Has(object); });
+}
+
+uint64_t Catalogue::CountLost() const {
+  return static_cast<uint64_t>(std::ranges::count_if(bases, &Base::is_lost) +
+                               std::ranges::count_if(runs, &Run::is_lost));
+}
+
+uint64_t Catalogue::CountSegments() const {
+  uint64_t count = 0;
+  for (const Run& run : runs) count += run.objects();
+  return count;
+}
+
+uint64_t Catalogue::SizeBytes() const {
+  uint64_t size_bytes = 0;
+  for (const Base& base : bases) size_bytes += base.size_bytes;
+  for (const Run& run : runs) size_bytes += run.size_bytes;
+  return size_bytes;
+}
+
+Catalogue Catalogue::OfSuccessor() const {
+  Catalogue successor{.family_id = family_id, .parent_id = cluster_id, .replaced = replaced};
+  successor.replaced.insert(successor.replaced.end(), timelines.begin(), timelines.end());
+  const size_t spare =
+      successor.replaced.size() - std::min(successor.replaced.size(), kReplacedTimelinesMax);
+  successor.replaced.erase(successor.replaced.begin(),
+                           successor.replaced.begin() + static_cast<ptrdiff_t>(spare));
+  return successor;
+}
+
+bool Includes(std::span<const Timeline> timelines, const Timeline& record) {
+  return std::ranges::any_of(timelines, [&record](const Timeline& one) {
+    return one.id == record.id && one.last_serial >= record.last_serial;
   });
-  std::ranges::sort(catalogue.gaps, {}, &GapObject::behind);
-  std::erase_if(catalogue.segments, [&catalogue](const SegmentObject& segment) {
-    const bool is_late = catalogue.HasGapNote(segment.first.Prev());
-    if (is_late) catalogue.late.push_back(segment);
-    return is_late;
-  });
-  if (start.has_value()) catalogue.StartAt(start->base);
+}
+
+uint64_t KeyIdOf(const std::string& key) {
+  return key.empty() ? 0 : DecodeFixed64(Hmac(key, "key of an archive").data()) | 1;
+}
+
+Status CheckKey(const Catalogue& catalogue, const std::string& key) {
+  if (catalogue.key_id == KeyIdOf(key)) return {};
+  const std::string flags = " (keelctl: --key-file; keeld: --archive-key-file)";
+  if (key.empty()) return FailedPrecondition("the archive is encrypted: give its key" + flags);
+  return FailedPrecondition(
+      catalogue.key_id != 0
+          ? "the archive is encrypted with another key: give that one" + flags
+          : "the archive is not encrypted, although a key was given: leave the key out only if "
+            "you know that the cluster had none" +
+                flags);
+}
+
+kv::ArchiveRecord EncodeCatalogue(const Catalogue& catalogue) {
+  kv::ArchiveRecord record;
+  Catalogue body = catalogue;
+  std::vector<Run> last_run;
+  if (!body.timelines.empty()) record.serial = std::exchange(body.timelines.back().last_serial, 0);
+  if (!body.runs.empty()) {
+    last_run.push_back(body.runs.back());
+    body.runs.pop_back();
+  }
+  kv::Encoder body_encoder(&record.body);
+  VisitBody(body_encoder, body);
+  kv::Encoder tail_encoder(&record.tail);
+  VisitTail(tail_encoder, catalogue, last_run);
+  return record;
+}
+
+Result<Catalogue> DecodeCatalogue(const kv::ArchiveRecord& record) {
+  Catalogue catalogue;
+  if (record.body.empty() && record.tail.empty()) return catalogue;
+  std::vector<Run> last_run;
+  kv::Decoder body(record.body);
+  VisitBody(body, catalogue);
+  kv::Decoder tail(record.tail);
+  VisitTail(tail, catalogue, last_run);
+  catalogue.runs.insert(catalogue.runs.end(), last_run.begin(), last_run.end());
+  if (!body.Finished() || !tail.Finished() || !IsOrdered(catalogue))
+    return DataLoss("the catalogue of the archive cannot be decoded");
+  if (!catalogue.timelines.empty()) catalogue.timelines.back().last_serial = record.serial;
   return catalogue;
 }
 
-void Catalogue::StartAt(Index base) {
-  const auto kept = std::ranges::lower_bound(bases, base, {}, &BaseObject::index);
-  old_bases.insert(old_bases.end(), bases.begin(), kept);
-  bases.erase(bases.begin(), kept);
-  const auto give_up = [this](auto* list, const auto& is_obsolete) {
-    std::erase_if(*list, [&](const auto& object) {
-      if (is_obsolete(object)) obsolete_names.push_back(object.name);
-      return is_obsolete(object);
-    });
-  };
-  const auto ends_before = [base](const SegmentObject& segment) {
-    return KEEL_MUTANT(kArchivePrunesNeeded) ? segment.first <= base.Next() : segment.last <= base;
-  };
-  give_up(&segments, ends_before);
-  give_up(&late, [base](const SegmentObject& segment) { return segment.first <= base; });
-  give_up(&gaps, [base](const GapObject& gap) { return gap.behind < base; });
+std::optional<kv::ChainHash> DecodeCheckpoint(const kv::ArchiveRecord& record) {
+  kv::ChainHash checkpoint;
+  kv::Decoder tail(record.tail);
+  VisitAll(tail, checkpoint.index, checkpoint.hash);
+  return record.slot == kv::ArchiveSlot::kCatalogue && tail.ok() ? std::optional(checkpoint)
+                                                                 : std::nullopt;
 }
 
-std::vector<SegmentObject> Catalogue::ChainBehind(Index index) const {
-  std::vector<SegmentObject> chain;
-  const SegmentObject* best = nullptr;
-  for (auto next = segments.begin(); next != segments.end();) {
-    // Of all segments that begin at or before the end of the chain, choose the one that reaches
-    // farthest.
-    for (; next != segments.end() && next->first <= index.Next(); ++next) {
-      if (next->last > index && (best == nullptr || next->last > best->last)) best = &*next;
-    }
-    if (best == nullptr || best->last <= index) break;
-    chain.push_back(*best);
-    index = best->last;
-  }
-  return chain;
+std::string EncodeRehearsals(const Rehearsals& rehearsals) {
+  std::string bytes;
+  kv::Encoder encoder(&bytes);
+  Visit(encoder, rehearsals);
+  return bytes;
 }
 
-std::vector<IndexRange> Catalogue::CoveredRanges() const {
-  std::vector<IndexRange> covered_ranges;
-  for (const SegmentObject& segment : segments) {
-    if (covered_ranges.empty() || segment.first > covered_ranges.back().last.Next()) {
-      covered_ranges.push_back({segment.first, segment.last});
-    } else {
-      covered_ranges.back().last = std::max(covered_ranges.back().last, segment.last);
-    }
-  }
-  return covered_ranges;
+Rehearsals DecodeRehearsals(std::string_view bytes, const Catalogue& catalogue) {
+  Rehearsals rehearsals;
+  kv::Decoder decoder(bytes);
+  Visit(decoder, rehearsals);
+  return decoder.Finished() && rehearsals.first_serial == catalogue.first_serial
+             ? rehearsals
+             : Rehearsals{.first_serial = catalogue.first_serial};
 }
 
-const BaseObject* Catalogue::BaseAt(Index index) const {
-  const auto found = std::ranges::find(bases, index, &BaseObject::index);
-  return found == bases.end() ? nullptr : &*found;
-}
-
-bool Catalogue::HasGapNote(Index behind) const {
-  return std::ranges::binary_search(gaps, behind, {}, &GapObject::behind);
-}
-
-std::optional<IndexRange> Catalogue::LostAfter(Index end) const {
-  if (!tip.has_value() || tip->index <= end || HasGapNote(end)) return std::nullopt;
-  return IndexRange{end.Next(), tip->index};
-}
-
-Result<Catalogue> ListCatalogue(ObjectStore* store, const std::string& after) {
-  constexpr int kListingsMax = 8;
-  std::vector<std::string> unknown_before;
-  for (int listings = 1; listings <= kListingsMax; ++listings) {
-    KEEL_ASSIGN_OR_RETURN(const auto objects, store->ListAfter(after));
-    Catalogue catalogue = Catalogue::Of(objects);
-    // An unknown name may be a known one that was damaged on its way.
-    if (!store->is_remote() || std::ranges::includes(unknown_before, catalogue.unknown_names)) {
-      return catalogue;
-    }
-    unknown_before = std::move(catalogue.unknown_names);
-  }
-  return Unavailable(store->address() +
-                     ": each listing has other damaged names: check the network");
+RestoreCost EstimateRestore(const Stretch& stretch, const Rehearsals& rehearsals) {
+  // A rehearsal of less data has measured only the fixed costs.
+  constexpr uint64_t kMeasurableBytesMin = uint64_t{4} << 20;
+  const auto bytes = static_cast<double>(std::max(stretch.raw_bytes(), kMeasurableBytesMin));
+  const auto measured = static_cast<double>(std::max(rehearsals.raw_bytes, kMeasurableBytesMin));
+  // LevelDB needs room for a second copy of a part while it compacts.
+  return {
+      .time_ms = static_cast<uint64_t>(static_cast<double>(rehearsals.took_ms) * bytes / measured),
+      .disk_bytes = stretch.raw_bytes() / 2 * 3};
 }
 
 }  // namespace keel::backup

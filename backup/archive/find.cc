@@ -1,14 +1,9 @@
 #include "backup/archive/find.h"
 
 #include <algorithm>
-#include <functional>
-#include <map>
-#include <optional>
 #include <utility>
-#include <vector>
 
-#include "backup/archive/catalogue.h"
-#include "backup/archive/segment_format.h"
+#include "backup/archive/archive_reader.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
 
@@ -21,157 +16,262 @@ bool IsClusterId(const std::string& name) {
          name.find_first_not_of("0123456789abcdef") == std::string::npos;
 }
 
-// Names of folders have no checksum, so a remote store must give the same ones twice.
-Result<std::vector<std::string>> ListClusters(ObjectStore* place, bool* is_archive) {
-  constexpr int kListingsMax = 8;
+// Returns one empty name if `place` is itself the folder of a cluster. Names of folders have no
+// checksum, so a remote store must give the same ones twice.
+Result<std::vector<std::string>> ListClusters(ObjectStore* place) {
+  constexpr size_t kListingsMax = 8;
   std::vector<std::vector<std::string>> earlier;
   while (earlier.size() < kListingsMax) {
     KEEL_ASSIGN_OR_RETURN(std::vector<std::string> names, place->ListNames());
-    *is_archive = std::ranges::any_of(
-        names, [](const std::string& name) { return StampOf(name).has_value(); });
+    if (std::ranges::any_of(names, [](const auto& name) { return !!ManifestId::Parse(name); }))
+      return std::vector<std::string>(1);
     std::erase_if(names, [](const std::string& name) { return !IsClusterId(name); });
-    if (*is_archive || !place->is_remote() || std::ranges::count(earlier, names) > 0) return names;
+    if (!place->is_remote() || std::ranges::count(earlier, names) > 0) return names;
     earlier.push_back(std::move(names));
   }
   return Unavailable(place->address() + ": each listing has other names: check the network");
 }
 
-// The times are those at which the leaders wrote the objects.
-struct ClusterArchive {
-  std::string id;
-  uint64_t begin_ms = 0;
-  uint64_t end_ms = 0;
-  std::optional<ParentObject> parent;
-  Catalogue catalogue;
-};
-
-// Returns the oldest cluster first.
-Result<std::vector<ClusterArchive>> SurveyClusters(const ObjectStore& place,
-                                                   const std::vector<std::string>& ids) {
-  std::vector<ClusterArchive> clusters;
-  for (const std::string& id : ids) {
-    KEEL_ASSIGN_OR_RETURN(Catalogue catalogue, ListCatalogue(place.Folder(id).get()));
-    if (catalogue.bases.empty() && catalogue.segments.empty()) continue;
-    ClusterArchive cluster{.id = id, .begin_ms = UINT64_MAX, .parent = catalogue.parent};
-    const auto add = [&cluster](const auto& object) {
-      cluster.begin_ms = std::min(cluster.begin_ms, object.stamp.written_ms);
-      cluster.end_ms = std::max(cluster.end_ms, object.stamp.written_ms);
-    };
-    std::ranges::for_each(catalogue.bases, add);
-    std::ranges::for_each(catalogue.segments, add);
-    if (catalogue.tip.has_value()) add(*catalogue.tip);
-    cluster.catalogue = std::move(catalogue);
-    clusters.push_back(std::move(cluster));
-  }
-  std::ranges::sort(clusters, {}, &ClusterArchive::begin_ms);
-  return clusters;
+std::string DescribeHead(const Head& head) {
+  const Catalogue& catalogue = head.catalogue();
+  std::string text = "cluster " + HexNumber(catalogue.cluster_id) + ", timeline " +
+                     TimelineName(catalogue.timeline()) + ": last seen " +
+                     FormatTimestamp(head.manifest->times.clock.time_ms) + " at revision " +
+                     std::to_string(head.manifest->times.revision.value());
+  if (head.manifest->times.revision == Revision(1)) text += " (empty)";
+  if (catalogue.parent_id != 0) text += ", restored from " + HexNumber(catalogue.parent_id);
+  return text;
 }
 
-// Returns none if the last segment does not tell.
-Revision ReadNewestRevision(ObjectStore* archive, const Catalogue& catalogue) {
-  const Revision based = catalogue.bases.empty()
-                             ? catalogue.parent.value_or(ParentObject()).first_revision
-                             : catalogue.Newest()->revision;
-  const auto last = std::ranges::max_element(catalogue.segments, {}, &SegmentObject::last);
-  if (last == catalogue.segments.end()) return based;
-  const auto trailer = ReadAgainIfDamaged([&]() -> Result<SegmentTrailer> {
-    KEEL_ASSIGN_OR_RETURN(const std::string bytes, archive->Get(last->name));
-    return DecodeSegmentTrailer(std::string_view(bytes).substr(
-        bytes.size() - std::min(bytes.size(), kSegmentTrailerBytes)));
+Status RefuseToChoose(const std::vector<Head>& heads, const ObjectStore& place) {
+  const bool is_fork = std::ranges::all_of(
+      heads, [&](const Head& head) { return head.histories == heads.front().histories; });
+  std::string message =
+      place.address() +
+      (is_fork ? " has a fork, because a copy of the cluster's disks has run: give keelctl the "
+                 "--timeline that you want, or remove the other with `keelctl archive drop-fork`."
+               : " has archives of several clusters: add /ID to the address, or give keelctl a "
+                 "--cluster-id.") +
+      " The one that was seen last comes last:";
+  for (const Head& head : heads) message += "\n  " + DescribeHead(head);
+  return InvalidArgument(std::move(message));
+}
+
+bool HasSuccessor(const std::string& cluster, const Histories& read,
+                  const std::vector<Head>& heads) {
+  return std::ranges::any_of(heads, [&](const Head& head) {
+    const Catalogue& other = head.catalogue();
+    const auto is_replaced = [&other](uint64_t id) { return Includes(other.replaced, {.id = id}); };
+    return !other.bases.empty() && (HexNumber(other.parent_id) == cluster ||
+                                    std::ranges::any_of(read.folders, is_replaced));
   });
-  return trailer.ok() && !trailer->revision.IsNone() ? std::max(based, trailer->revision)
-                                                     : Revision();
 }
 
-std::string DescribeCluster(const ObjectStore& place, const ClusterArchive& cluster) {
-  const Revision newest = ReadNewestRevision(place.Folder(cluster.id).get(), cluster.catalogue);
-  return cluster.id + ": " + FormatTimestamp(cluster.begin_ms) + " to " +
-         FormatTimestamp(cluster.end_ms) + ", newest revision " +
-         (newest.IsNone() ? "unknown" : std::to_string(newest.value())) +
-         (newest == Revision(1) ? " (empty)" : "") +
-         (cluster.parent.has_value() ? ", restored from " + HexNumber(cluster.parent->cluster_id)
-                                     : "");
+// Adds the object to the last run if it exists and continues it.
+Result<bool> TryToAppend(const ObjectId& object, Archive* archive) {
+  Run& run = archive->manifest.catalogue.runs.back();
+  const Result<Segment> segment = ReadSegment(*archive, object);
+  if (segment.status().code() == Code::kNotFound) return false;
+  if (segment.status().code() == Code::kDataLoss) {
+    archive->why_outdated = segment.status().message();
+    return false;
+  }
+  KEEL_RETURN_IF_ERROR(segment.status());
+  if (segment->trailer.last.index < run.end.index) {
+    archive->why_outdated = object.Path() + " does not continue the archive";
+    return false;
+  }
+  run.segments += object.piece == 0 ? 1 : 0;
+  run.pieces = object.piece;
+  run.end = segment->trailer.last;
+  run.revision = std::max(run.revision, segment->trailer.revision);
+  run.size_bytes += segment->trailer.file_bytes;
+  run.raw_bytes += segment->trailer.raw_bytes;
+  archive->after_manifest.push_back(object);
+  return true;
+}
+
+ObjectId NextPieceOf(const Run& run) { return run.ObjectAt(run.objects()); }
+
+// The names of later segments are known in advance, so a late listing hides none of them. The
+// listing only shows whether some lie beyond a missing one.
+Status AppendLaterSegments(Archive* archive) {
+  const Catalogue& catalogue = archive->catalogue();
+  if (catalogue.runs.empty() || catalogue.runs.back().timeline != catalogue.timeline()) return {};
+  const Run& run = catalogue.runs.back();
+  const auto listed =
+      archive->folder->Folder(TimelineName(run.timeline))->ListAfter(NextPieceOf(run).Name());
+  if (listed.status().code() != Code::kNotFound) KEEL_RETURN_IF_ERROR(listed.status());
+  for (bool has_grown = true; has_grown;) {
+    KEEL_ASSIGN_OR_RETURN(has_grown, TryToAppend(NextPieceOf(run).Whole(), archive));
+    if (has_grown) archive->why_outdated.clear();
+    for (bool has_piece = !has_grown; has_piece; has_grown |= has_piece) {
+      KEEL_ASSIGN_OR_RETURN(has_piece, TryToAppend(NextPieceOf(run), archive));
+    }
+  }
+  const std::string next = NextPieceOf(run).Name();
+  for (const ObjectInfo& object : listed.value_or(std::vector<ObjectInfo>())) {
+    const std::optional<ObjectId> id = ObjectId::Parse(run.timeline, object.name);
+    if (!archive->why_outdated.empty() || !id.has_value() || object.name <= next) continue;
+    const Status exists = archive->folder->Open(id->Path()).status();
+    if (exists.code() == Code::kNotFound) continue;
+    KEEL_RETURN_IF_ERROR(exists);
+    archive->why_outdated = "segments before " + id->Path() + " are missing";
+  }
+  return {};
+}
+
+Status CheckHasNotLeft(const Head& head, Archive* archive) {
+  const Timeline& end = head.catalogue().timelines.back();
+  for (const ManifestId& id : head.histories->manifests) {
+    if (!id.has_left || id.record.last_serial <= end.last_serial) continue;
+    const Result<Manifest> note = ReadManifest(head.folder.get(), id, archive->key);
+    if (!note.ok() && note.status().code() != Code::kDataLoss) return note.status();
+    // A copy of the cluster's disks may have left, and not this history.
+    if (note.ok() && !Includes(note->catalogue.timelines, end)) continue;
+    archive->has_left = true;
+    archive->why_outdated = "the cluster has left this archive";
+    if (note.ok() && !note->catalogue.address.empty())
+      archive->why_outdated += " for " + note->catalogue.address + ", so restore from there";
+    return {};
+  }
+  return {};
+}
+
+void NoteMissingManifests(const Head& head, Archive* archive) {
+  const Histories& histories = *head.histories;
+  for (const Histories::Unreadable& manifest : histories.unreadable) {
+    // The numbers of the segments lead on from an older manifest of the same timeline.
+    if (manifest.id.record.id == head.catalogue().timeline() && !head.catalogue().is_cut_off) {
+      archive->warnings.emplace_back(manifest.why.message());
+    } else {
+      archive->why_outdated =
+          "a newer manifest cannot be read: " + std::string(manifest.why.message());
+    }
+  }
+  for (const uint64_t timeline : histories.folders) {
+    const auto knows_it = [timeline](const Manifest& manifest) {
+      return Includes(manifest.catalogue.timelines, {.id = timeline});
+    };
+    if (std::ranges::any_of(histories.heads, knows_it)) continue;
+    archive->warnings.push_back("no manifest names the folder " + TimelineName(timeline) +
+                                ": unless it is left from a dropped fork, the newest manifests "
+                                "are missing, and the archive once reached further");
+  }
 }
 
 }  // namespace
 
-std::unique_ptr<ObjectStore> ArchiveOfCluster(const ObjectStore& place, uint64_t cluster_id) {
+uint64_t Archive::WholeUntilMs() const {
+  const ArchivePosition end = catalogue().EndAfter(catalogue().bases.back());
+  return catalogue().is_cut_off ? end.time_ms : std::max(end.time_ms, manifest.whole_until_ms);
+}
+
+std::unique_ptr<ObjectStore> FolderOfCluster(const ObjectStore& place, uint64_t cluster_id) {
   return place.Folder(HexNumber(cluster_id));
 }
 
-Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place, const ArchiveChoice& choice) {
-  const std::string& cluster = choice.cluster;
-  bool is_archive = false;
-  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> ids, ListClusters(place, &is_archive));
-  if (is_archive) return place->Folder("");
-  if (!cluster.empty()) {
-    if (std::ranges::count(ids, cluster) > 0) return place->Folder(cluster);
-    return NotFound(place->address() + " has no archive of the cluster " + cluster);
+Result<std::vector<Head>> ListHeads(ObjectStore* place, const std::string& key,
+                                    const std::string& cluster) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListClusters(place));
+  std::vector<Head> heads;
+  std::vector<std::pair<std::string, Histories>> broken;
+  for (const std::string& name : names) {
+    if (!name.empty() && !cluster.empty() && name != cluster) continue;
+    const std::shared_ptr<ObjectStore> folder = place->Folder(name);
+    KEEL_ASSIGN_OR_RETURN(Histories read, ReadHistories(folder.get(), key));
+    if (read.heads.empty() && !(read.unreadable.empty() && read.folders.empty())) {
+      broken.emplace_back(name, std::move(read));
+      continue;
+    }
+    const auto histories = std::make_shared<const Histories>(std::move(read));
+    for (const Manifest& manifest : histories->heads)
+      heads.push_back({folder, histories, &manifest});
   }
-  if (ids.size() == 1) return place->Folder(ids.front());
-  KEEL_ASSIGN_OR_RETURN(const auto clusters, SurveyClusters(*place, ids));
-  if (clusters.empty()) {
-    return NotFound(place->address() +
-                    " has no archive: choose the address that was given to --archive");
+  for (const auto& [name, read] : broken) {
+    // Otherwise an older cluster at this address would seem to be the newest one.
+    if (HasSuccessor(name, read, heads)) continue;
+    return DataLoss(place->Folder(name)->address() + " has no manifest that can be read (" +
+                    std::string(read.unreadable.empty() ? "all are missing"
+                                                        : read.unreadable.front().why.message()) +
+                    "); each base-*.keel there can still be restored as a snapshot file");
   }
-  std::vector<const ClusterArchive*> current;
-  for (const ClusterArchive& one : clusters) {
-    // A restore replaces its source, and earlier restores of the same source. But a cluster that
-    // has gone on afterwards was only copied.
-    const auto has_replaced_it = [&one](const ClusterArchive& other) {
-      if (!other.parent.has_value() || other.id == one.id) return false;
-      const bool is_sibling =
-          one.parent.has_value() && one.parent->cluster_id == other.parent->cluster_id;
-      return (is_sibling || HexNumber(other.parent->cluster_id) == one.id) &&
-             one.end_ms <= other.parent->stamp.written_ms;
-    };
-    if (std::ranges::none_of(clusters, has_replaced_it)) current.push_back(&one);
-  }
-  if (current.size() == 1) {
-    const std::optional<ParentObject>& parent = current.front()->parent;
-    const bool may_be_drill = clusters.size() > 1 && parent.has_value() &&
-                              choice.founders.value_or(parent->founders) != parent->founders;
-    if (!may_be_drill) return place->Folder(current.front()->id);
-  }
-  std::string message = place->address() +
-                        " has archives of several clusters: add /ID to the address, or give "
-                        "keelctl a --cluster-id. The oldest comes first:";
-  for (const ClusterArchive& one : clusters) message += "\n  " + DescribeCluster(*place, one);
-  return InvalidArgument(std::move(message));
+  std::ranges::stable_sort(heads, {},
+                           [](const Head& head) { return head.manifest->times.clock.time_ms; });
+  return heads;
 }
 
-Result<EarlierRestores> FindEarlierRestores(ObjectStore* place, uint64_t cluster_id) {
-  bool is_archive = false;
-  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> ids, ListClusters(place, &is_archive));
-  std::multimap<std::string, Descendant> by_parent;
-  Revision first_max;
-  for (const std::string& id : ids) {
-    const auto archive = place->Folder(id);
-    KEEL_ASSIGN_OR_RETURN(const Catalogue catalogue, ListCatalogue(archive.get()));
-    if (!catalogue.parent.has_value()) continue;
-    const Revision first = catalogue.parent->first_revision;
-    first_max = std::max(first_max, first);
-    const Revision newest = ReadNewestRevision(archive.get(), catalogue);
-    by_parent.emplace(HexNumber(catalogue.parent->cluster_id),
-                      Descendant{.id = id,
-                                 .restored = catalogue.parent->revision,
-                                 .newest = std::max(first, newest),
-                                 .founders = catalogue.parent->founders,
-                                 .has_base = !catalogue.bases.empty(),
-                                 .has_changed = newest != first});
+std::vector<Head> CurrentHeads(const std::vector<Head>& heads) {
+  std::vector<Head> current = heads;
+  std::erase_if(current, [&heads](const Head& head) {
+    return head.catalogue().bases.empty() || std::ranges::any_of(heads, [&head](const Head& other) {
+             return !other.catalogue().bases.empty() &&
+                    Includes(other.catalogue().replaced, head.catalogue().timelines.back());
+           });
+  });
+  return current;
+}
+
+Result<Head> ChooseHead(const std::vector<Head>& heads, const ObjectStore& place,
+                        const ArchiveChoice& choice) {
+  std::vector<Head> chosen = heads;
+  std::erase_if(chosen, [&choice](const Head& head) {
+    const Catalogue& catalogue = head.catalogue();
+    return (!choice.cluster.empty() && HexNumber(catalogue.cluster_id) != choice.cluster) ||
+           (!choice.timeline.empty() && TimelineName(catalogue.timeline()) != choice.timeline);
+  });
+  if (chosen.empty()) {
+    return NotFound(place.address() + " has no archive" +
+                    (!choice.timeline.empty() ? " whose newest timeline is " + choice.timeline
+                     : !choice.cluster.empty()
+                         ? " of the cluster " + choice.cluster
+                         : ": choose the address of the cluster's setting archive"));
   }
-  std::vector<Descendant> found;
-  const auto take_children = [&](const std::string& parent, Revision restored) {
-    while (auto child = by_parent.extract(parent)) {
-      found.push_back(std::move(child.mapped()));
-      if (!restored.IsNone()) found.back().restored = restored;
-    }
+  if (const std::vector<Head> current = CurrentHeads(chosen); !current.empty()) chosen = current;
+  if (chosen.size() > 1) return RefuseToChoose(chosen, place);
+  return chosen.front();
+}
+
+Result<Archive> OpenHead(const Head& head, const std::string& key) {
+  KEEL_RETURN_IF_ERROR(CheckKey(head.catalogue(), key).WithContext(head.folder->address()));
+  Archive archive{.folder = head.folder, .key = key, .manifest = *head.manifest};
+  KEEL_RETURN_IF_ERROR(AppendLaterSegments(&archive));
+  NoteMissingManifests(head, &archive);
+  KEEL_RETURN_IF_ERROR(CheckHasNotLeft(head, &archive));
+  return archive;
+}
+
+Result<Archive> OpenArchive(ObjectStore* place, const ArchiveChoice& choice) {
+  KEEL_ASSIGN_OR_RETURN(const auto heads, ListHeads(place, choice.key, choice.cluster));
+  KEEL_ASSIGN_OR_RETURN(const Head head, ChooseHead(heads, *place, choice));
+  return OpenHead(head, choice.key);
+}
+
+Result<std::vector<std::string>> DropFork(const Head& head) {
+  const Histories& histories = *head.histories;
+  if (histories.heads.size() < 2)
+    return FailedPrecondition(head.folder->address() + " has no fork; nothing was deleted");
+  const auto is_shared = [&](const Timeline& record) {
+    return std::ranges::any_of(histories.heads, [&](const Manifest& other) {
+      return &other != head.manifest && Includes(other.catalogue.timelines, record);
+    });
   };
-  take_children(HexNumber(cluster_id), Revision());
-  for (size_t i = 0; i < found.size(); ++i)
-    take_children(std::string(found[i].id), found[i].restored);
-  std::ranges::sort(found, std::greater<>(), &Descendant::newest);
-  return EarlierRestores{.descendants = std::move(found), .first_revision_max = first_max};
+  std::vector<Timeline> dropped = head.catalogue().timelines;
+  std::erase_if(dropped, [&](const Timeline& one) {
+    return one.id != head.catalogue().timeline() && is_shared(one);
+  });
+  std::vector<std::string> names;
+  // The head goes last, so that an interrupted call can be repeated.
+  for (auto id = histories.manifests.rbegin(); id != histories.manifests.rend(); ++id) {
+    if (Includes(dropped, id->record)) names.push_back(id->Name());
+  }
+  KEEL_RETURN_IF_ERROR(head.folder->Remove(names));
+  std::vector<std::string> folders;
+  for (const uint64_t timeline : histories.folders) {
+    if (Includes(head.catalogue().timelines, {.id = timeline}) && !is_shared({.id = timeline}))
+      folders.push_back(head.folder->Folder(TimelineName(timeline))->address());
+  }
+  return folders;
 }
 
 }  // namespace keel::backup

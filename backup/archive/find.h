@@ -1,7 +1,8 @@
-// Finds an archive in a store. --archive=PLACE keeps the archive of each cluster in PLACE/<cluster
-// id>, so that a restored cluster never writes into the archive from which it was restored.
+// Finds and opens an archive. Each cluster archives into the folder ADDRESS/<cluster id>, so a
+// restored cluster never writes into the archive from which it came.
 //
-// The searches block. Any thread may call them.
+// A search never guesses: unless the manifests show that one history has replaced all others, it
+// fails with a list to choose from. It writes nothing. The calls block; any thread may make them.
 #pragma once
 
 #include <cstdint>
@@ -10,41 +11,63 @@
 #include <string>
 #include <vector>
 
+#include "backup/archive/manifest.h"
 #include "backup/store/object_store.h"
-#include "base/ids.h"
 #include "base/result.h"
 
 namespace keel::backup {
 
-[[nodiscard]] std::unique_ptr<ObjectStore> ArchiveOfCluster(const ObjectStore& place,
-                                                            uint64_t cluster_id);
+// One history of one cluster, ready to be read.
+struct Archive {
+  std::shared_ptr<ObjectStore> folder;  // the cluster's
+  std::string key;
+  // The newest manifest. Its last run includes the segments that were stored after it.
+  Manifest manifest;
+  std::vector<ObjectId> after_manifest = {};
+  // Says why the end of the catalogue is not the newest state of the cluster, although it seems so.
+  // Empty if nothing says that.
+  std::string why_outdated = {};
+  bool has_left = false;  // the reason is that the cluster has moved or ended its archive
+  std::vector<std::string> warnings = {};
 
-// Returns `place` itself if it contains archive objects, or else the archive in its subfolder.
-// Without a `cluster`, several archives are INVALID_ARGUMENT, unless --restore-from has replaced
-// all clusters but one.
+  [[nodiscard]] const Catalogue& catalogue() const { return manifest.catalogue; }
+  // Returns the log time up to which the archive has all writes. Requires a base.
+  [[nodiscard]] uint64_t WholeUntilMs() const;
+};
+
+[[nodiscard]] std::unique_ptr<ObjectStore> FolderOfCluster(const ObjectStore& place,
+                                                           uint64_t cluster_id);
+
+// The end of a history.
+struct Head {
+  std::shared_ptr<ObjectStore> folder;
+  std::shared_ptr<const Histories> histories;  // of that folder
+  const Manifest* manifest = nullptr;          // points into `histories`
+
+  [[nodiscard]] const Catalogue& catalogue() const { return manifest->catalogue; }
+};
+// Returns the heads of all clusters at the address, or of the one whose folder it is, the oldest
+// first. If `cluster` is not empty, it reads only the folder with that name.
+[[nodiscard]] Result<std::vector<Head>> ListHeads(ObjectStore* place, const std::string& key,
+                                                  const std::string& cluster = "");
+// Returns the heads that have a base, and that no restored cluster with a base has replaced.
+[[nodiscard]] std::vector<Head> CurrentHeads(const std::vector<Head>& heads);
+
 struct ArchiveChoice {
-  std::string cluster;  // its id in the format of HexNumber
-  // A restore sets this to its own founders. It then does not choose a cluster with other
-  // founders, which may be a drill whose source has died just after its start.
-  std::optional<uint64_t> founders;
+  std::string key;
+  std::string cluster = {};   // the name of its folder; may be empty, like the next field
+  std::string timeline = {};  // the newest one of a fork
 };
-[[nodiscard]] Result<std::unique_ptr<ObjectStore>> FindArchive(ObjectStore* place,
-                                                               const ArchiveChoice& choice = {});
+// Returns NOT_FOUND if there is no archive, INVALID_ARGUMENT if the choice leaves several, and
+// FAILED_PRECONDITION for a wrong key.
+[[nodiscard]] Result<Head> ChooseHead(const std::vector<Head>& heads, const ObjectStore& place,
+                                      const ArchiveChoice& choice);
+[[nodiscard]] Result<Archive> OpenHead(const Head& head, const std::string& key);
+// Does all three steps.
+[[nodiscard]] Result<Archive> OpenArchive(ObjectStore* place, const ArchiveChoice& choice);
 
-// A cluster that --restore-from has made from a given one, directly or through others.
-struct Descendant {
-  std::string id;
-  Revision restored;  // the revision of the given cluster from which it comes
-  Revision newest;    // its own newest revision, as far as its archive tells
-  uint64_t founders = 0;
-  bool has_base = false;
-  bool has_changed = false;  // since its restore
-};
-struct EarlierRestores {
-  std::vector<Descendant> descendants;  // the one with the highest revision comes first
-  // The highest revision at which any restored cluster has begun, even one that is no descendant.
-  Revision first_revision_max;
-};
-[[nodiscard]] Result<EarlierRestores> FindEarlierRestores(ObjectStore* place, uint64_t cluster_id);
+// Deletes the manifests that only this head includes, so that a restore no longer finds it. Returns
+// the folders that no other history needs then. It refuses to drop the only history.
+[[nodiscard]] Result<std::vector<std::string>> DropFork(const Head& head);
 
 }  // namespace keel::backup

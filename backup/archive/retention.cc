@@ -1,12 +1,9 @@
 #include "backup/archive/retention.h"
 
 #include <algorithm>
-#include <map>
 #include <set>
-#include <tuple>
 #include <utility>
 
-#include "backup/snapshot_reader.h"
 #include "base/mutant.h"
 
 namespace keel::backup {
@@ -15,78 +12,112 @@ namespace {
 
 constexpr uint64_t kDayMs = 86'400'000;
 
-// Returns the newest base that is old enough, unless that is the oldest one.
-Result<std::optional<Index>> FindStart(const PruneOptions& options, const Catalogue& catalogue) {
-  for (size_t i = catalogue.bases.size(); options.from_ms != 0 && i-- > 1;) {
-    const BaseObject& base = catalogue.bases[i];
-    const bool is_old = base.stamp.written_ms <= options.from_ms &&
-                        (!options.checks_log_time || base.time_ms <= options.from_ms);
-    if (!is_old || catalogue.bases.size() - i < options.bases_min) continue;
-    if (base.index == catalogue.bases.front().index) break;
-    // Skip a base that lies inside a late segment: the entries after it may be missing, and only
-    // the older gap note explains why.
-    const bool is_in_gap = std::ranges::any_of(catalogue.late, [&](const SegmentObject& late) {
-      return late.first <= base.index && base.index < late.last;
-    });
-    if (is_in_gap) continue;
-    const Status header = ReadFileHeader(options.store, base.name).status();
-    if (header.code() == Code::kFailedPrecondition) return header.WithContext(base.name);
-    // If this base is damaged, older bases are kept.
-    if (header.ok() && (!options.is_intact || options.is_intact(base))) {
-      return std::optional(base.index);
-    }
+void MoveStart(const Retention& retention, Catalogue* catalogue) {
+  for (const Base& base : catalogue->bases) {
+    const bool is_old = retention.retention_ms != 0 &&
+                        base.uptime_ms + retention.retention_ms <= catalogue->uptime_ms;
+    // The runs after the newest base are bounded, because many of them make a base due.
+    const auto first_run = std::ranges::lower_bound(catalogue->runs, catalogue->start, {},
+                                                    [](const Run& run) { return run.begin.index; });
+    if ((is_old && !base.is_lost) || std::cmp_greater(catalogue->runs.end() - first_run, kRunsMax))
+      catalogue->start = std::max(catalogue->start, base.at.index);
   }
-  return std::optional<Index>();
 }
 
 // It counts days that have a base, and not the age, so a wrong clock cannot make it delete all.
-void AddSpareOldBases(const Catalogue& catalogue, size_t days_max, PrunePlan* plan) {
-  if (catalogue.bases.empty()) return;
-  std::set<uint64_t> days{catalogue.bases.front().stamp.written_ms / kDayMs};
-  for (auto base = catalogue.old_bases.rbegin(); base != catalogue.old_bases.rend(); ++base) {
-    const bool is_kept =
-        days.size() <= days_max && days.insert(base->stamp.written_ms / kDayMs).second;
-    if (!is_kept) plan->names.push_back(base->name);
+void KeepDailyBases(const Retention& retention, Catalogue* catalogue) {
+  if (catalogue->RecentBases().empty()) return;
+  const size_t days_max =
+      retention.retention_ms == 0 ? kBasesMax / 2 : std::min(retention.daily_bases, kBasesMax / 2);
+  std::set<uint64_t> days{catalogue->RecentBases().front().written_ms / kDayMs};
+  // A lost base may come back, so it stays. But it takes the place of no other one.
+  std::set<uint64_t> lost_days;
+  for (size_t i = catalogue->DailyBases().size(); i-- > 0;) {
+    const Base& base = catalogue->bases[i];
+    const uint64_t day = base.written_ms / kDayMs;
+    const bool is_too_old = days.size() + (base.is_lost ? lost_days.size() : 0) > days_max;
+    if (is_too_old || days.contains(day) || !(base.is_lost ? lost_days : days).insert(day).second)
+      catalogue->bases.erase(catalogue->bases.begin() + static_cast<ptrdiff_t>(i));
   }
 }
 
-// Two leaders may have begun different hash chains, so only segments of one term replace each
-// other.
-void AddMergedSegments(std::vector<SegmentObject> segments, uint64_t before_ms, PrunePlan* plan) {
-  std::ranges::sort(segments, [](const SegmentObject& a, const SegmentObject& b) {
-    return std::tie(a.first, b.last, a.stamp) < std::tie(b.first, a.last, b.stamp);
-  });
-  std::map<Term, Index> covered_ends;
-  for (const SegmentObject& segment : segments) {
-    Index& end = covered_ends[segment.stamp.term];
-    if (segment.last <= end ||
-        (KEEL_MUTANT(kArchivePrunesUnmerged) && segment.first == end.Next())) {
-      plan->names.push_back(segment.name);
-    } else if (segment.stamp.written_ms < before_ms) {
-      end = segment.last;
+// Drops the base whose absence leaves the shortest replay. If each base follows a gap, the oldest
+// one goes.
+void DropOneBase(Catalogue* catalogue) {
+  std::vector<Base>& bases = catalogue->bases;
+  size_t chosen = 0;
+  uint64_t entries_min = UINT64_MAX;
+  for (size_t i = catalogue->DailyBases().size() + 1; i + 1 < bases.size(); ++i) {
+    const Stretch before = catalogue->StretchOf(bases[i - 1]);
+    const bool is_reached = !before.base->is_lost && !before.runs.empty() &&
+                            before.runs.back().end.index == bases[i].at.index &&
+                            std::ranges::none_of(before.runs, &Run::is_lost);
+    const uint64_t entries = bases[i + 1].at.index - bases[i - 1].at.index;
+    if (!is_reached || entries >= entries_min) continue;
+    chosen = i;
+    entries_min = entries;
+  }
+  bases.erase(bases.begin() + static_cast<ptrdiff_t>(chosen));
+}
+
+// Joins the runs of one timeline that no base separates, and drops those that nobody can use.
+void TidyRuns(Catalogue* catalogue) {
+  std::set<Index> bases;
+  for (const Base& base : catalogue->RecentBases()) bases.insert(base.at.index);
+  if (KEEL_MUTANT(kArchivePrunesNeeded) && bases.size() > 1) bases.erase(bases.begin());
+  std::vector<Run> kept;
+  for (const Run& run : catalogue->runs) {
+    const bool is_current =
+        &run == &catalogue->runs.back() && run.timeline == catalogue->timeline();
+    const bool continues = !kept.empty() && kept.back().end.index == run.begin.index;
+    const bool has_base = bases.contains(run.begin.index);
+    if (continues && !has_base && kept.back().timeline == run.timeline) {
+      Run& joined = kept.back();
+      joined.segments += run.segments;
+      joined.pieces = run.pieces;
+      joined.end = run.end;
+      joined.revision = run.revision;
+      joined.size_bytes += run.size_bytes;
+      joined.raw_bytes += run.raw_bytes;
+      joined.is_lost = joined.is_lost || run.is_lost;
+    } else if (is_current || (run.objects() > 0 && (continues || has_base))) {
+      kept.push_back(run);
     }
   }
+  catalogue->runs = std::move(kept);
+}
+
+std::set<uint64_t> TimelinesWithObjects(const Catalogue& catalogue) {
+  std::set<uint64_t> ids;
+  for (const Base& base : catalogue.bases) ids.insert(base.timeline);
+  for (const Run& run : catalogue.runs) ids.insert(run.timeline);
+  return ids;
+}
+
+// A check deletes only in timelines that it knows. So one that has just lost its last object counts
+// as recent again.
+void ForgetTimelines(const std::set<uint64_t>& had_objects, Catalogue* catalogue) {
+  std::set<uint64_t> kept = TimelinesWithObjects(*catalogue);
+  std::vector<Timeline>& timelines = catalogue->timelines;
+  if (timelines.empty()) return;
+  std::stable_partition(timelines.begin(), timelines.end() - 1, [&](const Timeline& one) {
+    return kept.contains(one.id) || !had_objects.contains(one.id);
+  });
+  kept.insert(had_objects.begin(), had_objects.end());
+  for (size_t i = 1; i <= std::min(timelines.size(), kTimelinesKept); ++i)
+    kept.insert(timelines[timelines.size() - i].id);
+  std::erase_if(timelines, [&kept](const Timeline& one) { return !kept.contains(one.id); });
 }
 
 }  // namespace
 
-Result<PrunePlan> PlanPrune(const PruneOptions& options, Catalogue catalogue) {
-  PrunePlan plan;
-  KEEL_ASSIGN_OR_RETURN(plan.start, FindStart(options, catalogue));
-  if (plan.start.has_value()) catalogue.StartAt(*plan.start);
-  AddSpareOldBases(catalogue, options.daily_bases, &plan);
-  plan.names.insert(plan.names.end(), catalogue.obsolete_names.begin(),
-                    catalogue.obsolete_names.end());
-  AddMergedSegments(std::move(catalogue.segments), options.merged_before_ms, &plan);
-  return plan;
-}
-
-Status Prune(ObjectStore* store, const PrunePlan& plan, const Stamp& stamp) {
-  if (plan.names.empty() && !plan.start.has_value()) return {};
-  // The old objects may go only because newer ones replace them, so make those durable first.
-  KEEL_RETURN_IF_ERROR(store->Settle({}));
-  if (plan.start.has_value()) KEEL_RETURN_IF_ERROR(store->Put(StartName(*plan.start, stamp), ""));
-  return store->Remove(plan.names);
+void Prune(const Retention& retention, Catalogue* catalogue) {
+  const std::set<uint64_t> had_objects = TimelinesWithObjects(*catalogue);
+  MoveStart(retention, catalogue);
+  KeepDailyBases(retention, catalogue);
+  while (catalogue->bases.size() > kBasesMax) DropOneBase(catalogue);
+  TidyRuns(catalogue);
+  ForgetTimelines(had_objects, catalogue);
 }
 
 }  // namespace keel::backup

@@ -1,41 +1,38 @@
-// Reads a complete archive and reports all damage.
+// Reads everything that an archive's catalogue promises, and reports what is missing or damaged.
 //
 // Every byte of every object has a checksum. Each base is checked like a snapshot file in `snapshot
-// verify`. Segments are compared with one another and with the bases by chain hashes, terms and
-// times. The pass finds all problems, not only the first. The call blocks.
+// verify`, and the segments must form the catalogue's hash chain. The call blocks.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
+#include <vector>
 
-#include "backup/archive/catalogue.h"
-#include "backup/archive/report.h"
+#include "backup/archive/find.h"
+#include "backup/snapshot_reader.h"
 #include "base/result.h"
 
 namespace keel::backup {
 
 struct VerifyOptions {
-  ObjectStore* store = nullptr;
-  std::string key;
+  Index after = {};         // only the bases and runs that reach beyond this entry are read
+  bool skips_lost = false;  // the catalogue has marked these already
   // Called regularly. A failure ends the pass.
-  std::function<Status(uint64_t bytes_read)> on_progress;
+  std::function<Status(uint64_t bytes_read)> on_progress = {};
 };
-
-// Fails only if the archive cannot be read at all.
-[[nodiscard]] Result<ArchiveReport> VerifyArchive(const VerifyOptions& options);
-
-// Fails with kDataLoss if entries are missing before a segment that was written since `since_ms`,
-// unless a gap note or a late upload of a deposed leader can explain it. It reads at most one
-// segment for each gap.
-[[nodiscard]] Status CheckNoSegmentsAreLost(const VerifyOptions& options,
-                                            const Catalogue& catalogue, uint64_t since_ms);
-
-// Verifies a base: its checksums, its name, and the consistency of its state.
-struct BaseFindings {
-  uint64_t cluster_id = 0;
-  uint64_t chain_hash = 0;
+struct Verified {
+  uint64_t entries = 0;
+  std::vector<std::string> problems;  // the first one of each base and run
 };
-[[nodiscard]] Result<BaseFindings> CheckBase(const VerifyOptions& options, const BaseObject& base);
+// Fails only if the store cannot be read.
+[[nodiscard]] Result<Verified> VerifyArchive(const Archive& archive,
+                                             const VerifyOptions& options = {});
+
+// These two return DATA_LOSS if the base is missing, or is another one than the catalogue says.
+[[nodiscard]] Result<std::unique_ptr<SnapshotFileReader>> OpenBase(const Archive& archive,
+                                                                   const Base& base);
+[[nodiscard]] Status CheckBaseState(const Base& base, const kv::StoreState& state);
 
 }  // namespace keel::backup

@@ -24,10 +24,12 @@ constexpr int kAttemptsMax = 10;
 constexpr uint64_t kFirstPauseMs = 50;
 constexpr uint64_t kPauseMsMax = 2'000;
 constexpr uint64_t kRetryTimeMsMax = 45'000;
-// A refusal is repeated too: the credentials may have expired, or the request was damaged.
+// A refusal is repeated too: the credentials may have expired, or a message was damaged.
 constexpr int kRefusalsMax = 3;
 constexpr long kStallS = 5;
 constexpr long kSlowStallS = 300;
+// A busy server may think for long about a listing.
+constexpr long kListingStallS = 60;
 constexpr long kCleanupStallS = 2;
 constexpr size_t kSocketBufferBytes = size_t{6} << 20;
 constexpr size_t kSlowBytesPerS = 40'000;
@@ -196,9 +198,10 @@ Result<HttpReply> S3Client::Send(const S3Request& request) {
   uint64_t pause_ms = kFirstPauseMs;
   for (int attempt = 1;; ++attempt, pause_ms = std::min(2 * pause_ms, kPauseMsMax)) {
     // A slow server gets more time with each attempt.
-    http.stall_s = request.is_cleanup ? kCleanupStallS
-                   : request.is_slow  ? kSlowStallS
-                                      : kStallS * std::min(attempt, 4);
+    http.stall_s = request.is_cleanup                  ? kCleanupStallS
+                   : request.is_slow                   ? kSlowStallS
+                   : request.is_listing && attempt > 1 ? kListingStallS
+                                                       : kStallS * std::min(attempt, 4);
     // The kernel takes some megabytes at once, and a slow link then sends them without any sign.
     if (attempt > 1) {
       http.stall_s +=
@@ -207,10 +210,12 @@ Result<HttpReply> S3Client::Send(const S3Request& request) {
     Result<HttpReply> reply = SendOnce(request, http);
     const Code code = reply.status().code();
     if (reply.ok() || code == Code::kCancelled) return reply;
-    const bool is_refused = code == Code::kUnauthenticated || code == Code::kPermissionDenied;
-    if (is_refused) credentials_.Invalidate();
+    const bool is_denied = code == Code::kUnauthenticated || code == Code::kPermissionDenied;
+    if (is_denied) credentials_.Invalidate();
+    const bool is_refused = is_denied || code == Code::kFailedPrecondition;
     const bool may_pass = is_refused ? ++refusals < kRefusalsMax : code == Code::kUnavailable;
-    const bool is_late = attempt > 2 && options_.clock->MonotonicMs() > began_ms + kRetryTimeMsMax;
+    const bool is_late = attempt > (request.is_listing ? 1 : 2) &&
+                         options_.clock->MonotonicMs() > began_ms + kRetryTimeMsMax;
     if (!may_pass || is_late || attempt == kAttemptsMax || request.is_cleanup) {
       const std::string advice =
           code == Code::kUnavailable ? "; check the network and AWS_ENDPOINT_URL" : "";

@@ -29,6 +29,7 @@ struct S3Request {
   // repeated.
   std::function<bool(const HttpReply&)> is_valid;
   bool is_slow = false;     // the server may work for minutes before it answers
+  bool is_listing = false;  // the server may think for a minute
   bool is_cleanup = false;  // it is sent once, even after an interruption
 };
 

@@ -14,7 +14,9 @@ namespace keel::backup {
 namespace {
 
 constexpr size_t kDeletedAtOnce = 1'000;  // a limit of S3
-// Get() is for segments, which have at most 16 MiB and one more entry.
+// A leader that writes 4 MiB a second for a month stays below this.
+constexpr size_t kListedMax = 3'000'000;
+// Get() is for segments, which have at most 20 MiB and one more entry.
 constexpr size_t kObjectBytesMax = size_t{64} << 20;
 
 class S3Store final : public ObjectStore {
@@ -63,7 +65,6 @@ class S3Store final : public ObjectStore {
   Result<std::unique_ptr<ObjectWriter>> Create(const std::string& name) override {
     return StartUpload(client_, prefix_ + name);
   }
-  Status Settle(const std::vector<std::string>& /*names*/) override { return {}; }
 
   Status Remove(std::span<const std::string> names) override {
     Status failure;
@@ -133,10 +134,11 @@ class S3Store final : public ObjectStore {
   Result<Listing> ListAll(const std::string& after) {
     Listing listing;
     pugi::xml_document document;
-    S3Request request{.query = {{"delimiter", "/"}, {"prefix", prefix_}},
-                      .is_valid = [&](const HttpReply& /*reply*/) {
-                        return IsWholePage(document.document_element());
-                      }};
+    S3Request request{
+        .query = {{"delimiter", "/"}, {"prefix", prefix_}},
+        .is_valid =
+            [&](const HttpReply& /*reply*/) { return IsWholePage(document.document_element()); },
+        .is_listing = true};
     if (!after.empty()) request.query["marker"] = prefix_ + after;
     while (true) {
       KEEL_ASSIGN_OR_RETURN(const pugi::xml_node page, Ask(request, "ListBucketResult", &document));
@@ -150,7 +152,10 @@ class S3Store final : public ObjectStore {
         listing.folders.push_back(path.substr(prefix_.size(), path.size() - prefix_.size() - 1));
       }
       if (!page.child("IsTruncated").text().as_bool()) return listing;
-      // A damaged marker could skip objects unnoticed, but the names in an archive have checksums.
+      if (listing.objects.size() + listing.folders.size() > kListedMax)
+        return ResourceExhausted(address() + ": the server's list does not end");
+      // A damaged marker could skip objects unnoticed, so the archive believes no absence in a
+      // list.
       std::string marker = page.child_value("NextMarker");
       if (page.child("Contents") && (marker.empty() || !page.child("CommonPrefixes"))) {
         marker = prefix_ + listing.objects.back().name;

@@ -117,20 +117,6 @@ Status DirectoryStore::Put(const std::string& name, std::string_view bytes) {
   return writer->Complete();
 }
 
-Status DirectoryStore::Settle(const std::vector<std::string>& names) {
-  if (KEEL_MUTANT(kArchiveNotResynced)) return {};
-  for (const std::string& name : names) {
-    const auto file = options_.files->OpenWritable(PathOf(name), OpenMode::kExisting);
-    // Files of other users are already durable, because their writers sync them before they name
-    // them.
-    if (file.status().code() == Code::kPermissionDenied) continue;
-    KEEL_RETURN_IF_ERROR(file.status());
-    KEEL_RETURN_IF_ERROR((*file)->Sync());
-    KEEL_RETURN_IF_ERROR((*file)->Close());
-  }
-  return options_.files->SyncDirectory(options_.directory);
-}
-
 Status DirectoryStore::Remove(std::span<const std::string> names) {
   if (names.empty()) return {};
   Status failure;

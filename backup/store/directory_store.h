@@ -33,9 +33,9 @@ class DirectoryStore final : public ObjectStore {
   Status Prepare() override;
   Status Put(const std::string& name, std::string_view bytes) override;
   Result<std::unique_ptr<ObjectWriter>> Create(const std::string& name) override;
-  Status Settle(const std::vector<std::string>& names) override;
 
   Status Remove(std::span<const std::string> names) override;
+  void RemoveIfEmpty() override { (void)options_.files->RemoveDirectory(options_.directory); }
   Status RemoveUnfinished(const IsAbandoned& is_abandoned) override;
 
  private:

@@ -70,13 +70,11 @@ class ObjectStore {
   // These two replace an existing object.
   virtual Status Put(const std::string& name, std::string_view bytes) = 0;
   virtual Result<std::unique_ptr<ObjectWriter>> Create(const std::string& name) = 0;
-  // Makes durable what other writers have put. An object of a writer that crashed during its put
-  // may be visible but not yet durable. Settle covers the names that the previous List returned,
-  // and the bytes of the objects in `names`.
-  virtual Status Settle(const std::vector<std::string>& names) = 0;
 
   // Tries to remove each object, and returns the first failure. A missing object is no failure.
   virtual Status Remove(std::span<const std::string> names) = 0;
+  // Only a directory has folders that outlast their objects.
+  virtual void RemoveIfEmpty() {}
   // Removes the remains of writes that never ended, if `is_abandoned` returns true for them.
   struct Unfinished {
     std::string name;

@@ -3,7 +3,8 @@
 // A type needs a function template `Visit(archive, value)` that names its fields in order. Encoder
 // appends them. Decoder accepts untrusted bytes: it limits enums to their range, counts to the
 // remaining bytes and nesting to kNestingMax, and stops at the first failure. It overwrites each
-// field in place, so that a used value keeps its memory. Only kv uses this header.
+// field in place, so that a used value keeps its memory. Only kv and the
+// archive's catalogue use this header.
 #pragma once
 
 #include <string>

@@ -174,9 +174,12 @@ void Visit(Codec& a, Is<AlarmOp> auto& v) {
 }
 
 template <class Codec>
-void Visit(Codec& a, Is<ArchiveMarkOp> auto& v) {
+void Visit(Codec& a, Is<ArchiveRecord> auto& v) {
+  a.Limited(v.slot, ArchiveSlot::kRehearsals);
+  a(v.serial);
   a(v.through);
-  a(v.owner);
+  a(v.body);
+  a(v.tail);
 }
 
 template <class Codec>

@@ -174,12 +174,16 @@ struct AlarmOp {
 };
 
 // ---- the archive ----
-// A leader proposes this when everything up to `through` is durable in the archive. Members keep
-// all later entries in their logs.
-struct ArchiveMarkOp {
-  Index through;
-  uint64_t owner = 0;  // becomes StoreState::archive_owner, unless that is set already
-  friend bool operator==(const ArchiveMarkOp&, const ArchiveMarkOp&) = default;
+enum class ArchiveSlot : uint8_t { kCatalogue = 0, kRehearsals = 1 };
+// Replaces a record of the archive (kv/index/archive_records.h), but only if its serial number is
+// the next one. So it may be proposed again, and of two rival records only one counts.
+struct ArchiveRecord {
+  ArchiveSlot slot = ArchiveSlot::kCatalogue;
+  uint64_t serial = 0;
+  Index through;     // members keep the later entries in their logs for the archive
+  std::string body;  // empty in a command: the body stays as it is
+  std::string tail;
+  friend bool operator==(const ArchiveRecord&, const ArchiveRecord&) = default;
 };
 
 // ---- the settings of the cluster: see kv/index/settings.h ----
@@ -196,9 +200,11 @@ enum class Setting : uint8_t {
   kMaxKeyBytes = 9,
   kMaxTxnOps = 10,
   kMaxTxnReadBytes = 11,
+  kArchiveBaseLogBytes = 12,
+  kReadOnly = 13,
   // Only members set these two.
-  kArchiveEncrypted = 12,  // not empty: a member without a key must not write the archive
-  kArchiveTrial = 13,      // "ID ADDRESS": see server/settings/archive_trial.h
+  kArchiveEncrypted = 14,  // not empty: a member without a key must not write the archive
+  kArchiveTrial = 15,      // "ID ADDRESS": see server/backup/archive_trial.h
   kLast = kArchiveTrial,
 };
 // kSetFirst has no effect on a setting that has a value.
@@ -323,7 +329,7 @@ struct VoidOp {
 // ---- the complete command ----
 using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                                LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
-                               ArchiveMarkOp, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp,
+                               ArchiveRecord, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp,
                                ExpireKeysOp, KeepHistoryOp, SettingsOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect

@@ -83,6 +83,9 @@ namespace keel::kv {
   X(kFenced, 76, kFailedPrecondition,                                                             \
     "this cluster is fenced, because another one has taken over: use the new endpoints")          \
   X(kFenceLifted, 77, kFailedPrecondition, "the fence was lifted during the switchover")          \
+  X(kReadOnly, 78, kFailedPrecondition,                                                           \
+    "this cluster is read-only until an operator runs `keelctl settings reset read-only`; "       \
+    "meanwhile only root can write, with --note recovery")                                        \
   X(kKeptPrefixOverlaps, 80, kFailedPrecondition,                                                 \
     "the prefix overlaps another one whose history is kept: change the limits of that one, or "   \
     "choose another prefix")                                                                      \

@@ -36,6 +36,8 @@ std::optional<SettingValue> SettingValue::Parse(Setting id, const std::string& t
   std::optional<uint64_t> parsed;
   if (info->type == SettingType::kCount) {
     parsed = ParseNumber<uint64_t>(text);
+  } else if (info->type == SettingType::kSwitch) {
+    if (text == "true") parsed = 1;
   } else if (info->type == SettingType::kBytes) {
     parsed = ParseSizeBytes(text);
   } else if (has_revisions) {
@@ -60,15 +62,12 @@ Result<Settings> Settings::Load(Engine* engine) {
   Settings settings;
   for (ByteReader reader(record); found && !reader.AtEnd();) {
     uint8_t id = 0;
-    uint64_t since = 0;
     std::string_view text;
-    if (!reader.ReadByte(&id) || !reader.ReadVarint64(&since) ||
-        !reader.ReadLengthPrefixed(&text)) {
+    if (!reader.ReadByte(&id) || !reader.ReadLengthPrefixed(&text)) {
       return UndecodableRecord(key);
     }
     auto value = SettingValue::Parse(Setting{id}, std::string(text));
     if (!value.has_value() || Setting{id} > Setting::kLast) return UndecodableRecord(key);
-    value->since = Index(since);
     settings.values_[Setting{id}] = *std::move(value);
   }
   return settings;
@@ -80,13 +79,12 @@ void Settings::Save(WriteBatch* batch) const {
   std::string record;
   for (const auto& [id, value] : values_) {
     record.push_back(static_cast<char>(id));
-    AppendVarint64(&record, value.since.value());
     AppendLengthPrefixed(&record, value.text);
   }
   batch->Put(key, record);
 }
 
-bool Settings::Apply(const SettingsOp& op, Index index) {
+bool Settings::Apply(const SettingsOp& op) {
   Settings next = *this;
   for (const SettingChange& change : op.changes) {
     if (change.action == SettingAction::kErase) {
@@ -95,7 +93,6 @@ bool Settings::Apply(const SettingsOp& op, Index index) {
     }
     std::optional<SettingValue> value = SettingValue::Parse(change.id, change.text);
     if (!value.has_value()) return false;
-    value->since = index;
     SettingValue& stored = next.values_.try_emplace(change.id, *value).first->second;
     if (change.action == SettingAction::kSet && stored.text != change.text) stored = *value;
   }

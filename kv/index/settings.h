@@ -1,7 +1,8 @@
 // The settings of the cluster (docs/reference/settings.md): their names, and their values.
 //
-// The values are one record of the state. No command's outcome depends on them; the members read
-// them from their views. Settings is a plain value. Views share it, so each change makes a new one.
+// The values are one record of the state. Only `read-only` changes the outcome of a command; the
+// members read the others from their views. Settings is a plain value. Views share it, so each
+// change makes a new one.
 #pragma once
 
 #include <array>
@@ -17,7 +18,7 @@
 
 namespace keel::kv {
 
-enum class SettingType : uint8_t { kText, kCount, kBytes, kDuration, kHistory };
+enum class SettingType : uint8_t { kText, kCount, kBytes, kDuration, kHistory, kSwitch };
 
 // Says what a member's flag of the same name does.
 enum class FlagRule : uint8_t {
@@ -45,8 +46,9 @@ inline constexpr auto kSettings = [] {
       {Setting::kArchive, "archive", kText, kFirst, ""},
       {Setting::kArchiveInterval, "archive-interval", kDuration, kArchive, "auto", 1},
       {Setting::kArchiveBaseInterval, "archive-base-interval", kDuration, kArchive, "24h", 1},
+      {Setting::kArchiveBaseLogBytes, "archive-base-log-bytes", kBytes, kArchive, "268435456", 1},
       {Setting::kArchiveRetention, "archive-retention", kDuration, kArchive, "168h"},
-      {Setting::kArchiveDailyBases, "archive-daily-bases", kCount, kArchive, "30"},
+      {Setting::kArchiveDailyBases, "archive-daily-bases", kCount, kArchive, "30", 0, 500},
       {Setting::kArchiveRehearsalInterval, "archive-rehearsal-interval", kDuration, kArchive,
        "24h"},
       {Setting::kCompactionRetention, "auto-compaction-retention", kHistory, kEtcd, "1h"},
@@ -56,14 +58,14 @@ inline constexpr auto kSettings = [] {
       {Setting::kMaxKeyBytes, "max-key-bytes", kBytes, kFirst, "16384", 1},
       {Setting::kMaxTxnOps, "max-txn-ops", kCount, kEtcd, "128", 1},
       {Setting::kMaxTxnReadBytes, "max-txn-read-bytes", kBytes, kFirst, "67108864", 1},
+      {Setting::kReadOnly, "read-only", kSwitch, kFirst, "false"},
   });
 }();
 
 struct SettingValue {
   std::string text;
-  uint64_t number = 0;  // a duration is in milliseconds
+  uint64_t number = 0;  // a duration is in milliseconds, and a switch is 0 or 1
   bool counts_revisions = false;
-  Index since;  // the entry that has made it the cluster's value
 
   // Returns nothing if `text` is not of the setting's type.
   [[nodiscard]] static std::optional<SettingValue> Parse(Setting id, const std::string& text);
@@ -77,7 +79,7 @@ class Settings {
   void Save(WriteBatch* batch) const;
 
   // Returns false, and changes nothing, if a value is not of its setting's type.
-  [[nodiscard]] bool Apply(const SettingsOp& op, Index index = {});
+  [[nodiscard]] bool Apply(const SettingsOp& op);
   // A restored cluster may be a drill, so it must not inherit the archive of its source.
   void ForgetArchiveAddress();
 

@@ -30,9 +30,6 @@ struct StoreState {
   uint64_t next_expiry_ms = 0;  // none of them has an earlier one
   Revision auth_revision{1};
   bool auth_enabled = false;
-  // A random number under which the cluster claims its archive; 0: none yet. Two restores of one
-  // backup can have the same cluster id, but each draws this number for itself.
-  uint64_t archive_owner = 0;
 
   friend bool operator==(const StoreState&, const StoreState&) = default;
 };
@@ -47,6 +44,7 @@ inline constexpr std::string_view kStateName = "state";
 inline constexpr std::string_view kMembershipName = "membership";
 inline constexpr std::string_view kAlarmsName = "alarms";
 inline constexpr std::string_view kArchivedName = "archived";
+inline constexpr std::string_view kRehearsedName = "rehearsed";
 inline constexpr std::string_view kCompactedToName = "compacted-to";
 inline constexpr std::string_view kKeepRulesName = "keep-rules";
 inline constexpr std::string_view kKeptQueuesName = "kept-queues";

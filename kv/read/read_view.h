@@ -23,6 +23,7 @@
 
 namespace keel::kv {
 
+class ArchiveRecords;
 class DeadRanges;
 class KeyBlocks;
 class KeyCache;
@@ -44,7 +45,8 @@ class ReadView final : public KeySource {
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
     std::optional<uint64_t> next_expiry_ms;
-    uint64_t archive_owner = 0;
+    uint64_t chain_hash = 0;
+    std::shared_ptr<const ArchiveRecords> archive;
     std::shared_ptr<const Settings> settings;
     std::shared_ptr<const AuthState> auth;
     std::shared_ptr<const KeyBlocks> blocks;
@@ -63,7 +65,10 @@ class ReadView final : public KeySource {
   [[nodiscard]] Fence fence() const { return options_.fence; }
   // No key expires before this time. Returns nothing if the store would expire no key at any time.
   [[nodiscard]] std::optional<uint64_t> next_expiry_ms() const { return options_.next_expiry_ms; }
-  [[nodiscard]] uint64_t archive_owner() const { return options_.archive_owner; }
+  [[nodiscard]] uint64_t chain_hash() const { return options_.chain_hash; }
+  [[nodiscard]] const std::shared_ptr<const ArchiveRecords>& archive() const {
+    return options_.archive;
+  }
   [[nodiscard]] const Settings& settings() const { return *options_.settings; }
   // No key under kSchemaPrefix has changed after this revision.
   [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "kv/auth/auth_state.h"
+#include "kv/index/archive_records.h"
 #include "kv/index/settings.h"
 #include "kv/index/state.h"
 #include "kv/store/standby.h"
@@ -129,7 +130,9 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   KEEL_RETURN_IF_ERROR(iterator->status());
   batch.Delete(layout::NameKey(Family::kState, kMembershipName));
   batch.Delete(layout::NameKey(Family::kState, kAlarmsName));
-  batch.Delete(layout::NameKey(Family::kState, kArchivedName));
+  for (const ArchiveSlot slot : {ArchiveSlot::kCatalogue, ArchiveSlot::kRehearsals})
+    ArchiveRecords::Erase(slot, &batch);
+  if (!options.catalogue.body.empty()) ArchiveRecords().Set(options.catalogue, &batch);
   batch.Delete(layout::NameKey(Family::kState, kFencedName));
   batch.Delete(layout::NameKey(Family::kState, kLeasesHeldName));
   batch.Delete(layout::NameKey(Family::kState, kPredecessorName));
@@ -145,9 +148,10 @@ Status MakeRestored(Engine* engine, const RestoreOptions& options) {
   jumps.ClearIndexes();
   jumps.Save(&batch);
   state.chain_hash = 0;
-  state.archive_owner = 0;
   KEEL_ASSIGN_OR_RETURN(Settings settings, Settings::Load(engine));
   settings.ForgetArchiveAddress();
+  if (options.is_read_only)
+    (void)settings.Apply({{{Setting::kReadOnly, SettingAction::kSet, "true"}}});
   settings.Save(&batch);
   if (!KEEL_MUTANT(kRestoreRevision51)) {
     state.revision = state.revision + options.bump_revision;

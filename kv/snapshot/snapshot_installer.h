@@ -12,6 +12,7 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "kv/command/command.h"
 #include "kv/engine/engine.h"
 #include "kv/engine/value_files.h"
 #include "kv/index/layout.h"
@@ -69,8 +70,10 @@ struct RestoreOptions {
   Term applied_term;
   // The new membership in the format of server/; empty if there is none yet.
   std::string membership;
+  ArchiveRecord catalogue = {};  // replaces that of the old cluster's archive
+  bool is_read_only = false;     // false: the setting stays as it is
 };
-// Deletes sessions, outcomes, alarms, the archive's mark, the old membership and a standby's state.
+// Deletes sessions, outcomes, alarms, the old membership and a standby's state.
 Status MakeRestored(Engine* engine, const RestoreOptions& options);
 
 }  // namespace keel::kv

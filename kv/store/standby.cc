@@ -44,7 +44,7 @@ bool IsAllowedInStandby(const Command& command) {
   if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
   return std::holds_alternative<CopyOp>(op) || std::holds_alternative<PromoteOp>(op) ||
          std::holds_alternative<CompactOp>(op) || std::holds_alternative<AlarmOp>(op) ||
-         std::holds_alternative<ArchiveMarkOp>(op) || std::holds_alternative<SessionOpenOp>(op) ||
+         std::holds_alternative<ArchiveRecord>(op) || std::holds_alternative<SessionOpenOp>(op) ||
          std::holds_alternative<SessionCloseOp>(op) || std::holds_alternative<KeepHistoryOp>(op);
 }
 

@@ -120,11 +120,8 @@ Status Store::Load() {
   KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine));
   const std::string membership = layout::NameKey(Family::kState, kMembershipName);
   KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
-  std::string archived;
-  const std::string archived_key = layout::NameKey(Family::kState, kArchivedName);
-  KEEL_ASSIGN_OR_RETURN(const bool has_mark, options_.engine->Get(archived_key, &archived));
-  if (has_mark && archived.size() != 8) return UndecodableRecord(archived_key);
-  if (has_mark) archived_ = Index(DecodeFixed64(archived.data()));
+  KEEL_ASSIGN_OR_RETURN(ArchiveRecords archive, ArchiveRecords::Load(options_.engine));
+  archive_ = std::make_shared<ArchiveRecords>(std::move(archive));
   Publish();
   return Status::Ok();
 }
@@ -147,7 +144,8 @@ ReadView Store::MakeView() const {
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
-       .archive_owner = state_.archive_owner,
+       .chain_hash = state_.chain_hash,
+       .archive = archive_,
        .settings = settings_,
        .auth = auth_,
        .blocks = key_map_.blocks(),
@@ -287,6 +285,7 @@ Result<Outcome> Store::CheckAndApply(const LogEntry& entry, const Command& comma
   if (standby().has_value() && !IsAllowedInStandby(command)) {
     return Outcome{.error = KvError::kStandby};
   }
+  if (IsRefusedAsReadOnly(command)) return Outcome{.error = KvError::kReadOnly};
   pending_.BeginCommand(
       {.command = entry.payload, .place = entry.place, .sender = &command.origin});
   Result<Outcome> outcome = ApplyOperation(entry, command);
@@ -310,8 +309,8 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
     alarms_.Apply(*op, &pending_.batch());
     return Outcome();
   }
-  if (const auto* op = std::get_if<ArchiveMarkOp>(&operation)) {
-    MarkArchived(*op);
+  if (const auto* op = std::get_if<ArchiveRecord>(&operation)) {
+    RecordArchive(*op);
     return Outcome();
   }
   if (const auto* op = std::get_if<AuthOp>(&operation)) {
@@ -431,24 +430,6 @@ Result<Outcome> Store::KeepHistory(const KeepHistoryOp& op) {
                         ChangeKeepRules(op, state_.compacted, options_.engine, &pending_.batch()));
   keep_rules_changed_ = state_.applied.Next();
   return Outcome{.error = refused};
-}
-
-Outcome Store::ChangeSettings(const SettingsOp& op) {
-  auto changed = std::make_shared<Settings>(*settings_);
-  if (!changed->Apply(op, state_.applied.Next())) return {.error = KvError::kBadCommand};
-  changed->Save(&pending_.batch());
-  settings_ = std::move(changed);
-  return {};
-}
-
-// Marks of two leaders may arrive in any order, but the archived index never goes back.
-void Store::MarkArchived(const ArchiveMarkOp& op) {
-  if (state_.archive_owner == 0) state_.archive_owner = op.owner;
-  if (op.through <= archived_) return;
-  archived_ = op.through;
-  std::string value;
-  AppendFixed64(&value, archived_.value());
-  pending_.batch().Put(layout::NameKey(Family::kState, kArchivedName), value);
 }
 
 KvError Store::ChangeAuth(const AuthOp& op) {

@@ -28,6 +28,7 @@
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
 #include "kv/engine/engine.h"
+#include "kv/index/archive_records.h"
 #include "kv/index/key_cache.h"
 #include "kv/index/state.h"
 #include "kv/index/value_cache.h"
@@ -127,7 +128,7 @@ class Store {
   [[nodiscard]] const std::string& membership() const { return membership_; }
   // Returns the index up to which the archive has the log; none if there is no archive or it is
   // empty.
-  [[nodiscard]] Index archived() const { return archived_; }
+  [[nodiscard]] Index archived() const { return archive_->catalogue().through; }
   // Returns the chain hash after the entry at `index`. Only the last kChainKept multiples of
   // kChainEvery are available; others are NOT_FOUND. Any thread may call it.
   [[nodiscard]] Result<uint64_t> ChainHashAt(Index index) const;
@@ -149,7 +150,8 @@ class Store {
   [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
   [[nodiscard]] Outcome ChangeSettings(const SettingsOp& op);
   void AdvanceClock(const LogEntry& entry);
-  void MarkArchived(const ArchiveMarkOp& op);
+  void RecordArchive(const ArchiveRecord& record);
+  [[nodiscard]] bool IsRefusedAsReadOnly(const Command& command) const;
   void UpdateChainHash(const LogEntry& entry, const Outcome& outcome);
   Status Flush();
   void Publish();
@@ -167,12 +169,12 @@ class Store {
   KeyMap key_map_;
   LeaseTable leases_;
   SessionTable sessions_;
-  std::shared_ptr<const AuthState> auth_;        // replaced by each change; views keep theirs
-  std::shared_ptr<const TimeJumps> time_jumps_;  // likewise
-  std::shared_ptr<const Settings> settings_;     // likewise
+  std::shared_ptr<const AuthState> auth_;          // replaced by each change; views keep theirs
+  std::shared_ptr<const TimeJumps> time_jumps_;    // likewise
+  std::shared_ptr<const Settings> settings_;       // likewise
+  std::shared_ptr<const ArchiveRecords> archive_;  // likewise
   Alarms alarms_;
   std::string membership_;
-  Index archived_;
   uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait
   Revision schemas_changed_ = state_.revision;  // see ReadView
   Index keep_rules_changed_;

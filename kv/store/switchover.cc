@@ -12,7 +12,7 @@ bool IsAllowedWhileFenced(const Command& command) {
   const Operation& op = command.operation;
   if (const auto* auth = std::get_if<AuthOp>(&op)) return auth->IsAlwaysAccepted();
   return std::holds_alternative<FenceOp>(op) || std::holds_alternative<AlarmOp>(op) ||
-         std::holds_alternative<ArchiveMarkOp>(op);
+         std::holds_alternative<ArchiveRecord>(op);
 }
 
 Status Switchover::Load(Engine* engine) {

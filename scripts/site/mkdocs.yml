@@ -94,6 +94,7 @@ nav:
       - The Raft core: raft/README.md
       - Setting up a cluster: docs/design/cluster_setup.md
       - Failover: docs/design/failover.md
+      - The archive: docs/design/archive.md
       - Time: docs/design/time.md
       - Network: docs/design/net.md
       - Releases and services: docs/design/config_and_services.md

@@ -23,10 +23,10 @@
 #include "server/api/call/audit_file.h"
 #include "server/api/call/rate_limits.h"
 #include "server/auth/jwt.h"
+#include "server/backup/restore/target.h"
 #include "server/config/machine.h"
 #include "server/node/members/membership.h"
 #include "server/observe/log_line.h"
-#include "server/restore/target.h"
 
 namespace keel::server {
 

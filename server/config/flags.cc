@@ -212,12 +212,16 @@ DEFINE_validator(archive_interval, [](const char* flag, const std::string& value
 DEFINE_duration(archive_base_interval, "24h",
                 "Archive: Time between two full copies of the data in the archive; a restore "
                 "replays at most the writes of this time.");
+DEFINE_uint64(archive_base_log_bytes, uint64_t{256} << 20,
+              "Archive: A full copy is also due when the log since the last one has so many bytes, "
+              "at least 1, and more than that copy.");
+DEFINE_validator(archive_base_log_bytes, IsPositive);
 DEFINE_duration(archive_retention, "168h",
                 "Archive: Time for which every past moment can be restored; 0 keeps everything.");
 DEFINE_uint64(archive_daily_bases, 30,
               "Archive: Number of days before the retention for which one full copy is kept.");
 DEFINE_duration(archive_rehearsal_interval, "24h",
-                "Archive: Time between two rehearsals, in which the leader restores the archive "
+                "Archive: Time between two rehearsals, in which a follower restores the archive "
                 "and compares the result with its data; 0 turns them off.");
 DEFINE_uint64(archive_hold_bytes, uint64_t{8} << 30,
               "Archive: Bytes of log to keep for an archive that is stuck, at least 1; if it needs "
@@ -230,6 +234,9 @@ DEFINE_string(
     restore_to_time, "",
     "Archive: Moment for --restore-from, such as 2026-11-21T12:00:00Z; by default the newest one.");
 DEFINE_uint64(restore_to_revision, 0, "Archive: Revision for --restore-from, instead of a moment.");
+DEFINE_bool(read_only, false,
+            "Archive: Refuse writes until `keelctl settings reset read-only`, so that an operator "
+            "can correct the data of --restore-from first.");
 
 DEFINE_uint64(max_request_bytes, 1'572'864,
               "Requests: Largest request in bytes, from 1 to 16777216 (16 MiB).");

@@ -27,7 +27,7 @@ from tests.bench.report import format_number, print_cells
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, field
 from tests.system.backup import calls
-from tests.system.s3.s3_cluster import S3Cluster, await_log, await_more
+from tests.system.s3.s3_cluster import S3Cluster, await_manifest, await_more, await_rehearsal
 from tests.system.s3.s3_servers import SeaweedFs
 
 VALUE_BYTES = 64 << 10
@@ -59,7 +59,7 @@ def measure_puts(options):
         rounds = {plain: [], archiving: []}
         for cluster in rounds:
             cluster.start()
-        await_log(archiving.leader(), "rehearsal_passed")
+        await_rehearsal(archiving)
         for _ in range(options.rounds):
             for cluster, results in rounds.items():
                 results.append(puts(cluster, options))
@@ -75,6 +75,7 @@ def measure_disasters(options):
     with S3Cluster(options.server, extra=[STEADY_LEADER]) as cluster:
         cluster.extra.append(f"--restore-from={cluster.archive}")
         for _ in range(options.disasters):
+            calls.wait_until_archived(cluster)
             with cluster.load.running(pause_s=0):
                 await_more(cluster, 2)
                 time.sleep(generator.uniform(0, 2))
@@ -95,10 +96,10 @@ def measure_requests(options):
             time.sleep(options.seconds)
             requests, scale = cluster.proxy.requests[first:], 3600 / options.seconds
             return [scale * number for number in (cluster.load.acknowledged - writes, len(requests), sum(one.size_bytes for one in requests))]
-        await_log(cluster.leader(), "rehearsal_passed")
+        await_rehearsal(cluster)
         with cluster.load.running(pause_s=0.01):
             busy = count()
-        await_more(cluster, 1, kind="tip")
+        await_manifest(cluster)
         idle = count()
     print_cells(f"an hour, from {options.seconds:g} s", ["busy", "idle"])
     for label, *figures in zip(("transactions with two small keys", "requests", "bytes in their bodies"), busy, idle):
@@ -140,8 +141,10 @@ def back_up_and_restore(cluster, folder):
     shutil.rmtree(made)
     member.stop()
     member.log_path.unlink()
-    member.start(f"--archive={folder}/archive", "--archive-rehearsal-interval=0")
+    cluster.start("--archive-rehearsal-interval=0")
+    cluster.succeeds("settings", "set", "archive", f"{folder}/archive")
     steps["keeld: the first base"] = watch(member.process, lambda: "event=archive_base" in member.log())
+    calls.wait_until_archived(cluster)
     member.stop()
     with cluster.beside(f"--restore-from={folder}/archive", starts=False) as other:
         other.start()
@@ -159,10 +162,10 @@ def measure_size(options):
         # The next start replays the log. Its memory must not count for the directory.
         member.stop()
         cluster.start()
-        # A member remembers how far it has archived, so the second archive begins with a complaint about a gap.
         with_directory = back_up_and_restore(cluster, directory)
-        shutil.rmtree(directory)
         cluster.start()
+        cluster.succeeds("settings", "reset", "archive")
+        shutil.rmtree(directory)
         with_s3 = back_up_and_restore(cluster, cluster.folder)
     print_cells(f"{options.gigabytes:g} GB", ["directory", "S3", "difference"])
     for step, (seconds, memory_mb) in with_directory.items():

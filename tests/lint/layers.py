@@ -22,28 +22,28 @@ LAYERS = {
     "server/node": 2,
     "server/observe": 2,
     "encryption": 3,
-    "server/archive": 3,
-    "server/restore": 3,
+    "server/backup/archiver": 3,
     "server/peer": 3,
     "server/api": 3,
     "server/admin": 3,
     "server/console": 3,
-    "server": 4,
+    "server/backup/restore": 4,
+    "server": 5,
 }
 
 # Folders outside the layers, each with the complete list of folders that it may include.
 VISITORS = {
     "client": {"base", "api", "net"},
     "tools": {"base", "api", "net", "schema", "client", "wal", "kv", "backup", "encryption", "tools/flags",
-              "tools/restore", "server/restore", "server/auth", "server/console"},
+              "tools/backup", "server/backup/restore", "server/auth", "server/console"},
     "tools/flags": {"base"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
-    "tools/restore": {"base", "api", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api",
-                      "server/restore"},
+    "tools/backup": {"base", "api", "net", "client", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api",
+                      "server/backup/restore"},
     "jepsen": {"base", "api", "net", "client", "wal", "kv", "tools/flags"},
     "examples": {"base", "api", "net", "client", "raft", "examples"},
     # Tests may include everything, but no other folder may include tests.
-    "tests": set(LAYERS) | {"client", "tools", "tools/flags", "tools/restore", "jepsen", "examples", "tests"},
+    "tests": set(LAYERS) | {"client", "tools", "tools/flags", "tools/backup", "jepsen", "examples", "tests"},
 }
 
 # Headers that would give the core a clock, a thread, randomness or a library. The core's outputs

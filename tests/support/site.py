@@ -36,6 +36,9 @@ class Host:
     def init(self, *words, **options):
         return keelctl("cluster", "init", *self.place, *words, **options)
 
+    def restore(self, backup, *words, **options):
+        return keelctl("restore", backup, *self.place, *words, **options)
+
     def join(self, invitation, *words, **options):
         return keelctl("cluster", "join", *invitation, *self.place, *words, **options)
 

@@ -135,9 +135,8 @@ class Cluster:
 
     def restore(self, time_ms):
         token = f"{self.name}-restored-{time_ms}"
-        for member in self.ports:
-            run(self.shop.options.programs / "keelctl", "restore", f"--archive={self.archive}", f"--to-time={time_ms}",
-                f"--name={member}", f"--data-dir={self.shop.directory / member}", f"--initial-cluster={self.initial}",
-                f"--initial-cluster-token={token}")
+        first = min(self.ports)  # the others join it
+        run(self.shop.options.programs / "keelctl", "restore", self.archive, f"--to={time_ms}", f"--name={first}",
+            f"--data-dir={self.shop.directory / first}", f"--initial-cluster={self.initial}", f"--initial-cluster-token={token}")
         self.token_file.write_text(token)
         self.start()

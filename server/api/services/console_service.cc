@@ -151,18 +151,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
     });
   }
 
-  void ListArchive(const PartsPtr& parts, const Reply& reply) {
-    archive_->Get(
-        parts->context, {.fetch = sources_.list_archive, .reuse_ms = 3'000, .wait_ms = 5'000},
-        [reply](const SharedFetch::Fetched& fetched) {
-          if (!fetched.has_value()) {
-            return reply.Fail(
-                Unavailable("the archive's directory does not answer: check its disk or mount"));
-          }
-          if (!fetched->ok()) return reply.Fail(fetched->status());
-          reply.Send(Payload::Of(std::string(**fetched)));
-        });
-  }
+  void ListArchive(const Reply& reply) const { reply.Send(Payload::Of(sources_.list_archive())); }
 
  private:
   // Adds the members and their reports to `response`, and then calls `done`.
@@ -202,7 +191,6 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
 
   const ConsoleSources sources_;
   std::map<NodeId, std::shared_ptr<SharedFetch>> reports_;
-  const std::shared_ptr<SharedFetch> archive_ = std::make_shared<SharedFetch>();
 };
 
 }  // namespace
@@ -238,10 +226,8 @@ void AddConsole(const PartsPtr& parts, ConsoleSources sources, net::MethodTable*
                                           const Reply& reply) {
     console->ListSlowRequests(parts, reply);
   };
-  const auto list_archive = [parts, console](const PartsPtr&, const auto&, const Caller&,
-                                             const Reply& reply) {
-    console->ListArchive(parts, reply);
-  };
+  const auto list_archive = [console](const PartsPtr&, const auto&, const Caller&,
+                                      const Reply& reply) { console->ListArchive(reply); };
   const std::string service = "/keel.api.Console/";
   methods->AddUnary(service + "GetCluster",
                     Unary<api::GetClusterRequest>(parts, kUser, get_cluster));

@@ -1,6 +1,6 @@
 // keel.api.Console: the state of all members, their slow requests and the archive.
 //
-// Other members and the archive's directory may hang. So all calls share one fetch from each, and
+// Other members may hang. So all calls share one fetch from each, and
 // wait for it only briefly. The service belongs to the client thread.
 #pragma once
 
@@ -29,7 +29,7 @@ struct ConsoleSources {
   // Returns an encoded MemberReport, or an empty string if the member's version has none.
   std::function<void(const node::MemberInfo& member, Done done)> fetch_report;
   // Returns an encoded ListArchiveResponse.
-  std::function<void(Done done)> list_archive;
+  std::function<std::string()> list_archive;
 };
 
 void AddConsole(const std::shared_ptr<ServiceParts>& parts, ConsoleSources sources,

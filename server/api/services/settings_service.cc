@@ -38,6 +38,8 @@ std::string DescribeValues(const kv::SettingInfo& info) {
       return "a size" + bounds + " bytes, as a plain number or with the unit KiB, MiB, GiB or TiB";
     case kv::SettingType::kDuration:
       return std::string("a duration") + (info.min > 0 ? " above 0," : "") + " such as 90s or 24h";
+    case kv::SettingType::kSwitch:
+      return "true or false";
     case kv::SettingType::kHistory:
       return "a duration such as 24h, a number of revisions such as 10000rev, or 0 to keep all";
   }

@@ -9,8 +9,7 @@ import {
   patch, renewable, show, table, tile, toast,
 } from './ui.js';
 
-// A listing reads the names of all objects, and S3 charges for it, so it is repeated only now and then.
-const RELIST_MS = 30_000;
+const RELIST_MS = 5_000;
 const PARTS_PER_BLOB = 64; // the browser can move blobs to its disk, but not arrays
 
 const timeOf = (base) => (base.time_ms ? formatTime(base.time_ms) : t('before the first write'));
@@ -37,8 +36,8 @@ function archiveTiles({ segments, size_bytes }) {
 }
 
 function restoreCard({ directory }) {
-  const [start, to] = cluster.has_own_cas ? ['keelctl cluster init ', 'to'] : ['', 'restore-to-time'];
-  const flags = (time) => command(`${start}--restore-from=${quoteForShell(directory)}${time ? ` --${to}=${time}` : ''}`);
+  const [start, to] = cluster.has_own_cas ? ['keelctl restore --address=HOST ', 'to'] : ['--restore-from=', 'restore-to-time'];
+  const flags = (time) => command(`${start}${quoteForShell(directory)}${time ? ` --${to}=${time}` : ''}`);
   const shown = h('div', flags());
   const moment = input({ type: 'datetime-local', step: 1, oninput: () => fill(shown, flags(new Date(moment.value).toJSON())) });
   return card(t('Restore a moment'), null, h('div.body',

@@ -26,13 +26,6 @@ Status RefuseEmptyMember(const MemberInfo& self, const MemberDescription& runnin
       " --peer-urls=" + url + endpoints + "`; then start keeld again with the same flags");
 }
 
-// Returns whether the other member has yet to take a step that this one has taken.
-bool IsBehind(const MemberDescription& other, const MemberDescription& self) {
-  return other.phase == MemberPhase::kNew &&
-         (self.phase != MemberPhase::kNew ||
-          (other.restore_point.empty() && !self.restore_point.empty()));
-}
-
 constexpr char kWhyBehind[] =
     "it answers, but is still restoring or waits for another member: read its log, and check that "
     "all members have the same --initial-cluster";
@@ -62,8 +55,7 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_is_disk_low(description.is_disk_low);
   message.set_version_max(description.version_max);
   message.set_report(description.report);
-  message.set_restores(description.restores);
-  message.set_restore_point(description.restore_point);
+  message.set_restore_plan(description.restore_plan);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
 }
@@ -89,8 +81,7 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .is_disk_low = message.is_disk_low(),
       .report = message.report(),
       .version_max = message.version_max(),
-      .restores = message.restores(),
-      .restore_point = message.restore_point()};
+      .restore_plan = message.restore_plan()};
 }
 
 std::string EndpointsFlagOf(const MemberDescription& running) {
@@ -124,8 +115,7 @@ MemberInfo Bootstrap::Self() const {
 
 MemberDescription Bootstrap::DescribeSelf() const {
   MemberDescription description = DescribeMember(record_, Self(), options_.release);
-  description.restores = options_.restores;
-  description.restore_point = options_.restore_point;
+  description.restore_plan = options_.restore_plan;
   return description;
 }
 
@@ -137,7 +127,7 @@ std::string Bootstrap::ExplainWait() const {
   }
   const std::string start = "the new cluster has not started yet: member " + options_.name;
   for (const auto& [name, reply] : replies_) {
-    if (missing.empty() && IsBehind(reply, DescribeSelf())) {
+    if (missing.empty() && IsBehind(reply)) {
       return start + " waits for " + name + "; " + kWhyBehind;
     }
   }
@@ -174,7 +164,7 @@ void Bootstrap::OnReply(const std::string& name, const Result<MemberDescription>
   replies_.erase(name);
   if (reply.ok()) {
     replies_.emplace(name, *reply);
-    if (options_.on_unresponsive && IsBehind(*reply, DescribeSelf())) {
+    if (options_.on_unresponsive && IsBehind(*reply)) {
       options_.on_unresponsive(name, Unavailable(kWhyBehind));
     }
   } else if (options_.on_unresponsive) {
@@ -188,8 +178,8 @@ void Bootstrap::CheckReplies() {
   if (!done_) return;
   if (const Status never = CheckCanSucceed(); !never.ok()) return Finish(never);
   if (record_.phase == MemberPhase::kNew && AllHaveReached(MemberPhase::kNew)) {
-    if (IsAboutToRestore()) return Finish({});
-    if (AllHaveRestored()) return Save(MakePreparedRecord());
+    if (Restorer().empty()) return Save(MakePreparedRecord());
+    if (Restorer() == options_.name) return Finish({});
   }
   if (record_.phase == MemberPhase::kPrepared && AllHaveReached(MemberPhase::kPrepared)) {
     MemberRecord member = record_;
@@ -205,27 +195,27 @@ bool Bootstrap::AllHaveReached(MemberPhase phase) const {
                      [phase](const auto& reply) { return reply.second.phase >= phase; });
 }
 
-// A member that is prepared shows its state by the cluster's id.
-bool Bootstrap::AllHaveRestored() const {
-  return std::ranges::all_of(replies_, [this](const auto& reply) {
-    return reply.second.phase != MemberPhase::kNew ||
-           reply.second.restore_point == options_.restore_point;
-  });
+std::string Bootstrap::Restorer() const {
+  if (options_.restore_plan.empty()) return "";
+  return std::ranges::min(options_.initial, {}, &MemberInfo::name).name;
 }
 
-Status Bootstrap::CheckSameBackup(const std::string& name, const MemberDescription& reply) const {
-  if (reply.restores != options_.restores) {
+// Returns whether this member waits for a step of the other one.
+bool Bootstrap::IsBehind(const MemberDescription& other) const {
+  return other.phase == MemberPhase::kNew &&
+         (record_.phase != MemberPhase::kNew || other.name == Restorer());
+}
+
+Status Bootstrap::CheckSamePlan(const std::string& name, const MemberDescription& reply) const {
+  if (reply.restore_plan == options_.restore_plan) return {};
+  if (reply.restore_plan.empty() || options_.restore_plan.empty()) {
     return FailedPrecondition(
-        "the member " + name + (reply.restores ? " has" : " lacks") +
+        "the member " + name + (reply.restore_plan.empty() ? " lacks" : " has") +
         " --restore-from, unlike this one: set it on all initial members, or on none");
   }
-  if (IsAboutToRestore() || reply.restore_point.empty() ||
-      reply.restore_point == options_.restore_point)
-    return {};
-  return FailedPrecondition("the member " + name + " has restored " + reply.restore_point +
-                            ", but this one " + options_.restore_point +
-                            ": give all members the same --restore-from and the same moment; if "
-                            "the old cluster still writes the archive, set --restore-to-time");
+  return FailedPrecondition("the member " + name + " expects " + reply.restore_plan +
+                            ", but this one " + options_.restore_plan +
+                            ": give all members the same --initial-cluster and the same moment");
 }
 
 Status Bootstrap::CheckCanSucceed() const {
@@ -250,8 +240,8 @@ Status Bootstrap::CheckCanSucceed() const {
                                 ": correct the addresses in --initial-cluster");
     }
     if (record_.phase == MemberPhase::kNew) {
-      if (reply.phase == MemberPhase::kNew) KEEL_RETURN_IF_ERROR(CheckSameBackup(name, reply));
-      const bool knows_all = replies_.size() + 1 == options_.initial.size() && !IsAboutToRestore();
+      KEEL_RETURN_IF_ERROR(CheckSamePlan(name, reply));
+      const bool knows_all = replies_.size() + 1 == options_.initial.size();
       if (reply.phase == MemberPhase::kPrepared && knows_all &&
           reply.cluster_id != prepared.cluster_id) {
         return FailedPrecondition(
@@ -292,9 +282,7 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
     if (member.name == options_.name) member.id = record_.member;
     ids.push_back(member.id);
   }
-  version = options_.restored_version.value_or(version);
   const Membership membership(std::move(members), version);
-  identity += options_.restore_point;
   // The hash covers the version, ids and names, but not addresses, which can be written in several
   // ways.
   AppendFixed64(&identity, version.number);
@@ -310,10 +298,8 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
 }
 
 void Bootstrap::Save(MemberRecord record) {
-  options_.roles.wal->Post([this, record = std::move(record)]() mutable {
-    const bool has_hook = record.phase == MemberPhase::kPrepared && options_.on_prepare;
-    Status saved = has_hook ? options_.on_prepare(&record) : Status();
-    if (saved.ok()) saved = options_.files->Save(record);
+  options_.roles.wal->Post([this, record = std::move(record)] {
+    const Status saved = options_.files->Save(record);
     options_.roles.node->Post([this, record, saved] {
       if (!saved.ok()) return Finish(saved);
       record_ = record;

@@ -9,8 +9,9 @@
 // directory after it was prepared, it is refused, and its operator is told to replace it (pitfall
 // 54).
 //
-// Members that restore a backup first wait until all have answered as new members. Then each one
-// restores, and they prepare only if all have the same state. The cluster's id depends on it.
+// Members that restore a backup agree on nothing. The first one by name waits until all have
+// answered as new members, and then restores a cluster which the others join. Those wait until it
+// runs.
 //
 // Bootstrap owns only the replies that it has received. It runs on the node role and writes to the
 // data directory on the WAL role. Destroy it after the roles have ended.
@@ -43,8 +44,7 @@ struct MemberDescription {
   bool is_disk_low = false;  // its disk is nearly full
   std::string report;        // an encoded api::MemberReport, for the console; may be empty
   uint32_t version_max = kClusterVersionMax;  // the newest cluster version that it supports
-  bool restores = false;                      // see Bootstrap::Options
-  std::string restore_point;
+  std::string restore_plan = {};              // see Bootstrap::Options
 
   friend bool operator==(const MemberDescription&, const MemberDescription&) = default;
 };
@@ -85,14 +85,10 @@ class Bootstrap {
     // Bootstrap asks that member again, and waits until all members have answered. May be null.
     std::function<void(const std::string& name, const Status& why)> on_unresponsive;
 
-    // ---- only for a new member that restores a backup ----
-    bool restores = false;
-    // Describes the restored state. While it is empty, Start() only waits until all members have
-    // answered, and promises nothing.
-    std::string restore_point;
-    std::optional<ClusterVersion> restored_version;
-    // Called on the WAL role before the prepared record is saved, which it may change.
-    std::function<Status(MemberRecord*)> on_prepare;
+    // Not empty for a new member that restores a backup. It describes the moment and the members,
+    // and must be the same on all. Start() then promises nothing: on the first member it ends with
+    // OK when that may restore, and on the others with the error that the cluster already runs.
+    std::string restore_plan = {};
   };
   // Returns INVALID_ARGUMENT if the options contradict each other.
   [[nodiscard]] static Status Validate(const Options& options);
@@ -111,12 +107,10 @@ class Bootstrap {
   void OnReply(const std::string& name, const Result<MemberDescription>& reply);
   void CheckReplies();
   [[nodiscard]] Status CheckCanSucceed() const;
-  [[nodiscard]] Status CheckSameBackup(const std::string& name,
-                                       const MemberDescription& reply) const;
-  [[nodiscard]] bool AllHaveRestored() const;
-  [[nodiscard]] bool IsAboutToRestore() const {
-    return options_.restores && options_.restore_point.empty();
-  }
+  [[nodiscard]] Status CheckSamePlan(const std::string& name, const MemberDescription& reply) const;
+  // Returns the name of the member that restores the backup; empty if there is none.
+  [[nodiscard]] std::string Restorer() const;
+  [[nodiscard]] bool IsBehind(const MemberDescription& other) const;
   [[nodiscard]] bool AllHaveReached(MemberPhase phase) const;
   [[nodiscard]] MemberRecord MakePreparedRecord() const;
   [[nodiscard]] MemberInfo Self() const;

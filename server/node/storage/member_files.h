@@ -11,7 +11,7 @@
 //   restoring/
 //             what an unfinished restore has built so far; it moves VERSION to its place last
 //   rehearsal/
-//             the scratch copy of a running rehearsal (server/rehearsal/rehearsal.h)
+//             the scratch copy of a running rehearsal (server/backup/rehearsal.h)
 //   start_reserve
 //             disk space for a start on a full disk (server/space/disk_space.h)
 //

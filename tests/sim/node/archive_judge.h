@@ -1,10 +1,9 @@
 // Checks the archive against the committed log.
 //
-// It looks at the archive as a loss of power would leave it, and checks four things. No name is
-// written twice. Every archived entry equals the committed one. Every entry that a base covers, or
-// that members were allowed to delete from their log, is in the archive or in a gap that the
-// archive records. Restores to random revisions and times, with the code of keelctl, give the state
-// that the log gives there. One thread.
+// It looks at the archive as a loss of power would leave it, and checks four things. No object
+// changes. Every archived entry equals the committed one. Everything that the cluster has recorded
+// exists, and a reader finds all that a leader has reported. Restores to random revisions and
+// times, with the code of keelctl, give the state that the log gives there. One thread.
 #pragma once
 
 #include <algorithm>
@@ -12,16 +11,15 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "backup/archive/archive_reader.h"
 #include "backup/archive/verify.h"
-#include "server/restore/archive_restore.h"
 #include "tests/sim/node/revision_history.h"
 #include "tests/sim/node/shared_archive.h"
+#include "tests/support/backup/restored_state.h"
 #include "tests/support/kv/store_world.h"
 #include "tests/support/raft/invariants.h"
 
@@ -88,38 +86,33 @@ class ArchiveJudge {
     const simfs::Image image;
     simfs::SimulatedFileSystem files;
     backup::DirectoryStore store;
-    backup::Catalogue catalogue;
-    backup::ArchiveReport report;
-    std::map<Index, Index> reach;  // for each base, the index at which the entries after it end
+    backup::Archive archive;  // its catalogue is empty if there is no manifest
   };
 
   // Returns the index at which the archived entries end.
   Index Judge(const simfs::Loss& loss, uint64_t restores);
   // Each of these functions returns the error that it found, or an empty string.
   [[nodiscard]] std::string Survey(CrashedArchive* crashed_archive);
-  [[nodiscard]] bool MatchesLog(const backup::BaseObject& base) const;
-  [[nodiscard]] std::string CheckEntries(CrashedArchive* crashed_archive,
-                                         const backup::BaseObject& base);
+  [[nodiscard]] std::string CheckEntries(const backup::Archive& archive);
   [[nodiscard]] std::string CheckPromises(CrashedArchive* crashed_archive);
-  [[nodiscard]] std::set<Index> DeadEnds(const CrashedArchive& crashed_archive) const;
   [[nodiscard]] std::string HoldRestore(CrashedArchive* crashed_archive);
   [[nodiscard]] restore::Target PickTarget(const backup::Catalogue& catalogue);
   // Returns the newest base that is not later than the target. A base before the start of the
   // archive serves only its own moment.
-  [[nodiscard]] static const backup::BaseObject* BaseFor(const CrashedArchive& crashed_archive,
-                                                         const restore::Target& target);
+  [[nodiscard]] static const backup::Base* BaseFor(const backup::Catalogue& catalogue,
+                                                   const restore::Target& target);
   struct Wanted {
     restore::Target target;
     Index end;  // the last archived entry after the base
   };
-  [[nodiscard]] std::string Compare(FileSystem* files, const Wanted& wanted,
-                                    const restore::RestoredPoint& point);
+  [[nodiscard]] std::string Compare(const Wanted& wanted, const restore::RestoredState& state);
   void Report(const std::string& what);
 
   const Options options_;
   Prng prng_;
   CommittedLog log_;
   uint64_t restores_ = 0;
+  std::map<backup::ObjectId, Index> reach_;  // where the recorded entries after each base ended
 };
 
 }  // namespace keel::nodesim

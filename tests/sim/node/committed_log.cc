@@ -27,7 +27,7 @@ Index CommittedLog::Advance() {
     if (envelope.has_value()) {
       const auto command = kv::DecodeCommand(envelope->command);
       point.has_content =
-          !command.has_value() || !std::holds_alternative<kv::ArchiveMarkOp>(command->operation);
+          !command.has_value() || !std::holds_alternative<kv::ArchiveRecord>(command->operation);
       world_.term = entry.term;
       world_.now_ms = envelope->monotonic_ms;
       world_.ahead_ms = static_cast<int64_t>(envelope->stamped_ms - envelope->monotonic_ms);

@@ -13,7 +13,11 @@ using mutants::Mutant;
 // moment, or no restore reveals it.
 bool IsCoveredElsewhere(const KnownMutant& known) {
   switch (known.mutant) {
-    case Mutant::kArchiveNotResynced:
+    case Mutant::kArchiveReplayedTwice:
+    case Mutant::kArchiveForkIgnored:
+    case Mutant::kArchiveTrustsListing:
+    case Mutant::kArchiveRetryDiffers:
+    case Mutant::kArchiveManifestEarly:
     case Mutant::kArchiveParentUnsynced:
     case Mutant::kArchiveGapNotRecorded:
     case Mutant::kArchivePrunesUnmerged:

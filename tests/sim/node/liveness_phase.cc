@@ -220,9 +220,10 @@ bool LivenessPhase::ArchiveKeepsUp() {
     MemberSlot* const leader = simulation_->WorkingLeader();
     if (leader == nullptr) return "there is no leader";
     const auto counts = simulation_->shared_archive().CountsOf(leader->member->id());
-    if (!counts.has_value() || !counts->leads)
+    if (!counts.has_value() || !counts->leader.is_active)
       return "the leader's archiver does not write to the archive";
-    if (counts->has_alarm) return "the archiver's alarm is on";
+    if (counts->leader.has_alarm) return "the archiver's alarm is on";
+    if (counts->leader.is_forked) return "the archiver reports a fork";
     return counts->exposure_ms <= kExposureMs ? ""
                                               : "a write has been waiting to be archived for " +
                                                     std::to_string(counts->exposure_ms) + " ms";
@@ -236,7 +237,7 @@ bool LivenessPhase::ArchiveIsWhole() {
     MemberSlot* const leader = simulation_->WorkingLeader();
     if (leader == nullptr) return "there is no leader";
     const auto counts = simulation_->shared_archive().CountsOf(leader->member->id());
-    if (!counts.has_value() || counts->exposure_ms > 0 || counts->has_alarm) {
+    if (!counts.has_value() || counts->exposure_ms > 0 || counts->leader.has_alarm) {
       return "some entries are not archived yet";
     }
     applied = leader->member->node().status().applied;

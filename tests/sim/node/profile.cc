@@ -62,10 +62,9 @@ ArchiveProfile PickArchive(uint64_t seed, Prng& prng) {
   archive.base_interval_ms = prng.Between(3'000, 20'000);
   archive.retention_ms = prng.OneIn(3) ? 0 : prng.Between(5'000, 30'000);
   archive.daily_bases = seed % 3;
-  archive.merged_parts = 3 + seed % 7 * 3;
+  archive.segment_pieces = 3 + seed % 7 * 3;
   archive.refuses_deletes = seed % 2 == 0;
-  archive.mark_every_ms = prng.Between(50, 500);
-  archive.tip_margin_ms = 5'000;
+  archive.listing_lag_ms = prng.Between(0, 3'000);
   return archive;
 }
 

@@ -25,10 +25,9 @@ struct ArchiveProfile {
   uint64_t base_interval_ms = 0;
   uint64_t retention_ms = 0;
   size_t daily_bases = 0;
-  uint64_t merged_parts = 0;
+  uint64_t segment_pieces = 0;
   bool refuses_deletes = false;  // most deletes fail, also after all faults, as with object lock
-  uint64_t mark_every_ms = 0;
-  uint64_t tip_margin_ms = 0;
+  uint64_t listing_lag_ms = 0;
 };
 
 struct NodeProfile {

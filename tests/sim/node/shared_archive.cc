@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "tests/unit/server/archive/sim_archiver.h"
+#include "tests/support/backup/sim_archiver.h"
 
 namespace keel::nodesim {
 
@@ -14,38 +14,30 @@ constexpr uint64_t kSharedArchiveWatchUs = 10'000;
 constexpr uint64_t kGapKey = 1;
 constexpr node_test::SimExecutor::Pace kSlow{.least_us = 20'000, .most_us = 900'000};
 
-// Returns the number after `word` in a log line.
-std::optional<uint64_t> NumberBehind(const std::string& line, std::string_view word) {
-  const size_t at = line.find(word);
-  if (at == std::string::npos) return std::nullopt;
-  return std::strtoull(line.c_str() + at + word.size(), nullptr, 10);
-}
-
 }  // namespace
 
 // The archiver that runs beside a node while its process lives.
 struct SharedArchive::Process {
-  Process(SharedArchive* shared_archive, node_test::SimMember* its_member, Term its_term = {})
+  Process(SharedArchive* shared_archive, node_test::SimMember* its_member)
       : member(its_member),
-        own_term(its_term),
         source(&member->node()),
         beside({.world = shared_archive->options_.world,
                 .clock = &member->clock(),
                 .store = &shared_archive->store_,
                 .source = &source},
-               source.WithSettings(shared_archive->ArchiverOptions(member->id(), own_term)),
+               source.WithSettings(shared_archive->ArchiverOptions(member->id())),
                [shared_archive](bool, const std::string& line) { shared_archive->OnLine(line); }) {}
 
   void SetSlow(bool slow) {
     beside.ship.SetPace(slow ? kSlow : node_test::SimArchiver::kUsual);
     beside.base.SetPace(slow ? kSlow : node_test::SimArchiver::kUsual);
+    beside.check.SetPace(slow ? kSlow : node_test::SimArchiver::kUsual);
   }
   [[nodiscard]] bool IsCurrent() const {
-    return beside.ship.IsCurrent() || beside.base.IsCurrent();
+    return beside.ship.IsCurrent() || beside.base.IsCurrent() || beside.check.IsCurrent();
   }
 
   node_test::SimMember* const member;
-  const Term own_term;
   bool is_paused = false;
   uint64_t operations_left = 0;  // operations until the member dies; 0 means that it lives
   std::function<void()> dies;
@@ -63,6 +55,11 @@ SharedArchive::SharedArchive(Options options) : options_(std::move(options)), pr
   KEEL_CHECK(disk_.CreateDirectory(std::string(kMount)).ok())
       << "creating a directory on the empty archive disk failed";
   disk_.SetHook([this](const simfs::Operation& operation) { return OnOperation(operation); });
+  faults_.now_ms = [this] { return options_.world->now_us() / 1'000; };
+  faults_.listing_lag_ms = options_.profile.listing_lag_ms;
+  faults_.delay_of_upload = [this](const std::string& /*path*/) -> uint64_t {
+    return errors_per_mille_ > 0 && prng_.OneIn(4) ? prng_.Between(1, 5'000) : 0;
+  };
   options_.timeline->After(kSharedArchiveWatchUs, [this] { Watch(); });
 }
 
@@ -70,24 +67,23 @@ SharedArchive::SharedArchive(Options options) : options_(std::move(options)), pr
 // not look for the process that does so.
 SharedArchive::~SharedArchive() { disk_.SetHook({}); }
 
-server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member, Term own_term) const {
+server::Archiver::Options SharedArchive::ArchiverOptions(NodeId member) {
   const ArchiveProfile& profile = options_.profile;
   return {.cluster_id = kCluster,
           .member = member,
-          .new_owner = member.value(),
+          .seed = prng_.Next(),
+          .address = std::string(kMount),
           .key = profile.key,
           .interval_ms = profile.interval_ms,
-          .segment_bytes_max = profile.segment_bytes_max,
+          .upload_bytes_max = profile.segment_bytes_max,
+          .segment_bytes = profile.segment_bytes_max,
+          .segment_pieces = profile.segment_pieces,
           .base_interval_ms = profile.base_interval_ms,
-          .retention_ms = profile.retention_ms,
-          .daily_bases = profile.daily_bases,
-          .merged_kept_ms = 500,
-          .mark_every_ms = profile.mark_every_ms,
-          .tip_every_ms = 2'000,
-          .tip_margin_ms = profile.tip_margin_ms,
-          .retry_ms = 200,
-          .maintenance_every_segments = profile.merged_parts,
-          .own_term = own_term};
+          .retention = {profile.retention_ms, profile.daily_bases},
+          .manifest_every_ms = 2'000,
+          .check_every_ms = 1'000,
+          .garbage_kept_ms = 500,
+          .retry_ms = 200};
 }
 
 void SharedArchive::OnOpened(node_test::SimMember* member) {
@@ -116,9 +112,6 @@ simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
   };
   Process* const process = Current();
   if (process == nullptr) return {};
-  if (const auto status = process->member->node().status(); status.role == raft::Role::kLeader) {
-    newest_term_ = std::max(newest_term_, status.term);
-  }
   if (!process->is_dead && process->operations_left > 0 && --process->operations_left == 0) {
     process->is_dead = true;
     options_.timeline->After(0, std::move(process->dies));
@@ -130,9 +123,6 @@ simfs::Fault SharedArchive::OnOperation(const simfs::Operation& operation) {
   if (operation.kind == simfs::OperationKind::kRemove && profile().refuses_deletes &&
       !prng_.OneIn(4)) {
     return fails("the object is locked");
-  }
-  if (operation.kind == simfs::OperationKind::kRename && !names_.insert(operation.path).second) {
-    repeated_name_ = operation.path;
   }
   return {};
 }
@@ -176,6 +166,7 @@ void SharedArchive::SetPaused(NodeId member, bool paused) {
   found->second->is_paused = paused;
   found->second->beside.ship.SetStalled(paused);
   found->second->beside.base.SetStalled(paused);
+  found->second->beside.check.SetStalled(paused);
 }
 
 std::optional<server::ArchiveCounts> SharedArchive::CountsOf(NodeId member) const {
@@ -184,11 +175,12 @@ std::optional<server::ArchiveCounts> SharedArchive::CountsOf(NodeId member) cons
   return found->second->beside.archiver.counts();
 }
 
-Index SharedArchive::marked() {
+const kv::ArchiveRecord& SharedArchive::record() {
   for (const auto& [id, process] : processes_) {
-    marked_ = std::max(marked_, process->member->node().status().archived);
+    const auto records = process->member->node().view()->archive();
+    if (records->catalogue().serial > record_.serial) record_ = records->catalogue();
   }
-  return marked_;
+  return record_;
 }
 
 void SharedArchive::OnLine(const std::string& line) {
@@ -197,9 +189,6 @@ void SharedArchive::OnLine(const std::string& line) {
     options_.phases->Begin(sim::Phase::kGap, kGapKey);
   } else if (line.starts_with("event=archive_base ")) {
     options_.phases->End(sim::Phase::kGap, kGapKey);
-    const Index base(NumberBehind(line, " index=").value_or(0));
-    bases_.insert(base);
-    if (Current()->member->node().status().term < newest_term_) late_bases_.insert(base);
   }
 }
 
@@ -212,32 +201,30 @@ void SharedArchive::FollowSettings() {
     options_.log("archive: new settings on member " + std::to_string(id.value()));
     options_.phases->End(sim::Phase::kHandOver, id.value());
     process->source.Close();
-    const Term own_term = std::max(process->own_term, process->beside.archiver.counts().own_term);
-    process = std::make_unique<Process>(this, process->member, own_term);
+    process = std::make_unique<Process>(this, process->member);
     process->SetSlow(is_slow_);
   }
 }
 
 void SharedArchive::Watch() {
   FollowSettings();
-  for (const auto& [id, process] : processes_) {
-    wall_ms_max_ = std::max(wall_ms_max_, process->member->clock().WallMs());
-    WatchHandOver(id, process.get());
-  }
+  (void)record();
+  for (const auto& [id, process] : processes_) WatchHandOver(id, process.get());
   options_.timeline->After(kSharedArchiveWatchUs, [this] { Watch(); });
 }
 
 void SharedArchive::WatchHandOver(NodeId id, Process* process) {
   const bool leads = process->member->node().core().role() == raft::Role::kLeader;
   const server::ArchiveCounts counts = process->beside.archiver.counts();
+  shipped_ = std::max(shipped_, counts.leader.shipped);
   if (leads && !process->leads) {
     process->segments_before = counts.segments;
     options_.phases->Begin(sim::Phase::kHandOver, id.value());
   }
   process->leads = leads;
   if (!process->segments_before.has_value()) return;
-  const bool goes_on =
-      counts.leads && (counts.segments > *process->segments_before || counts.exposure_ms == 0);
+  const bool goes_on = counts.leader.is_active &&
+                       (counts.segments > *process->segments_before || counts.exposure_ms == 0);
   if (leads && !goes_on) return;
   process->segments_before.reset();
   options_.phases->End(sim::Phase::kHandOver, id.value());

@@ -3,23 +3,24 @@
 //
 // The disk belongs to a separate machine. If a member dies, its writes stay there, synced or not;
 // the machine itself may also lose power. The disk can be slow, full or failing, and a leader can
-// be killed between two of its file operations. This class remembers which bases were completed and
-// which log entries members were allowed to delete, so that the checks can demand them. One thread.
+// be killed between two of its file operations. Its listings are late, and an upload that has
+// failed may still arrive. This class remembers what the cluster has recorded and reported as
+// archived, so that the checks can demand it. One thread.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "backup/store/directory_store.h"
-#include "server/archive/archive_source.h"
-#include "server/archive/archiver.h"
+#include "server/backup/archiver/archive_source.h"
+#include "server/backup/archiver/archiver.h"
 #include "tests/sim/node/profile.h"
 #include "tests/sim/node/timeline.h"
 #include "tests/sim/raft/phases.h"
+#include "tests/support/backup/unreliable_store.h"
 #include "tests/support/node/sim_member.h"
 #include "tests/support/raft/invariants.h"
 
@@ -28,9 +29,7 @@ namespace keel::nodesim {
 class SharedArchive {
  public:
   static constexpr uint64_t kCluster = 7;
-  // The directory that the operator mounts, and the one that members create in it.
   static constexpr std::string_view kMount = "/mount";
-  static constexpr std::string_view kDirectory = "/mount/7";
 
   struct Options {
     node_test::World* world = nullptr;
@@ -68,16 +67,12 @@ class SharedArchive {
   [[nodiscard]] Prng& prng() { return prng_; }
   // Returns the archiver's counts; none if the member is not running.
   [[nodiscard]] std::optional<server::ArchiveCounts> CountsOf(NodeId member) const;
-  // Returns the last index that members may delete from their log because it is archived or given
-  // up.
-  [[nodiscard]] Index marked();
-  // The bases that leaders have completed, and the latest wall time of any leader.
-  [[nodiscard]] const std::set<Index>& bases() const { return bases_; }
-  [[nodiscard]] uint64_t wall_ms_max() const { return wall_ms_max_; }
-  // The bases that a leader completed when a newer leader had already used the archive.
-  [[nodiscard]] const std::set<Index>& late_bases() const { return late_bases_; }
-  // Returns a name that was given to two objects, or an empty text.
-  [[nodiscard]] const std::string& repeated_name() const { return repeated_name_; }
+  // Returns the newest record of the catalogue that any member has applied.
+  [[nodiscard]] const kv::ArchiveRecord& record();
+  // The last index that any leader has reported as restorable.
+  [[nodiscard]] Index shipped() const { return shipped_; }
+  // Returns an object that was stored twice with different bytes, or an empty text.
+  [[nodiscard]] const std::string& changed_object() const { return faults_.changed_object; }
 
  private:
   struct Process;
@@ -88,22 +83,21 @@ class SharedArchive {
   void Watch();
   void FollowSettings();
   void WatchHandOver(NodeId id, Process* process);
-  [[nodiscard]] server::Archiver::Options ArchiverOptions(NodeId member, Term own_term) const;
+  [[nodiscard]] server::Archiver::Options ArchiverOptions(NodeId member);
 
   const Options options_;
   Prng prng_;
   simfs::SimulatedFileSystem disk_;
-  backup::DirectoryStore store_{{.files = &disk_, .directory = std::string(kDirectory)}};
-  std::set<std::string> names_;
-  std::string repeated_name_;
+  backup::StoreFaults faults_;
+  backup::UnreliableStore store_{
+      std::make_shared<backup::DirectoryStore>(
+          backup::DirectoryStore::Options{.files = &disk_, .directory = std::string(kMount)}),
+      &faults_};
   std::map<NodeId, std::unique_ptr<Process>> processes_;
   uint32_t errors_per_mille_ = 0;
   bool is_slow_ = false;
-  Index marked_;
-  std::set<Index> bases_;
-  std::set<Index> late_bases_;
-  Term newest_term_;  // of all leaders that have used the archive
-  uint64_t wall_ms_max_ = 0;
+  kv::ArchiveRecord record_;
+  Index shipped_;
 };
 
 }  // namespace keel::nodesim

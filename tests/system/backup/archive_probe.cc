@@ -6,7 +6,6 @@
 // Each line on standard input names a point: "time MS", "revision N" or "latest". The line "times"
 // asks for the time of every entry. The program prints one line of JSON for each. Keys and values
 // must be printable.
-#include <filesystem>
 #include <iostream>
 #include <string>
 
@@ -15,11 +14,8 @@
 #include "backup/store/directory_store.h"
 #include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
-#include "kv/engine/level_engine.h"
-#include "kv/snapshot/store_directory.h"
-#include "kv/store/store.h"
 #include "net/io/system_clock.h"
-#include "server/restore/archive_restore.h"
+#include "tests/support/backup/restored_state.h"
 
 namespace keel {
 namespace {
@@ -28,8 +24,8 @@ std::string QuoteValue(const std::string& text) { return "\"" + text + "\""; }
 
 class Probe {
  public:
-  Probe(backup::ObjectStore* archive, std::string scratch)
-      : archive_(archive), scratch_(std::move(scratch)) {}
+  Probe(backup::Archive archive, std::string scratch)
+      : archive_(std::move(archive)), scratch_(std::move(scratch)) {}
 
   std::string Answer(const std::string& line) {
     if (line == "times") return Times();
@@ -54,61 +50,35 @@ class Probe {
   }
 
   std::string Point(const restore::Target& target) {
-    const std::string path = scratch_ + "/point";
-    const auto point = restore::RestoreArchive({.member = {.files = &files_,
-                                                           .clock = &clock_,
-                                                           .name = "a",
-                                                           .data_dir = path,
-                                                           .initial_cluster = "a=http://h:1",
-                                                           .token = "probe"},
-                                                .archive = archive_,
-                                                .target = target});
-    if (!point.ok()) return Error(point.status().ToString());
-    std::string text = "{\"revision\":" + std::to_string(point->old_revision.value()) +
-                       ",\"index\":" + std::to_string(point->index.value()) +
-                       ",\"timeMs\":" + std::to_string(point->time_ms) +
-                       ",\"entries\":" + std::to_string(point->entries) + ",\"keys\":{" +
-                       Keys(path) + "}}";
-    std::filesystem::remove_all(path);
-    return text;
-  }
-
-  std::string Keys(const std::string& path) {
-    std::string text;
-    const auto directory = kv::StoreDirectory::Open(&files_, path + "/kv");
-    if (!directory.ok()) return {};
-    const auto engine = kv::LevelEngine::Open({.files = &files_, .directory = directory->active()});
-    if (!engine.ok()) return {};
-    const auto store = kv::Store::Open({.engine = engine->get()});
-    if (!store.ok()) return {};
-    const auto all = (*store)->view()->Range({.keys = kv::PrefixRange("")});
-    for (const kv::KeyValue& one : all->kvs) {
-      text += (text.empty() ? "" : ",") + QuoteValue(one.key) + ":" + QuoteValue(one.value);
-    }
-    return text;
+    const auto state = restore::RestoreAndRead(
+        archive_, target, {.files = &files_, .clock = &clock_, .data_dir = scratch_ + "/point"});
+    if (!state.ok()) return Error(state.status().ToString());
+    std::string keys;
+    for (const kv::KeyValue& one : state->kvs)
+      keys += (keys.empty() ? "" : ",") + QuoteValue(one.key) + ":" + QuoteValue(one.value);
+    const backup::BasePosition& at = state->point.at;
+    return "{\"revision\":" + std::to_string(at.revision.value()) +
+           ",\"index\":" + std::to_string(at.index.value()) +
+           ",\"timeMs\":" + std::to_string(at.time_ms) +
+           ",\"entries\":" + std::to_string(state->point.entries) + ",\"keys\":{" + keys + "}}";
   }
 
   std::string Times() {
-    const auto objects = archive_->List();
-    if (!objects.ok()) return Error(objects.status().ToString());
-    const backup::Catalogue catalogue = backup::Catalogue::Of(*objects);
+    const backup::Catalogue& catalogue = archive_.catalogue();
     if (catalogue.bases.empty()) return Error("the archive contains no base");
-    const backup::BaseObject& base = catalogue.bases.front();
-    const auto chain = catalogue.ChainBehind(base.index);
+    backup::ArchiveReader reader(archive_,
+                                 catalogue.RunsAfter(catalogue.RecentBases().front().at.index));
     std::string text;
-    for (const backup::SegmentObject& object : chain) {
-      const auto bytes = archive_->Get(object.name);
-      if (!bytes.ok()) return Error(bytes.status().ToString());
-      const auto segment = backup::OpenSegment({.name = object.name, .bytes = *bytes, .key = {}});
-      if (!segment.ok()) return Error(segment.status().ToString());
-      for (const backup::ArchivedEntry& entry : segment->entries) {
+    while (true) {
+      const auto entries = reader.Next();
+      if (!entries.ok()) return Error(entries.status().ToString());
+      if (entries->empty()) return "{\"times\":[" + text + "]}";
+      for (const backup::ArchivedEntry& entry : *entries)
         text += (text.empty() ? "" : ",") + std::to_string(entry.time_ms);
-      }
     }
-    return "{\"times\":[" + text + "]}";
   }
 
-  backup::ObjectStore* const archive_;
+  const backup::Archive archive_;
   const std::string scratch_;
   PosixFileSystem files_;
   net::SystemClock clock_;
@@ -121,12 +91,12 @@ int Main(int argc, char** argv) {
   }
   PosixFileSystem files;
   backup::DirectoryStore place({.files = &files, .directory = argv[1]});
-  const auto archive = backup::FindArchive(&place);
+  const auto archive = backup::OpenArchive(&place, {});
   if (!archive.ok()) {
     std::cerr << archive.status() << "\n";
     return 1;
   }
-  Probe probe(archive->get(), argv[2]);
+  Probe probe(*archive, argv[2]);
   for (std::string line; std::getline(std::cin, line);)
     std::cout << probe.Answer(line) << std::endl;
   return 0;

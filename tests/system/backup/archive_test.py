@@ -20,7 +20,7 @@ from etcd3 import etcdrpc as rpc
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, field
 from tests.support.settings import program_path
-from tests.system.backup.calls import KEELCTL, keelctl, make_leader, now_ms, succeeds, wait_until_archived
+from tests.system.backup.calls import KEELCTL, keelctl, make_leader, now_ms, succeeds, wait_until_archived, wait_until_voters
 
 PROBE = program_path("keel-archive-probe")
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
@@ -225,19 +225,22 @@ def test_a_cluster_returns_to_the_moment_before_a_mistake(cluster):
     kill_all(cluster)
     for member in cluster.members:
         shutil.rmtree(member.data_dir)
-        text = succeeds("restore", f"--archive={cluster.archive}", f"--to-time={moment}", f"--name={member.name}",
-                        f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}",
-                        "--initial-cluster-token=again")
-        assert "of the new cluster" in text, text
+
+    def restore(member):
+        return keelctl("restore", cluster.archive, f"--to={moment}", f"--name={member.name}", f"--data-dir={member.data_dir}",
+                       f"--initial-cluster={cluster.initial}", "--initial-cluster-token=again")
+    assert "only one member restores" in restore(cluster.members[1]).stderr
+    restored = restore(one)
+    assert restored.returncode == 0 and "Then start n2 and n3" in restored.stdout, restored
     cluster.start(initial_cluster_token="again")
+    wait_until_voters(cluster)
     for number in range(20):
-        wait_for("a key is restored", lambda: one.has(f"a{number}", "before"))
+        wait_for("a key is restored", lambda: cluster.members[number % 3].has(f"a{number}", "before"))
     wait_for("the restored cluster accepts a write", lambda: one.put("after", "restore"))
     # The new cluster has an archive of its own beside the old one.
     wait_for("the new cluster creates its archive", lambda: len(os.listdir(cluster.archive)) == 2)
     wait_until_archived(cluster)
-    which = keelctl("archive", "status", cluster.archive)
-    assert "--cluster-id" in which.stderr, which.stderr
+    assert "restored from revision 21 of the cluster" in succeeds("archive", "status", cluster.archive)
     for name in os.listdir(cluster.archive):
         succeeds("archive", "verify", cluster.archive, f"--cluster-id={name}")
 
@@ -279,32 +282,31 @@ def test_without_an_archive_writes_continue_until_there_is_a_gap(cluster):
     text = succeeds("archive", "verify", cluster.archive)
     assert "gap: indexes" in text, text
     made = os.path.join(cluster.directory, "made")
-    flags = [f"--archive={cluster.archive}", f"--data-dir={made}", "--name=n1", f"--initial-cluster={cluster.initial}"]
-    refused = keelctl("restore", f"--to-time={during + 1}", *flags)
+    flags = [cluster.archive, f"--data-dir={made}", "--name=n1", f"--initial-cluster={cluster.initial}"]
+    refused = keelctl("restore", f"--to={during + 1}", *flags)
     assert refused.returncode != 0 and "gap" in refused.stderr, refused.stderr
     assert not os.path.exists(made), "a refused restore must create nothing"
-    succeeds("restore", "--latest", *flags)
+    succeeds("restore", *flags)
 
 
-@pytest.mark.cluster(starts=False)
-def test_a_gap_from_a_lost_segment_ends_at_the_next_base(cluster):
-    """The segments after the lost one are useless, so `archive status` must not count them."""
+@pytest.mark.cluster(starts=False, nodes=1)
+def test_a_lost_segment_is_followed_by_a_new_base(cluster):
+    """The segments after the lost one are useless until then."""
     start(cluster, "--archive-rehearsal-interval=0")
+    member, archive, segments = cluster.members[0], pathlib.Path(cluster.archive), []
     for number in range(3):
-        wait_for("a put", lambda n=number: cluster.leader().put("key", str(n)))
+        wait_for("a put", lambda n=number: member.put("key", str(n)))
         wait_until_archived(cluster)
+        segments.append(max(archive.glob("*/*/segment-*.kseg"), key=lambda path: (path.stat().st_mtime_ns, path.name)))
     kill_all(cluster)
-    archive = pathlib.Path(cluster.archive)
-    sorted(archive.glob("*/segment-*.kseg"))[-2].unlink()
-    text = succeeds("archive", "status", cluster.archive)
-    assert "there is no base after it yet" in text, text
+    segments[1].unlink()
+    restore = ("restore", cluster.archive, f"--data-dir={cluster.directory}/made", "--name=n1", f"--initial-cluster={cluster.initial}")
+    assert "missing" in keelctl(*restore).stderr
     cluster.start()
-    wait_for("there is a new base", lambda: cluster.leader().metric("keel_archive_bases_total"))
-    base_index = int(max(archive.glob("*/base-*.keel")).name.split("-")[1], 16)
-    text = succeeds("archive", "status", cluster.archive)
-    assert f"to {base_index} are missing" in text, text
-    succeeds("restore", "--latest", f"--archive={archive}", f"--data-dir={cluster.directory}/made", "--name=n1",
-             f"--initial-cluster={cluster.initial}")
+    wait_for("there is a new base", lambda: " 2 bases" in succeeds("archive", "status", cluster.archive), 120)
+    assert member.metric("keel_archive_lost") == 1, "losses"
+    assert "LOST: segments between" in succeeds("archive", "status", cluster.archive)
+    assert "Restored revision 4 " in succeeds(*restore)
 
 
 @pytest.mark.cluster(starts=False)
@@ -347,15 +349,3 @@ def test_a_lost_cluster_loses_only_the_last_moments(cluster):
     print(f"  {len(acknowledged)} writes in {died - acknowledged[0][0]} ms; the exposure was {max(exposures):.3f} s at "
           f"most in {len(exposures)} samples; lost: {len(lost)}, the oldest {died - min(lost, default=died)} ms old",
           flush=True)
-
-
-@pytest.mark.cluster(starts=False, nodes=1)
-def test_pruning_refuses_an_archive_of_another_format(cluster):
-    start(cluster, "--archive-base-interval=100ms")
-    one = cluster.members[0]
-    wait_for("a second base can replace the first", lambda: one.put("k", "v") and one.log().count("event=archive_base") > 1)
-    kill_all(cluster)
-    for path in filter(pathlib.Path.is_file, pathlib.Path(cluster.archive).rglob("*")):
-        path.write_bytes(b"KEEL" + path.read_bytes()[4:])
-    pruned = keelctl("archive", "prune", cluster.archive, "--keep=1ms")
-    assert pruned.returncode == 1 and "first release" in pruned.stderr, pruned.stdout + pruned.stderr

@@ -10,6 +10,8 @@ from tests.support.settings import program_path
 
 KEELCTL = program_path("keelctl")
 TIMEOUT_S = 300
+# For a `keelctl restore --data-dir` whose member never starts.
+UNUSED_MEMBER = ("--name=a", "--initial-cluster=a=http://127.0.0.1:1")
 
 
 def keelctl(*arguments, member=None):
@@ -38,6 +40,12 @@ def wait_until_archived(cluster):
         return ((leader.metric("etcd_server_proposals_applied_total") or 0) >= end
                 and leader.metric("keel_archive_exposure_seconds") == leader.metric("keel_archive_alarm") == 0 and leader.leads())
     wait_for("the archive has received all entries", has_all)
+
+
+def wait_until_voters(cluster):
+    """The members that join a restored one begin as learners."""
+    for member in cluster.members:
+        wait_for(f"{member.name} is a voter", lambda: member.metric("etcd_server_is_learner") == 0, 60)
 
 
 def now_ms():

@@ -1,30 +1,15 @@
 """Runs the commands of the pages on backups and recovery exactly as they are written there."""
 
 import os
-import re
 import shutil
-import subprocess
 import time
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, STEADY_LEADER
-from tests.support.pages import shell_blocks
-from tests.system.backup.calls import KEELCTL, wait_until_archived
-
-STEP = re.compile(r"# step: (\w+)\n(.*)", re.DOTALL)
-
-
-def run_blocks(page, expected, environment, between):
-    """Runs the blocks of the page in order. `between` maps the name of a block to a function that runs before it."""
-    found = [STEP.fullmatch(block.script).groups() for block in shell_blocks(page, __file__)]
-    assert [name for name, _ in found] == expected, f"the blocks of {page}"
-    for name, text in found:
-        between.get(name, lambda: None)()
-        result = subprocess.run(["bash", "-euo", "pipefail", "-c", text], env=environment, capture_output=True,
-                                cwd=environment["BACKUPS"], text=True, timeout=60, check=False)
-        assert result.returncode == 0, f"{page}, {name}: exit code {result.returncode}\n{result.stdout}{result.stderr}"
+from tests.system.backup.calls import KEELCTL, wait_until_archived, wait_until_voters
+from tests.system.backup.pages import run_blocks
 
 
 @pytest.mark.cluster(starts=False, extra=[STEADY_LEADER])
@@ -45,8 +30,8 @@ def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path)
             wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
         wait_until_archived(cluster)
 
-    run_blocks("docs/guides/backup.md", ["key", "archive", "save"], environment, {"archive": fill})
-    run_blocks("docs/reference/archive.md", ["export"], environment, {})
+    run_blocks("docs/guides/backup.md", __file__, ["key", "archive", "save"], environment, tmp_path, {"archive": fill})
+    run_blocks("docs/reference/archive.md", __file__, ["export"], environment, tmp_path, {})
 
     def stop():
         for member in cluster.members:
@@ -69,8 +54,9 @@ def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path)
         wait_until_archived(cluster)
         lose_all_data()
 
-    run_blocks("docs/reference/recovery.md", ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
-               environment, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
+    run_blocks("docs/reference/recovery.md", __file__, ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
+               environment, tmp_path, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
     cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
+    wait_until_voters(cluster)
     for number in range(100):
         assert cluster.members[number % 3].has(f"k{number}", f"v{number}"), f"k{number} does not have its old value"

@@ -11,7 +11,7 @@ from etcd3 import etcdrpc as rpc
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster
-from tests.system.backup.calls import succeeds, wait_until_archived
+from tests.system.backup.calls import UNUSED_MEMBER, succeeds, wait_until_archived
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 TIMEOUT_S = 120
@@ -70,17 +70,17 @@ def test_a_replay_frees_what_the_cluster_has_compacted(cluster):
     source, archive = cluster.members[0], cluster.directory / "archive"
     archive.mkdir()
     cluster.start(archive=archive, archive_rehearsal_interval="0")
-    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     values = overwrite_and_compact(source)
     wait_until_archived(cluster)
     with staying_small("a rehearsal", source.data_dir / "rehearsal"):
         succeeds("settings", "reset", "archive-rehearsal-interval", member=source)
         wait_for("a rehearsal", lambda: "event=rehearsal_passed" in source.log(), TIMEOUT_S)
     source.stop()
-    assert len(list(archive.glob("*/base-*"))) == 1, "a later base would shorten the replay"
+    assert len(list(archive.glob("*/*/base-*"))) == 1, "a later base would shorten the replay"
 
     with staying_small("keelctl restore", cluster.directory / "restored"):
-        succeeds("restore", f"--archive={archive}", "--latest", f"--data-dir={cluster.directory}/restored")
+        succeeds("restore", str(archive), *UNUSED_MEMBER, f"--data-dir={cluster.directory}/restored")
     with Cluster(cluster.program, nodes=1, starts=False) as restored, staying_small("--restore-from", restored.members[0].data_dir):
         restored.start(restore_from=archive)
         restored.members[0].await_values(values)
@@ -91,7 +91,7 @@ def test_a_replay_frees_long_keys(cluster):
     source, archive, restored = cluster.members[0], cluster.directory / "archive", cluster.directory / "restored"
     archive.mkdir()
     cluster.start(archive=archive, archive_rehearsal_interval="0", archive_interval="3s")  # for full segments
-    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     keys = random.Random(1)
     for _ in range(ROUNDS):
         puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=b"q/" + keys.randbytes(16_000))) for _ in range(32)]
@@ -103,5 +103,5 @@ def test_a_replay_frees_long_keys(cluster):
     wait_until_archived(cluster)
     source.stop()
     with staying_small("keelctl restore", restored, 2 * PEAK_BYTES_MAX):
-        succeeds("restore", f"--archive={archive}", "--latest", f"--data-dir={restored}")
+        succeeds("restore", str(archive), *UNUSED_MEMBER, f"--data-dir={restored}")
     assert size_of(restored) <= PEAK_BYTES_MAX // 2, f"{size_of(restored)} bytes remain"

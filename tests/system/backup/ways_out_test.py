@@ -240,7 +240,7 @@ def test_an_entry_that_stops_all_members_is_named_and_voided(cluster):
     for member in cluster.members:
         member.kill()
     with Cluster(cluster.program, nodes=1, starts=False) as restored:
-        demand_void(restore_alone(restored, "restore", f"--archive={archive}", "--latest"))
+        demand_void(restore_alone(restored, "restore", str(archive)))
 
 
 def make_key(cluster, name):
@@ -260,9 +260,10 @@ def test_a_refused_restore_gives_advice_that_fits_keeld(cluster):
         """Returns the folder of the cluster's archive."""
         write(member, name)
         wait_until_archived(cluster)
+        header = rpc.RangeResponse.FromString(member.call("/etcdserverpb.KV/Range", field(1, b"none"))).header
         member.kill()
         shutil.rmtree(member.data_dir)
-        return max(archive.glob("*/base-*"), key=lambda base: int(base.name.split("-")[3])).parent
+        return archive / f"{header.cluster_id:x}"
 
     cluster.start()
     wait_until_archived(cluster)  # so that the first base is before the writes
@@ -277,14 +278,13 @@ def test_a_refused_restore_gives_advice_that_fits_keeld(cluster):
 
     # The snapshot has revision 3, and is never restored.
     cluster.start(f"--restore-from={first}", "--restore-to-revision=3")
-    second = write_and_destroy("second")
+    write_and_destroy("second")
     cluster.start(f"--restore-from={first}", "--restore-to-revision=4")
     third = write_and_destroy("third")
     refusal = start_refused(member, f"--restore-from={sealed}", code=2)
-    assert f"the cluster {second.name} goes back to revision 3 " in refusal
-    assert f"the newest restored cluster is in {third}" in refusal
+    assert f"{third} has later writes: set --restore-from to that address" in refusal
 
-    for segment in third.glob("segment-*"):
+    for segment in third.glob("*/segment-*"):
         segment.unlink()
     succeeds("archive", "status", str(third), f"--key-file={key}")
     assert "another key" in keelctl("archive", "status", str(third), f"--key-file={make_key(cluster, 'wrong')}").stderr

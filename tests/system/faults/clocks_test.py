@@ -114,11 +114,11 @@ def check_a_jump_and_its_correction(cluster, change_clock):
     archive.mkdir()
     start(cluster, f"--archive={archive}", STEADY_LEADER)
     member = cluster.members[0]
-    wait_for("the archive has a base", lambda: list(archive.glob("*/base*")))
+    wait_for("the archive has a base", lambda: list(archive.glob("*/*/base*")))
 
     def restore(time_ms):
-        return keelctl(cluster, f"restore --archive={archive} --to-time={time_ms} --data-dir={cluster.directory}/{time_ms} "
-                                "--name=a --initial-cluster=a=http://127.0.0.1:1 --initial-advertise-peer-urls=http://127.0.0.1:1")
+        return keelctl(cluster, f"restore {archive} --to={time_ms} --data-dir={cluster.directory}/{time_ms} "
+                                "--name=a --initial-cluster=a=http://127.0.0.1:1")
 
     def undo(time_ms, flags=""):
         return keelctl(cluster, f"undo orders/ --to {time_ms} --dry-run {flags}")
@@ -139,9 +139,9 @@ def check_a_jump_and_its_correction(cluster, change_clock):
         assert undo(before_ms, flags).count("- orders/") == 10
         assert undo(after_ms, flags).count("- orders/") == 2
         keelctl(cluster, f"compaction {revision}")
-    wait_for("the last orders are archived", lambda: "revision 11," in restore(after_ms))
+    wait_for("the last orders are archived", lambda: "Restored revision 11 " in restore(after_ms))
     assert "is ambiguous" in restore(during_ms)
-    assert "revision 3," in restore(before_ms)
+    assert "Restored revision 3 " in restore(before_ms)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)

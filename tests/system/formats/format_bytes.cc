@@ -101,7 +101,8 @@ void PrintOtherCommands() {
   PrintCommand("command/alarm",
                kv::AlarmOp{.raise = true, .kind = kv::AlarmKind::kCorrupt, .member = NodeId(3)});
   PrintCommand("command/auth", SampleGrant());
-  PrintCommand("command/mark", kv::ArchiveMarkOp{.through = Index(1), .owner = 2});
+  PrintCommand("command/archive",
+               kv::ArchiveRecord{kv::ArchiveSlot::kRehearsals, 2, Index(3), "body", "tail"});
   const kv::SourceUpdate update{.source_id = 2,
                                 .after = Revision(3),
                                 .through = Revision(4),

@@ -71,11 +71,10 @@ def test_a_data_directory_opens_and_continues_its_archive(sample, expected):
     expect_contents(sample, expected)
     expect_same(sample.describe_members(), expected["membership"], "membership")
     expect_writes(sample, archives=True)
-    sample.keelctl("settings", "set", "archive", sample.archive)  # the sample was made at another path
     keys = sample.keys()
     sample.await_archive()
     assert sample.member.stop() == 0
-    sample.restore("restore", f"--archive={sample.archive}", "--latest")
+    sample.restore("restore", sample.archive)
     assert sample.keys() == keys
 
 
@@ -85,7 +84,7 @@ def test_a_session_remembers_its_reply(sample, expected):
     control.write_bytes(struct.pack("16xq", int((expected["written at"] - time.time()) * 1e6)).ljust(4096, b"\0"))
     library = program_path("libkeel-chaos.so")
     assert os.path.exists(library), f"{library} is missing: build the target keel-chaos"
-    sample.member.runner = ["env", f"LD_PRELOAD={library}", f"CHAOS_CONTROL={control}", f"CHAOS_DATA={sample.member.data_dir}/"]
+    sample.member.runner += [f"LD_PRELOAD={library}", f"CHAOS_CONTROL={control}", f"CHAOS_DATA={sample.member.data_dir}/"]
     sample.start()
     assert sample.put_in_session(expected["session"]) == "before"
     assert sample.revision() == expected["contents"]["revision"]
@@ -93,15 +92,23 @@ def test_a_session_remembers_its_reply(sample, expected):
 
 def test_a_snapshot_is_restored(sample, expected):
     sample.keelctl("snapshot", "verify", sample.snapshot, *sample.key_flags)
-    sample.restore("snapshot", "restore", sample.snapshot)
+    sample.restore("snapshot", "restore", sample.snapshot, "--bump-revision=0", "--mark-compacted=false")
     expect_contents(sample, expected)
     expect_writes(sample)
 
 
 def test_an_archive_is_restored(sample, expected):
     sample.keelctl("archive", "verify", sample.archive, *sample.key_flags)
-    sample.restore("restore", f"--archive={sample.archive}", "--latest")
-    expect_contents(sample, expected)
+    contents = expected["contents"]
+    sample.restore("restore", sample.archive, f"--to={expected['old revision']}")
+    expect_same(sorted(sample.keys().items()), contents["old keys"], "old keys")
+    sample.member.kill()
+    point = json.loads(sample.restore("restore", sample.archive, "-w", "json"))
+    assert point["revision"] == contents["revision"]
+    # A restored cluster has new revisions, and so another hash. But the replay has compared its state with the sample's.
+    assert point["checkedIndex"] > point["index"] - point["entries"]
+    same = {name: value for name, value in contents.items() if name not in ("revision", "hash", "compacted", "old keys")}
+    expect_same(sample.describe(0), same, "contents")
     expect_writes(sample)
 
 

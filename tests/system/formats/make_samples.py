@@ -106,7 +106,7 @@ def fill(sample):
             path.write_text(str(digit) * 64 + "\n")
     sample.start(archives=True, encryption_key_file=old_key if sample.is_encrypted else None)
     # With a base before all writes, a restore of the archive replays each of them.
-    wait_for("the archive has a base", lambda: any(sample.archive.glob("*/base-*")))
+    wait_for("the archive has a base", lambda: any(sample.archive.glob("*/*/base-*")))
     write_old_part(sample)
     assert sample.member.stop() == 0
     sample.start(archives=True, encryption_previous_key_file=old_key if sample.is_encrypted else None)

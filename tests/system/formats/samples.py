@@ -6,6 +6,7 @@ import hashlib
 import json
 import pathlib
 import subprocess
+import tempfile
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, CHEAP_PASSWORDS, PATIENT_CLIENT, field
@@ -17,6 +18,8 @@ KINDS = ("plain", "encrypted")
 PASSWORD = "sample"
 # A compaction or a rehearsal would change the sample while it is described.
 FLAGS = (CHEAP_PASSWORDS, "--auto-compaction-retention=0", "--archive-rehearsal-interval=0")
+# The data contain this address, so it must lead to the archive wherever a sample is unpacked.
+ARCHIVE_ADDRESS = "/proc/self/cwd/archive"
 
 
 def fields_of(message):
@@ -49,6 +52,7 @@ class Sample:
         self.member = cluster.members[0]
         self.folder = cluster.directory / kind
         self.member.data_dir = self.folder / "data"
+        self.member.runner = ["env", f"--chdir={self.folder}"]
         self.snapshot = self.folder / "snapshot.keel"
         self.archive = self.folder / "archive"
         self.is_encrypted = kind == "encrypted"
@@ -59,7 +63,7 @@ class Sample:
         if self.is_encrypted:
             flags.setdefault("encryption_key_file", self.folder / "data.key")
         if archives:
-            flags.update(archive=self.archive, archive_key_file=self.folder / "backup.key" if self.is_encrypted else None)
+            flags.update(archive=ARCHIVE_ADDRESS, archive_key_file=self.folder / "backup.key" if self.is_encrypted else None)
         self.member.start(*FLAGS, **flags)
         wait_for("the member is healthy", lambda: not self.member.is_running() or self.member.is_healthy(), 60)
         assert self.member.is_running(), self.member.log()[-400:]
@@ -89,12 +93,12 @@ class Sample:
                  lambda: self.json("archive", "status", self.archive, *self.key_flags)["lastIndex"] > index)
 
     def restore(self, *command):
-        """Replaces the member's directory by a restored one with the same revisions, and starts the member."""
-        self.member.data_dir = self.cluster.directory / "restored"
-        self.keelctl(*command, *self.key_flags, f"--name={self.member.name}", f"--data-dir={self.member.data_dir}",
-                     f"--initial-cluster={self.cluster.initial}", "--initial-cluster-token=test", "--bump-revision=0",
-                     "--mark-compacted=false")
+        """Replaces the member's directory by a restored one, and starts the member. Returns the output of the command."""
+        self.member.data_dir = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.directory)) / "restored"
+        output = self.keelctl(*command, *self.key_flags, f"--name={self.member.name}", f"--data-dir={self.member.data_dir}",
+                              f"--initial-cluster={self.cluster.initial}", "--initial-cluster-token=test")
         self.start()
+        return output
 
     def call(self, path, request, metadata=()):
         login = field(1, b"root") + field(2, PASSWORD.encode())

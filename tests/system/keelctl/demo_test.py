@@ -13,6 +13,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT
+from tests.system.formats.samples import FOLDER
 from tests.system.keelctl.calls import KEELCTL
 from tests.system.keelctl.terminal import Terminal
 
@@ -63,7 +64,7 @@ def test_the_tour_has_five_steps_and_ends_at_a_prompt(place):
         terminal.type(b"exit\n", after="keel> ", times=3)
         assert terminal.end() == 0, terminal.shown
     for part in ("shop/stock/tea\n11\n", "The watch prints:\nPUT\nshop/orders/1003", "has taken over", "    - 0.24\n    + 24.00\n",
-                 "Restored 2 keys", "Restored n1", "shop/prices/teapot\n24.00\n"):
+                 "Restored 2 keys", "Start n1 with its usual flags", "shop/prices/teapot\n24.00\n"):
         assert part in terminal.shown
     assert "shop/orders/1003" in terminal.shown.split("starts all three")[1]
     assert "Error" not in terminal.shown, terminal.shown
@@ -85,16 +86,15 @@ def test_a_user_can_leave_the_tour_and_keeld_may_be_in_the_path(place):
 
 
 def test_a_restore_that_fails_ends_the_tour(place):
-    program = pathlib.Path(shutil.copy(KEELCTL, place.directory))
-    with subprocess.Popen(place.client_command(f"PATH={place.keeld.parent}", program, "demo"), stdin=subprocess.PIPE,
+    with subprocess.Popen(place.client_command(KEELCTL, "demo"), stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=ENVIRONMENT, text=True) as demo:
         print("\n" * 3, file=demo.stdin, flush=True)
         assert any("Restored 2 keys" in line for line in demo.stdout), "the tour reaches its fourth step"
-        # The demo restores the second member by starting its own program again.
-        program.unlink()
-        program.write_text("#!/bin/sh\necho the disk is full; exit 1\n")
-        program.chmod(0o755)
-        assert "the restore of n2 failed: the disk is full" in demo.communicate("\n", timeout=200)[0]
+        # The restore does not choose between the demo's archive and that of another cluster.
+        subprocess.run(["tar", "--extract", f"--file={FOLDER}/0.1.0/plain.tar.gz", f"--directory={next(place.temp.glob('*/archive'))}",
+                        "--strip-components=2", "plain/archive"], check=True)
+        output = demo.communicate("\n", timeout=200)[0]
+        assert "several clusters" in output and "the restore failed" in output, output
         assert demo.returncode == 1
 
 

@@ -239,14 +239,14 @@ def test_the_archive_has_what_the_cluster_has_compacted(cluster):
     key.write_text("5a" * 32)
     key.chmod(0o600)
     cluster.start(f"--archive={archive}", f"--archive-key-file={key}", "--archive-interval=20ms", "--archive-base-interval=200ms")
-    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     revisions = []
     for number in range(4):
         revisions.append(put(cluster, "app/k", str(number) * 2000))
         whole = as_json(cluster, "history", "app/", f"--archive={archive}", f"--key-file={key}") if number else None
         run(cluster, "compaction", put(cluster, f"app/{number}", "new"))
-        bases = set(archive.glob("*/base*"))
-        wait_for("a new base", lambda: put(cluster, "pace", "") and set(archive.glob("*/base*")) - bases)
+        bases = set(archive.glob("*/*/base*"))
+        wait_for("a new base", lambda: put(cluster, "pace", "") and set(archive.glob("*/*/base*")) - bases)
     assert [one[2][0] for one in summary(whole["changes"])] == list("3n2n1n0")
     old = (f"--archive={archive}", f"--key-file={key}")
     when = whole["changes"][4]["time"]
@@ -266,7 +266,7 @@ def test_users_see_who_changed_only_the_keys_that_they_may_read(cluster):
     archive = f"--archive={cluster.directory / 'archive'}"
     (cluster.directory / "archive").mkdir()
     cluster.start(archive)
-    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
+    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/*/base-*")))
     root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
     put(cluster, "secret", "s", *root)
     good = put(cluster, "app/k", "1", *root)
@@ -292,7 +292,7 @@ def test_a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
     archive, snapshot = cluster.directory / "archive", cluster.directory / "saved.keel"
     archive.mkdir()
     cluster.start(f"--archive={archive}", "--archive-interval=20ms")
-    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     member = cluster.members[0]
     root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
     put(cluster, "app/gone", "x", *user)
@@ -321,7 +321,7 @@ def test_a_kept_prefix_outlasts_a_compaction_a_restart_and_restores(cluster):
                        "--initial-cluster-token=test"]
         subprocess.run(run_restore, check=True, capture_output=True, timeout=120, env=ENVIRONMENT)
 
-    for step in (member.kill, lambda: restore("restore", f"--archive={archive}", "--latest"), lambda: restore("snapshot", "restore", str(snapshot))):
+    for step in (member.kill, lambda: restore("restore", str(archive)), lambda: restore("snapshot", "restore", str(snapshot))):
         step()
         member.start()
         cluster.wait_healthy()

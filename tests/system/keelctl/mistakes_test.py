@@ -14,6 +14,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CHEAP_PASSWORDS, ENVIRONMENT, PATIENT_CLIENT, STEADY_LEADER, end_client
 from tests.support.tls_cluster import TlsCluster, client_flags
+from tests.system.backup.calls import UNUSED_MEMBER
 from tests.system.keelctl.calls import CODES, ETCDCTL, KEELCTL, identity_of, lines
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, CHEAP_PASSWORDS])
@@ -34,13 +35,13 @@ def test_all_commands_take_the_same_durations_and_moments(cluster):
     archive = cluster.directory / "archive"
     archive.mkdir()
     cluster.start(f"--archive={archive}")
-    wait_for("the archive has a base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the archive has a base", lambda: list(archive.glob("*/*/base-*")))
     for ttl, seconds in (("30m", 1800), ("7d", 604800), ("60", 60)):
         assert f"TTL({seconds}s)" in call(cluster, "lease", "grant", ttl).stdout
         call(cluster, "put", "draft", "x", "--ttl", ttl)
         call(cluster, "ttl", "draft", ttl)
         call(cluster, "lock", "job", "--ttl", ttl, "--", "true")
-    call(cluster, "archive", "prune", str(archive), "--keep=1w", "--dry-run")
+    call(cluster, "settings", "set", "archive-retention", "1w")
 
     revision = str(json.loads(call(cluster, "put", "k", "old", "-w", "json").stdout)["header"]["revision"])
     time.sleep(0.01)  # times have milliseconds
@@ -53,27 +54,26 @@ def test_all_commands_take_the_same_durations_and_moments(cluster):
 
     def restore(*flags):
         directory = cluster.directory / f"restored{time.monotonic_ns()}"
-        return call(cluster, "restore", f"--archive={archive}", f"--data-dir={directory}", *flags)
+        return call(cluster, "restore", str(archive), *UNUSED_MEMBER, f"--data-dir={directory}", *flags)
 
     for moment in (revision, when):
         assert call(cluster, "get", "k", "--rev", moment).stdout == "k\nold\n"
         assert "k\nold\n" in call(cluster, "txn", stdin=f"\nget k --rev {moment}\n\n\n").stdout
         assert "+ old" in call(cluster, "undo", "k", "--to", moment, "--dry-run").stdout
-        assert f"that of revision {revision}," in restore("--to", moment).stdout
+        assert f"Restored revision {revision} " in restore("--to", moment).stdout
     assert call(cluster, "get", "k", "--rev", "now").stdout == "k\nnew\n"
     watch = cluster.start_client(KEELCTL, *PATIENT_CLIENT, "watch", "k", "--rev", when)
     assert lines(watch, 3) == ["PUT\n", "k\n", "new\n"]
     end_client(watch)
 
-    for flag in ("--to", "--to-time"):
-        refused = call(cluster, "restore", f"--archive={archive}", flag, "1w", code=CODES["error"]).stderr
-        assert "the archive begins later, at revision" in refused
+    refused = call(cluster, "restore", str(archive), "--to=1w", "--dry-run", code=CODES["error"]).stderr
+    assert "the archive begins later, at revision" in refused
     assert "name one moment" in call(cluster, "undo", "k", "--to=1m", "--to-revision=2", code=CODES["arguments"]).stderr
     for future in ("2999-01-01T00:00:00Z", str(2**64 - 1)):
         assert "nor a time in the past" in call(cluster, "compaction", future, code=CODES["error"]).stderr
         for command, flag in (("undo", "--to"), ("diff", "--from"), ("history", "--from")):
             assert "nor a time in the past" in call(cluster, command, "k", flag, future, code=CODES["feature"]).stderr
-    assert "use --latest" in call(cluster, "restore", f"--archive={archive}", "--to=now", code=CODES["arguments"]).stderr
+    assert "the newest state" in restore("--to=now").stdout
     assert call(cluster, "compaction", when).stdout == f"compacted revision {revision}\n"
     assert "is before the history" in call(cluster, "get", "k", "--rev=1w", code=CODES["error"]).stderr
 

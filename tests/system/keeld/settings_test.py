@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import CALL_TIMEOUT_S, CHEAP_PASSWORDS, STEADY_LEADER, Cluster, field
-from tests.system.backup.calls import keelctl, make_leader, succeeds, wait_until_archived
+from tests.system.backup.calls import UNUSED_MEMBER, keelctl, make_leader, succeeds, wait_until_archived
 
 pytestmark = pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, CHEAP_PASSWORDS])
 PUT = "/etcdserverpb.KV/Put"
@@ -63,11 +63,11 @@ def test_the_archive_starts_changes_moves_and_ends_without_a_restart(cluster):
     check_archived(cluster, first, "one")
     settings(member, "set", "archive", second)
     check_archived(cluster, second, "two")
-    wait_for("the old archive has a note", lambda: list(first.glob("*/moved-*")))
+    wait_for("the old archive has a note", lambda: list(first.glob("*/left-*")))
     with Cluster(cluster.program, nodes=1, starts=False) as forgotten:
         forgotten.members[0].start(f"--restore-from={first}")
         wait_for("the restore is refused", lambda: "has left this archive" in forgotten.members[0].log(), 60)
-    succeeds("restore", f"--archive={first}", "--to=2", f"--data-dir={cluster.directory}/old")
+    succeeds("restore", str(first), "--to=2", *UNUSED_MEMBER, f"--data-dir={cluster.directory}/old")
     settings(member, "reset", "archive")
     assert member.metric("keel_archive_enabled") == 0
     settings(member, "set", "archive", first)
@@ -83,8 +83,8 @@ def test_a_leader_without_the_address_and_with_a_short_retention_keeps_all_backu
     other.start()
 
     def await_bases(count):
-        wait_for(f"{count} bases", lambda: first.put("key", "value") and len(list(archive.glob("*/base-*.keel"))) >= count, 60)
-        return set(archive.glob("*/base-*.keel"))
+        wait_for(f"{count} bases", lambda: first.put("key", "value") and len(list(archive.glob("*/*/base-*.keel"))) >= count, 60)
+        return set(archive.glob("*/*/base-*.keel"))
     await_bases(5)
     restart(other, "--archive-retention=1ms", "--archive-daily-bases=0")
     make_leader(cluster, other)
@@ -133,7 +133,7 @@ def test_a_leader_that_cannot_archive_yields_to_a_member_that_can(cluster, lacks
     key.write_text("1" * 64)
     cluster.start(f"--archive={archive}", f"--archive-key-file={key}")
     wait_until_archived(cluster)
-    wait_for("the log records that", lambda: able.put("key", "value") and len(list(archive.glob("*/segment-*"))) > 8, 60)
+    wait_for("the log records that", lambda: able.put("key", "value") and len(list(archive.glob("*/*/segment-*"))) > 8, 60)
     make_leader(cluster, able)
     if lacks == "mount":
         odd.runner = hiding(archive)

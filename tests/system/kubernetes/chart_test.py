@@ -246,7 +246,7 @@ def test_the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
         release.run_block(restore, **variables)
         release.wait_ready()
         assert release.keelctl("get", "greeting", "--print-value-only") == "first\n"
-        # restore.from stays set. One empty pod must join the cluster, and three must restore the newer archive.
+        # restore.from stays set. One empty pod must join the cluster, and of three the first must restore the newer archive.
         for lost in (["keel-1"], pods(3)):
             put_and_await_archive(release, f"lost {len(lost)}")
             before = release.members()

@@ -231,8 +231,8 @@ def check_restore(keel, command, wanted):
     """The backup has the key `short`, whose deadline has passed."""
     with make_cluster(keel.program, nodes=1, starts=False) as restored:
         member, = restored.members
-        run(KEELCTL, *command, f"--name={member.name}", f"--data-dir={member.data_dir}", "--bump-revision=1000",
-            f"--initial-cluster={restored.initial}", f"--initial-advertise-peer-urls={member.peer_url}", "--initial-cluster-token=test")
+        run(KEELCTL, *command, f"--name={member.name}", f"--data-dir={member.data_dir}",
+            f"--initial-cluster={restored.initial}", "--initial-cluster-token=test")
         restored.start()
         wait_until_gone(restored, "short")
         assert {key: read(restored, key, revision=revision_of(restored) - 1) for key in wanted} == wanted
@@ -245,7 +245,7 @@ def test_standbys_and_restores_keep_deadlines(keel):
     archive.mkdir()
     keel.start(f"--archive={archive}")
     wanted = {"old": ("x", put(keel, "old", "x"))}
-    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     with contextlib.ExitStack() as stack:
         standbys = live, cold = [stack.enter_context(make_cluster(keel.program, nodes=1)) for _ in range(2)]
         follow = ("standby", "follow", f"--from={endpoints(keel)}")
@@ -278,9 +278,9 @@ def test_standbys_and_restores_keep_deadlines(keel):
         keelctl(cold, "standby promote")
         wait_until_gone(cold, "short")
         assert read(cold, "new") == wanted["new"]
-    check_restore(keel, ["snapshot", "restore", file], wanted)
+    check_restore(keel, ["snapshot", "restore", file, "--bump-revision=1000"], wanted)
     wait_until_archived(keel)
-    check_restore(keel, ["restore", f"--archive={archive}", f"--to-revision={revision}"], wanted)
+    check_restore(keel, ["restore", archive, f"--to={revision}"], wanted)
     # This undo finds the old version only in the archive.
     keelctl(keel, "del new")
     keelctl(keel, f"compaction {revision_of(keel)}")

@@ -17,6 +17,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import PATIENT_ENVIRONMENT
+from tests.system.backup.calls import UNUSED_MEMBER
 from tests.system.migration.clusters import COMMAND_S, ETCD, ETCDUTL, KEELCTL, endpoints, make_cluster, restore, run, save
 from tests.system.migration.contents import (
     ALL,
@@ -274,14 +275,14 @@ def test_a_restore_from_the_archive_of_a_standby_never_passes_its_revision(keel)
     archive = keel.directory / "archive"
     archive.mkdir()
     keel.start(f"--archive={archive}")
-    wait_for("the first base", lambda: list(archive.glob("*/base-*")))
+    wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     with make_cluster(keel.program, nodes=1) as source:
         for value in "abc":
             assert source.members[0].put("key", value, COMMAND_S)
         run(KEELCTL, "migrate", f"--from={endpoints(source)}", f"--to={endpoints(keel)}", "--switch",
             f"--work-dir={keel.directory}/work")
-    restoring = [KEELCTL, "restore", f"--archive={archive}", f"--data-dir={keel.directory}/restored"]
-    wait_for("the copy is archived", lambda: "from revision 1 to 4" in run(*restoring, "--to-revision=3", succeeds=False))
+    restoring = [KEELCTL, "restore", archive, *UNUSED_MEMBER, f"--data-dir={keel.directory}/restored"]
+    wait_for("the copy is archived", lambda: "from revision 1 to 4" in run(*restoring, "--to=3", succeeds=False))
 
 
 @pytest.mark.cluster(nodes=1)

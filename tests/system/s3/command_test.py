@@ -1,9 +1,9 @@
 """Cases in which keelctl works with s3://, with pipes, and with copies of an archive in a directory."""
 
 import contextlib
-import datetime
 import json
 import os
+import re
 import shutil
 import subprocess
 
@@ -13,8 +13,8 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.ports import free_ports
 from tests.support.settings import program_path
-from tests.system.backup.calls import wait_until_archived
-from tests.system.s3.s3_cluster import QUICK, S3Cluster, await_more
+from tests.system.backup.calls import UNUSED_MEMBER, wait_until_archived
+from tests.system.s3.s3_cluster import QUICK, S3Cluster, await_log, await_more, await_refusal, write_and_archive
 
 pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
@@ -65,21 +65,23 @@ def test_an_archive_is_checked_restored_and_pruned(cluster):
         await_more(cluster, 3, kind="base")
     revision = load.write(5)
     wait_until_archived(cluster)
-    cluster.destroy()
-    status = json.loads(cluster.succeeds("archive", "status", archive, "-w", "json"))
-    assert (status["bases"], status["segments"], status["gaps"]) == (len(cluster.objects("base")), len(cluster.objects("segment")), 0), "status"
+    await_log(cluster.members[0], f" revision={revision}")  # the last base
+
+    def is_status_right():
+        """Whole segments have replaced all pieces, which stay for a while."""
+        status, segments = cluster.archive_status(), [key for key in cluster.objects() if re.search(r"/segment-\d+\.kseg", key)]
+        return (status["bases"], status["segments"], status["gaps"]) == (len(cluster.objects("base")), len(segments), 0)
+    wait_for("the status counts the objects", is_status_right, 60)
     assert {"marker"} <= {name for one in cluster.proxy.done("list") for name in one.query}, (
         "the listings of folders and of objects have several pages")
     assert "complete and consistent" in cluster.succeeds("archive", "verify", archive)
-    with cluster.restored_by_keelctl("restore", f"--archive={archive}", f"--to-revision={revision - 3}") as member:
+    with cluster.restored_by_keelctl("restore", archive, f"--to={revision - 3}") as member:
         assert load.check_state(member) == load.acknowledged - 3, "restored writes"
 
-    before = cluster.objects()
-    planned = cluster.succeeds("archive", "prune", archive, "--keep=1ms", "--daily-bases=0", "--dry-run").splitlines()[:-1]
-    assert cluster.objects() == before, "objects after a dry run"
-    cluster.succeeds("archive", "prune", archive, "--keep=1ms", "--daily-bases=0")
-    assert {key.rpartition("/")[2] for key in set(before) - set(cluster.objects())} == set(planned), "removed objects"
-    assert len(cluster.objects("base")) == 1, "bases"
+    cluster.succeeds("settings", "set", "archive-daily-bases", "0")
+    cluster.succeeds("settings", "set", "archive-retention", "1ms")
+    wait_for("only the newest base is left", lambda: len(cluster.objects("base")) == 1, 120)
+    cluster.destroy()
     assert "complete and consistent" in cluster.succeeds("archive", "verify", archive)
     assert cluster.restore_beside() == load.acknowledged, "restored writes after pruning"
 
@@ -135,42 +137,37 @@ def test_a_save_passes_over_a_member_that_is_cut_off(cluster):
 
 
 @pytest.mark.cluster(nodes=1, archives=False, starts=False, extra=QUICK)
-def test_a_copy_of_a_live_archive_verifies_and_a_lost_end_warns(cluster):
+def test_a_copy_of_a_live_archive_verifies_and_a_lost_end_fails_a_restore(cluster):
     """Copies the directory as rsync does: it lists the files first, and reads them later."""
     archive, copy = cluster.directory / "archive", cluster.directory / "copy"
     archive.mkdir()
     cluster.start(f"--archive={archive}", "--archive-interval=10ms")
     member, load = cluster.members[0], cluster.load
-    wait_for("the archive has a tip", lambda: list(archive.glob("*/tip*")))
-    load.write(10)
-    wait_until_archived(cluster)
-    listed = list(archive.glob("*/*"))
+    write_and_archive(cluster, 10)
+    listed = [path for path in archive.rglob("*") if path.is_file()]
     with load.running(pause_s=0.005):
-        wait_for("segments are merged", lambda: member.metric("keel_archive_segments_total") > 70, 120)
-    load.write(1)
-    wait_until_archived(cluster)
-    kept, kept_count = set(archive.glob("*/segment*")), load.acknowledged
-    load.write(5)
-    wait_until_archived(cluster)
-    end = int(member.metric("keel_archive_index"))
-    wait_for("a tip names the end", lambda: list(archive.glob(f"*/tip-{end:016x}-*")), 60)
-    (copy / listed[0].parent.name).mkdir(parents=True)
+        wait_for("a segment replaces its pieces", lambda: [path for path in archive.glob("*/*/segment-*") if path.name.count("-") == 1], 120)
+    kept_revision = write_and_archive(cluster, 1)
+    kept = set(archive.glob("*/*/segment*"))
+    write_and_archive(cluster, 5)
+    # One manifest may be on its way already.
+    manifests = len(list(archive.glob("*/manifest-*")))
+    wait_for("a manifest names the end", lambda: len(list(archive.glob("*/manifest-*"))) >= manifests + 2, 120)
     for path in listed:
+        (copy / path.relative_to(archive)).parent.mkdir(parents=True, exist_ok=True)
         with contextlib.suppress(FileNotFoundError):
-            shutil.copy(path, copy / path.parent.name)
+            shutil.copy(path, copy / path.relative_to(archive))
     assert "complete and consistent" in cluster.succeeds("archive", "verify", str(copy))
     assert cluster.restore_beside(source=copy) == 10, "writes in the copy"
 
     member.kill()
     assert cluster.keelctl("archive", "status", str(archive)).stderr == "", "warnings about a whole archive"
-    for path in set(archive.glob("*/segment*")) - kept:
+    for path in set(archive.glob("*/*/segment*")) - kept:
         path.unlink()
-    restored = cluster.keelctl("restore", f"--archive={archive}", "--latest", "-w", "json")
-    point = json.loads(restored.stdout)
-    assert point["revision"] == load.revision_of(kept_count), "the restored revision"
-    moment = datetime.datetime.fromtimestamp(point["timeMs"] // 1000, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S")
-    with cluster.beside(f"--restore-from={archive}") as other:
-        for text in (restored.stderr, cluster.keelctl("archive", "status", str(archive)).stderr, other.log(),
-                     cluster.fails("archive", "verify", str(archive))):
-            assert "the newest segments were lost" in text
-            assert f"reaches only {moment}" in text
+    restore = ("restore", str(archive), "--data-dir=made", *UNUSED_MEMBER)
+    with cluster.beside(f"--restore-from={archive}", starts=False) as other:
+        other.start()
+        for text in (cluster.fails(*restore), await_refusal(other), cluster.fails("archive", "verify", str(archive))):
+            assert "is missing, although the archive's manifest promises it" in text
+    restored = json.loads(cluster.succeeds(*restore, f"--to={kept_revision}", "-w", "json"))
+    assert restored["revision"] == kept_revision, "the revision of a restore to a moment before the loss"

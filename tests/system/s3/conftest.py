@@ -5,7 +5,7 @@ import pytest
 
 from tests.support.settings import OPTIONS
 from tests.system.s3.s3_cluster import S3Cluster
-from tests.system.s3.s3_servers import Moto, SeaweedFs
+from tests.system.s3.s3_servers import MinIo, Moto, SeaweedFs
 
 
 @pytest.fixture(scope="session")
@@ -20,8 +20,14 @@ def seaweedfs():
         yield server
 
 
+@pytest.fixture(scope="session")
+def minio():
+    with MinIo() as server:
+        yield server
+
+
 @pytest.fixture(autouse=True)
 def store(request, monkeypatch):
     """--store chooses the server, but the slow tests always need a real one."""
-    name = "seaweedfs" if request.node.get_closest_marker("slow") else OPTIONS.store
+    name = "seaweedfs" if request.node.get_closest_marker("slow") and OPTIONS.store == "moto" else OPTIONS.store
     monkeypatch.setattr(S3Cluster, "store", request.getfixturevalue(name))

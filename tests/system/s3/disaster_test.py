@@ -12,29 +12,28 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER
 from tests.system.backup.calls import now_ms, wait_until_archived
 from tests.system.s3.s3_cluster import (
+    FREQUENT_CHECKS,
     QUICK,
     S3Cluster,
+    await_checks,
     await_log,
+    await_manifest,
     await_more,
     await_refusal,
     encrypt,
     files_with_plain_values,
+    header_of,
     revision_of,
-    variables_of,
+    write_and_archive,
+    write_and_destroy,
 )
 
 pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
 
-def write_and_destroy(cluster, count=30):
-    wait_until_archived(cluster)  # so that the writes are in segments, and not in the first base
-    cluster.load.write(count)
-    wait_until_archived(cluster)
-    cluster.destroy()
-
-
 def lose_the_cluster_under_load(cluster):
     """Returns how many writes the archive must have: those acknowledged before its last segment but one arrived."""
+    wait_until_archived(cluster)
     with cluster.load.running():
         await_more(cluster, 3)
         goal = cluster.load.acknowledged + 20
@@ -88,8 +87,7 @@ def test_the_flag_is_harmless_in_a_living_cluster(cluster):
     assert replaced.returncode == 0, replaced.stderr
     cluster.wait_healthy()
     assert cluster.load.check_state(empty) == 40, "writes on the new member"
-    for member in cluster.members:
-        assert member.log().count("event=restore_begins") == 1, f"restores of {member.name}"
+    assert [member.log().count("event=restore_begins") for member in cluster.members] == [1, 0, 0], "restores of each member"
 
 
 @pytest.mark.cluster(extra=QUICK)
@@ -120,27 +118,24 @@ def test_the_members_must_agree_on_the_moment(cluster):
 def test_a_kill_during_the_restore_does_no_harm(cluster):
     write_and_destroy(cluster)
     cluster.extra.append(f"--restore-from={cluster.archive}")
-    fast, _, slow = cluster.members
-    usual, user = cluster.environment, cluster.proxy.add_user()
-    cluster.proxy.choose_fault = lambda request: "hang" if request.key_id == user.access_key and request.does("get", "segment") else None
-
-    def start(member):
-        cluster.environment = usual | variables_of(user) if member is slow else usual
-        member.start()
+    first, waiting, _ = cluster.members
+    seen = len(cluster.proxy.done("get", "base"))
+    cluster.proxy.choose_fault = lambda request: (
+        "hang" if request.does("get", "segment") and len(cluster.proxy.done("get", "base")) > seen else None)
     for member in cluster.members:
-        start(member)
-    await_log(fast, "restore_waits_for_members")
-    wait_for("a member is in the middle of its restore", cluster.proxy.injected)
-    assert slow.stop() == 0, "the exit code after SIGTERM"
-    hung = len(cluster.proxy.injected())
-    start(slow)
-    wait_for("it is there again", lambda: len(cluster.proxy.injected()) > hung)
-    for member in (slow, fast):
-        assert "bootstrap_done" not in member.log(), "the cluster waits for all members"
+        member.start()
+    wait_for("the first member is in the middle of its restore", cluster.proxy.injected, 60)
+    assert first.stop() == 0, "the exit code after SIGTERM"
+    cluster.proxy.await_end_of_clients()
+    seen, hung = len(cluster.proxy.done("get", "base")), len(cluster.proxy.injected())
+    first.start()
+    wait_for("it is there again", lambda: len(cluster.proxy.injected()) > hung, 60)
+    assert [member.name for member in cluster.members if "bootstrap_done" in member.log()] == [], "members that have not waited"
+    for member in (first, waiting):
         member.kill()
     cluster.proxy.release()
-    for member in (slow, fast):
-        start(member)
+    for member in (first, waiting):
+        member.start()
     cluster.wait_healthy()
     assert cluster.check_restored() == 30, "restored writes"
     assert list(cluster.directory.glob("*/restoring")) == [], "remains of the restore"
@@ -190,55 +185,54 @@ def test_a_founder_that_has_lost_its_disk_does_not_split_a_grown_cluster(cluster
     assert founder.process.returncode == 2, "the exit code after which systemd does not try again"
 
 
-def newest_id(cluster):
-    """Returns the id of the cluster whose base has the highest revision."""
-    return max(cluster.objects("base"), key=lambda key: int(key.rpartition("/")[2].split("-")[3])).split("/")[-2]
-
-
 @pytest.mark.cluster(nodes=1, extra=QUICK)
 def test_a_flag_from_the_last_disaster_brings_back_no_old_data(cluster):
     member = cluster.members[0]
+
+    def folder():
+        return f"{cluster.archive}/{header_of(member).cluster_id:x}"
+    first = f"--restore-from={folder()}"
     write_and_destroy(cluster)
-    first = f"--restore-from={cluster.archive}/{newest_id(cluster)}"
     cluster.start(first)
     cluster.load.rewind(cluster.check_restored())
-    write_and_destroy(cluster, 10)
-    undone = newest_id(cluster)
-    member.start(first)
-    assert "has archived newer data" in await_refusal(member)
-    # An earlier moment is a new decision. Its cluster replaces both others, and repeats no revision.
-    cluster.start(first, f"--restore-to-revision={cluster.load.revision_of(20)}")
-    assert revision_of(member) > cluster.load.revision_of(40), "no revision is used twice"
-    cluster.load.rewind(cluster.check_restored())
-    cluster.load.write(3)
-    wait_until_archived(cluster)
-    # The first address alone would bring back the writes that this restore has undone.
+    undone, undone_revision = folder(), write_and_archive(cluster, 10)
     cluster.destroy()
     member.start(first)
-    assert f"/{newest_id(cluster)} to get it" in await_refusal(member)
-    # On other machines, the newest cluster could be a drill, so a restore lets the operator choose.
-    with cluster.beside(starts=False) as other:
-        other.start(f"--restore-from={cluster.archive}")
-        assert "several clusters" in await_refusal(other)
+    assert f"/{undone.rpartition('/')[2]} has later writes" in await_refusal(member)
+    # An earlier moment is a new decision. Its cluster replaces both others, and repeats no revision.
+    cluster.start(first, f"--restore-to-revision={cluster.load.revision_of(20)}")
+    assert revision_of(member) > undone_revision, "no revision is used twice"
+    cluster.load.rewind(cluster.check_restored())
+    newest = header_of(member).cluster_id
+    write_and_destroy(cluster, 3)
+    # Each of the old addresses would bring back the writes that this restore has undone.
+    for flag in (first, f"--restore-from={undone}"):
+        member.log_path.write_text("", encoding="ascii")
+        member.start(flag)
+        assert f"/{newest:x} has later writes" in await_refusal(member)
+    assert cluster.restore_beside() == 23, "writes that members without --archive restore"
     cluster.start(f"--restore-from={cluster.archive}")
     assert cluster.check_restored() == 23, "writes of the newest cluster"
     # A return to the cluster that was undone repeats no revision either.
     seen = revision_of(member)
     cluster.destroy()
-    cluster.start(f"--restore-from={cluster.archive}/{undone}")
+    cluster.start(f"--restore-from={undone}", f"--restore-to-revision={undone_revision}")
     assert revision_of(member) > seen, "no revision is used twice after the return"
 
 
-@pytest.mark.cluster(nodes=1, extra=[*QUICK, "--archive-rehearsal-interval=0"])
+@pytest.mark.cluster(nodes=1, extra=[*QUICK, FREQUENT_CHECKS])
 def test_an_empty_cluster_in_the_place_of_a_restore_is_reported(cluster):
     member = cluster.members[0]
-    write_and_destroy(cluster)
+    write_and_archive(cluster, 30)
+    await_manifest(cluster)
+    cluster.destroy()
     old = set(cluster.objects())
     cluster.start()
     wait_for("doctor warns", lambda: "archives of other clusters" in cluster.keelctl("doctor", "--watch-for=1ms").stdout, 60)
-    assert "--restore-from=" in await_log(member, "archive_ambiguous")
+    assert f"/{header_of(member).cluster_id:x}" in await_log(member, "archive_ambiguous")
+    wait_until_archived(cluster)
     listed = cluster.fails("archive", "status", cluster.archive)
-    assert re.findall(r"^  \w+: .* newest revision (.*)$", listed, re.MULTILINE) == [str(cluster.load.revision_of(30)), "1 (empty)"], listed
+    assert re.findall(r"^  cluster \w+, .* at revision (.*)$", listed, re.MULTILINE) == [str(cluster.load.revision_of(30)), "1 (empty)"], listed
     cluster.destroy()
     for key in set(cluster.objects()) - old:
         cluster.store.call("DELETE", key)
@@ -246,11 +240,13 @@ def test_an_empty_cluster_in_the_place_of_a_restore_is_reported(cluster):
     cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
     assert cluster.check_restored() == 30, "restored writes"
     await_log(member, "rehearsal_passed")
+    await_checks(member)
     assert member.metric("keel_archive_ambiguous") == 0, "the warning in a restored cluster"
 
 
 @pytest.mark.cluster(nodes=1, archives=False)
 def test_two_restores_of_one_snapshot_do_not_share_an_archive(cluster):
+    """Like etcd's, `snapshot restore` gives both the same id."""
     member = cluster.members[0]
     cluster.load.write(5)
     cluster.succeeds("snapshot", "save", "one.keel")
@@ -259,11 +255,15 @@ def test_two_restores_of_one_snapshot_do_not_share_an_archive(cluster):
         cluster.destroy()
         cluster.succeeds("snapshot", "restore", "one.keel", f"--name={member.name}", f"--data-dir={member.data_dir}",
                          "--initial-cluster-token=test", f"--initial-cluster={cluster.initial}")
-        cluster.start(f"--archive={cluster.archive}", *QUICK)
+        cluster.start(f"--archive={cluster.archive}", *QUICK, FREQUENT_CHECKS)
+        wait_until_archived(cluster)
     restore()
-    wait_until_archived(cluster)
+    before = cluster.objects("base")
     restore()
-    assert "another cluster with the same id" in await_log(member, "step=resume")
+    await_log(member, "event=archive_forked")
+    await_checks(member, 3)
+    assert set(before) < set(cluster.objects("base")), "the bases of both"
+    assert "has a fork" in cluster.fails("restore", cluster.archive, "--dry-run")
 
 
 @pytest.mark.cluster(nodes=1)
@@ -277,14 +277,15 @@ def test_a_planned_stop_archives_the_last_write(cluster):
 
 
 @pytest.mark.cluster(nodes=1, extra=QUICK)
-def test_a_damaged_last_segment_becomes_a_gap(cluster):
-    wait_until_archived(cluster)
-    cluster.load.write(10)
-    wait_until_archived(cluster)
-    cluster.members[0].kill()
+def test_a_damaged_last_segment_is_followed_by_a_new_base(cluster):
+    member = cluster.members[0]
+    write_and_archive(cluster, 10)
+    member.kill()
     cluster.store.put(cluster.objects("segment")[-1], cluster.store.get(cluster.objects("segment")[-1])[:-1])
     cluster.start()
-    await_log(cluster.members[0], "archive_gap")
+    cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
+    await_log(member, "rehearsal_failed")
+    wait_for("there is a new base", lambda: cluster.archive_status()["bases"] == 2, 60)
     cluster.load.write(5)
     wait_until_archived(cluster)
     assert cluster.restore_beside() == 15, "restored writes"
@@ -294,7 +295,7 @@ def test_a_damaged_last_segment_becomes_a_gap(cluster):
 def test_a_follower_with_another_key_or_address_says_so_at_once(cluster):
     wait_until_archived(cluster)
     cluster.load.write(5)
-    await_more(cluster, 1, kind="tip")
+    wait_until_archived(cluster)
     follower, key = cluster.follower(), cluster.directory / "other.key"
     key.write_text(secrets.token_hex(32), encoding="ascii")
     for flag, words, event, metric in (

@@ -10,13 +10,16 @@ that a server which checks signatures sees Keel's own.
     500, 503        the status, with S3's error code
     expired         the credentials are refused as expired
     hang            no reply until `release` is called; an object is stored even if its client has given up
+    slow            the reply comes after 25 s
     cut request     the connection closes in the middle of the request
     flip request    a bit of the request's body is flipped
     lose reply      the server executes the request, and the connection closes
     cut reply       the connection closes in the middle of the reply
     flip reply      a bit of the reply's body is flipped
     error in 200    the status is 200, but the body is an error, as S3 may answer the completion of an upload
-    locked          a delete is refused for each object, as in a bucket with object lock"""
+    locked          a delete is refused for each object, as in a bucket with object lock
+
+Listings leave out the keys for which `hides` is true, as those of a server do that lists new objects late."""
 
 import base64
 import calendar
@@ -33,6 +36,7 @@ import threading
 import time
 import traceback
 import urllib.parse
+from xml.etree import ElementTree
 from xml.sax.saxutils import escape
 
 from botocore.auth import S3SigV4Auth
@@ -46,6 +50,7 @@ from tests.system.s3.s3_servers import REGION, USER, texts
 # The proxy refuses this secret, but does not count its signatures as mistakes.
 WRONG_SECRET = "wrong/Secret+5d20b8e6"
 SKEW_S_MAX = 900
+SLOW_S = 25
 AUTHORIZATION = re.compile(r"AWS4-HMAC-SHA256 Credential=(\w+)/\d{8}/([\w-]+)/s3/aws4_request, ?SignedHeaders=(\S+), ?Signature=(\w+)")
 ERRORS = {"500": (500, "InternalError"), "503": (503, "SlowDown"), "expired": (400, "ExpiredToken"),
           "error in 200": (200, "InternalError"), "denied": (403, "AccessDenied")}
@@ -112,6 +117,9 @@ class FaultProxy(LoopbackServer):
     def __init__(self, store):
         self.store = store
         self.choose_fault = lambda request: None
+        self.hides = lambda key: False
+        self.hidden = set()
+        self.stored_s = {}  # when each object was first written, in that order
         self.users = {USER.access_key: USER}
         self.expired = set()  # ids of keys
         self.clock_offset_s = 0
@@ -173,6 +181,15 @@ class FaultProxy(LoopbackServer):
         at, bit = self.choose_bit(body)
         return body[:at] + bytes([body[at] ^ 1 << bit]) + body[at + 1:]
 
+    def hide_keys(self, listing):
+        def keep_or_drop(found):
+            key = ElementTree.fromstring(found[0]).findtext("Key")
+            if not self.hides(key):
+                return found[0]
+            self.hidden.add(key)
+            return b""
+        return re.sub(rb"<Contents>.*?</Contents>", keep_or_drop, listing, flags=re.DOTALL)
+
     def find_refusal(self, request, body):
         """Returns the status and the code with which AWS would refuse the request, or None."""
         headers = request.headers
@@ -203,6 +220,7 @@ class FaultProxy(LoopbackServer):
 
     def execute(self, request, body):
         if request.operation in ("put", "complete"):
+            self.stored_s.setdefault(request.key, time.monotonic())
             digest = request.headers["x-amz-content-sha256"]
             if self.digests.setdefault((request.bucket, request.key), digest) != digest:
                 self.mistakes.append(f"{request.key} was overwritten with other bytes")
@@ -256,6 +274,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         if request.fault == "hang" and not self.hang(released) and request.operation != "put":
             return
+        if request.fault == "slow" and not self.hang(released, SLOW_S):
+            return
         status, headers, reply = self.answer(request, proxy.flip(body) if request.fault == "flip request" else body)
         request.size_bytes = size + len(reply)
         if request.fault != "lose reply":
@@ -263,12 +283,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     do_GET = do_PUT = do_POST = do_DELETE = serve
 
-    def hang(self, released):
+    def hang(self, released, seconds=float("inf")):
         """Returns whether the client is still waiting."""
-        poll = select.poll()
+        poll, end_s = select.poll(), time.monotonic() + seconds
         poll.register(self.connection, select.POLLIN)
         while not poll.poll(50):
-            if released.is_set():
+            if released.is_set() or time.monotonic() >= end_s:
                 return True
         return False
 
@@ -285,7 +305,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             errors = "".join(f"<Error><Key>{escape(key)}</Key><Code>AccessDenied</Code></Error>" for key in keys)
             return 200, {}, f"<DeleteResult>{errors}</DeleteResult>".encode()
         request.status, headers, reply = proxy.execute(request, body)
-        return request.status, headers, reply
+        return request.status, headers, proxy.hide_keys(reply) if request.operation == "list" else reply
 
     def reply(self, fault, status, headers, body):
         self.send_response(status)

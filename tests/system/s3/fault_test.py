@@ -3,6 +3,7 @@
 import itertools
 import json
 import random
+import re
 import shutil
 import signal
 import threading
@@ -11,9 +12,20 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER
-from tests.system.backup.calls import make_leader, wait_until_archived
+from tests.system.backup.calls import UNUSED_MEMBER, make_leader, wait_until_archived
 from tests.system.s3.fault_proxy import DOWNLOAD_FAULTS, UPLOAD_FAULTS
-from tests.system.s3.s3_cluster import QUICK, TWO_PARTS_MIB, S3Cluster, await_log, await_more
+from tests.system.s3.s3_cluster import (
+    FREQUENT_CHECKS,
+    QUICK,
+    TWO_PARTS_MIB,
+    S3Cluster,
+    await_checks,
+    await_log,
+    await_manifest,
+    await_more,
+    await_rehearsal,
+    write_and_archive,
+)
 
 pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
@@ -42,9 +54,10 @@ def change_leaders_under_faults(cluster, changes, hangs):
     wait_until_archived(cluster)
     proxy.page_size = 20
     faults = faults_in_turn()
-    wanted = {(operation, fault) for operation, kinds in (("put", UPLOAD_FAULTS), ("get", DOWNLOAD_FAULTS), ("list", DOWNLOAD_FAULTS))
-              for fault in kinds}
     must_hang = threading.Event()
+
+    def has_had(operation, kinds):
+        return set(kinds) <= {one.fault for one in proxy.injected() if one.operation == operation}
 
     def choose_fault(request):
         if must_hang.is_set() and request.does("put", "segment"):
@@ -54,7 +67,7 @@ def change_leaders_under_faults(cluster, changes, hangs):
     proxy.choose_fault = choose_fault
     with load.running():
         for change in itertools.count():
-            if change >= changes and wanted <= {(one.operation, one.fault) for one in proxy.injected()}:
+            if change >= changes and has_had("put", UPLOAD_FAULTS) and has_had("get", DOWNLOAD_FAULTS):
                 break
             # The segment that hangs arrives after the next leader has begun, or just when it does.
             if change < hangs:
@@ -70,10 +83,14 @@ def change_leaders_under_faults(cluster, changes, hangs):
             await_more(cluster, 2)
     load.write(1)
     wait_until_archived(cluster)
-    assert [member.name for member in cluster.members if "rehearsal_failed" in member.log()] == [], "false alarms of rehearsals"
+    wait_for("the leader has checked the archive", lambda: cluster.leader().metric("keel_archive_checks_total"), 120)
+    for event in ("rehearsal_failed", "archive_objects_lost", "archive_forked"):
+        assert [member.name for member in cluster.members if event in member.log()] == [], f"members with the false alarm {event}"
     cluster.destroy()
     text = cluster.succeeds("archive", "verify", cluster.archive)
     assert "gap" not in text, text
+    while not has_had("list", DOWNLOAD_FAULTS):
+        assert cluster.archive_status()["lastRevision"] == load.revision_of(load.acknowledged), "the end of the archive"
     assert cluster.restore_beside() == load.acknowledged, "writes of the latest restore"
     for number in random.Random(4).sample(range(1, load.acknowledged), changes // 2):
         assert cluster.restore_beside(f"--restore-to-revision={load.revision_of(number)}") == number, "restored writes"
@@ -103,7 +120,7 @@ def test_a_flipped_bit_never_changes_a_restore(cluster):
     wait_until_archived(cluster)
     cluster.destroy()
     proxy.page_size = 3
-    restore = ("restore", f"--archive={cluster.archive}", "--latest", "--data-dir=made", "-w", "json")
+    restore = ("restore", cluster.archive, *UNUSED_MEMBER, "--data-dir=made", "-w", "json")
 
     def restore_despite(operation, choose_bit):
         """Flips the first reply to each request."""
@@ -117,8 +134,8 @@ def test_a_flipped_bit_never_changes_a_restore(cluster):
     for at in (0, 4, 8, 12, 40, -1):
         restore_despite("get", lambda body: (at % len(body), 1))
     # These bits make an object, or the place of the next page, seem to be a later one.
-    for text, offset in ((b"/segment-", 1), (b"/segment-", 10), (b"</Size>", -1), (b"</NextContinuationToken>", -1),
-                         (b"</Key>", -1), (b"</IsTruncated>", -1)):
+    for text, offset in ((b"/segment-", 1), (b"/segment-", 10), (b"/manifest-", 1), (b"/manifest-", 12), (b"</Size>", -1),
+                         (b"</NextContinuationToken>", -1), (b"</Key>", -1), (b"</IsTruncated>", -1)):
         restore_despite("list", lambda body: (max(body.rfind(text) + offset, 0), 2))
     proxy.choose_fault = lambda request: "flip reply" if request.does("get", "segment") else None
     proxy.choose_bit = lambda body: (len(body) // 2, 0)
@@ -127,15 +144,21 @@ def test_a_flipped_bit_never_changes_a_restore(cluster):
 
 
 @pytest.mark.cluster(nodes=1, extra=QUICK)
-def test_a_lost_segment_is_reported(cluster):
+@pytest.mark.parametrize("is_promised", [True, False])
+def test_a_lost_segment_is_reported(cluster, is_promised):
+    """Either a manifest names the segment, or a later segment shows that it has existed."""
+    wait_until_archived(cluster)
+    early = cluster.objects("manifest")
     for _ in range(3):
-        cluster.load.write(5)
-        wait_until_archived(cluster)
+        write_and_archive(cluster, 5)
+    if is_promised:
+        await_manifest(cluster)
     cluster.destroy()
-    cluster.store.call("DELETE", cluster.objects("segment")[-2])
-    assert "segments were lost" in cluster.fails("archive", "verify", cluster.archive)
-    assert "gap" in cluster.succeeds("archive", "status", cluster.archive)
-    assert "gap" in cluster.fails("restore", f"--archive={cluster.archive}", "--latest")
+    for key in (cluster.objects("segment")[-2], *(() if is_promised else set(cluster.objects("manifest")) - set(early))):
+        cluster.store.call("DELETE", key)
+    for command in (("archive", "verify"), ("restore", "--data-dir=made", *UNUSED_MEMBER)):
+        assert re.search(r"segment-\S+ (is|are) missing", cluster.fails(*command, cluster.archive)), command
+    assert is_promised or "OUTDATED" in cluster.succeeds("archive", "status", cluster.archive)
 
 
 @pytest.mark.cluster(extra=QUICK)
@@ -220,14 +243,15 @@ def test_a_large_snapshot_is_whole_or_absent(cluster):
     faults = {"part": ["flip request", "cut request", "503", "lose reply"], "complete": ["error in 200", "lose reply"]}
     proxy.choose_fault = lambda request: faults[request.operation].pop(0) if faults.get(request.operation) else None
     cluster.succeeds(*save)
-    assert (faults, cluster.unfinished()) == ({"part": [], "complete": []}, []), "unused faults and unfinished uploads"
+    left = 0 if cluster.store.lists_uploads_by_prefix else 1
+    assert (faults, len(cluster.unfinished())) == ({"part": [], "complete": []}, left), "unused faults and unfinished uploads"
     faults["get"] = [None, "cut reply", "flip reply", "500", "flip reply"]
     with cluster.restored_by_keelctl("snapshot", "restore", save[-1]) as member:
         assert cluster.load.check_state(member) == 5, "restored writes"
     assert faults["get"] == [], "unused faults"
 
 
-@pytest.mark.cluster(archives=False, extra=QUICK)
+@pytest.mark.cluster(archives=False, extra=(*QUICK, FREQUENT_CHECKS))
 def test_the_next_leader_aborts_an_abandoned_base(cluster):
     cluster.fill(TWO_PARTS_MIB)
     cluster.load.write(5)
@@ -241,7 +265,8 @@ def test_the_next_leader_aborts_an_abandoned_base(cluster):
     cluster.proxy.choose_fault = lambda request: "hang" if request.key in abandoned and request.operation == "part" else None
     cluster.leader().kill()
     await_log(cluster.leader(), "event=archive_base")
-    wait_for("the upload is aborted", lambda: not cluster.unfinished())
+    if cluster.store.lists_uploads_by_prefix:
+        wait_for("the upload is aborted", lambda: not cluster.unfinished())
     assert len(set(cluster.objects("base")) - set(abandoned)) == len(cluster.objects("base")), "bases of the new leader"
     assert cluster.restore_beside() == 5, "restored writes"
 
@@ -258,27 +283,30 @@ def test_an_archive_has_more_objects_than_a_listing(cluster):
     cluster.load.write(5)
     wait_for("there is a second base", lambda: len(cluster.objects("base")) > 1)
     wait_until_archived(cluster)
-    cluster.destroy()
     segments = len(cluster.objects("segment"))
     assert segments > 1100, f"there are only {segments} segments"
-    assert f" {segments} segments" in cluster.succeeds("archive", "verify", cluster.archive)
+    await_checks(cluster.members[0])
+    assert cluster.members[0].metric("keel_archive_lost") == 0, "losses"
+    assert "complete and consistent" in cluster.succeeds("archive", "verify", cluster.archive)
     count = cluster.load.acknowledged - 10
     assert cluster.restore_beside(f"--restore-to-revision={cluster.load.revision_of(count)}") == count, "writes from the first base on"
-    pruned = cluster.succeeds("archive", "prune", cluster.archive, "--keep=1ms")
-    left = cluster.objects("segment")
-    assert len(left) < 100, f"a delete has at most 1,000 objects, but all must go: {pruned}, and {len(left)} segments are left"
-    assert cluster.restore_beside() == cluster.load.acknowledged, "restored writes after pruning"
+    cluster.succeeds("settings", "set", "archive-retention", "1s")
+    wait_for("all old segments are deleted, although a delete has at most 1,000", lambda: len(cluster.objects("segment")) < 100, 240)
+    assert cluster.members[0].metric("keel_archive_cleaning_postponed") == 0, "failed deletes"
+    cluster.destroy()
+    assert cluster.restore_beside() == cluster.load.acknowledged, "restored writes after the deletes"
 
 
 def await_first_rehearsal(cluster):
-    await_log(cluster.leader(), "rehearsal_passed")
+    await_rehearsal(cluster)
+    wait_for("the leader has looked for losses", lambda: cluster.leader().metric("keel_archive_checks_total"), 120)
     wait_for("each member has checked the archive", lambda: len(cluster.proxy.done("delete")) >= len(cluster.members))
 
 
 @pytest.mark.slow
 @pytest.mark.xdist_group("s3_rates")
 def test_a_busy_cluster_sends_at_most_a_request_a_second(cluster):
-    """A slow machine only lowers the rate. The 70 segments include a merge and a cleaning."""
+    """A slow machine only lowers the rate. The 70 segments include a manifest."""
     with cluster.load.running():
         await_first_rehearsal(cluster)
         await_more(cluster, 2)
@@ -295,9 +323,7 @@ def test_a_busy_cluster_sends_at_most_a_request_a_second(cluster):
 def test_an_idle_cluster_sends_at_most_a_request_a_minute(cluster):
     await_first_rehearsal(cluster)
     cluster.load.write(5)
-    wait_until_archived(cluster)
-    tip = f"tip-{int(cluster.leader().metric('keel_archive_index')):016x}"
-    first = cluster.proxy.requests.index(wait_for("a tip names the end", lambda: cluster.proxy.done("put", tip), 60)[0])
+    first = cluster.proxy.requests.index(await_manifest(cluster))
     one, following = wait_for("the next request", lambda: len(cluster.proxy.requests) > first + 1 and cluster.proxy.requests[first:first + 2], 180)
     print(f"  idle: a request every {following.arrived_s - one.arrived_s:.0f} s", flush=True)
     assert following.arrived_s - one.arrived_s >= 60, f"this request came too early: {following.operation} {following.key}"

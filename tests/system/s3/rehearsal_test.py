@@ -1,13 +1,24 @@
-"""Cases in which the leader rehearses a restore."""
+"""Cases in which a member rehearses a restore."""
 
 import pathlib
+import re
 
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER
 from tests.system.backup.calls import make_leader, wait_until_archived
-from tests.system.s3.s3_cluster import QUICK, S3Cluster, await_log, await_more, encrypt, files_with_plain_values
+from tests.system.s3.s3_cluster import (
+    QUICK,
+    S3Cluster,
+    await_log,
+    await_more,
+    await_rehearsal,
+    encrypt,
+    files_with_plain_values,
+    grow_log,
+    write_and_archive,
+)
 
 pytestmark = [pytest.mark.cluster(make=S3Cluster, extra=[STEADY_LEADER]), pytest.mark.xdist_group("s3")]
 
@@ -24,28 +35,45 @@ def passed_at(member):
 def test_the_next_leader_keeps_the_schedule_of_rehearsals(cluster):
     first = cluster.leader()
     passed_s = wait_for("the first rehearsal passes", lambda: passed_at(first), 60)
-    assert not (first.data_dir / "rehearsal").exists(), "the scratch directory is removed"
-    assert "the last rehearsal passed" in cluster.succeeds("archive", "status", cluster.archive)
+    assert list(cluster.directory.glob("*/rehearsal")) == [], "scratch directories"
+    wait_for("the archive knows it", lambda: "the last rehearsal passed" in cluster.succeeds("archive", "status", cluster.archive))
     second = cluster.follower()
     make_leader(cluster, second)
     with cluster.load.running():
         await_more(cluster, 10)
     assert (passed_at(second), passed_at(first)) == (passed_s, 0), "the last rehearsal on the new and on the old leader"
-    assert [one.key for one in cluster.proxy.done("put", "passed")] == cluster.objects("passed")[:1], "notes of rehearsals"
+    assert sum(member.log().count("event=rehearsal_passed") for member in cluster.members) == 1, "rehearsals"
 
 
-def damage_is_found_and_healed(cluster, kind):
-    member, proxy = cluster.members[0], cluster.proxy
+@pytest.mark.cluster(nodes=2, extra=QUICK)
+def test_a_follower_rehearses_and_replays_the_longest_stretch(cluster):
+    """The rehearsal comes just after a base, which leaves nothing to replay for the newest moment."""
+    leader = cluster.leader()
     wait_until_archived(cluster)
-    await_more(cluster, 2, kind="passed")
+    grow_log(leader, 500_000)
+    write_and_archive(cluster, 1)
+    cluster.succeeds("settings", "set", "archive-base-interval", "1ms")
+    wait_for("there is a second base", lambda: cluster.archive_status()["bases"] > 1, 60)
+    cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
+    rehearser = await_rehearsal(cluster)
+    assert rehearser is not leader and "event=rehearsal_" not in leader.log(), "the leader leaves it to the follower"
+    replayed = dict(re.findall(r"event=rehearsal_replayed base=(\S+) entries=(\d+)", rehearser.log()))
+    oldest = "/".join(cluster.objects("base")[0].split("/")[-2:])
+    assert len(replayed) == 2 and int(replayed[oldest]) > 50, f"the entries after each base: {replayed}"
+    wait_for("the leader knows the result", lambda: passed_at(leader))
+
+
+def damage_is_found_and_healed(cluster, damaged):
+    member, proxy = cluster.members[0], cluster.proxy
+    passed = member.log().count("event=rehearsal_passed")
+    wait_for("two rehearsals pass", lambda: member.log().count("event=rehearsal_passed") >= passed + 2, 60)
     proxy.choose_fault = lambda request: "hang" if request.does("put", "base") else None
-    damaged = cluster.objects(kind)[-1]
     content = bytearray(cluster.store.get(damaged))
     content[len(content) // 2] ^= 1
     cluster.store.put(damaged, bytes(content))
     assert damaged.rpartition("/")[2] in await_log(member, "rehearsal_failed")
     wait_for("the metric shows the failure", lambda: member.metric("keel_archive_rehearsal_failed") == 1)
-    assert cluster.objects("failed"), "the archive has a note of the failure"
+    wait_for("the archive knows it", lambda: "the last rehearsal FAILED" in cluster.succeeds("archive", "status", cluster.archive))
     assert "is damaged" in cluster.fails("archive", "verify", cluster.archive)
     proxy.release()
     wait_for("a rehearsal passes with the new base", lambda: member.metric("keel_archive_rehearsal_failed") == 0, 60)
@@ -54,18 +82,22 @@ def damage_is_found_and_healed(cluster, kind):
 
 @pytest.mark.cluster(nodes=1, extra=OFTEN)
 def test_a_rehearsal_finds_a_damaged_segment_and_a_new_base_heals(cluster):
-    wait_until_archived(cluster)
-    cluster.load.write(20)
-    damage_is_found_and_healed(cluster, "segment")
+    write_and_archive(cluster, 20)
+    damaged = cluster.objects("segment")[-1]
+    # Otherwise the leader would still have the entries in memory, and replace this piece by a whole segment.
+    cluster.members[0].stop()
+    cluster.start()
+    damage_is_found_and_healed(cluster, damaged)
 
 
 @pytest.mark.cluster(nodes=1, archives=False, extra=OFTEN)
 def test_a_rehearsal_finds_a_damaged_base_and_a_new_one_heals(cluster):
-    """Nothing is written after the base, so the new one has the same index."""
+    """Nothing is written after the base, and yet a new one is due."""
     cluster.load.write(20)
     cluster.members[0].stop()
     cluster.start(f"--archive={cluster.archive}")
-    damage_is_found_and_healed(cluster, "base")
+    wait_until_archived(cluster)
+    damage_is_found_and_healed(cluster, cluster.objects("base")[-1])
 
 
 @pytest.mark.cluster(nodes=1, starts=False, extra=OFTEN)

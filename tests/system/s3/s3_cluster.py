@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import random
 import re
 import secrets
@@ -12,13 +13,15 @@ from etcd3 import etcdrpc as rpc
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import PATIENT_ENVIRONMENT, Cluster, field
-from tests.system.backup.calls import KEELCTL
+from tests.system.backup.calls import KEELCTL, wait_until_archived, wait_until_voters
 from tests.system.s3.fault_proxy import FaultProxy
 from tests.system.s3.load import Load
 from tests.system.s3.s3_servers import BUCKET, REGION, USER
 
 # Most cases neither wait for the usual second between two segments, nor want the requests of rehearsals.
 QUICK = ("--archive-interval=100ms", "--archive-rehearsal-interval=0")
+# The leader checks its archive, and deletes garbage, at least once within the retention.
+FREQUENT_CHECKS = "--archive-retention=1s"
 # An upload has parts of 16 MiB.
 TWO_PARTS_MIB = 17
 NUMBERS = itertools.count()
@@ -53,9 +56,9 @@ class S3Cluster(Cluster):
         self.clients.append(subprocess.Popen([KEELCTL, *arguments], env=environment, cwd=self.directory, **options))
         return self.clients[-1]
 
-    def finish(self, process):
+    def finish(self, process, timeout_s=180):
         """Returns the exit code, the output and the errors of keelctl."""
-        output, errors = process.communicate(timeout=180)
+        output, errors = process.communicate(timeout=timeout_s)
         self.outputs += [output or "", errors]
         return subprocess.CompletedProcess(process.args, process.returncode, output, errors)
 
@@ -73,8 +76,15 @@ class S3Cluster(Cluster):
         return result.stderr
 
     def objects(self, kind=""):
-        """Returns the keys of the objects whose names begin with `kind`."""
-        return [key for key in self.store.keys(self.prefix + "/") if key.rpartition("/")[2].startswith(kind)]
+        """Returns the keys of the objects whose names begin with `kind`, the oldest first."""
+        keys = [key for key in self.store.keys(self.prefix + "/") if key.rpartition("/")[2].startswith(kind)]
+        return sorted(keys, key=lambda key: self.proxy.stored_s.get(key, 0))
+
+    def archive_status(self, *arguments):
+        return json.loads(self.succeeds("archive", "status", self.archive, "-w", "json", *arguments))
+
+    def findings(self):
+        return {each["name"] for each in json.loads(self.keelctl("doctor", "--watch-for=1ms", "-w", "json").stdout)}
 
     def unfinished(self):
         return self.store.unfinished(self.prefix + "/")
@@ -98,23 +108,24 @@ class S3Cluster(Cluster):
     def check_restored(self, members=None):
         """Checks that all members have the model's state at one revision. Returns how many writes that includes."""
         members = members or self.members
+        wait_until_voters(members[0].cluster)
         counts = {self.load.check_state(member) for member in members}
         revisions = {revision_of(member) for member in members}
         assert (len(counts), len(revisions)) == (1, 1), f"the members have the writes {counts} and the revisions {revisions}"
         count, = counts
-        for member in members:
-            logged = re.findall(r"event=restored .*revision=(\d+)", member.log())
-            assert int(logged[-1]) == self.load.revision_of(count), f"the revision in the log of {member.name}"
+        logged = re.findall(r"event=restored .*revision=(\d+)", members[0].log())
+        assert int(logged[-1]) == self.load.revision_of(count), "the revision in the log of the first member"
+        assert [member.name for member in members[1:] if "event=restore_begins" in member.log()] == [], "others that have restored"
         return count
 
     @contextlib.contextmanager
-    def beside(self, *flags, starts=True):
-        """Yields the only member of another cluster."""
-        other = Cluster(self.program, nodes=1, extra=flags, starts=starts)
-        other.environment = self.environment
+    def beside(self, *flags, starts=True, nodes=1, variables=None):
+        """Yields the first member of another cluster."""
+        other = Cluster(self.program, nodes=nodes, extra=flags, starts=starts)
+        other.environment = self.environment | (variables or {})
         with other:
             yield other.members[0]
-            self.outputs.append(other.members[0].log())
+            self.outputs += [member.log() for member in other.members]
 
     def restore_beside(self, *flags, source=None):
         """Restores the archive into another cluster, and returns how many writes that has."""
@@ -149,8 +160,52 @@ def variables_of(user):
             **({"AWS_SESSION_TOKEN": user.token} if user.token else {})}
 
 
+def header_of(member):
+    return rpc.RangeResponse.FromString(member.call("/etcdserverpb.KV/Range", field(1, b"none"))).header
+
+
 def revision_of(member):
-    return rpc.RangeResponse.FromString(member.call("/etcdserverpb.KV/Range", field(1, b"none"))).header.revision
+    return header_of(member).revision
+
+
+def write_and_archive(cluster, count):
+    """Returns the revision of the last write."""
+    wait_until_archived(cluster)  # so that the writes are in segments, and not in the first base
+    revision = cluster.load.write(count)
+    wait_until_archived(cluster)
+    return revision
+
+
+def write_and_destroy(cluster, count=30):
+    write_and_archive(cluster, count)
+    cluster.destroy()
+
+
+def grow_log(member, size_bytes):
+    """Deletes long keys that do not exist, so the state does not grow."""
+    for _ in range(size_bytes // 10_000):
+        member.call("/etcdserverpb.KV/DeleteRange", field(1, b"x" * 10_000))
+
+
+def await_manifest(cluster):
+    """Waits until a manifest promises all writes, and returns its request. One follows the last segment after seconds."""
+    wait_until_archived(cluster)
+
+    def find():
+        after_s = cluster.proxy.done("put", "segment")[-1].arrived_s
+        return next((one for one in cluster.proxy.done("put", "manifest") if one.arrived_s > after_s + 5), None)
+    return wait_for("a manifest follows the last segment", find, 180)
+
+
+def await_checks(member, count=1):
+    """Waits for more checks of the archive. The first one comes 10 s after a start or a change of the settings."""
+    goal = member.metric("keel_archive_checks_total") + count
+    wait_for(f"{count} more checks of the archive", lambda: member.metric("keel_archive_checks_total") >= goal, 120)
+
+
+def await_rehearsal(cluster):
+    """Returns the member that has passed one."""
+    return wait_for("a rehearsal passes", lambda: next((one for one in cluster.members if "event=rehearsal_passed" in one.log()), None), 120)
 
 
 def await_log(member, text):

@@ -1,4 +1,4 @@
-"""Starts an S3 server on the loopback interface: moto, which is light, or SeaweedFS, which checks signatures.
+"""Starts an S3 server on the loopback interface: moto, which is light, or SeaweedFS or MinIO, which check signatures.
 
     with SeaweedFs() as server:
         server.put("folder/name", b"bytes")
@@ -28,6 +28,7 @@ from tests.support.ports import free_ports
 
 MOTO = ("moto[s3]==5.2.7", "boto3==1.45.10", "botocore==1.45.10", "flask==3.1.3", "flask-cors==6.0.5", "werkzeug==3.1.9")
 SEAWEEDFS = "seaweedfs=4.18"
+MINIO = "minio-server=2025.01.20.14.49.07"
 BUCKET = "backups"
 REGION = "eu-test-1"
 # Keel's user may not create buckets. Like AWS's secrets, its secret has characters that URLs escape.
@@ -40,6 +41,9 @@ def texts(body, tag):
 
 
 class Server:
+    admin = ADMIN
+    lists_uploads_by_prefix = True  # otherwise Keel cannot find those of a killed process (docs/reference/archive.md)
+
     def __init__(self):
         self.port, = free_ports(1)
         self.url = f"http://127.0.0.1:{self.port}"
@@ -88,7 +92,7 @@ class Server:
         if query:
             target += "?" + urllib.parse.urlencode(query, quote_via=urllib.parse.quote)
         request = AWSRequest(method, self.url + target, {"content-type": "application/octet-stream", **(headers or {})}, body)
-        S3SigV4Auth(ADMIN, "s3", REGION).add_auth(request)
+        S3SigV4Auth(self.admin, "s3", REGION).add_auth(request)
         return self.forward(method, target, dict(request.headers), body)
 
     def call(self, *arguments, **options):
@@ -132,13 +136,36 @@ class Moto(Server):
         return ["env", f"PYTHONPATH={self.packages}", sys.executable, "-S", "-m", "moto.server", "--host=127.0.0.1", f"--port={self.port}"]
 
 
+def find_program(name, package):
+    """Takes the program from the PATH, or else from a package of conda-forge."""
+    def install(folder):
+        if shutil.which("micromamba") is None:
+            raise RuntimeError(f"{name} is missing: put it on the PATH, or install micromamba, which fetches {package}")
+        return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", package]
+    return shutil.which(name) or fetch(package.replace("=", "-"), install) / "bin" / name
+
+
+class MinIo(Server):
+    admin = USER  # a second user would need MinIO's own client
+    lists_uploads_by_prefix = False
+
+    def __init__(self):
+        self.program = find_program("minio", MINIO)
+        super().__init__()
+
+    def command(self):
+        # With MINIO_UPDATE=off it does not ask its makers for a newer release.
+        return ["env", f"MINIO_ROOT_USER={USER.access_key}", f"MINIO_ROOT_PASSWORD={USER.secret_key}", f"MINIO_SITE_REGION={REGION}",
+                "MINIO_BROWSER=off", "MINIO_UPDATE=off", self.program, "server", f"--address=127.0.0.1:{self.port}", self.directory / "data"]
+
+    def unfinished(self, prefix):
+        """MinIO takes a prefix for a whole key."""
+        return [key for key in super().unfinished("") if key.startswith(prefix)]
+
+
 class SeaweedFs(Server):
     def __init__(self):
-        def install(folder):
-            if shutil.which("micromamba") is None:
-                raise RuntimeError(f"SeaweedFS is missing: put its program weed on the PATH, or install micromamba, which fetches {SEAWEEDFS}")
-            return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", SEAWEEDFS]
-        self.program = shutil.which("weed") or fetch(SEAWEEDFS.replace("=", "-"), install) / "bin" / "weed"
+        self.program = find_program("weed", SEAWEEDFS)
         super().__init__()
         names = ("s3.port.grpc", *(f"{part}.{port}" for part in ("master", "volume", "filer") for port in ("port", "port.grpc")))
         self.ports = {"s3.port": self.port, **dict(zip(names, free_ports(len(names))))}

@@ -104,7 +104,7 @@ def test_the_examples_build_with_the_installed_sdk_and_print_what_their_pages_sh
     commands = build(BUILD, programs)
     (cluster.directory / "archive").mkdir()
     cluster.start(archive=cluster.directory / "archive")
-    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/base-*")))
+    wait_for("the first base", lambda: list(cluster.directory.glob("archive/*/*/base-*")))
     environment = {**ENVIRONMENT, "KEELCTL_ENDPOINTS": cluster.members[0].endpoint}
     for name, command in commands.items():
         assert run(*command, env=environment, cwd=cluster.directory) == outputs[name], f"the output of {name}"

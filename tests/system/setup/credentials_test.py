@@ -44,16 +44,16 @@ def test_neither_a_join_nor_a_restore_drops_the_encryption(site):
     b.join(a.invite(), fails="--archive-key-file=FILE --encryption-key-file=FILE")
     b.join(a.invite(), *flags)
     a.ctl("snapshot", "save", backup, f"--key-file={key}")
-    restore = f"--restore-from={backup}", f"--key-file={key}"
-    site["c"].init(*restore, fails="the next ones would not be")
-    site["c"].init(*restore, *flags)
+    restore = backup, f"--key-file={key}"
+    site["c"].restore(*restore, fails="the next ones would not be")
+    site["c"].restore(*restore, *flags)
 
 
 def test_the_data_of_another_cluster_moves_in_by_a_snapshot_or_live(site, keeld):
     with Cluster(keeld, nodes=1, extra=[STEADY_LEADER]) as source:
         wait_for("a put", lambda: source.members[0].put("shop/k", "v"))
         assert source.etcdctl("snapshot", "save", f"{site.folder}/etcd.db").returncode == 0
-        site["a"].init(f"--restore-from={site.folder}/etcd.db")
+        site["a"].restore(site.folder / "etcd.db")
         assert site["a"].ctl("get", "shop/k") == "shop/k\nv\n"
         b, = site.start("b")
         b.ctl("migrate", f"--from={source.members[0].client_url}", "--switch", f"--work-dir={site.folder}/work")
@@ -90,20 +90,20 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     a.ctl("snapshot", "save", backup)
     stored = b"".join(path.read_bytes() for path in (a.folder / "data/wal").iterdir())
     assert b"shop/k" in stored and b"PRIVATE KEY" not in stored and invitation[-1][-32:].encode() not in stored
-    restore, drill, new = f"--restore-from={backup}", site["drill"], site["new"]
-    a.init(restore, fails="never overwrites data")
+    drill, new = site["drill"], site["new"]
+    a.restore(backup, fails="never overwrites data")
 
-    assert "The CAs differ" in drill.init(restore)
+    assert "The CAs differ" in drill.restore(backup)
     keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", "--command-timeout=5s", fails="Error", **app)
     assert keelctl("get", "shop/k", f"--endpoints={drill.endpoint}", f"--cacert={drill.folder}/ca.pem", **app) == "shop/k\nv\n"
 
-    drill.init(restore, f"--recovery-key={key}", fails="never overwrites data")
-    new.init(restore, f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
-    new.init(restore, f"--recovery-key={key}", fails="still runs")
+    drill.restore(backup, f"--recovery-key={key}", fails="never overwrites data")
+    new.restore(backup, f"--recovery-key={drill.folder}/recovery.key", fails="not the recovery key")
+    new.restore(backup, f"--recovery-key={key}", fails="still runs")
     a.kill()
-    assert "its clients trust it" in new.init(restore, f"--recovery-key={key}")
+    assert "its clients trust it" in new.restore(backup, f"--recovery-key={key}")
     keelctl("put", "shop/later", "v", f"--endpoints={new.endpoint}", **app)
-    new.init(restore, f"--recovery-key={key}")
+    new.restore(backup, f"--recovery-key={key}")
     assert new.ctl("get", "shop/", "--prefix") == "shop/k\nv\nshop/later\nv\n"
     site["b"].join([new.endpoint, *invitation[1:]], fails="is wrong or was revoked")
     a.join(new.invite(), fails="from before a restore")
@@ -113,7 +113,7 @@ def test_only_the_recovery_key_brings_the_cas_back(site):
     for host, refusal in ((a, "still runs"), (new, "has restored a backup before")):
         host.kill()
         shutil.rmtree(host.folder / "data")
-        host.init(restore, fails=refusal)
+        host.restore(backup, fails=refusal)
 
 
 def test_a_second_restore_of_a_backup_repeats_no_revision(site):
@@ -127,7 +127,7 @@ def test_a_second_restore_of_a_backup_repeats_no_revision(site):
         revisions += [put(a), put(a)]
         a.kill()
         a = site[name]
-        a.init(f"--restore-from={backup}")
+        a.restore(backup)
     revisions.append(put(a))
     assert revisions == sorted(set(revisions))
 
@@ -158,4 +158,4 @@ def test_new_cas_lock_out_a_host_that_has_the_old_ones(site):
     a.kill()
     shutil.rmtree(a.folder / "data")
     old_key, = a.folder.glob("recovery.key*")
-    a.init(f"--restore-from={backup}", f"--recovery-key={old_key}", fails="other CAs than the backup")
+    a.restore(backup, f"--recovery-key={old_key}", fails="other CAs than the backup")

@@ -12,15 +12,14 @@
 #include "backup/archive/verify.h"
 #include "backup/store/directory_store.h"
 #include "base/fs/posix_file_system.h"
-#include "kv/engine/level_engine.h"
-#include "kv/snapshot/store_directory.h"
-#include "server/archive/archive_source.h"
-#include "server/archive/archiver.h"
+#include "server/backup/archiver/archive_source.h"
+#include "server/backup/archiver/archiver.h"
+#include "server/backup/restore/archive_restore.h"
 #include "server/node/messages/envelope.h"
-#include "server/restore/archive_restore.h"
+#include "tests/support/backup/restored_state.h"
+#include "tests/support/backup/sim_archiver.h"
 #include "tests/support/kv/store_world.h"
 #include "tests/support/node/sim_cluster.h"
-#include "tests/unit/server/archive/sim_archiver.h"
 
 namespace keel::server {
 namespace {
@@ -38,9 +37,12 @@ struct Process {
         sim_archiver({.world = world, .clock = &member->clock(), .store = store, .source = &source},
                      {.cluster_id = kCluster,
                       .member = member->id(),
+                      .seed = world->prng().Next(),
+                      .address = store->address(),
+                      .segment_pieces = 3,
                       .base_interval_ms = 4'000,
-                      .merged_kept_ms = 500,
-                      .maintenance_every_segments = 2}) {}
+                      .check_every_ms = 300,
+                      .garbage_kept_ms = 500}) {}
 
   NodeArchiveSource source;
   node_test::SimArchiver sim_archiver;
@@ -119,7 +121,7 @@ class ArchiveClusterTest : public testing::Test {
     ASSERT_TRUE(cluster_->world().RunUntil(
         [&] {
           const ArchiveCounts counts = processes_[leader]->sim_archiver.archiver.counts();
-          return counts.leads && counts.exposure_ms == 0;
+          return counts.leader.is_active && counts.exposure_ms == 0;
         },
         20'000'000));
   }
@@ -155,39 +157,25 @@ class ArchiveClusterTest : public testing::Test {
   }
 
   Result<std::map<std::string, std::string>> RestoreTo(const restore::Target& target) {
-    const std::string path = root_ + "/point";
-    KEEL_RETURN_IF_ERROR(restore::RestoreArchive({.member = {.files = &files_,
-                                                             .clock = &cluster_->at(0).clock(),
-                                                             .name = "a",
-                                                             .data_dir = path,
-                                                             .initial_cluster = "a=http://h:1",
-                                                             .token = "t"},
-                                                  .archive = &store_,
-                                                  .target = target})
-                             .status());
+    KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, backup::OpenArchive(&store_, {}));
+    KEEL_ASSIGN_OR_RETURN(
+        const restore::RestoredState state,
+        restore::RestoreAndRead(
+            archive, target,
+            {.files = &files_, .clock = &cluster_->at(0).clock(), .data_dir = root_ + "/point"}));
     std::map<std::string, std::string> keys;
-    {
-      KEEL_ASSIGN_OR_RETURN(const auto directory, kv::StoreDirectory::Open(&files_, path + "/kv"));
-      KEEL_ASSIGN_OR_RETURN(
-          const auto engine,
-          kv::LevelEngine::Open({.files = &files_, .directory = directory.active()}));
-      KEEL_ASSIGN_OR_RETURN(const auto store, kv::Store::Open({.engine = engine.get()}));
-      const auto all = store->view()->Range({.keys = kv::PrefixRange("")});
-      for (const kv::KeyValue& one : all->kvs) keys[one.key] = one.value;
-    }
-    std::filesystem::remove_all(path);
+    for (const kv::KeyValue& one : state.kvs) keys[one.key] = one.value;
     return keys;
   }
-  backup::ArchiveReport Verified() {
-    const auto report = backup::VerifyArchive({.store = &store_});
-    KEEL_CHECK(report.ok()) << report.status();
-    EXPECT_THAT(report->problems, testing::IsEmpty());
-    return *report;
+  backup::Catalogue Verified() {
+    const backup::Archive archive = backup::OpenArchive(&store_, {}).value();
+    EXPECT_THAT(backup::VerifyArchive(archive)->problems, testing::IsEmpty());
+    return archive.catalogue();
   }
 
   const std::string root_;
   PosixFileSystem files_;
-  backup::DirectoryStore store_{{.files = &files_, .directory = root_ + "/archive"}};
+  backup::DirectoryStore store_{{.files = &files_, .directory = root_}};
   Prng prng_{3};
   std::unique_ptr<SimCluster> cluster_;
   std::vector<std::unique_ptr<Process>> processes_;
@@ -210,15 +198,14 @@ TEST_F(ArchiveClusterTest, RestoresAnyMomentAlthoughLeadersDieAndClocksDiffer) {
   }
   WriteFor(500);
   Settle();
-  const auto report = Verified();
-  EXPECT_THAT(report.gaps, testing::IsEmpty());
-  EXPECT_GE(report.bases, 2u);
-  EXPECT_EQ(report.begin.index.value() + report.entries, report.end.index.value());
+  const backup::Catalogue catalogue = Verified();
+  EXPECT_THAT(catalogue.Gaps(), testing::IsEmpty());
+  EXPECT_GE(catalogue.bases.size(), 2u);
 
   const std::vector<Moment> model = Model();
   ASSERT_GT(model.size(), 500u);
   for (int i = 0; i < 16 && !HasFailure(); ++i) {
-    const Moment& wanted = model[30 + prng_.Below(model.size() - 31)];
+    const Moment& wanted = model[60 + prng_.Below(model.size() - 70)];
     restore::Target target{.kind = restore::Target::Kind::kRevision, .revision = wanted.revision};
     if (i % 2 == 0) {
       target = {.kind = restore::Target::Kind::kTime,
@@ -243,7 +230,7 @@ TEST_F(ArchiveClusterTest, EveryMemberKeepsItsLogForTheArchiveUpToALimit) {
   Begin(options);
   WriteFor(2'000);
   Settle();
-  const Index archived = processes_[LeaderAt()]->sim_archiver.archiver.counts().shipped;
+  const Index archived = processes_[LeaderAt()]->sim_archiver.archiver.counts().leader.shipped;
   for (auto& process : processes_) process->sim_archiver.ship.SetStalled(true);
   // This is more than members keep without an archive, but less than the limit.
   WriteFor(1'500, 1'000);
@@ -260,7 +247,7 @@ TEST_F(ArchiveClusterTest, EveryMemberKeepsItsLogForTheArchiveUpToALimit) {
   WriteFor(2'000);
   Settle();
   EXPECT_EQ(processes_[LeaderAt()]->sim_archiver.archiver.counts().gaps, 1u);
-  EXPECT_EQ(Verified().gaps.size(), 1u);
+  EXPECT_EQ(Verified().Gaps().size(), 1u);
   EXPECT_TRUE(RestoreTo({}).ok());
 }
 

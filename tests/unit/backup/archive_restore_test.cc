@@ -1,4 +1,4 @@
-#include "server/restore/archive_restore.h"
+#include "server/backup/restore/archive_restore.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,8 +9,8 @@
 #include "backup/archive/retention.h"
 #include "base/fs/posix_file_system.h"
 #include "base/prng.h"
-#include "kv/engine/level_engine.h"
-#include "kv/snapshot/store_directory.h"
+#include "encryption/data_directory.h"
+#include "tests/support/backup/restored_state.h"
 #include "tests/unit/backup/archive_world.h"
 #include "tests/unit/backup/backup_world.h"
 
@@ -35,47 +35,40 @@ class ArchiveRestoreTest : public testing::Test {
   }
   ~ArchiveRestoreTest() override { std::filesystem::remove_all(root_); }
 
-  [[nodiscard]] ArchiveRestoreOptions Options(const Target& target) {
-    return {.member = {.files = &files_,
-                       .clock = &clock_,
-                       .key = key_,
-                       .name = "a",
-                       .data_dir = root_ + "/a",
-                       .initial_cluster = "a=http://h:1,b=http://h:2",
-                       .token = "new"},
-            .archive = &archive_->store(),
-            .target = target};
+  [[nodiscard]] RestoreOptions Options() {
+    return {.files = &files_,
+            .clock = &clock_,
+            .name = "a",
+            .data_dir = root_ + "/a",
+            .initial_cluster = "a=http://h:1,b=http://h:2",
+            .token = "new",
+            .is_alone = true};
+  }
+  Result<RestoredState> Read(const Target& target) {
+    KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, archive_->Open());
+    return RestoreAndRead(archive, target, Options());
+  }
+  Result<Restored> Create(const RestoreOptions& options, const Target& target = {}) {
+    KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, archive_->Open());
+    KEEL_ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(archive, target, clock_));
+    RestoredPoint point;
+    return CreateMember(options, BuilderOfArchive(plan, &point));
   }
   static Target Time(uint64_t time_ms) { return {.kind = Target::Kind::kTime, .time_ms = time_ms}; }
   static Target At(Revision revision) {
     return {.kind = Target::Kind::kRevision, .revision = revision};
   }
 
-  // Returns the keys in a restored directory, and deletes the directory.
-  std::map<std::string, std::string> KeysIn(const std::string& path) {
-    std::map<std::string, std::string> keys;
-    {
-      const auto directory = kv::StoreDirectory::Open(&files_, path + "/kv");
-      KEEL_CHECK(directory.ok()) << directory.status();
-      const auto engine =
-          kv::LevelEngine::Open({.files = &files_, .directory = directory->active()});
-      KEEL_CHECK(engine.ok()) << engine.status();
-      const auto store = kv::Store::Open({.engine = engine->get()});
-      KEEL_CHECK(store.ok()) << store.status();
-      const auto all = (*store)->view()->Range({.keys = kv::PrefixRange("")});
-      for (const kv::KeyValue& one : all->kvs) keys[one.key] = one.value;
-    }
-    std::filesystem::remove_all(path);
-    return keys;
-  }
   void ExpectRestores(const Target& target, const ArchiveWorld::Moment& moment) {
-    const auto restored = RestoreArchive(Options(target));
+    const auto restored = Read(target);
     ASSERT_TRUE(restored.ok()) << restored.status();
-    EXPECT_EQ(restored->old_revision, moment.revision);
-    EXPECT_EQ(KeysIn(root_ + "/a"), moment.keys);
+    EXPECT_EQ(restored->point.at.revision, moment.revision);
+    std::map<std::string, std::string> keys;
+    for (const kv::KeyValue& one : restored->kvs) keys[one.key] = one.value;
+    EXPECT_EQ(keys, moment.keys);
   }
   void ExpectRefused(const Target& target, Code code, const std::string& words) {
-    const auto restored = RestoreArchive(Options(target));
+    const auto restored = Create(Options(), target);
     ASSERT_FALSE(restored.ok());
     EXPECT_EQ(restored.status().code(), code) << restored.status();
     EXPECT_THAT(std::string(restored.status().message()), HasSubstr(words));
@@ -95,7 +88,6 @@ class ArchiveRestoreTest : public testing::Test {
                             testing::UnitTest::GetInstance()->current_test_info()->name();
   PosixFileSystem files_;
   FixedClock clock_;
-  std::string key_;
   std::unique_ptr<ArchiveWorld> archive_;
 };
 
@@ -113,8 +105,8 @@ TEST_F(ArchiveRestoreTest, RefusesOnlyTheTimesThatAJumpHasMadeAmbiguous) {
   }
   archive_->Put("late", "order", 200'000);
   archive_->Seal();
-  for (const bool has_tip : {false, true}) {
-    if (has_tip) archive_->PutTip(200'000);
+  for (const bool has_manifest : {false, true}) {
+    if (has_manifest) archive_->WriteManifest(200'000);
     ExpectRestores(Time(2'500), archive_->moments()[1]);
     ExpectRefused(Time(6'500), Code::kFailedPrecondition, "is ambiguous");
     ExpectRestores(Time(8'500), archive_->moments()[7]);
@@ -129,7 +121,7 @@ TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   uint64_t clock_ms = 100'000;
   int64_t skew_ms = 0;
   uint64_t lease = 1;
-  archive_->merger.emplace(4);
+  archive_->whole_pieces = 4;
   archive_->Put("k0", "first", clock_ms);
   archive_->WriteBase(/*begins_chain=*/true);
   for (int i = 0; i < 600; ++i) {
@@ -164,12 +156,7 @@ TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
     if (i % 200 == 100) archive_->WriteBase(/*begins_chain=*/false);
   }
   archive_->Seal();
-  const auto report = archive_->Verify();
-  ASSERT_TRUE(report.ok()) << report.status();
-  ASSERT_THAT(report->problems, testing::IsEmpty());
-  const backup::PrunePlan plan = archive_->PlanToPrune({.merged_before_ms = clock_ms});
-  ASSERT_GT(plan.names.size(), 40u);
-  ASSERT_TRUE(backup::Prune(&archive_->store(), plan, {}).ok());
+  ASSERT_THAT(archive_->Problems(), testing::IsEmpty());
 
   const auto& moments = archive_->moments();
   for (int i = 0; i < 16 && !HasFailure(); ++i) {
@@ -192,33 +179,86 @@ TEST_F(ArchiveRestoreTest, RestoresRandomMomentsCorrectly) {
   ExpectRestores({}, moments.back());
 }
 
-TEST_F(ArchiveRestoreTest, MembersAreInOneClusterWhateverBaseTheyStartFrom) {
+TEST_F(ArchiveRestoreTest, OnlyTheFirstMemberRestoresAndTheOthersJoinIt) {
   FillSmall();
-  const auto one = RestoreArchive(Options(At(Revision(8))));
-  ASSERT_TRUE(one.ok()) << one.status();
-  archive_->WriteBase(/*begins_chain=*/false);
-  auto options = Options(At(Revision(8)));
-  options.member.name = "b";
-  options.member.data_dir = root_ + "/b";
-  const auto two = RestoreArchive(options);
-  ASSERT_TRUE(two.ok()) << two.status();
-  EXPECT_EQ(one->entries, 6u);
-  EXPECT_EQ(two->entries, 0u) << "this restore starts from the newer base";
-  EXPECT_EQ(one->cluster_id, two->cluster_id);
-  EXPECT_NE(one->cluster_id, ArchiveWorld::kCluster);
-  EXPECT_EQ(one->revision, Revision(1'000'000'008));
+  RestoreOptions options = Options();
+  options.name = "b";
+  EXPECT_THAT(Create(options).status().ToString(), HasSubstr("only one member restores"));
+  const Restored restored = Create(Options()).value();
+  const auto record = node::DecodeMemberRecord(backup::ReadBytes(&files_, root_ + "/a/member"));
+  const node::ConfigAndMembers first = node::DecodeConfigEntry(record->config);
+  EXPECT_EQ(first.config->VoterCount(), 1u);
+  ASSERT_EQ(first.membership->members().size(), 2u);
+  for (const node::MemberInfo& member : first.membership->members()) {
+    EXPECT_EQ(member.votes_once_started, member.id != NodeId(restored.member_id));
+    EXPECT_EQ(member.name, member.votes_once_started ? "" : "a");
+  }
 }
 
-TEST_F(ArchiveRestoreTest, AnotherBumpOfTheRevisionMakesAnotherCluster) {
+// This host's clock is years behind, so only the archive knows of the first restore.
+TEST_F(ArchiveRestoreTest, ASecondRestoreGetsAnotherIdAndLaterRevisions) {
   FillSmall();
-  const auto one = RestoreArchive(Options({}));
-  auto options = Options({});
-  options.member.name = "b";
-  options.member.data_dir = root_ + "/b";
-  options.member.bump_revision = 5;
-  const auto two = RestoreArchive(options);
-  ASSERT_TRUE(one.ok() && two.ok());
-  EXPECT_NE(one->cluster_id, two->cluster_id);
+  const Restored one = Create(Options()).value();
+  EXPECT_EQ(one.revision, Revision(10'000'000'000'000));
+  ArchiveWorld successor(&files_, root_ + "/archive", "", one.cluster_id);
+  backup::Manifest manifest = successor.WriteManifest();
+  manifest.times.revision = one.revision + 60;
+  ASSERT_TRUE(
+      successor.folder().Put(successor.NewestManifest(), EncodeManifest(manifest, "")).ok());
+  RestoreOptions options = Options();
+  options.data_dir = root_ + "/again";
+  options.heads = backup::ListHeads(&archive_->place(), "").value();
+  const Restored two = Create(options).value();
+  EXPECT_NE(two.cluster_id, one.cluster_id);
+  EXPECT_GT(two.revision, manifest.times.revision);
+}
+
+TEST_F(ArchiveRestoreTest, WithAKeyNoPlainByteReachesTheDisk) {
+  FillSmall();
+  archive_->Put("k", "a value in plain text", 6'000);
+  archive_->Seal();
+  const auto count_plain_files = [this] {
+    int count = 0;
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(root_ + "/a")) {
+      count += entry.is_regular_file() &&
+               backup::ReadBytes(&files_, entry.path()).find("in plain text") != std::string::npos;
+    }
+    return count;
+  };
+  for (const std::string& key : {std::string(), std::string(backup::kKeyBytes, 'M')}) {
+    std::filesystem::remove_all(root_ + "/a");
+    RestoreOptions options = Options();
+    options.encryption_key = key;
+    int plain_files = 0;
+    options.on_verified = [&](const auto&) { return plain_files = count_plain_files(), Status(); };
+    ASSERT_TRUE(Create(options).ok());
+    EXPECT_EQ(plain_files == 0, !key.empty());
+    EXPECT_TRUE(encryption::CheckKeys(&files_, {root_ + "/a", key}).ok());
+  }
+  EXPECT_FALSE(encryption::CheckKeys(&files_, {root_ + "/a"}).ok());
+}
+
+TEST_F(ArchiveRestoreTest, RefusesAStateWhoseHashDiffersFromTheLeaders) {
+  FillSmall();
+  const auto record = [this](uint64_t serial, uint64_t mistake) {
+    const kv::StoreState state = archive_->world().store().state();
+    const backup::Catalogue catalogue{.timelines = {{1, serial}},
+                                      .checkpoint = {state.applied, state.chain_hash + mistake}};
+    archive_->Apply(backup::EncodeCatalogue(catalogue), 6'000);
+    return state.applied;
+  };
+  const Index checked = record(1, 0);
+  archive_->Put("k", "v", 6'000);
+  archive_->Seal();
+  EXPECT_EQ(Read({})->point.checked, checked);
+  record(2, 1);
+  archive_->Seal();
+  ExpectRefused({}, Code::kDataLoss, "last equal at revision 8");
+  ExpectRestores(At(Revision(8)), *archive_->At(5'060));
+  const backup::Archive archive = archive_->Open().value();
+  RestorePlan plan = PlanRestore(archive, {}, clock_).value();
+  plan.skips_hash_check = true;
+  EXPECT_TRUE(RebuildState(plan, Options(), root_ + "/forced").ok());
 }
 
 TEST_F(ArchiveRestoreTest, RefusesATargetOutsideTheArchive) {
@@ -226,22 +266,11 @@ TEST_F(ArchiveRestoreTest, RefusesATargetOutsideTheArchive) {
   ExpectRefused(Time(4'999), Code::kOutOfRange, "begins later");
   ExpectRefused(Time(5'061), Code::kOutOfRange, "ends before the target");
   ExpectRefused(At(Revision(1)), Code::kOutOfRange, "begins later");
-  ExpectRefused(At(Revision(9)), Code::kOutOfRange, "--latest");
-  // After the tip says that nothing was written until 9,000, times up to then can be restored.
-  archive_->PutTip(9'000);
+  ExpectRefused(At(Revision(9)), Code::kOutOfRange, "the newest moment");
+  // After a manifest says that nothing was written until 9,000, times up to then can be restored.
+  archive_->WriteManifest(9'000);
   ExpectRestores(Time(9'000), archive_->moments().back());
   ExpectRefused(Time(9'001), Code::kOutOfRange, "ends before the target");
-}
-
-TEST_F(ArchiveRestoreTest, RefusesATimeBeforeTheFirstWrite) {
-  // The first base of a new archive contains no write, so it has no time.
-  archive_->Apply(kv::CompactOp{Revision(1)}, 0);
-  archive_->WriteBase(/*begins_chain=*/true);
-  archive_->Apply(kv::CompactOp{Revision(1)}, 0);
-  archive_->Put("first", "value", 5'000);
-  archive_->Seal();
-  ExpectRefused(Time(4'999), Code::kOutOfRange, "1970-01-01T00:00:05.000Z");
-  ExpectRestores(Time(5'000), archive_->moments().back());
 }
 
 // The log begins with entries of the members themselves, before the first key.
@@ -268,20 +297,18 @@ TEST_F(ArchiveRestoreTest, RefusesTargetsInsideAGap) {
   ExpectRefused(At(Revision(9)), Code::kOutOfRange, "gap");
   ExpectRestores(Time(5'500), *archive_->At(5'500));
   ExpectRestores(Target(), archive_->moments().back());
-  // A segment that is missing without a record is a gap as well.
-  archive_->Remove(archive_->Listed().segments[0].name);
-  ExpectRefused(Time(5'059), Code::kOutOfRange, "gap");
 }
 
 TEST_F(ArchiveRestoreTest, RefusesTargetsAfterTheStartOfAnOpenGap) {
   FillSmall();
-  archive_->NoteGap();
+  archive_->catalogue.is_cut_off = true;
+  archive_->WriteManifest();
   ExpectRestores(Time(5'059), *archive_->At(5'059));
   ExpectRestores(At(Revision(8)), *archive_->At(5'060));
   ExpectRefused(Time(5'060), Code::kOutOfRange, "gap");
   ExpectRefused(At(Revision(9)), Code::kOutOfRange, "gap");
   ExpectRestores(Target(), archive_->moments().back());
-  EXPECT_THAT(RestoreArchive(Options({}))->warning, HasSubstr("only 1970-01-01T00:00:05.060Z"));
+  EXPECT_THAT(Read({})->warnings, testing::ElementsAre(HasSubstr("only 1970-01-01T00:00:05.060Z")));
 }
 
 // Flips every byte of a small segment, but only some of the base, which has tests of its own.
@@ -290,16 +317,15 @@ TEST_F(ArchiveRestoreTest, RefusesAnArchiveWithAFlippedBit) {
   archive_->WriteBase(/*begins_chain=*/true);
   archive_->Put("k", "v", 5'010);
   archive_->Seal();
-  const std::vector<backup::ObjectInfo> objects = archive_->store().List().value();
-  for (const backup::ObjectInfo& object : objects) {
-    const std::string path = root_ + "/archive/" + object.name;
+  for (const std::string& object : archive_->Promised()) {
+    const std::string path = archive_->FileOf(object);
     const std::string whole = backup::ReadBytes(&files_, path);
-    const size_t step = object.name.starts_with("base") ? 13 : 1;
+    const size_t step = object.ends_with(".kseg") ? 1 : 13;
     for (size_t at = 0; at < whole.size(); at += step) {
       std::string changed = whole;
       changed[at] = static_cast<char>(changed[at] ^ (1 << (at % 8)));
       backup::WriteBytes(&files_, path, changed);
-      ASSERT_FALSE(RestoreArchive(Options({})).ok()) << "byte " << at << " of " << object.name;
+      ASSERT_FALSE(Create(Options()).ok()) << "byte " << at << " of " << object;
     }
     backup::WriteBytes(&files_, path, whole);
   }
@@ -308,17 +334,13 @@ TEST_F(ArchiveRestoreTest, RefusesAnArchiveWithAFlippedBit) {
   ExpectRestores(Target(), archive_->moments().back());
 }
 
-TEST_F(ArchiveRestoreTest, WarnsIfTheNewestSegmentsWereLost) {
+TEST_F(ArchiveRestoreTest, RefusesToGoPastALostSegmentAndNamesTheMomentBeforeIt) {
   FillSmall();
-  archive_->PutTip(9'000);
-  EXPECT_EQ(RebuildState(Options({}), root_ + "/whole")->warning, "");
-  archive_->Remove(archive_->Listed().segments.back().name);
-  const auto restored = RestoreArchive(Options({}));
-  ASSERT_TRUE(restored.ok()) << restored.status();
-  EXPECT_THAT(restored->warning, HasSubstr("from index 5 to 7 are missing"));
-  EXPECT_THAT(restored->warning, HasSubstr("reaches only 1970-01-01T00:00:05.030Z"));
-  EXPECT_EQ(KeysIn(root_ + "/a"), archive_->At(5'030)->keys);
-  ExpectRefused(Time(8'000), Code::kOutOfRange, "newest segments were lost");
+  archive_->WriteManifest(9'000);
+  archive_->Remove(archive_->Promised().back());
+  ExpectRefused({}, Code::kDataLoss, "revision 5, 1970-01-01T00:00:05.030Z, which can be restored");
+  ExpectRefused(Time(8'000), Code::kDataLoss, "is missing");
+  ExpectRestores(At(Revision(5)), *archive_->At(5'030));
 }
 
 TEST_F(ArchiveRestoreTest, BeforeTheRetentionOnlyDailyBasesCanBeRestored) {
@@ -329,8 +351,9 @@ TEST_F(ArchiveRestoreTest, BeforeTheRetentionOnlyDailyBasesCanBeRestored) {
     archive_->Put("k", "evening " + std::to_string(day), day * kDayMs + 1'000);
     archive_->Seal();
   }
-  const auto plan = archive_->PlanToPrune({.from_ms = 4 * kDayMs, .daily_bases = 2});
-  ASSERT_TRUE(backup::Prune(&archive_->store(), plan, {}).ok());
+  archive_->WriteManifest();
+  backup::Prune({.retention_ms = 1'000, .daily_bases = 2}, &archive_->catalogue);
+  archive_->WriteManifest();
   for (const uint64_t day : {2, 3, 4}) {
     const ArchiveWorld::Moment& moment = *archive_->At(day * kDayMs);
     ExpectRestores(Time(moment.time_ms), moment);
@@ -344,36 +367,35 @@ TEST_F(ArchiveRestoreTest, BeforeTheRetentionOnlyDailyBasesCanBeRestored) {
 
 TEST_F(ArchiveRestoreTest, UsesAnOlderBaseInsteadOfADamagedOne) {
   for (const std::string& key : {std::string(), std::string(backup::kKeyBytes, 'K')}) {
-    key_ = key;
     std::filesystem::remove_all(root_ + "/archive");
     archive_ = std::make_unique<ArchiveWorld>(&files_, root_ + "/archive", key);
     FillSmall();
     const Revision revision = archive_->moments().back().revision;
-    archive_->WriteBase(/*begins_chain=*/false);
-    const std::string name = archive_->Listed().bases.back().name;
+    const std::string name = archive_->WriteBase(/*begins_chain=*/false).id().Path();
     archive_->Put("k1", "behind the base", 6'000);
     archive_->Seal();
-    const std::string whole = backup::ReadBytes(&files_, root_ + "/archive/" + name);
+    const std::string whole = backup::ReadBytes(&files_, archive_->FileOf(name));
     for (const size_t at : {size_t{0}, size_t{50}, whole.size() / 2, whole.size() - 1}) {
       std::string changed = whole;
       changed[at] = static_cast<char>(changed[at] ^ 1);
-      backup::WriteBytes(&files_, root_ + "/archive/" + name, changed);
+      backup::WriteBytes(&files_, archive_->FileOf(name), changed);
       ExpectRestores(Target(), archive_->moments().back());
       ExpectRestores(Time(6'000), archive_->moments().back());
       ExpectRestores(At(revision), *archive_->At(revision));
     }
+    archive_->Remove(name);
+    ExpectRestores(Target(), archive_->moments().back());
   }
 }
 
 TEST_F(ArchiveRestoreTest, NamesADamagedBaseAfterAGap) {
   FillSmall();
   archive_->Put("never", "archived", 5'500);
-  archive_->WriteBase(/*begins_chain=*/true);
-  const std::string name = archive_->Listed().bases.back().name;
+  const std::string name = archive_->WriteBase(/*begins_chain=*/true).id().Path();
   archive_->Put("later", "x", 5'600);
   archive_->Seal();
-  const std::string whole = backup::ReadBytes(&files_, root_ + "/archive/" + name);
-  backup::WriteBytes(&files_, root_ + "/archive/" + name, whole.substr(0, whole.size() / 2));
+  const std::string whole = backup::ReadBytes(&files_, archive_->FileOf(name));
+  backup::WriteBytes(&files_, archive_->FileOf(name), whole.substr(0, whole.size() / 2));
   ExpectRefused(Target(), Code::kDataLoss, name);
 }
 

@@ -1,19 +1,18 @@
-// Writes a store's log to an archive, and remembers the state after each entry, so that tests can
-// check restores. One thread.
+// Writes a store's log to an archive step by step, and remembers the state after each entry, so
+// that tests can check what readers make of it. One thread.
 #pragma once
 
-#include <algorithm>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "backup/archive/base_writer.h"
-#include "backup/archive/merger.h"
-#include "backup/archive/position_record.h"
+#include "backup/archive/find.h"
 #include "backup/archive/retention.h"
-#include "backup/archive/segment.h"
+#include "backup/archive/segment_writer.h"
 #include "backup/archive/verify.h"
 #include "backup/store/directory_store.h"
 #include "base/check.h"
@@ -34,9 +33,24 @@ class ArchiveWorld {
     std::map<std::string, std::string> keys;
   };
 
-  ArchiveWorld(FileSystem* files, const std::string& directory, std::string key = {})
-      : store_({.files = files, .directory = directory}), key_(std::move(key)) {
-    KEEL_CHECK(store_.Prepare().ok());
+  ArchiveWorld(FileSystem* files, const std::string& directory, std::string key = {},
+               uint64_t cluster_id = kCluster)
+      : catalogue{.cluster_id = cluster_id, .family_id = kCluster, .key_id = KeyIdOf(key)},
+        place_({.files = files, .directory = directory}),
+        folder_(FolderOfCluster(place_, cluster_id)),
+        key_(std::move(key)) {
+    KEEL_CHECK(place_.Prepare().ok() && folder_->Prepare().ok());
+    BeginTimeline(cluster_id * 100);
+  }
+
+  // Continues the archive as a new leader would.
+  void BeginTimeline(uint64_t id) {
+    const uint64_t serial = catalogue.timelines.empty() ? 0 : catalogue.serial();
+    catalogue.timelines.push_back({id, serial});
+    catalogue.bases_ended = 0;
+    timeline_ = folder_->Folder(TimelineName(id));
+    KEEL_CHECK(timeline_->Prepare().ok());
+    if (!catalogue.runs.empty()) BeginRun(catalogue.runs.back().Next(id));
   }
 
   // Applies a command with the leader's time stamp. The entry is archived by the next Seal.
@@ -49,85 +63,97 @@ class ArchiveWorld {
                                   .monotonic_ms = stamped_ms,
                                   .command = command};
     const std::string payload(node::EncodeEnvelopes({&envelope, 1}).front().view());
-    const kv::StoreState& state = world_.store().state();
-    pending_.push_back({.term = world_.term, .time_ms = state.clock.time_ms, .payload = payload});
+    if (writer_.has_value())
+      writer_->Add({.term = world_.term, .time_ms = state().clock.time_ms, .payload = payload});
     Note();
   }
   void Put(const std::string& key, const std::string& value, uint64_t stamped_ms) {
     Apply(kv::PutOp{.key = key, .value = value}, stamped_ms);
   }
 
-  // Writes the current state as a base. If `begins_chain` is true, the next segment begins a new
-  // chain there, and earlier entries that are not sealed form a gap.
-  BasePosition WriteBase(bool begins_chain) {
-    const kv::StoreState& state = world_.store().state();
-    const BasePosition place{state.applied, state.applied_term, state.revision,
-                             state.clock.time_ms};
-    BaseWriter writer({.store = &store_,
+  // Stores the entries since the last call, without a manifest, and returns the object.
+  ObjectId Seal(bool ends_segment = false) {
+    Run& run = catalogue.runs.back();
+    KEEL_CHECK(writer_->Store({ends_segment, state().revision}, &run).ok());
+    return run.ObjectAt(run.objects() - 1);
+  }
+  // Writes the current state as a base, and a manifest. If `begins_chain` is true, a new timeline
+  // begins there, and earlier entries that are not sealed form a gap.
+  Base WriteBase(bool begins_chain) {
+    if (begins_chain && !catalogue.runs.empty()) {
+      BeginTimeline(catalogue.timeline() + 1);
+      catalogue.runs.pop_back();
+    }
+    if (!begins_chain && writer_->is_segment_open()) Seal(/*ends_segment=*/true);
+    const uint64_t now_ms = state().clock.time_ms;
+    BaseWriter writer({.folder = timeline_,
                        .view = world_.store().view(),
-                       .place = place,
-                       .cluster_id = kCluster,
-                       .stamp = stamp(),
+                       .base = {.timeline = catalogue.timeline(),
+                                .number = ++catalogue.bases_ended,
+                                .written_ms = now_ms,
+                                .uptime_ms = now_ms},
+                       .cluster_id = catalogue.cluster_id,
                        .key = key_});
-    while (true) {
-      const auto done = writer.Step();
-      KEEL_CHECK(done.ok()) << done.status();
-      if (*done) break;
-    }
+    while (!writer.Step().value()) continue;
+    const BasePosition& at = writer.base().at;
+    const ArchivePosition begin = BeginChain(
+        catalogue.cluster_id, {.index = at.index, .term = at.term, .time_ms = at.time_ms});
     if (begins_chain) {
-      pending_.clear();
-      at_ = BeginChain(kCluster,
-                       {.index = place.index, .term = place.term, .time_ms = place.time_ms});
-      begins_chain_ = true;
+      BeginRun({.timeline = catalogue.timeline(),
+                .begin = begin,
+                .end = begin,
+                .revision = at.revision});
+    } else if (catalogue.runs.back().objects() > 0) {
+      BeginRun(catalogue.runs.back().Next(catalogue.timeline()));
     }
-    return place;
+    catalogue.bases.push_back(writer.base());
+    catalogue.is_cut_off = false;
+    WriteManifest();
+    return writer.base();
   }
-  // Writes a segment with all entries since the last one, and returns its name.
-  std::string Seal() {
-    const SegmentDraft draft{.cluster_id = kCluster,
-                             .previous = at_,
-                             .begins_chain = std::exchange(begins_chain_, false),
-                             .revision = world_.store().state().revision,
-                             .entries = std::exchange(pending_, {})};
-    for (const ArchivedEntry& entry : draft.entries) Advance(entry, &at_);
-    if (merger.has_value()) {
-      for (const SegmentDraft& merged : merger->Add(draft, at_)) Store(merged, stamp());
-    }
-    return Store(draft, stamp());
-  }
-  std::string Store(const SegmentDraft& draft, const Stamp& stamp) {
-    const auto sealed = SealSegment(draft, key_);
-    KEEL_CHECK(sealed.ok()) << sealed.status();
-    const std::string name = SegmentName({draft.previous.index.Next(), sealed->last.index}, stamp);
-    KEEL_CHECK(store_.Put(name, sealed->bytes).ok());
-    return name;
-  }
-  void PutTip(uint64_t whole_until_ms) {
+  Manifest WriteManifest(uint64_t whole_until_ms = 0) {
+    ++catalogue.timelines.back().last_serial;
+    catalogue.uptime_ms = state().clock.time_ms;
+    catalogue.checkpoint = {state().applied, state().chain_hash};
     const auto view = world_.store().view();
-    const Tip tip{.cluster_id = kCluster,
-                  .at = at_,
-                  .whole_until_ms = whole_until_ms,
-                  .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()}};
-    KEEL_CHECK(store_.Put(TipName(at_.index, {world_.term, whole_until_ms}), EncodeTip(tip)).ok());
+    const Manifest manifest{
+        .catalogue = catalogue,
+        .whole_until_ms = whole_until_ms,
+        .times = {view->applied(), view->revision(), view->clock(), view->time_jumps()}};
+    KEEL_CHECK(folder_->Put(NewestManifest(), EncodeManifest(manifest, key_)).ok());
+    return manifest;
   }
-  void NoteGap() {
-    const GapNote note{.cluster_id = kCluster, .behind = at_, .noted_ms = 1};
-    KEEL_CHECK(store_.Put(GapName(at_.index, stamp()), EncodeGapNote(note)).ok());
+  [[nodiscard]] std::string NewestManifest() const {
+    return ManifestId{catalogue.timelines.back()}.Name();
   }
-  void Remove(const std::string& name) { KEEL_CHECK(store_.Remove({&name, 1}).ok()); }
+  void Remove(const std::string& path) { KEEL_CHECK(folder_->Remove({&path, 1}).ok()); }
 
-  [[nodiscard]] Result<ArchiveReport> Verify() {
-    return VerifyArchive({.store = &store_, .key = key_});
+  [[nodiscard]] Result<Archive> Open() { return OpenArchive(&place_, {.key = key_}); }
+  // Returns all that `archive verify` would complain of.
+  [[nodiscard]] std::vector<std::string> Problems() {
+    const Result<Archive> archive = Open();
+    const auto verified = archive.ok() ? VerifyArchive(*archive) : archive.status();
+    if (!verified.ok()) return {verified.status().ToString()};
+    std::vector<std::string> problems = verified->problems;
+    problems.insert(problems.end(), archive->warnings.begin(), archive->warnings.end());
+    if (!archive->why_outdated.empty()) problems.push_back(archive->why_outdated);
+    return problems;
   }
-  [[nodiscard]] Catalogue Listed() { return Catalogue::Of(store_.List().value()); }
-  [[nodiscard]] PrunePlan PlanToPrune(PruneOptions options) {
-    options.store = &store_;
-    return PlanPrune(options, Listed()).value();
+  // Returns the paths of the newest manifest and of all that the catalogue promises.
+  [[nodiscard]] std::vector<std::string> Promised() const {
+    std::vector<std::string> paths{NewestManifest()};
+    for (const Base& base : catalogue.bases) paths.push_back(base.id().Path());
+    for (const Run& run : catalogue.runs) {
+      for (uint64_t i = 0; i < run.objects(); ++i) paths.push_back(run.ObjectAt(i).Path());
+    }
+    return paths;
   }
-  // The writer's clock shows the time of the log.
-  [[nodiscard]] Stamp stamp() { return {world_.term, world_.store().state().clock.time_ms}; }
-  [[nodiscard]] DirectoryStore& store() { return store_; }
-  [[nodiscard]] const ArchivePosition& at() const { return at_; }
+  [[nodiscard]] std::string FileOf(const std::string& path) const {
+    return folder_->address() + "/" + path;
+  }
+
+  [[nodiscard]] DirectoryStore& place() { return place_; }
+  [[nodiscard]] ObjectStore& folder() { return *folder_; }
   [[nodiscard]] kv::StoreWorld& world() { return world_; }
   // Ordered by index.
   [[nodiscard]] const std::vector<Moment>& moments() const { return moments_; }
@@ -147,26 +173,52 @@ class ArchiveWorld {
     return found;
   }
 
-  std::optional<SegmentMerger> merger;  // if it is set, Seal also stores merged segments
+  Catalogue catalogue;
+  uint64_t whole_pieces = 256;  // for the next run
 
  private:
+  [[nodiscard]] const kv::StoreState& state() { return world_.store().state(); }
+
+  void BeginRun(Run run) {
+    writer_.emplace(SegmentWriter::Options{.folder = timeline_.get(),
+                                           .cluster_id = catalogue.cluster_id,
+                                           .key = key_,
+                                           .whole_pieces = whole_pieces},
+                    run);
+    catalogue.runs.push_back(run);
+  }
+
   void Note() {
-    const kv::StoreState& state = world_.store().state();
     Moment moment{
-        .index = state.applied, .time_ms = state.clock.time_ms, .revision = state.revision};
+        .index = state().applied, .time_ms = state().clock.time_ms, .revision = state().revision};
     const auto all = world_.store().view()->Range({.keys = kv::PrefixRange("")});
     KEEL_CHECK(all.ok()) << all.status();
     for (const kv::KeyValue& one : all->kvs) moment.keys[one.key] = one.value;
     moments_.push_back(std::move(moment));
   }
 
-  DirectoryStore store_;
+  DirectoryStore place_;
+  const std::unique_ptr<ObjectStore> folder_;
+  std::shared_ptr<ObjectStore> timeline_;
   const std::string key_;
   kv::StoreWorld world_;
-  std::vector<ArchivedEntry> pending_;
-  ArchivePosition at_;
-  bool begins_chain_ = false;
+  std::optional<SegmentWriter> writer_;
   std::vector<Moment> moments_;
 };
+
+// Writes a base, and three pieces of a few puts each, with a manifest after them.
+inline void FillArchive(ArchiveWorld* archive, int per_piece = 3) {
+  uint64_t now_ms = 5'000;
+  archive->Put("first", "value", now_ms);
+  archive->WriteBase(/*begins_chain=*/true);
+  for (int piece = 0; piece < 3; ++piece) {
+    for (int i = 0; i < per_piece; ++i) {
+      now_ms += 10;
+      archive->Put("k" + std::to_string(i), "value " + std::to_string(now_ms), now_ms);
+    }
+    archive->Seal();
+  }
+  archive->WriteManifest();
+}
 
 }  // namespace keel::backup

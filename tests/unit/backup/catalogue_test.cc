@@ -1,218 +1,180 @@
-// Tests the names of an archive's objects, its listing, and the search for an archive.
-#include "backup/archive/catalogue.h"
-
+// Tests the names in an archive, and how a reader chooses among its manifests.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
-#include <tuple>
-#include <vector>
 
-#include "backup/archive/find.h"
-#include "backup/archive/ownership.h"
-#include "backup/store/directory_store.h"
+#include "tests/support/backup/unreliable_store.h"
 #include "tests/support/simfs/simulated_file_system.h"
-#include "tests/unit/backup/remote_store.h"
+#include "tests/unit/backup/archive_world.h"
+#include "tests/unit/backup/backup_world.h"
 
 namespace keel::backup {
 namespace {
 
+using testing::ElementsAre;
 using testing::HasSubstr;
-using testing::IsEmpty;
-
-constexpr Stamp kStamp{Term(3), 1'700'000'000'123};
 
 class CatalogueTest : public testing::Test {
  protected:
-  CatalogueTest() { EXPECT_TRUE(store_.Prepare().ok()); }
+  CatalogueTest() { FillArchive(&archive_); }
 
-  static std::vector<std::string> OneNameOfEachKind(const Stamp& stamp) {
-    return {BaseName({Index(26), Term(2), Revision(20), 9'000}, stamp),
-            SegmentName({Index(27), Index(171)}, stamp),
-            GapName(Index(171), stamp),
-            TipName(Index(171), stamp),
-            StartName(Index(26), stamp),
-            RehearsalName(Revision(30), /*has_passed=*/true, stamp),
-            RehearsalName(Revision(31), /*has_passed=*/false, stamp),
-            ParentName({.cluster_id = UINT64_MAX, .stamp = stamp})};
+  // Returns the id of the chosen cluster, or the error.
+  std::string Choose(const ArchiveChoice& choice = {}) {
+    const auto found = OpenArchive(&archive_.place(), choice);
+    return found.ok() ? std::to_string(found->catalogue().cluster_id) : found.status().ToString();
   }
-  void Add(const std::vector<std::string>& names) {
-    for (const std::string& name : names) ASSERT_TRUE(store_.Put(name, "x").ok());
+  // Makes the archive of a cluster that was restored now.
+  std::unique_ptr<ArchiveWorld> Restore(uint64_t cluster_id) {
+    const std::vector<Head> heads = ListHeads(&archive_.place(), "").value();
+    auto restored = std::make_unique<ArchiveWorld>(&files_, "/archive", "", cluster_id);
+    for (const Head& head : heads)
+      restored->catalogue.replaced.push_back(head.catalogue().timelines.back());
+    restored->WriteManifest();
+    return restored;
   }
-  void AddToCluster(uint64_t id, const std::string& name) {
-    const auto archive = ArchiveOfCluster(store_, id);
-    ASSERT_TRUE(archive->Prepare().ok() && archive->Put(name, "").ok());
+  // Writes the manifest of a copy of the cluster's disks, and returns its timeline.
+  std::string StartCopy() {
+    Catalogue copy = archive_.catalogue;
+    copy.timelines.push_back({0xc0, copy.serial() + 1});
+    KEEL_CHECK(archive_.folder()
+                   .Put(ManifestId{copy.timelines.back()}.Name(), EncodeManifest({copy}, ""))
+                   .ok());
+    return TimelineName(0xc0);
   }
-  // Adds a cluster that has archived for a second, and that may be restored from another.
-  void AddCluster(uint64_t id, const Stamp& begin, uint64_t parent = 0) {
-    if (parent != 0) AddToCluster(id, ParentName({.cluster_id = parent, .stamp = begin}));
-    AddToCluster(id, BaseName({.index = Index(1)}, begin));
-    AddToCluster(id, SegmentName({Index(2), Index(3)}, {begin.term, begin.written_ms + 1'000}));
-  }
-  // Returns the address of the archive, or the error.
-  std::string Find(const std::string& cluster = "") {
-    const auto found = FindArchive(&store_, {.cluster = cluster});
-    return found.ok() ? (*found)->address() : std::string(found.status().message());
+  void NoteLeft(const Catalogue& leaving) {
+    const ManifestId id{{0xa0, leaving.serial() + 1}, /*has_left=*/true};
+    const Catalogue note{.address = "s3://new", .timelines = leaving.timelines};
+    ASSERT_TRUE(archive_.folder().Put(id.Name(), EncodeManifest({note}, "")).ok());
   }
 
   simfs::SimulatedFileSystem files_;
-  DirectoryStore store_{{.files = &files_, .directory = "/place"}};
-  RemoteStore remote_{&store_};
+  ArchiveWorld archive_{&files_, "/archive"};
 };
 
-TEST_F(CatalogueTest, NamesSayEverythingAboutTheirObjects) {
-  Add(OneNameOfEachKind(kStamp));
-  const Catalogue catalogue = ListCatalogue(&store_).value();
-  EXPECT_THAT(catalogue.unknown_names, IsEmpty());
-  EXPECT_THAT(catalogue.obsolete_names, IsEmpty());
-  const BaseObject& base = catalogue.bases.at(0);
-  EXPECT_EQ(std::tie(base.index, base.term, base.revision, base.time_ms, base.stamp),
-            std::tuple(Index(26), Term(2), Revision(20), 9'000u, kStamp));
-  EXPECT_THAT(catalogue.CoveredRanges(), testing::ElementsAre(IndexRange{Index(27), Index(171)}));
-  EXPECT_TRUE(catalogue.HasGapNote(Index(171)));
-  EXPECT_EQ(catalogue.tip.value().index, Index(171));
-  EXPECT_EQ(catalogue.passed_rehearsal.value().revision, Revision(30));
-  EXPECT_EQ(catalogue.failed_rehearsal.value().revision, Revision(31));
-  EXPECT_EQ(catalogue.parent.value().cluster_id, UINT64_MAX);
+TEST_F(CatalogueTest, ThePiecesOfASegmentSortBeforeItAndAfterTheLastOne) {
+  const std::vector<ObjectId> objects{{1, ObjectId::Kind::kBase, 12},
+                                      {.timeline = 1, .number = 9},
+                                      {.timeline = 1, .number = 10, .piece = 9},
+                                      {.timeline = 1, .number = 10, .piece = 10},
+                                      {.timeline = 1, .number = 10}};
+  EXPECT_TRUE(std::ranges::is_sorted(objects, {}, &ObjectId::Name));
+  for (const ObjectId& object : objects) EXPECT_EQ(ObjectId::Parse(1, object.Name()), object);
+  for (const char* name : {"segment-9.kseg", "base-0000000001-0001.keel", "saved.keel", "-"})
+    EXPECT_EQ(ObjectId::Parse(1, name), std::nullopt) << name;
 }
 
-TEST_F(CatalogueTest, AnotherTermOrTimeGivesAnotherName) {
-  Add(OneNameOfEachKind(kStamp));
-  Add(OneNameOfEachKind({kStamp.term.Next(), kStamp.written_ms}));
-  Add(OneNameOfEachKind({kStamp.term, kStamp.written_ms + 1}));
-  EXPECT_EQ(store_.List()->size(), 3 * OneNameOfEachKind(kStamp).size());
-}
-
-TEST_F(CatalogueTest, EveryFlippedBitAndEveryTruncationMakesANameUnknown) {
-  for (const std::string& name : OneNameOfEachKind(kStamp)) {
-    EXPECT_EQ(StampOf(name), kStamp) << name;
-    for (size_t bit = 0; bit < name.size() * 8; ++bit) {
-      std::string changed = name;
-      changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
-      ASSERT_EQ(StampOf(changed), std::nullopt) << changed;
-      ASSERT_EQ(StampOf(name.substr(0, bit / 8)), std::nullopt) << bit / 8;
-    }
+TEST_F(CatalogueTest, EveryFlippedBitAndEveryTruncationMakesTheNameOfAManifestUnknown) {
+  const std::string name = archive_.NewestManifest();
+  EXPECT_EQ(ManifestId::Parse(name)->record.last_serial, archive_.catalogue.serial());
+  for (size_t bit = 0; bit < 8 * name.size(); ++bit) {
+    std::string changed = name;
+    changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
+    EXPECT_FALSE(ManifestId::Parse(changed).has_value()) << changed;
+    EXPECT_FALSE(ManifestId::Parse(name.substr(0, bit / 8)).has_value());
   }
 }
 
-TEST_F(CatalogueTest, OnlyTheNewestNotesCount) {
-  const std::vector<std::string> older{TipName(Index(8), {Term(2), 900}),
-                                       TipName(Index(9), {Term(1), 100}),
-                                       RehearsalName(Revision(7), true, {Term(1), 100})};
-  Add(older);
-  Add({TipName(Index(9), {Term(1), 200}), RehearsalName(Revision(7), true, {Term(1), 200})});
-  const Catalogue catalogue = ListCatalogue(&store_).value();
-  EXPECT_THAT(catalogue.obsolete_names, testing::UnorderedElementsAreArray(older));
-  EXPECT_EQ(catalogue.tip.value().stamp.written_ms, 200u);
-}
-
-TEST_F(CatalogueTest, AListingCanBeginAfterAnIndex) {
-  Add({BaseName({.index = Index(1)}, kStamp), SegmentName({Index(2), Index(15)}, kStamp),
-       SegmentName({Index(16), Index(17)}, kStamp), TipName(Index(17), kStamp)});
-  const Catalogue catalogue = ListCatalogue(&store_, NameBeforeSegmentsAfter(Index(15))).value();
-  EXPECT_EQ(catalogue.objects, 2u);
-  EXPECT_EQ(catalogue.segments.at(0).first, Index(16));
-  EXPECT_TRUE(catalogue.tip.has_value());
+TEST_F(CatalogueTest, OnlyItsTailChangesWhenARunGrows) {
+  const kv::ArchiveRecord before = EncodeCatalogue(archive_.catalogue);
+  archive_.Put("k", "v", 6'000);
+  archive_.Seal();
+  archive_.WriteManifest();
+  const kv::ArchiveRecord after = EncodeCatalogue(archive_.catalogue);
+  EXPECT_EQ(after.body, before.body);
+  EXPECT_LT(after.tail.size(), 100u);
+  EXPECT_EQ(EncodeCatalogue(DecodeCatalogue(after).value()), after);
 }
 
 TEST_F(CatalogueTest, ADamagedListingIsRepeated) {
-  Add({SegmentName({Index(2), Index(3)}, kStamp)});
-  size_t damaged = 3;
-  remote_.on_list = [&](std::vector<ObjectInfo>* objects) {
-    if (damaged > 0) objects->front().name[20 + damaged-- % 10] ^= 1;
+  archive_.BeginTimeline(5);
+  archive_.WriteManifest();
+  StoreFaults faults{.is_remote = true};
+  faults.on_list = [damaged = 0, newest = archive_.NewestManifest()](auto* names) mutable {
+    for (std::string& name : *names) {
+      if (name == newest && damaged < 3) name[10 + damaged++] = 'x';
+    }
   };
-  const Catalogue catalogue = ListCatalogue(&remote_).value();
-  EXPECT_EQ(catalogue.segments.size(), 1u);
-  EXPECT_THAT(catalogue.unknown_names, IsEmpty());
-  damaged = 100;
-  EXPECT_EQ(ListCatalogue(&remote_).status().code(), Code::kUnavailable);
+  UnreliableStore folder(archive_.folder().Folder(""), &faults);
+  EXPECT_EQ(ReadHistories(&folder, "")->heads.at(0).catalogue.timeline(), 5u);
 }
 
-TEST_F(CatalogueTest, AForeignObjectCostsOneMoreListing) {
-  ASSERT_TRUE(ListCatalogue(&remote_).ok());
-  EXPECT_EQ(remote_.requests.exchange(0), 1u);
-  Add({"notes.txt"});
-  EXPECT_THAT(ListCatalogue(&remote_)->unknown_names, testing::ElementsAre("notes.txt"));
-  EXPECT_EQ(remote_.requests, 2u);
+TEST_F(CatalogueTest, FindsTheArchiveOfAClusterByItsIdOrItsFolder) {
+  ArchiveWorld other(&files_, "/archive", "", 0x99);
+  FillArchive(&other);
+  EXPECT_THAT(Choose(), HasSubstr("several clusters"));
+  EXPECT_EQ(Choose({.cluster = "4d"}), "77");
+  EXPECT_THAT(Choose({.cluster = "5"}), HasSubstr("has no archive of the cluster 5"));
+  EXPECT_EQ(OpenArchive(&other.folder(), {})->catalogue().cluster_id, 0x99u);
 }
 
-TEST_F(CatalogueTest, FindsTheArchiveOfAClusterByItsId) {
-  EXPECT_THAT(Find(), HasSubstr("has no archive"));
-  AddCluster(0x4d, {Term(1), 5'000});
-  EXPECT_EQ(Find(), "/place/4d");
-  EXPECT_EQ(FindArchive(store_.Folder("4d").get()).value()->address(), "/place/4d");
-  AddCluster(0x5e, {Term(1), 3'000});
-  AddToCluster(0x3c, BaseName({.index = Index(2), .revision = Revision(1)}, {Term(1), 8'000}));
-  EXPECT_THAT(
-      Find(),
-      testing::EndsWith(
-          "\n  5e: 1970-01-01T00:00:03.000Z to 1970-01-01T00:00:04.000Z, newest revision unknown"
-          "\n  4d: 1970-01-01T00:00:05.000Z to 1970-01-01T00:00:06.000Z, newest revision unknown"
-          "\n  3c: 1970-01-01T00:00:08.000Z to 1970-01-01T00:00:08.000Z, newest revision 1 "
-          "(empty)"));
-  EXPECT_EQ(Find("5e"), "/place/5e");
-  EXPECT_THAT(Find("6f"), HasSubstr("no archive of the cluster 6f"));
-}
-
-TEST_F(CatalogueTest, ARestoredClusterReplacesItsParentOnceItHasABase) {
-  AddCluster(0xc, {Term(1), 5'000});
-  AddToCluster(0xa, ParentName({.cluster_id = 0xc, .stamp = {.written_ms = 7'000}}));
-  EXPECT_EQ(Find(), "/place/c");
-  AddCluster(0xa, {Term(2), 7'000});
-  EXPECT_EQ(Find(), "/place/a");
-  AddCluster(0xb, {Term(2), 9'000}, /*parent=*/0xa);
-  EXPECT_EQ(Find(), "/place/b");
+TEST_F(CatalogueTest, ARestoredClusterReplacesTheEarlierOnesOnceItHasABase) {
+  const auto second = Restore(2);
+  EXPECT_EQ(Choose(), "77");
+  FillArchive(second.get());
+  EXPECT_EQ(Choose(), "2");
+  FillArchive(Restore(3).get());
+  FillArchive(Restore(4).get());
+  EXPECT_EQ(Choose(), "4");
+  EXPECT_EQ(Choose({.cluster = "4d"}), "77");
 }
 
 TEST_F(CatalogueTest, AClusterThatWentOnAfterARestoreWasOnlyCopied) {
-  AddCluster(0xa, {Term(1), 5'000});
-  AddCluster(0xb, {Term(2), 7'000}, /*parent=*/0xa);
-  AddToCluster(0xa, TipName(Index(3), {Term(1), 7'001}));
-  EXPECT_THAT(Find(), HasSubstr("several clusters"));
+  FillArchive(Restore(2).get());
+  archive_.WriteManifest();
+  EXPECT_THAT(Choose(), HasSubstr("several clusters"));
 }
 
-TEST_F(CatalogueTest, ARestoreDoesNotChooseAClusterWithOtherFounders) {
-  AddCluster(0xa, {Term(1), 5'000});
-  AddCluster(0xb, {Term(2), 7'000});
-  AddToCluster(0xb, ParentName({.cluster_id = 0xa, .stamp = {Term(), 7'000}, .founders = 12}));
-  EXPECT_EQ(FindArchive(&store_, {.founders = 12}).value()->address(), "/place/b");
-  EXPECT_THAT(std::string(FindArchive(&store_, {.founders = 13}).status().message()),
-              testing::EndsWith(", restored from a"));
+TEST_F(CatalogueTest, AManifestOfAQuietClusterMakesACopyAFork) {
+  const std::string copy = StartCopy();
+  archive_.WriteManifest();
+  const std::string own = TimelineName(archive_.catalogue.timeline());
+  EXPECT_THAT(Choose(), testing::AllOf(HasSubstr("has a fork"), HasSubstr(copy), HasSubstr(own)));
+  EXPECT_EQ(TimelineName(OpenArchive(&archive_.place(), {.timeline = own})->catalogue().timeline()),
+            own);
+  const auto drop = [this](const std::string& timeline) {
+    const auto heads = ListHeads(&archive_.place(), "").value();
+    return DropFork(ChooseHead(heads, archive_.place(), {.timeline = timeline}).value()).status();
+  };
+  ASSERT_TRUE(drop(copy).ok());
+  EXPECT_THAT(archive_.Problems(), testing::IsEmpty());
+  EXPECT_THAT(drop(own).ToString(), HasSubstr("has no fork"));
+}
+
+TEST_F(CatalogueTest, ATimelineThatTheCatalogueHasForgottenIsNoFork) {
+  for (uint64_t id = 1; id <= kTimelinesKept + 10; ++id) {
+    archive_.BeginTimeline(id);
+    Prune({}, &archive_.catalogue);
+    archive_.WriteManifest();
+  }
+  EXPECT_EQ(archive_.catalogue.timelines.size(), kTimelinesKept + 1);
+  EXPECT_EQ(Choose(), "77");
+}
+
+TEST_F(CatalogueTest, TheLossOfTheNewestManifestsIsNoticed) {
+  archive_.BeginTimeline(5);
+  archive_.WriteManifest();
+  WriteBytes(&files_, archive_.FileOf(archive_.NewestManifest()), "damage");
+  EXPECT_THAT(archive_.Open()->why_outdated, HasSubstr("a newer manifest cannot be read"));
+  archive_.Remove(archive_.NewestManifest());
+  EXPECT_THAT(archive_.Open()->warnings, ElementsAre(HasSubstr("no manifest names the folder")));
+}
+
+TEST_F(CatalogueTest, AnAddressIsLeftOnlyByItsOwnHistoryAndUntilThatReturns) {
+  const Catalogue copy = archive_.catalogue;
+  NoteLeft(copy);
+  EXPECT_THAT(archive_.Open()->why_outdated, HasSubstr("has left this archive for s3://new"));
+  archive_.WriteManifest();
+  EXPECT_EQ(archive_.Open()->why_outdated, "");
+  Catalogue busy_copy = copy;
+  busy_copy.timelines.push_back({0xc0, copy.serial() + 50});
+  NoteLeft(busy_copy);
+  EXPECT_EQ(archive_.Open()->why_outdated, "");
 }
 
 TEST_F(CatalogueTest, AMissingDirectoryIsNotCreatedBecauseItMayBeAMissingMount) {
-  EXPECT_EQ(ArchiveOfCluster(*store_.Folder("mount"), 0xa)->Prepare().message(),
-            "the directory /place/mount does not exist: mount or create it");
-}
-
-TEST_F(CatalogueTest, AnArchiveKeepsItsFirstOwner) {
-  ASSERT_TRUE(store_.Prepare().ok());
-  ASSERT_TRUE(ListOwnArchive(&store_, 7, {Term(1), 1}).ok());
-  const auto objects = store_.List().value();
-  EXPECT_EQ(ListOwnArchive(&store_, 8, {Term(1), 2}).status().code(), Code::kDataLoss);
-  EXPECT_TRUE(ListOwnArchive(&store_, 7, {Term(2), 3}).ok());
-  EXPECT_EQ(store_.List().value(), objects);
-  // A rival that listed the folder while it was empty leaves its claim later.
-  ASSERT_TRUE(store_.Put(ClaimName(8, {Term(1), 4}), "").ok());
-  EXPECT_TRUE(ListOwnArchive(&store_, 7, {Term(3), 5}).ok());
-  EXPECT_EQ(ListOwnArchive(&store_, 8, {Term(1), 6}).status().code(), Code::kDataLoss);
-}
-
-TEST_F(CatalogueTest, OfTwoClustersThatClaimAtTheSameTimeAtMostOneOwnsTheArchive) {
-  // The second cluster does everything right after the first or the second listing of the first.
-  for (const int turn : {1, 2}) {
-    const auto archive = store_.Folder("race" + std::to_string(turn));
-    ASSERT_TRUE(archive->Prepare().ok());
-    RemoteStore first(archive.get());
-    int listings = 0;
-    bool second_owns = false;
-    first.on_list = [&](std::vector<ObjectInfo>*) {
-      if (++listings == turn) second_owns = ListOwnArchive(archive.get(), 8, {Term(1), 1}).ok();
-    };
-    EXPECT_EQ(ListOwnArchive(&first, 7, {Term(1), 1}).ok(), turn == 2);
-    EXPECT_EQ(second_owns, turn == 1);
-    EXPECT_EQ(ListCatalogue(archive.get())->owners.size(), 1u);
-  }
+  const DirectoryStore place({.files = &files_, .directory = "/mount"});
+  EXPECT_THAT(FolderOfCluster(place, 1)->Prepare().ToString(), HasSubstr("mount or create it"));
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 #include "base/prng.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/backup_world.h"
-#include "tools/restore/store_image.h"
+#include "tools/backup/store_image.h"
 
 namespace keel::backup {
 namespace {

@@ -6,7 +6,6 @@
 #include <string>
 #include <string_view>
 
-#include "backup/archive/position_record.h"
 #include "backup/archive/segment.h"
 #include "backup/snapshot_reader.h"
 #include "base/checksum.h"
@@ -100,8 +99,6 @@ TEST_F(PrereleaseTest, ASnapshotIsRefusedAsAFileAndAsChunks) {
 
 TEST_F(PrereleaseTest, TheFilesOfAnArchiveAreRefused) {
   ExpectRefused(OpenSegment({.name = "s", .bytes = OldFile("KEELARCH")}).status(), "archive");
-  ExpectRefused(DecodeTip(OldFile("KEELTIP1")).status(), "archive");
-  ExpectRefused(DecodeGapNote(OldFile("KEELGAP1")).status(), "archive");
 }
 
 TEST_F(PrereleaseTest, APeerIsRefusedAtItsFirstFrame) {

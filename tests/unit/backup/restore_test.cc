@@ -1,4 +1,4 @@
-#include "server/restore/restore.h"
+#include "server/backup/restore/restore.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,9 +11,9 @@
 #include "base/fs/posix_file_system.h"
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/store_directory.h"
+#include "server/backup/restore/initial_cluster.h"
 #include "server/node/members/membership.h"
 #include "server/node/storage/member_files.h"
-#include "server/restore/initial_cluster.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/backup_world.h"
 

@@ -53,8 +53,9 @@ TEST(Command, UsedCommandKeepsNothingOfTheEarlierOne) {
   }
 }
 
-TEST(Command, DecodesAnArchiveMark) {
-  const Command command{.operation = ArchiveMarkOp{Index(300), 77}};
+TEST(Command, DecodesARecordOfTheArchive) {
+  const Command command{
+      .operation = ArchiveRecord{ArchiveSlot::kRehearsals, 77, Index(300), "body", "tail"}};
   const auto decoded = DecodeCommand(EncodeCommand(command));
   ASSERT_TRUE(decoded.has_value());
   EXPECT_TRUE(decoded->operation == command.operation);

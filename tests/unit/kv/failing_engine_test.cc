@@ -230,7 +230,7 @@ TEST_P(FailingEngineTest, AStoreDoesNotOpenWithAPartOfItsState) {
   world_.Apply(PutOp{.key = "a"}, {.session = SessionId(1), .sequence = 1});
   world_.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "ann"});
   world_.Apply(AuthOp{.action = AuthAction::kRoleAdd, .role = "some"});
-  world_.Apply(ArchiveMarkOp{Index(1)});
+  world_.Apply(ArchiveRecord{.serial = 1, .body = "body"});
   world_.Apply(AlarmOp{.raise = true});
   world_.Apply(FenceOp{.fence = Fence::kWrites, .target_id = 7});
   SweepOpen();

@@ -125,7 +125,7 @@ TEST_F(SnapshotTest, ANewPasswordAfterARestoreEndsLoginsFromAfterTheBackup) {
 }
 
 TEST_F(SnapshotTest, RestoredStoreStartsWithHigherRevisions) {
-  world_.Apply(ArchiveMarkOp{Index(2)});
+  world_.Apply(ArchiveRecord{.serial = 1, .through = Index(2)});
   auto installer = Installer();
   for (const std::string& chunk : Chunks()) ASSERT_TRUE(installer.Add(chunk).ok());
   auto engine = installer.Finish();

@@ -91,8 +91,9 @@ TEST(Store, RestartKeepsTheWholeState) {
   world.Apply(SessionOpenOp{.id = SessionId(7)});
   world.Apply(PutOp{.key = "b", .value = "2"}, InSession(1));
   world.Apply(AuthOp{.action = AuthAction::kUserAdd, .user = "root", .secret = "x"});
-  world.Apply(ArchiveMarkOp{Index(3)});
   world.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kCorrupt, .member = NodeId(9)});
+  // The archive goes on during the alarm.
+  world.Apply(ArchiveRecord{.serial = 1, .through = Index(3), .body = "b", .tail = "t"});
   const StoreState before = world.store().state();
   world.Restart();
   EXPECT_EQ(world.store().state(), before);
@@ -103,13 +104,34 @@ TEST(Store, RestartKeepsTheWholeState) {
   EXPECT_EQ(world.store().archived(), Index(3));
 }
 
-TEST(Store, ArchivedIndexNeverDecreases) {
+TEST(Store, AReadOnlyClusterTakesOnlyTheWritesOfItsOperator) {
   StoreWorld world;
-  EXPECT_EQ(world.store().archived(), Index(0));
+  world.Apply(SettingsOp{{{Setting::kReadOnly, SettingAction::kSet, "true"}}});
+  const PutOp put{.key = "a", .value = "1"};
+  for (const Operation& write : {Operation(put), Operation(DeleteRangeOp{.keys = PrefixRange("")}),
+                                 Operation(TxnOp{.failure = {AddOp{.key = "n", .delta = 1}}})}) {
+    EXPECT_EQ(world.Apply(write, {.note = "a release"}).error, KvError::kReadOnly);
+    EXPECT_EQ(world.Apply(write, {.note = "recovery: counters"}).error, KvError::kNone);
+  }
+  EXPECT_EQ(world.Apply(TxnOp{.success = {RangeRequest{.keys = PrefixRange("a")}}}).error,
+            KvError::kNone);
+  world.Apply(SettingsOp{{{Setting::kReadOnly, SettingAction::kSet, "false"}}});
+  EXPECT_EQ(world.Apply(put).error, KvError::kNone);
+}
+
+TEST(Store, OnlyTheNextRecordOfTheArchiveCounts) {
+  StoreWorld world;
   const Revision before = world.store().state().revision;
-  EXPECT_EQ(world.Apply(ArchiveMarkOp{Index(9)}).error, KvError::kNone);
-  EXPECT_EQ(world.Apply(ArchiveMarkOp{Index(4)}).error, KvError::kNone);
-  EXPECT_EQ(world.store().archived(), Index(9));
+  world.Apply(ArchiveRecord{.serial = 1, .through = Index(4), .body = "body", .tail = "first"});
+  world.Apply(ArchiveRecord{.serial = 2, .through = Index(9), .tail = "second"});
+  for (const uint64_t serial : {2, 4})
+    world.Apply(ArchiveRecord{.serial = serial, .body = "rival"});
+  world.Apply(ArchiveRecord{.slot = ArchiveSlot::kRehearsals, .serial = 1, .tail = "other"});
+  world.Restart();
+  const ArchiveRecords& records = *world.store().view()->archive();
+  EXPECT_EQ(records.catalogue(),
+            (ArchiveRecord{.serial = 2, .through = Index(9), .body = "body", .tail = "second"}));
+  EXPECT_EQ(records.rehearsals().tail, "other");
   EXPECT_EQ(world.store().state().revision, before);
 }
 

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/run_on.h"
 #include "net/io/system_clock.h"
-#include "server/role_threads.h"
+#include "server/threads/role_threads.h"
 
 namespace keel::server {
 namespace {

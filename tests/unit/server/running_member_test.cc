@@ -8,7 +8,7 @@
 #include "api/keel/console.pb.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
-#include "server/archive_runner.h"
+#include "server/backup/archive_metrics.h"
 #include "server/console_reports.h"
 #include "server/space/space_keepers.h"
 #include "server/telemetry/connection_failures.h"
@@ -124,11 +124,9 @@ TEST_F(ArchiveRunnerTest, WithoutAnArchiveItReportsAnEmptyOne) {
   ArchiveRunner archive(config_, &cluster_.at(0).files(), &cluster_.at(0).clock());
   ASSERT_TRUE(archive.Start(&cluster_.at(0).node()).ok());
   EXPECT_FALSE(archive.is_enabled());
-  std::optional<std::string> listed;
-  archive.List([&](Result<std::string> list) { listed = *list; });
-  EXPECT_EQ(listed, "");
+  EXPECT_EQ(archive.List(), "");
   admin::Page page;
-  archive.AddTo(&page);
+  AddArchiveMetrics(config_, archive, *cluster_.at(0).node().view(), &page);
   EXPECT_NE(page.ToString().find("\nkeel_archive_alarm 0\n"), std::string::npos);
 }
 

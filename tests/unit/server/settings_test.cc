@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "kv/snapshot/snapshot_installer.h"
-#include "server/archive/archive_source.h"
+#include "server/backup/archiver/archive_source.h"
 #include "server/space/auto_compaction.h"
 #include "server/space/quota.h"
 #include "tests/support/kv/store_world.h"
@@ -105,13 +105,13 @@ TEST_F(StaleSettingsTest, ANewLeaderDoesNotArchiveWithThem) {
   NodeArchiveSource source(&stale_->node());
   LeadWithout(SetTo(Setting::kArchiveRetention, "1000h"));
   EXPECT_FALSE(source.IsOutdated());
-  EXPECT_FALSE(source.Poll().has_current_settings);
+  EXPECT_FALSE(source.Poll().is_ready);
   CatchUp();
   EXPECT_TRUE(source.IsOutdated());
-  EXPECT_FALSE(source.Poll().has_current_settings);
+  EXPECT_FALSE(source.Poll().is_ready);
   NodeArchiveSource next(&stale_->node());
-  EXPECT_TRUE(next.Poll().has_current_settings);
-  EXPECT_EQ(next.WithSettings({}).retention_ms, 3'600'000'000u);
+  EXPECT_TRUE(next.Poll().is_ready);
+  EXPECT_EQ(next.WithSettings({}).retention.retention_ms, 3'600'000'000u);
 }
 
 TEST_F(StaleSettingsTest, ANewLeaderDoesNotCompactWithThem) {

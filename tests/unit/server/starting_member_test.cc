@@ -16,7 +16,7 @@
 #include "server/first_start.h"
 #include "server/node_options.h"
 #include "server/peer_port.h"
-#include "server/role_threads.h"
+#include "server/threads/role_threads.h"
 #include "tests/support/simfs/simulated_file_system.h"
 
 namespace keel::server {

@@ -80,7 +80,6 @@ inline constexpr std::array<Flag, 10> kRestoreFlags = {{
     {"mark-compacted", 0, FlagKind::kSwitch, "true",
      "mark the old history as compacted, so that clients do not read it"},
     kKeyFileFlag,
-    // `restore` has only the flags above.
     {"skip-hash-check", 0, FlagKind::kSwitch, "false",
      "accept a database file of etcd that has no checksum"},
     {"with-uncommitted", 0, FlagKind::kSwitch, "false",

@@ -23,10 +23,6 @@ inline constexpr auto kInitFlags = std::to_array<Flag>({
      "how long the members' certificates last; they are renewed after a third of it"},
     {"recovery-key", 0, FlagKind::kText, "",
      "a file with the key that seals the CAs in backups; by default a new key is made"},
-    {"restore-from", 0, FlagKind::kText, "", "start with the data of this archive or snapshot"},
-    {"to", 0, FlagKind::kText, "", "the moment to restore from an archive; by default the newest"},
-    {"key-file", 0, FlagKind::kText, "", "the key of an encrypted backup"},
-    {"cluster-id", 0, FlagKind::kText, "", "the cluster to restore, if the archive has several"},
 });
 inline constexpr std::string_view kInitDetails =
     "Makes the CAs, installs and starts the service, switches on logins, writes your profile, and\n"

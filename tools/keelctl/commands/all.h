@@ -75,7 +75,7 @@ ExitCode RunSnapshotRestore(Context& context);
 ExitCode RunRestore(Context& context);
 ExitCode RunArchiveStatus(Context& context);
 ExitCode RunArchiveVerify(Context& context);
-ExitCode RunArchivePrune(Context& context);
+ExitCode RunArchiveDropFork(Context& context);
 ExitCode RunExport(Context& context);
 ExitCode RunImport(Context& context);
 ExitCode RunMakeMirror(Context& context);

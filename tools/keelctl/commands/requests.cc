@@ -44,7 +44,8 @@ constexpr std::array<Flag, 5> kDeleteFlags = {{
     {"range", 0, FlagKind::kSwitch, "false", "use the second key as the end of a range"},
 }};
 
-constexpr std::array<Flag, 3> kAddFlags = {{
+constexpr std::array<Flag, 4> kAddFlags = {{
+    kNoteFlag,
     {"min", 0, FlagKind::kInteger, "", "fail if the new value would be below this number"},
     {"max", 0, FlagKind::kInteger, "", "fail if the new value would be above this number"},
     {"placeholder", 0, FlagKind::kText, "", "the new value replaces this text in later requests"},
@@ -103,8 +104,8 @@ Result<KeyRange> RangeOf(const FlagValues& flags, const WordList& words) {
 std::span<const Flag> GetFlags() { return kGetFlags; }
 std::span<const Flag> PutFlags() { return kPutFlags; }
 std::span<const Flag> DeleteFlags() { return kDeleteFlags; }
-std::span<const Flag> AddFlags() { return std::span(kAddFlags).first(2); }
-std::span<const Flag> AddFlagsInTxn() { return kAddFlags; }
+std::span<const Flag> AddFlags() { return std::span(kAddFlags).first(3); }
+std::span<const Flag> AddFlagsInTxn() { return std::span(kAddFlags).subspan(1); }
 
 Result<pb::RangeRequest> RangeRequestOf(const FlagValues& flags, const WordList& words) {
   if (words.empty()) {

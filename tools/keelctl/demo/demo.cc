@@ -62,7 +62,6 @@ class Tour {
   Status KillLeader();
   Status Undo();
   Status Restore();
-  Status RestoreMembers(const std::string& revision);
 
   void Say(const std::string& text) { terminal_.Out("\n" + text + "\n"); }
   void Echo(const std::string& line) {
@@ -161,30 +160,6 @@ Status Tour::Undo() {
       {"history shop/ --from " + good, "undo --prefix shop/ --to-revision " + good + " --yes"});
 }
 
-Status Tour::RestoreMembers(const std::string& revision) {
-  for (const DemoCluster::Member& member : cluster_.members()) {
-    const std::vector<std::string> words = {"restore",
-                                            "--archive=" + cluster_.archive(),
-                                            "--to-revision=" + revision,
-                                            "--name=" + member.name,
-                                            "--data-dir=" + member.data_dir,
-                                            "--initial-cluster=" + cluster_.InitialCluster()};
-    if (&member == &cluster_.members().front()) {
-      Echo(Join(words, " \\\n    "));
-      if (RunLine(words, environment_, &terminal_) == ExitCode::kSuccess) continue;
-      return interrupt::StopRequested() ? Cancelled("interrupted") : Aborted("the restore failed");
-    }
-    KEEL_ASSIGN_OR_RETURN(const auto restore, cluster_.StartKeelctl(words, member.name));
-    const Status ended = WaitInDemo("the restore", [&] { return !restore->IsRunning(); });
-    KEEL_RETURN_IF_ERROR(ended);
-    if (!restore->has_succeeded()) {
-      return Aborted("the restore of " + member.name +
-                     " failed: " + cluster_.LastLogLine(member.name));
-    }
-  }
-  return {};
-}
-
 Status Tour::Restore() {
   KEEL_ASSIGN_OR_RETURN(const client::Header header, ReadHeader());
   {
@@ -206,8 +181,14 @@ Status Tour::Restore() {
     std::filesystem::remove_all(member.data_dir, error);
     if (error) return ErrnoStatus(error.value(), member.data_dir);
   }
-  KEEL_RETURN_IF_ERROR(RestoreMembers(std::to_string(header.revision.value())));
-  Say("The tour does the same for the other two, and starts all three.");
+  const DemoCluster::Member& first = cluster_.members().front();
+  const std::vector<std::string> words = {"restore", cluster_.archive(), "--name=" + first.name,
+                                          "--data-dir=" + first.data_dir,
+                                          "--initial-cluster=" + cluster_.InitialCluster()};
+  Echo(Join(words, " \\\n    "));
+  if (RunLine(words, environment_, &terminal_) != ExitCode::kSuccess)
+    return interrupt::StopRequested() ? Cancelled("interrupted") : Aborted("the restore failed");
+  Say("The tour starts all three members.");
   KEEL_RETURN_IF_ERROR(cluster_.StartMembers());
   KEEL_RETURN_IF_ERROR(Run({"get --prefix shop/orders/"}));
   Say("Every order is back. That is the end of the tour.");

@@ -19,12 +19,17 @@ uint64_t WallClockMs() {
 }  // namespace
 
 Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms) {
+  // The revisions of a restored cluster begin above the times.
   constexpr uint64_t kSmallestTimeMs = 1'000'000'000'000;
+  constexpr uint64_t kLargestTimeMs = 9'999'999'999'999;
   if (text == "now") return client::Moment();
   if (const Result<uint64_t> number = ParseUint(text, 10); number.ok()) {
     if (*number == 0) return InvalidArgument("there is no revision 0: the empty store is 1");
-    return *number < kSmallestTimeMs ? client::Moment::AtRevision(Revision(*number))
-                                     : client::Moment::AtTime(*number);
+    // No revision is above INT64_MAX, so such a number is refused like any time in the future.
+    const bool is_time =
+        (*number >= kSmallestTimeMs && *number <= kLargestTimeMs) || *number > uint64_t{INT64_MAX};
+    return is_time ? client::Moment::AtTime(*number)
+                   : client::Moment::AtRevision(Revision(*number));
   }
   if (const Result<uint64_t> time_ms = ParseTimestamp(text); time_ms.ok()) {
     return client::Moment::AtTime(*time_ms);

@@ -16,7 +16,7 @@ namespace keel::ctl {
 // Returns the moment in a flag, or now if the flag is not set.
 [[nodiscard]] Result<client::Moment> MomentOf(const Context& context, std::string_view flag);
 
-// `undo` and `restore` take their target from --to, or from --to-time or --to-revision, which
+// `undo` takes its target from --to, or from --to-time or --to-revision, which
 // accept only one kind of moment.
 [[nodiscard]] int CountTargetFlags(const Context& context);
 [[nodiscard]] Result<client::Moment> TargetMomentOf(const Context& context);

@@ -146,8 +146,10 @@ Status Host::ReadFlags() {
 std::string Host::FlagValue(const std::string& name) const {
   const std::string start = "--" + name + "=";
   std::string value;
-  for (const std::string& line : flags_) {
-    if (Trim(line).starts_with(start)) value = Trim(line).substr(start.size());
+  for (const auto* lines : {&flags_, &extra_flags_}) {
+    for (const std::string& line : *lines) {
+      if (Trim(line).starts_with(start)) value = Trim(line).substr(start.size());
+    }
   }
   return value;
 }

@@ -36,6 +36,8 @@ class Host {
   [[nodiscard]] bool WasRestoredFrom(const std::string& backup) const;
   // Returns whether keeld will get a flag that begins like this.
   [[nodiscard]] bool HasFlag(std::string_view start) const;
+  // Returns the value of a flag that keeld will get, or an empty text.
+  [[nodiscard]] std::string FlagValue(const std::string& name) const;
   // Returns the client URLs of the members that this host knew when it was set up.
   [[nodiscard]] std::vector<std::string> ReadFormerEndpoints() const;
 
@@ -69,7 +71,6 @@ class Host {
 
   Status Prepare();
   Status ReadFlags();
-  [[nodiscard]] std::string FlagValue(const std::string& name) const;
   [[nodiscard]] std::string FormatFlags(const Cluster& cluster) const;
   Status CheckUnchanged(const LocalMember& before) const;
   Status WriteCas(api::Cas cas, const std::string& parent) const;

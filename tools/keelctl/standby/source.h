@@ -15,9 +15,9 @@
 #include "base/fs/posix_file_system.h"
 #include "keel/watch.h"
 #include "net/io/system_clock.h"
+#include "tools/backup/store_image.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
-#include "tools/restore/store_image.h"
 
 namespace keel::ctl {
 

@@ -1,151 +1,204 @@
-// Tests what archivers ask of their store: how many requests they make, what they delete, and that
-// they leave the archive of another cluster alone.
+// Tests what archivers ask of their store: how many requests they make, what they delete, and what
+// they do about other histories and addresses.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
 #include <vector>
 
-#include "tests/unit/backup/remote_store.h"
 #include "tests/unit/server/archive/archiver_world.h"
 
 namespace keel::server {
 namespace {
 
-using testing::HasSubstr;
-using testing::IsEmpty;
+Archiver::Options OptionsAt(const std::string& address) {
+  Archiver::Options options = UsualOptions();
+  options.address = address;
+  return options;
+}
 
 // The archiver has the settings that keeld uses for S3.
-TEST_F(ArchiverTest, ARemoteStoreGetsOneRequestASecondAndOneAMinuteWhileIdle) {
-  log_.leader = 2;
-  members_.clear();
-  MemberContext member(&world_, &log_, &files_, 2);
-  backup::RemoteStore store(&member.store);
-  const node_test::SimArchiver remote(
-      {.world = &world_, .clock = &member.clock, .store = &store, .source = &member.source},
-      {.cluster_id = kCluster,
-       .member = NodeId(3),
-       .interval_ms = 1'100,
-       .tip_every_ms = 65'000,
-       .owner_check_ms = 1'200'000});
-  constexpr size_t kBusyS = 1'200;
+TEST_F(ArchiverTest, ARemoteStoreGetsOneRequestASecondAndTwoAMinuteWhileIdle) {
+  site_.faults.is_remote = true;
+  Restart({.cluster_id = kCluster,
+           .address = "/archive",
+           .interval_ms = 1'100,
+           .manifest_every_ms = 65'000,
+           .check_every_ms = 600'000});
+  constexpr size_t kBusyS = 1'800;
   for (size_t i = 0; i < 2 * kBusyS; ++i) {
-    log_.Append(kv::PutOp{.key = "k", .value = "v"}, member.clock.WallMs());
+    Put();
     world_.RunFor(500 * kMs);
   }
-  EXPECT_THAT(store.requests.load(), testing::AllOf(testing::Gt(kBusyS / 2), testing::Le(kBusyS)));
-  EXPECT_LT(member.store.List()->size(), remote.archiver.counts().segments) << "nothing is deleted";
+  std::atomic<size_t>& requests = site_.faults.requests;
+  EXPECT_THAT(requests.load(), testing::AllOf(testing::Gt(kBusyS / 2), testing::Le(kBusyS)));
   world_.RunFor(10'000 * kMs);
-  store.requests = 0;
-  constexpr size_t kIdleMinutes = 300;
+  requests = 0;
+  constexpr size_t kIdleMinutes = 60;
   world_.RunFor(kIdleMinutes * 60'000 * kMs);
-  EXPECT_THAT(store.requests.load(),
-              testing::AllOf(testing::Gt(kIdleMinutes / 2), testing::Le(kIdleMinutes)));
-  EXPECT_LT(member.store.List()->size(), 200u) << "old tips and merged parts must be deleted";
+  EXPECT_THAT(requests.load(),
+              testing::AllOf(testing::Gt(kIdleMinutes / 2), testing::Le(2 * kIdleMinutes)));
+  EXPECT_LT(Stored().size(), 300u) << "old manifests and pieces must be deleted";
 }
 
 // A bucket with object lock refuses deletes for a long time.
 TEST_F(ArchiverTest, RefusedDeletesRaiseNoAlarmAndAreTriedAgain) {
   Break(simfs::OperationKind::kRemove, PermissionDenied("locked"));
-  PutFor(90'000);
-  const ArchiveCounts counts = leader().archiver.counts();
-  EXPECT_TRUE(counts.is_cleaning_failing);
-  EXPECT_FALSE(counts.has_alarm);
+  PutFor(70'000);
+  const ArchiveCounts counts = leader().counts();
+  EXPECT_TRUE(counts.leader.is_cleaning_failing);
+  EXPECT_FALSE(counts.leader.has_alarm);
   EXPECT_EQ(counts.failures, 0u);
   const std::string& lines = leader().lines;
   EXPECT_THAT(lines, HasSubstr("archive_cleaning_postponed"));
   EXPECT_EQ(lines.find("postponed"), lines.rfind("postponed")) << lines;
-  EXPECT_THAT(Verified().gaps, IsEmpty());
-  const std::vector<std::string> refused = Listed().obsolete_names;
-  ASSERT_THAT(refused, testing::Not(IsEmpty()));
-  ASSERT_THAT(Listed().old_bases, testing::Not(IsEmpty()));
+  EXPECT_THAT(Verified().Gaps(), IsEmpty());
+  const size_t refused = Stored().size();
   ClearFaults();
-  PutFor(20'000);
-  EXPECT_FALSE(leader().archiver.counts().is_cleaning_failing);
-  for (const std::string& name : refused) EXPECT_FALSE(leader().store.Get(name).ok()) << name;
-  EXPECT_THAT(Listed().old_bases, IsEmpty());
+  PutFor(15'000);
+  EXPECT_FALSE(leader().counts().leader.is_cleaning_failing);
+  EXPECT_LT(Stored().size(), refused / 2);
 }
 
-TEST_F(ArchiverTest, ANewLeaderRemovesOnlyTheUnfinishedWritesOfEarlierTerms) {
+TEST_F(ArchiverTest, ANewLeaderRemovesOnlyTheUnfinishedWritesOfEarlierTimelines) {
   PutFor(1'000);
-  const auto begin = [this](Term term) {
-    const std::string name = backup::BaseName({.index = Index(1)}, {term, 5});
-    return members_[0]->store.Create(name).value();
+  const auto begin = [this](const std::string& name) {
+    const std::string timeline = backup::TimelineName(log_.catalogue().timeline());
+    return site_.Open("/archive/5/" + timeline)->Create(name).value();
   };
-  const auto earlier = begin(log_.term);
+  const std::string base = backup::ObjectId{0, backup::ObjectId::Kind::kBase, 7}.Name();
+  const auto earlier = begin(base);
+  const auto foreign = begin("saved.keel");
   Lead(1);
-  const std::unique_ptr<backup::ObjectWriter> others[] = {
-      begin(log_.term), begin(log_.term.Next()), begin(Term()),
-      members_[0]->store.Create("saved.keel").value()};
-  PutFor(2'000);
+  PutFor(1'000);
+  const auto current = begin(base);
+  PutFor(10'000);
   EXPECT_FALSE(earlier->Complete().ok());
-  for (const auto& writer : others) EXPECT_TRUE(writer->Complete().ok());
+  EXPECT_TRUE(foreign->Complete().ok());
+  EXPECT_TRUE(current->Complete().ok());
 }
 
-// Two restores of one backup have the same id, and then go different ways.
-TEST_F(ArchiverTest, ASecondClusterWithTheSameIdRefusesTheArchive) {
+TEST_F(ArchiverTest, AReaderWithAnOldManifestSurvivesTheDeletionOfItsPieces) {
+  PutFor(2'000);
+  const backup::Archive opened = Open().value();
+  const backup::Run& run = opened.catalogue().runs.back();
+  ASSERT_GT(run.pieces, 2u);
+  PutFor(5'000);
+  ASSERT_TRUE(site_.files.Remove("/archive/5/" + run.ObjectAt(run.objects() - 2).Path()).ok());
+  simfs::SimulatedFileSystem scratch;
+  const auto state = restore::RestoreAndRead(
+      opened, {}, {.files = &scratch, .clock = &leader().clock, .data_dir = "/state"});
+  ASSERT_TRUE(state.ok()) << state.status();
+  EXPECT_EQ(state->point.at.index, run.end.index);
+  EXPECT_TRUE(log_.HadKeys(state->point.at.revision, state->kvs));
+}
+
+TEST_F(ArchiverTest, ACopyOfAQuietClustersDiskIsAForkAndDeletesNothing) {
+  PutFor(25'000);
+  world_.RunFor(8'000 * kMs);
+  Log copy(&world_, log_.view(), &log_);
+  world_.RunFor(11'000 * kMs);
+  Archiver::Options options = UsualOptions();
+  options.retention.retention_ms = 1'000;
+  const Member test(&site_, &copy, 0, options);
+  for (int i = 0; i < 10; ++i) {
+    copy.Put("test", "key", test.source.TimeMs());
+    world_.RunFor(1'000 * kMs);
+  }
+  EXPECT_THAT(RestoreNewest(), HasSubstr("has a fork"));
+  EXPECT_TRUE(test.counts().leader.is_forked);
+  EXPECT_TRUE(leader().counts().leader.is_forked);
+  EXPECT_EQ(log_.catalogue().CountLost(), 0u);
+  const auto place = site_.Open("/archive");
+  const auto head =
+      backup::ChooseHead(backup::ListHeads(place.get(), "").value(), *place,
+                         {.timeline = backup::TimelineName(copy.catalogue().timeline())});
+  copy.leader = 1;
+  ASSERT_TRUE(backup::DropFork(head.value()).ok());
+  world_.RunFor(3'000 * kMs);
+  EXPECT_EQ(RestoreNewest(), "all");
+  EXPECT_FALSE(leader().counts().leader.is_forked);
+}
+
+TEST_F(ArchiverTest, AnOldCopyDoesNotHideTheLastWritesOfADeadCluster) {
+  PutFor(3'000);
+  const auto place = site_.Open("/archive");
+  const auto newest_serial = [&] {
+    return backup::ListHeads(place.get(), "").value().back().catalogue().serial();
+  };
+  for (const uint64_t before = newest_serial(); newest_serial() == before;)
+    world_.RunFor(100 * kMs);
+  const uint64_t serial = newest_serial();
+  Log copy(&world_, log_.view(), &log_);
   PutFor(1'000);
-  world_.RunFor(2'000 * kMs);
-  members_[0]->ship.SetStalled(true);
-  const auto before = members_[0]->store.List().value();
+  world_.RunFor(500 * kMs);
+  ASSERT_EQ(newest_serial(), serial) << "only segments may show that the cluster has gone on";
+  log_.leader = 7;
+  const Member test(&site_, &copy, 0);
+  world_.RunFor(30'000 * kMs);
+  EXPECT_THAT(RestoreNewest(), HasSubstr("has a fork"));
+  EXPECT_TRUE(test.counts().leader.is_forked);
+  copy.leader = 1;
+  world_.RunFor(1'000 * kMs);
+  const auto head =
+      backup::ChooseHead(backup::ListHeads(place.get(), "").value(), *place,
+                         {.timeline = backup::TimelineName(copy.catalogue().timeline())});
+  ASSERT_TRUE(backup::DropFork(head.value()).ok());
+  EXPECT_EQ(RestoreNewest(), "all");
+}
+
+// Two runs of `snapshot restore` with the same file and flags give the same id.
+TEST_F(ArchiverTest, ASecondClusterWithTheSameIdIsAFork) {
   Log other_log(&world_);
-  Archiver::Options options = Member::UsualOptions(0);
-  options.new_owner = 77;
-  const Member other(&world_, &other_log, &files_, 0, options);
-  // At first its log is shorter than the archive, and later it is longer.
-  for (const int puts : {10, 200}) {
-    for (int i = 0; i < puts; ++i) {
-      other_log.Append(kv::PutOp{.key = "other", .value = "v"}, other.clock.WallMs());
-    }
-    world_.RunFor(30'000 * kMs);
-    EXPECT_TRUE(other.archiver.counts().has_alarm);
-    EXPECT_THAT(other.lines, HasSubstr("another cluster with the same id"));
-    EXPECT_EQ(members_[0]->store.List().value(), before);
+  const Member other(&site_, &other_log, 0);
+  PutFor(5'000);
+  EXPECT_THAT(RestoreNewest(), HasSubstr("has a fork"));
+  EXPECT_THAT(other.lines, HasSubstr("archive_forked"));
+}
+
+TEST_F(ArchiverTest, AForcedClusterReplacesTheOldOneWithoutAGap) {
+  PutFor(3'000);
+  Archiver::Options options = UsualOptions();
+  options.cluster_id = kCluster + 1;
+  Restart(options);
+  PutFor(1'000);
+  world_.RunFor(5'000 * kMs);
+  EXPECT_EQ(RestoreNewest(), "all");
+  EXPECT_EQ(Verified().parent_id, kCluster);
+  EXPECT_EQ(leader().counts().gaps, 0u);
+  EXPECT_FALSE(leader().counts().leader.has_rivals);
+}
+
+TEST_F(ArchiverTest, AMoveIsNotedEvenIfTheOldAddressFailsAndTheLeaderChanges) {
+  for (const std::string address : {"/other", ""}) {
+    Restart(UsualOptions());
+    PutFor(2'000);
+    FailWrites("/archive");
+    Restart(OptionsAt(address));
+    PutFor(2'000);
+    EXPECT_THAT(leader().lines, HasSubstr("archive_move_not_noted"));
+    ClearFaults();
+    Lead(1 - log_.leader);
+    world_.RunFor(3'000 * kMs);
+    EXPECT_THAT(RestoreNewest(), HasSubstr("the cluster has left this archive"));
+    EXPECT_THAT(log_.catalogue().left, IsEmpty());
   }
 }
 
-TEST_F(ArchiverTest, ASecondClusterWithTheSameIdRefusesBeforeTheFirstBaseIsComplete) {
-  members_[0]->base.SetStalled(true);
-  PutFor(1'000);
-  ASSERT_EQ(leader().archiver.counts().bases, 0u);
-  Log other_log(&world_);
-  other_log.Append(kv::PutOp{.key = "other", .value = "v"}, leader().clock.WallMs());
-  Archiver::Options options = Member::UsualOptions(0);
-  options.new_owner = 77;
-  const Member other(&world_, &other_log, &files_, 0, options);
-  PutFor(2'000);
-  members_[0]->base.SetStalled(false);
-  PutFor(2'000);
-  EXPECT_THAT(other.lines, HasSubstr("another cluster with the same id"));
-  EXPECT_FALSE(leader().archiver.counts().has_alarm);
-  EXPECT_EQ(Verified().bases, 1u);
-}
-
-TEST_F(ArchiverTest, AnIdleLeaderNoticesThatItsArchiveWasEmptied) {
-  PutFor(1'000);
-  world_.RunFor(2'000 * kMs);
-  ASSERT_TRUE(leader().store.Remove(leader().store.ListNames().value()).ok());
-  world_.RunFor(12'000 * kMs);
-  EXPECT_THAT(leader().lines, HasSubstr("the archive is empty"));
-  EXPECT_EQ(Verified().bases, 1u);
-}
-
-TEST_F(ArchiverTest, AClusterOnOlderCopiesOfItsDisksSaysWhyItCannotArchive) {
-  PutFor(1'000);
-  world_.RunFor(2'000 * kMs);
-  members_[0]->ship.SetStalled(true);
-  Log older_log(&world_);
-  older_log.Append(kv::PutOp{.key = "other", .value = "v"}, leader().clock.WallMs());
-  const Member older(&world_, &older_log, &files_, 0);
-  world_.RunFor(10'000 * kMs);
-  EXPECT_THAT(older.lines, HasSubstr("older copies"));
-}
-
-TEST_F(ArchiverTest, ABaseIsWrittenOnRequest) {
-  PutFor(1'000);
-  leader().archiver.RequestBase();
-  PutFor(2'000);
-  EXPECT_EQ(Verified().bases, 2u);
+TEST_F(ArchiverTest, AClusterThatComesBackToAnAddressKeepsWhatIsThere) {
+  PutFor(3'000);
+  const backup::Base first = Verified().bases.front();
+  Restart(OptionsAt("/other"));
+  PutFor(3'000);
+  world_.RunFor(1'000 * kMs);
+  EXPECT_EQ(RestoreNewest("/other"), "all");
+  Restart(UsualOptions());
+  PutFor(12'000);
+  world_.RunFor(1'000 * kMs);
+  EXPECT_EQ(RestoreNewest(), "all");
+  EXPECT_EQ(Verified().bases.front().id(), first.id());
+  EXPECT_THAT(Verified().Gaps(), IsEmpty());
+  EXPECT_THAT(RestoreNewest("/other"), HasSubstr("left this archive for /archive"));
 }
 
 }  // namespace

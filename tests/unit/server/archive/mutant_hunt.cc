@@ -26,11 +26,13 @@ struct MutantCase {
 constexpr MutantCase kMutantCases[] = {
 #define KEEL_HUNTED(name) {Mutant::name, #name}
     KEEL_HUNTED(kArchiveBytesUnsynced),  KEEL_HUNTED(kArchiveNameUnsynced),
-    KEEL_HUNTED(kArchiveNotResynced),    KEEL_HUNTED(kArchiveParentUnsynced),
-    KEEL_HUNTED(kArchiveMarkedEarly),    KEEL_HUNTED(kArchiveGapNotRecorded),
-    KEEL_HUNTED(kArchiveGapSkipped),     KEEL_HUNTED(kArchivePrunesNeeded),
+    KEEL_HUNTED(kArchiveParentUnsynced), KEEL_HUNTED(kArchiveMarkedEarly),
+    KEEL_HUNTED(kArchiveGapNotRecorded), KEEL_HUNTED(kArchiveGapSkipped),
+    KEEL_HUNTED(kArchiveReplayedTwice),  KEEL_HUNTED(kArchivePrunesNeeded),
     KEEL_HUNTED(kArchivePrunesUnmerged), KEEL_HUNTED(kArchiveTipAhead),
-    KEEL_HUNTED(kArchiveHidesExposure),
+    KEEL_HUNTED(kArchiveHidesExposure),  KEEL_HUNTED(kArchiveForkIgnored),
+    KEEL_HUNTED(kArchiveTrustsListing),  KEEL_HUNTED(kArchiveRetryDiffers),
+    KEEL_HUNTED(kArchiveManifestEarly),
 #undef KEEL_HUNTED
 };
 

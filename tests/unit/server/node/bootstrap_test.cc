@@ -30,9 +30,7 @@ class BootstrapTest : public testing::Test {
     std::vector<MemberInfo> initial = {{.name = "a"}, {.name = "b"}, {.name = "c"}};
     std::vector<Status> ends;
     std::map<std::string, int> silent;
-    std::string backup;  // the state that --restore-from gives; empty: the flag is not set
-    int restores = 0;
-    std::string prepared;  // the state that is in the data directory
+    std::string plan;  // of --restore-from; empty: the flag is not set
 
     void Probe(const MemberInfo& peer, OnceCallback<Result<MemberDescription>> done) override {
       Result<MemberDescription> answer = Unavailable("the member is down");
@@ -65,12 +63,6 @@ class BootstrapTest : public testing::Test {
         &member.disk, {.directory = "/d", .cluster_token = "t", .random = world_.prng().Next()});
     ASSERT_TRUE(files.ok()) << files.status();
     member.files = std::move(*files);
-    Run(name, "");
-  }
-  // The first bootstrap waits until all members answer. The member then restores its backup, and
-  // the second bootstrap makes the members agree on the restored state.
-  void Run(const std::string& name, const std::string& restore_point) {
-    Member& member = members_.at(name);
     Bootstrap::Options options;
     options.roles.node = member.node_role.get();
     options.roles.wal = member.wal_role.get();
@@ -82,26 +74,20 @@ class BootstrapTest : public testing::Test {
       EXPECT_FALSE(why.message().empty());
       ++member.silent[silent];
     };
-    options.restores = !member.backup.empty() && member.files->record().phase == MemberPhase::kNew;
-    options.restore_point = restore_point;
-    if (!restore_point.empty()) {
-      options.on_prepare = [this, &member, restore_point](MemberRecord* record) {
-        record->base = {Index(1), Term(1)};
-        member.prepared = restore_point;
-        return prepared_;
-      };
-    }
-    const bool will_restore = options.restores && restore_point.empty();
+    if (member.files->record().phase == MemberPhase::kNew) options.restore_plan = member.plan;
     member.bootstrap = std::make_unique<Bootstrap>(std::move(options));
-    member.bootstrap->Start([this, &member, will_restore](const Status& status) {
-      if (!status.ok() || !will_restore) return member.ends.push_back(status);
-      ++member.restores;
-      member.node_role->PostAfter(world_.prng().Below(500'000),
-                                  [this, &member] { Run(member.name, member.backup); });
-    });
+    member.bootstrap->Start([&member](const Status& status) { member.ends.push_back(status); });
   }
-  void Restore(const std::string& name, const std::string& backup) {
-    members_.at(name).backup = backup;
+  void Restore(const std::string& name, const std::string& plan) {
+    members_.at(name).plan = plan;
+    Start(name);
+  }
+  // Does what the first member does after its restore.
+  void FinishRestore(const std::string& name) {
+    MemberRecord record = members_.at(name).files->record();
+    record.phase = MemberPhase::kMember;
+    record.cluster_id = 9;
+    ASSERT_TRUE(members_.at(name).files->Save(record).ok());
     Start(name);
   }
   [[nodiscard]] MemberPhase PhaseOf(const std::string& name) {
@@ -129,7 +115,6 @@ class BootstrapTest : public testing::Test {
   }
 
   World world_{1};
-  Status prepared_;  // the result of on_prepare
   std::map<std::string, Member> members_;
 };
 
@@ -182,48 +167,41 @@ TEST_F(BootstrapTest, AWipedMemberOfARunningClusterIsRefused) {
   EXPECT_NE(end.message().find("keelctl member replace b"), std::string_view::npos) << end;
 }
 
-TEST_F(BootstrapTest, MembersRestoreOnceAllHaveAnsweredAndThenFormOneCluster) {
+TEST_F(BootstrapTest, OnlyTheFirstMemberRestoresAndOnlyOnceAllHaveAnswered) {
   Restore("a", "x");
   Restore("b", "x");
   world_.RunFor(5'000'000);
-  EXPECT_EQ(members_.at("a").restores, 0);
+  EXPECT_EQ(EndOf("a"), "waits");
   Restore("c", "x");
   world_.RunFor(5'000'000);
   for (auto& [name, member] : members_) {
-    EXPECT_EQ(EndOf(name), "runs");
-    EXPECT_EQ(member.prepared, "x");
-    EXPECT_EQ(member.files->record().base.index, Index(1));
-    EXPECT_EQ(member.files->record().cluster_id, members_.at("a").files->record().cluster_id);
+    EXPECT_EQ(EndOf(name), name == "a" ? "runs" : "waits");
+    EXPECT_EQ(PhaseOf(name), MemberPhase::kNew);
   }
+  EXPECT_THAT(members_.at("b").bootstrap->ExplainWait(), HasSubstr("waits for a; it answers"));
+  FinishRestore("a");
+  world_.RunFor(5'000'000);
+  for (const char* name : {"b", "c"}) EXPECT_THAT(EndOf(name), HasSubstr("already running"));
 }
 
-TEST_F(BootstrapTest, MembersThatRestoredDifferentStatesPromiseNothing) {
+TEST_F(BootstrapTest, MembersThatExpectDifferentRestoresBeginNone) {
   Restore("a", "x");
   Restore("b", "x");
   Restore("c", "y");
   world_.RunFor(5'000'000);
-  for (auto& [name, member] : members_) {
+  for (auto& [name, member] : members_)
     EXPECT_THAT(EndOf(name), HasSubstr(name == "c" ? "x, but this one y" : "y, but this one x"));
-    EXPECT_EQ(PhaseOf(name), MemberPhase::kNew);
-  }
-  for (auto& [name, member] : members_) Restore(name, "y");
-  world_.RunFor(5'000'000);
-  for (auto& [name, member] : members_) EXPECT_EQ(EndOf(name), "runs");
 }
 
 TEST_F(BootstrapTest, NamesAMemberThatWaitsBecauseItsListIsLonger) {
   members_.at("a").initial.pop_back();
-  for (const char* backup : {"x", ""}) {
-    Restore("a", backup);
-    Restore("b", backup);
-    world_.RunFor(5'000'000);
-    members_.at("a").silent.clear();
-    world_.RunFor(5'000'000);
-    EXPECT_GT(members_.at("a").silent["b"], 10) << backup;
-    EXPECT_THAT(members_.at("a").bootstrap->ExplainWait(), HasSubstr("waits for b; it answers"));
-    Stop("a");
-    Stop("b");
-  }
+  Start("a");
+  Start("b");
+  world_.RunFor(5'000'000);
+  members_.at("a").silent.clear();
+  world_.RunFor(5'000'000);
+  EXPECT_GT(members_.at("a").silent["b"], 10);
+  EXPECT_THAT(members_.at("a").bootstrap->ExplainWait(), HasSubstr("waits for b; it answers"));
 }
 
 TEST_F(BootstrapTest, AllMembersMustRestoreOrNone) {
@@ -235,74 +213,17 @@ TEST_F(BootstrapTest, AllMembersMustRestoreOrNone) {
     EXPECT_THAT(EndOf(name),
                 HasSubstr(name == "c" ? "has --restore-from" : "c lacks --restore-from"));
     EXPECT_EQ(PhaseOf(name), MemberPhase::kNew);
-    EXPECT_EQ(member.restores, 0);
   }
 }
 
 TEST_F(BootstrapTest, AnEmptyMemberOfARunningClusterRestoresNothing) {
-  for (auto& [name, member] : members_) Restore(name, "x");
+  for (auto& [name, member] : members_) Start(name);
   world_.RunFor(5'000'000);
-  Wipe("b");
+  Wipe("a");
   Stop("c");
-  Start("b");
+  Restore("a", "x");
   world_.RunFor(5'000'000);
-  EXPECT_THAT(EndOf("b"), HasSubstr("keelctl member replace b"));
-  EXPECT_EQ(members_.at("b").restores, 1);
-}
-
-TEST_F(BootstrapTest, AMemberThatCannotPrepareItsStatePromisesNothing) {
-  prepared_ = ResourceExhausted("no space");
-  for (auto& [name, member] : members_) Restore(name, "x");
-  world_.RunFor(5'000'000);
-  EXPECT_THAT(EndOf("a"), HasSubstr("no space"));
-  EXPECT_EQ(PhaseOf("a"), MemberPhase::kNew);
-}
-
-TEST_F(BootstrapTest, ARestoreContinuesAfterACrashBeforeAndAfterThePromise) {
-  for (auto& [name, member] : members_) Restore(name, "x");
-  // The member dies when the others have promised, and it is about to.
-  members_.at("b").wal_role->SetStalled(true);
-  world_.RunFor(5'000'000);
-  ASSERT_EQ(PhaseOf("a"), MemberPhase::kPrepared);
-  ASSERT_EQ(PhaseOf("b"), MemberPhase::kNew);
-  Restore("b", "y");
-  world_.RunFor(5'000'000);
-  EXPECT_THAT(EndOf("b"), HasSubstr("empty the directories of all initial members"));
-  Restore("a", "y");
-  Restore("b", "x");
-  world_.RunFor(5'000'000);
-  for (auto& [name, member] : members_) {
-    EXPECT_EQ(EndOf(name), "runs");
-    EXPECT_EQ(member.prepared, "x");
-  }
-  EXPECT_EQ(members_.at("a").restores, 1) << "a prepared member keeps its state";
-}
-
-// The members crash at random, and a start may find another state in the archive, or lack the flag.
-TEST_F(BootstrapTest, NoMemberRunsBesideOneWithAnotherState) {
-  const std::string backups[] = {"x", "x", "x", "x", "y", ""};
-  Prng& prng = world_.prng();
-  int clusters = 0;
-  for (int round = 0; round < 300; ++round) {
-    for (auto& [name, member] : members_) Restore(name, "x");
-    for (int crash = 0; crash < 8; ++crash) {
-      world_.RunFor(prng.Below(prng.OneIn(2) ? 600'000 : 3'000));
-      const std::string name(1, "abc"[prng.Below(3)]);
-      if (PhaseOf(name) == MemberPhase::kNew) members_.at(name).prepared.clear();
-      Restore(name, backups[prng.Below(std::size(backups))]);
-    }
-    world_.RunFor(2'000'000);
-    std::set<std::string> states;
-    bool runs = false;
-    for (auto& [name, member] : members_) {
-      runs = runs || PhaseOf(name) == MemberPhase::kMember;
-      states.insert(std::exchange(member.prepared, ""));
-    }
-    ASSERT_TRUE(!runs || states.size() == 1) << "round " << round;
-    clusters += runs ? 1 : 0;
-    for (auto& [name, member] : members_) Wipe(name);
-  }
-  EXPECT_GT(clusters, 50);
+  EXPECT_THAT(EndOf("a"), HasSubstr("keelctl member replace a"));
 }
 
 TEST_F(BootstrapTest, RefusesAMemberThatIsNotInTheInitialCluster) {

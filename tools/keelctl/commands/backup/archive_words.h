@@ -1,10 +1,10 @@
 // Common parts of the commands for archives and restores, such as the progress bar.
 #pragma once
 
+#include <algorithm>
 #include <string>
 
-#include "keel/history.h"
-#include "server/restore/archive_restore.h"
+#include "server/backup/restore/restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
@@ -28,20 +28,10 @@ namespace keel::ctl {
   };
 }
 
-// The moment "now" stands for all that the archive has.
-[[nodiscard]] inline restore::Target RestoreTargetAt(const client::Moment& moment) {
-  using Kind = restore::Target::Kind;
-  if (moment.time_ms.has_value()) return {.kind = Kind::kTime, .time_ms = *moment.time_ms};
-  if (moment.revision.IsNone()) return {};
-  return {.kind = Kind::kRevision, .revision = moment.revision};
-}
-
-inline void WarnAboutRestore(const Context& context, const restore::RestoredPoint& point) {
-  for (const std::string& damage : point.damaged_bases) {
-    context.terminal().Note("restored from an older base, because a newer one is damaged: " +
-                            damage);
-  }
-  if (!point.warning.empty()) context.terminal().Note("warning: " + point.warning);
+[[nodiscard]] inline std::string DescribeCost(const backup::RestoreCost& cost) {
+  const double seconds = std::max(1.0, static_cast<double>(cost.time_ms) / 1e3);
+  return "about " + (cost.time_ms == 0 ? "" : HumanSeconds(seconds) + " and ") +
+         HumanBytes(cost.disk_bytes) + " of disk";
 }
 
 inline ExitCode FailForArchive(const Context& context, const Status& status) {

@@ -102,12 +102,18 @@ std::string TemporaryDirectory() {
   return ::access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
 }
 
-Result<std::unique_ptr<backup::ObjectStore>> OpenArchiveAt(const Context& context,
-                                                           const std::string& address,
-                                                           std::optional<uint64_t> founders) {
+Result<backup::Head> ChooseHeadAt(const Context& context, const std::string& address,
+                                  const std::string& key, std::vector<backup::Head>* all) {
+  const backup::ArchiveChoice choice{.cluster = context.flags().Text("cluster-id"),
+                                     .timeline = context.flags().Text("timeline")};
   KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(address, LocalEnvironment()));
-  return backup::FindArchive(place.get(),
-                             {.cluster = context.flags().Text("cluster-id"), .founders = founders});
+  auto heads = backup::ListHeads(place.get(), key);
+  // The damage may be in the folder of another cluster.
+  if (heads.status().code() == Code::kDataLoss && !choice.cluster.empty())
+    heads = backup::ListHeads(place.get(), key, choice.cluster);
+  KEEL_RETURN_IF_ERROR(heads.status());
+  if (all != nullptr) *all = *heads;
+  return backup::ChooseHead(*heads, *place, choice);
 }
 
 bool IsStream(const std::string& address) {

@@ -4,20 +4,23 @@
 
 #include <functional>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "backup/archive/find.h"
 #include "backup/store/object_store.h"
 #include "base/fs/posix_file_system.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
 
-// Finds the archive at the address, with the help of --cluster-id. See backup::ArchiveChoice.
-[[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenArchiveAt(
-    const Context& context, const std::string& address, std::optional<uint64_t> founders = {});
+// Chooses one history of the archive at the address, with the help of --cluster-id and --timeline.
+// `all` gets every history there; it may be null.
+[[nodiscard]] Result<backup::Head> ChooseHeadAt(const Context& context, const std::string& address,
+                                                const std::string& key,
+                                                std::vector<backup::Head>* all = nullptr);
 
 // Returns a directory for large temporary files.
 [[nodiscard]] std::string TemporaryDirectory();

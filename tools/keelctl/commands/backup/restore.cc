@@ -1,123 +1,120 @@
-// restore: creates a member's data directory from any moment in an archive.
+// restore: makes the first member of a new cluster from an archive or a snapshot.
 #include "base/fs/posix_file_system.h"
-#include "base/timestamp.h"
-#include "net/io/system_clock.h"
-#include "server/restore/archive_restore.h"
-#include "server/restore/initial_cluster.h"
+#include "base/text.h"
+#include "encryption/master_key.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/cli/backup_flags.h"
-#include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
-#include "tools/keelctl/commands/backup/key_file.h"
-#include "tools/keelctl/commands/backup/places.h"
+#include "tools/keelctl/commands/backup/backup_source.h"
 #include "tools/keelctl/commands/endpoints.h"
-#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {
 
-Result<restore::Target> TargetOf(const Context& context) {
-  if (CountTargetFlags(context) + (context.flags().Switch("latest") ? 1 : 0) != 1) {
-    return InvalidArgument(
-        "name one moment, such as --to 15m, --to 2026-11-21T12:00:00Z or --to 1234, or use "
-        "--latest");
-  }
-  KEEL_ASSIGN_OR_RETURN(const client::Moment moment, TargetMomentOf(context));
-  const restore::Target target = RestoreTargetAt(moment);
-  if (target.kind == restore::Target::Kind::kLatest && !context.flags().Switch("latest")) {
-    return InvalidArgument("an archive has no moment \"now\": use --latest for all that it has");
-  }
-  return target;
-}
-
-// The members of a cluster must restore the same moment, but an age means another one in each run.
-void WarnAboutAge(const Context& context, const restore::Target& target) {
+Status CheckRestoreFlags(const Context& context) {
   const FlagValues& flags = context.flags();
-  const std::string& text = flags.Text(flags.IsSet("to") ? "to" : "to-time");
-  if (target.kind != restore::Target::Kind::kTime || ParseTimestamp(text).ok()) return;
-  context.terminal().Note("restore the other members with --to " + FormatTimestamp(target.time_ms) +
-                          ", because " + Quote(text) + " will then mean a later time");
+  if (context.arguments().before_dashes != 1) {
+    return InvalidArgument(
+        "restore takes one argument: the address of an archive, or a snapshot file");
+  }
+  const bool makes_directory = flags.IsSet("data-dir");
+  if (!makes_directory && !flags.IsSet("address") && !flags.IsSet("dir") &&
+      !flags.IsSet("dry-run")) {
+    return InvalidArgument(
+        "say where to restore: --address HOST sets up this host like `cluster init`, --data-dir "
+        "DIRECTORY serves a member with your own flags, and --dry-run only shows the plan");
+  }
+  const auto other_flags =
+      makes_directory
+          ? std::vector<std::string>{"address", "dir",           "peer-port",   "listen",
+                                     "timeout", "cert-validity", "recovery-key"}
+          : std::vector<std::string>{"initial-cluster", "initial-cluster-token",
+                                     "encryption-key-file", "encryption-key-command"};
+  for (const std::string& flag : other_flags) {
+    if (!flags.IsSet(flag) || flags.Switch("dry-run")) continue;
+    return InvalidArgument("--" + flag +
+                           (makes_directory
+                                ? " does not go with --data-dir"
+                                : " needs --data-dir; otherwise, flags of keeld follow --"));
+  }
+  if (makes_directory && (context.words().size() > 1 || flags.Text("data-dir").empty()))
+    return InvalidArgument("--data-dir needs a directory, and takes no flags of keeld after --");
+  // Otherwise the member would be alone for good, and the others could never join it.
+  if (makes_directory && (flags.Text("name").empty() || flags.Text("initial-cluster").empty()))
+    return InvalidArgument(
+        "--data-dir needs the --name and the --initial-cluster that keeld will get");
+  return {};
 }
 
-std::string Summary(const restore::ArchiveRestoreOptions& options,
-                    const restore::RestoredPoint& point) {
-  const restore::RestoreOptions& member = options.member;
-  return "Restored " + member.name + ", member " + Hex(point.member_id, 1) +
-         " of the new cluster " + Hex(point.cluster_id, 1) + ", in " + member.data_dir +
-         "\nThe data is that of revision " + std::to_string(point.old_revision.value()) +
-         ", index " + std::to_string(point.index.value()) + ", " + FormatTimestamp(point.time_ms) +
-         "; " + std::to_string(point.entries) + " entries were applied after the base" +
-         "\nThe new cluster starts at revision " + std::to_string(point.revision.value()) +
-         ". Start it with --name=" + member.name + " --data-dir=" + member.data_dir +
-         " --initial-cluster-token=" + member.token + "\n";
+std::string DescribeRestored(const restore::RestoreOptions& options,
+                             const BackupSource::Outcome& outcome) {
+  std::vector<std::string> others;
+  const auto members = restore::ParseInitialCluster(options.initial_cluster);
+  for (const auto& member : *members) {
+    if (member.name != options.name) others.push_back(member.name);
+  }
+  const restore::Restored& member = outcome.member;
+  return "Restored " + outcome.DescribeState() + " into " + options.data_dir +
+         ".\nThe new cluster has the id " + Hex(member.cluster_id, 1) +
+         ", and starts at revision " + std::to_string(member.revision.value()) + ".\nStart " +
+         options.name + " with its usual flags" +
+         (others.empty()
+              ? ""
+              : ". Then start " + Join(others, " and ") +
+                    " with theirs and with empty data directories: they join by themselves") +
+         ".\n";
 }
 
-std::string Json(const restore::RestoredPoint& point) {
+std::string RestoredAsJson(const BackupSource::Outcome& outcome) {
+  const restore::RestoredPoint point = outcome.point.value_or(restore::RestoredPoint());
   return JsonObject()
-             .Unsigned("clusterId", point.cluster_id)
-             .Unsigned("memberId", point.member_id)
-             .Unsigned("firstRevision", point.revision.value())
-             .Unsigned("revision", point.old_revision.value())
-             .Unsigned("index", point.index.value())
-             .Unsigned("term", point.term.value())
-             .Unsigned("timeMs", point.time_ms)
+             .Unsigned("clusterId", outcome.member.cluster_id)
+             .Unsigned("memberId", outcome.member.member_id)
+             .Unsigned("firstRevision", outcome.member.revision.value())
+             .Unsigned("revision", outcome.member.old_revision.value())
+             .Unsigned("index", point.at.index.value())
+             .Unsigned("term", point.at.term.value())
+             .Unsigned("timeMs", point.at.time_ms)
              .Unsigned("entries", point.entries)
+             .Unsigned("checkedIndex", point.checked.value())
              .End() +
          "\n";
+}
+
+Status RestoreDirectory(Context& context, BackupSource* source) {
+  const FlagValues& flags = context.flags();
+  restore::RestoreOptions options{.name = flags.Text("name"),
+                                  .data_dir = flags.Text("data-dir"),
+                                  .token = flags.Text("initial-cluster-token"),
+                                  .is_alone = true};
+  KEEL_ASSIGN_OR_RETURN(options.initial_cluster, InitialClusterOf(context));
+  KEEL_RETURN_IF_ERROR(restore::CheckInitialCluster(options));
+  PosixFileSystem files;
+  KEEL_ASSIGN_OR_RETURN(options.encryption_key,
+                        encryption::LoadKey(&files,
+                                            {.file = flags.Text("encryption-key-file"),
+                                             .command = flags.Text("encryption-key-command")},
+                                            interrupt::StopRequested));
+  KEEL_RETURN_IF_ERROR(source->Announce());
+  KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, source->Restore(options));
+  context.Out(context.style().format == Format::kJson ? RestoredAsJson(outcome)
+                                                      : DescribeRestored(options, outcome));
+  return {};
 }
 
 }  // namespace
 
 ExitCode RunRestore(Context& context) {
-  const FlagValues& flags = context.flags();
-  if (!context.words().empty() || flags.Text("archive").empty()) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "restore takes --archive ADDRESS and no arguments; for a snapshot file: "
-                        "snapshot restore");
-  }
-  const auto target = TargetOf(context);
-  if (!target.ok()) return context.Fail(ExitCode::kBadArguments, target.status().message());
-  const auto key = KeyOf(context);
-  if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
-  PosixFileSystem files;
-  net::SystemClock clock;
-  const Result<std::string> initial_cluster = InitialClusterOf(context);
-  if (!initial_cluster.ok()) return context.Fail(initial_cluster.status());
-  const auto founders = restore::ParseInitialCluster(*initial_cluster);
-  if (!founders.ok()) return FailForArchive(context, founders.status());
-  const auto archive =
-      OpenArchiveAt(context, flags.Text("archive"),
-                    restore::HashFounders(*founders, flags.Text("initial-cluster-token")));
-  if (!archive.ok()) return FailForArchive(context, archive.status());
-  restore::ArchiveRestoreOptions options{
-      .member = {.files = &files,
-                 .clock = &clock,
-                 .key = *key,
-                 .name = flags.Text("name"),
-                 .data_dir = flags.Text("data-dir"),
-                 .initial_cluster = *initial_cluster,
-                 .token = flags.Text("initial-cluster-token"),
-                 .bump_revision = static_cast<uint64_t>(flags.Integer("bump-revision")),
-                 .mark_compacted = flags.Switch("mark-compacted")},
-      .archive = archive->get(),
-      .target = *target};
-  if (flags.Integer("bump-revision") < 0 || flags.Integer("bump-revision") > kBumpRevisionMax) {
-    return context.Fail(ExitCode::kBadFeature, kBadBumpRevision);
-  }
-  restore::RestoreOptions& member = options.member;
-  if (member.data_dir.empty()) member.data_dir = member.name + ".keel";
-  auto progress = std::make_unique<Progress>(&context.terminal(), BytesOf("restored"));
-  member.on_progress = ShowRestoreProgress(progress.get());
-  const auto point = restore::RestoreArchive(options);
-  progress.reset();
-  if (!point.ok()) return FailForArchive(context, point.status());
-  WarnAboutAge(context, *target);
-  WarnAboutRestore(context, *point);
-  return context.Print(Show(context.style(), {.simple = [&] { return Summary(options, *point); },
-                                              .json = [&] { return Json(*point); }}));
+  if (const Printed known = CheckSimpleOrJson(context.style()); !known.ok())
+    return context.Print(known);
+  if (const Status bad = CheckRestoreFlags(context); !bad.ok()) return FailForArchive(context, bad);
+  BackupSource source(context);
+  const Status status = context.flags().Switch("dry-run")   ? source.Announce()
+                        : context.flags().IsSet("data-dir") ? RestoreDirectory(context, &source)
+                                                            : InitClusterFrom(context, &source);
+  return status.ok() ? ExitCode::kSuccess : FailForArchive(context, status);
 }
 
 }  // namespace keel::ctl

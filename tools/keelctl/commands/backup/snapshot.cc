@@ -4,6 +4,7 @@
 
 #include "backup/s3/address.h"
 #include "net/io/system_clock.h"
+#include "tools/backup/stopped_member.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
@@ -11,7 +12,6 @@
 #include "tools/keelctl/commands/backup/places.h"
 #include "tools/keelctl/commands/snapshot_saver.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/restore/stopped_member.h"
 
 namespace keel::ctl {
 namespace {

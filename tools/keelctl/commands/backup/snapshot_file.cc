@@ -9,6 +9,7 @@
 #include "base/coding.h"
 #include "base/text.h"
 #include "net/io/system_clock.h"
+#include "tools/backup/etcd_restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/backup_flags.h"
 #include "tools/keelctl/cli/progress.h"
@@ -21,7 +22,6 @@
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
-#include "tools/restore/etcd_restore.h"
 
 namespace keel::ctl {
 namespace {

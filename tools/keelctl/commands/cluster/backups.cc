@@ -45,6 +45,16 @@ void CheckArchivers(const Survey& survey, std::vector<Finding>* findings) {
                "permissions; " +
                read_log + " has the reason"});
     }
+    if (each.metrics.ValueOr("keel_restore_flag_outdated", 0) != 0) {
+      findings->push_back(
+          {.severity = Finding::Severity::kWarning,
+           .name = "restore-flag-outdated",
+           .what = "--restore-from of member " + each.name() +
+                   " does not name the newest moment of the cluster's archive",
+           .meaning = "if all disks are lost, the members may restore old data, or refuse to",
+           .advice = "set it to the value of the setting archive, and remove --restore-to-time and "
+                     "--restore-to-revision; or remove all three"});
+    }
     if (each.metrics.ValueOr("keel_archive_alarm", 0) == 0) continue;
     findings->push_back(
         {.name = "archive-behind",
@@ -68,6 +78,38 @@ void CheckBases(const SurveyedMember& leader, std::vector<Finding>* findings) {
                  leader.name() + " has the reason"});
 }
 
+void CheckWindow(const SurveyedMember& leader, std::vector<Finding>* findings) {
+  if (leader.metrics.ValueOr("keel_archive_lost", 0) != 0) {
+    findings->push_back(
+        {.name = "archive-lost",
+         .what = "objects of the archive are missing",
+         .meaning = "some moments within the retention cannot be restored; if the newest one is "
+                    "affected, the leader writes a new base",
+         .advice = "`keelctl archive verify ADDRESS` names them. Put them back from a copy or from "
+                   "the bucket's older versions, and find out what has deleted them"});
+  }
+  if (const double gaps = leader.metrics.ValueOr("keel_archive_gaps", 0); gaps != 0) {
+    findings->push_back(
+        {.severity = Finding::Severity::kWarning,
+         .name = "archive-gap",
+         .what = "the archive has " + (gaps == 1 ? "a gap" : Fixed(gaps, 0) + " gaps"),
+         .meaning = "the moments in a gap cannot be restored, but those before and after it can",
+         .advice =
+             "`keelctl archive status ADDRESS` shows the times. The warning ends when the gap "
+             "is older than archive-retention"});
+  }
+  if (leader.metrics.ValueOr("keel_archive_forked", 0) != 0) {
+    findings->push_back(
+        {.name = "archive-forked",
+         .what = "a copy of this cluster's disks has written to the archive too",
+         .meaning = "a restore refuses to choose between the two histories, and nothing old is "
+                    "deleted",
+         .advice = "stop the copy, and run `keelctl archive drop-fork ADDRESS --timeline OTHER`; "
+                   "event=archive_forked in the log of " +
+                   leader.name() + " names both timelines"});
+  }
+}
+
 void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) {
   if (leader.metrics.ValueOr("keel_archive_ambiguous", 0) == 0) return;
   findings->push_back(
@@ -83,8 +125,7 @@ void CheckAddress(const SurveyedMember& leader, std::vector<Finding>* findings) 
                  "docs/reference/recovery.md has the steps"});
 }
 
-void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,
-                     std::vector<Finding>* findings) {
+void CheckRehearsals(const Survey& survey, const Backups& backups, std::vector<Finding>* findings) {
   Finding finding{.severity = Finding::Severity::kWarning,
                   .meaning = "nothing proves that the archive can be restored"};
   const double interval = backups.rehearsal_interval_seconds;
@@ -105,21 +146,24 @@ void CheckRehearsals(const SurveyedMember& leader, const Backups& backups,
         "in a member's log has the reason. The leader writes a new base and tries again";
     return findings->push_back(std::move(finding));
   }
-  // A new leader knows the earlier rehearsals only after it has read the archive.
+  const SurveyedMember& leader = *survey.leader();
   if (backups.restorable_seconds == 0) return;
   const bool has_passed = backups.rehearsal_passed_seconds != 0;
   const double age_seconds =
       backups.now_seconds - (has_passed ? backups.rehearsal_passed_seconds
                                         : leader.metrics.ValueOr("process_start_time_seconds", 0));
-  const double skipped = leader.metrics.ValueOr("keel_archive_rehearsals_skipped_total", 0);
+  double skipped = 0;
+  for (const SurveyedMember& each : survey.members)
+    skipped += each.metrics.ValueOr("keel_archive_rehearsals_skipped_total", 0);
   const bool is_late = age_seconds > interval + std::max(interval, kRehearsalGraceSecondsMin);
   if (!is_late && (has_passed || skipped == 0)) return;
   finding.name = "rehearsal-overdue";
   finding.what = "no rehearsal of a restore has passed " +
                  (has_passed ? "for " + HumanSeconds(age_seconds) : "yet");
-  if (skipped != 0) finding.what += "; " + leader.name() + " has skipped " + Fixed(skipped, 0);
-  finding.advice = "look for event=rehearsal_skipped in the log of " + leader.name() +
-                   "; a rehearsal needs free disk space for a second copy of the data";
+  if (skipped != 0) finding.what += "; the members have skipped " + Fixed(skipped, 0);
+  finding.advice =
+      "look for event=rehearsal_skipped in the logs of the members"
+      "; a rehearsal needs free disk space for a second copy of the data";
   findings->push_back(std::move(finding));
 }
 
@@ -140,6 +184,9 @@ std::optional<Backups> FindBackups(const Survey& survey) {
   if (const SurveyedMember* leader = survey.leader()) {
     const Metrics& metrics = leader->metrics;
     backups.restorable_seconds = metrics.ValueOr("keel_archive_restorable_seconds", 0);
+    backups.oldest_seconds = metrics.ValueOr("keel_archive_oldest_seconds", 0);
+    backups.restore_seconds = metrics.ValueOr("keel_archive_restore_seconds", 0);
+    backups.restore_disk_bytes = metrics.ValueOr("keel_archive_restore_disk_bytes", 0);
     backups.rehearsal_interval_seconds =
         metrics.ValueOr("keel_archive_rehearsal_interval_seconds", 0);
     backups.rehearsal_passed_seconds = metrics.ValueOr("keel_archive_rehearsal_seconds", 0);
@@ -152,16 +199,25 @@ std::vector<Finding> DiagnoseBackups(const Survey& survey) {
   std::vector<Finding> findings;
   const std::optional<Backups> backups = FindBackups(survey);
   if (!backups.has_value()) return findings;
+  const SurveyedMember* leader = survey.leader();
+  if (leader != nullptr && leader->metrics.ValueOr("keel_read_only", 0) != 0) {
+    findings.push_back({.severity = Finding::Severity::kWarning,
+                        .name = "read-only",
+                        .what = "the cluster is read-only",
+                        .meaning = "applications cannot write",
+                        .advice = "correct the data with --note recovery, and then run `keelctl "
+                                  "settings reset read-only`"});
+  }
   if (backups->with_archive.empty()) {
     CheckSnapshots(survey, *backups, &findings);
     return findings;
   }
   CheckArchivers(survey, &findings);
-  const SurveyedMember* leader = survey.leader();
   if (leader != nullptr && leader->metrics.ValueOr("keel_archive_enabled", 0) != 0) {
     CheckBases(*leader, &findings);
+    CheckWindow(*leader, &findings);
     CheckAddress(*leader, &findings);
-    CheckRehearsals(*leader, *backups, &findings);
+    CheckRehearsals(survey, *backups, &findings);
   }
   return findings;
 }

@@ -21,7 +21,10 @@ struct Backups {
   std::vector<std::string> with_archive;  // names of members
   std::vector<std::string> without_archive;
   // Only the leader knows the rest.
+  double oldest_seconds = 0;
   double restorable_seconds = 0;
+  double restore_seconds = 0;  // these two estimate the slowest restore
+  double restore_disk_bytes = 0;
   double rehearsal_interval_seconds = 0;  // 0: off
   double rehearsal_passed_seconds = 0;
   bool has_rehearsal_failed = false;

@@ -372,12 +372,12 @@ void CheckIdentity(const Case& c) {
     clusters.insert(each.status.header().cluster_id());
   }
   if (clusters.size() > 1) {
-    c.Find(
-        {.name = "two-clusters",
-         .what = "the endpoints or the members report different cluster ids",
-         .meaning = "these are two clusters: a client may read from one and write to the other",
-         .advice =
-             "check --endpoints, and --initial-cluster-token and the client URLs of the members"});
+    c.Find({.name = "two-clusters",
+            .what = "the endpoints or the members report different cluster ids",
+            .meaning = "these are two clusters: a client may read from one and write to the other",
+            .advice =
+                "after a restore, stop the old members and move their data away; otherwise check "
+                "--endpoints, and --initial-cluster-token and the client URLs of the members"});
   }
   if (versions.size() > 1) {
     c.Find({.severity = Severity::kWarning,

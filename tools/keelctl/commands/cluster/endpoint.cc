@@ -2,7 +2,7 @@
 #include <chrono>
 
 #include "net/io/url.h"
-#include "server/restore/initial_cluster.h"
+#include "server/backup/restore/initial_cluster.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"

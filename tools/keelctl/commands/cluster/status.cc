@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
 #include "tools/keelctl/commands/cluster/screens.h"
@@ -118,7 +119,11 @@ std::string BackupLine(const Terminal& terminal, const Survey& survey) {
   if (rehearsal == "passed") rehearsal += " " + ago(backups->rehearsal_passed_seconds);
   if (rehearsal == "failed") rehearsal = terminal.Paint(Colour::kRed, rehearsal);
   return "backup restorable to " + MomentOf(backups->restorable_seconds) + " (" +
-         ago(backups->restorable_seconds) + ")   rehearsal " + rehearsal + "\n";
+         ago(backups->restorable_seconds) + ")   rehearsal " + rehearsal + "\n       back to " +
+         MomentOf(backups->oldest_seconds) + "   a restore needs " +
+         DescribeCost({static_cast<uint64_t>(backups->restore_seconds * 1e3),
+                       static_cast<uint64_t>(backups->restore_disk_bytes)}) +
+         "\n";
 }
 
 std::string BackupsAsJson(const Backups& backups) {
@@ -127,6 +132,9 @@ std::string BackupsAsJson(const Backups& backups) {
   };
   return JsonObject()
       .Bool("archive", !backups.with_archive.empty())
+      .Raw("oldestTime", moment(backups.oldest_seconds))
+      .Raw("restoreSeconds", Fixed(backups.restore_seconds, 3))
+      .Raw("restoreDiskBytes", Fixed(backups.restore_disk_bytes, 0))
       .Raw("restorableTime", moment(backups.restorable_seconds))
       .Text("rehearsal", backups.with_archive.empty() ? "off" : RehearsalOf(backups))
       .Raw("rehearsalPassedTime", moment(backups.rehearsal_passed_seconds))

@@ -1,29 +1,24 @@
-// cluster init: starts a cluster on this host, empty or from a backup
+// cluster init: starts a cluster on this host, empty or, for `restore`, from a backup
 // (docs/design/cluster_setup.md).
 #include <algorithm>
 #include <optional>
 
 #include "backup/crypt.h"
-#include "backup/s3/address.h"
 #include "base/bytes.h"
 #include "base/timestamp.h"
+#include "encryption/master_key.h"
 #include "net/io/system_clock.h"
-#include "server/restore/archive_restore.h"
-#include "server/restore/staging_directory.h"
+#include "server/backup/restore/staging_directory.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
-#include "tools/keelctl/commands/backup/archive_words.h"
-#include "tools/keelctl/commands/backup/key_file.h"
-#include "tools/keelctl/commands/backup/places.h"
+#include "tools/keelctl/commands/backup/backup_source.h"
 #include "tools/keelctl/commands/setup/shared.h"
-#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/setup/cas.h"
 #include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/standby/copier.h"
 #include "tools/keelctl/text/file.h"
-#include "tools/restore/etcd_restore.h"
 
 namespace keel::ctl {
 namespace {
@@ -32,7 +27,9 @@ using OldCluster = restore::RestoreOptions::OldCluster;
 
 class ClusterInit {
  public:
-  ClusterInit(const Context& context, Host* host) : context_(context), host_(host) {}
+  // `source` is null for a cluster without data.
+  ClusterInit(const Context& context, Host* host, BackupSource* source)
+      : context_(context), host_(host), source_(source) {}
 
   Status Run() {
     if (flags_.IsSet("recovery-key")) {
@@ -95,7 +92,7 @@ class ClusterInit {
           "this host was a member, but its data is gone, and this command would start a second, "
           "empty cluster. If the other members run, use `keelctl cluster join` with --replace " +
           host_->member().name +
-          ". If all are lost, add --restore-from. To start without data, delete " +
+          ". If all are lost, use `keelctl restore`. To start without data, delete " +
           host_->PathOf("keeld.flags"));
     }
     // Neither the backup nor this host knows the members that have joined since.
@@ -105,10 +102,10 @@ class ClusterInit {
           "If other members run, use `keelctl cluster join` with --replace " +
           host_->member().name + ". If none does, delete the line \"Restored from\" in " +
           host_->PathOf("keeld.flags") +
-          ". The backup in that line lacks all writes since then: those are in the restored "
-          "cluster's own archive");
+          ". The backup in that line lacks all writes since then: look for those in the "
+          "restored cluster's own archive");
     }
-    if (flags_.IsSet("key-file") && !host_->HasFlag("--archive-key-file=")) {
+    if (source_ != nullptr && flags_.IsSet("key-file") && !host_->HasFlag("--archive-key-file=")) {
       return FailedPrecondition(
           "the backup is encrypted, but the next ones would not be: add `-- "
           "--archive-key-file=FILE`, or leave FILE empty if you want that");
@@ -128,7 +125,6 @@ class ClusterInit {
     const LocalMember& member = host_->member();
     const restore::RestoreOptions options{.files = &files_,
                                           .clock = &clock_,
-                                          .snapshot = backup_,
                                           .name = member.name,
                                           .data_dir = host_->data_dir(),
                                           .initial_cluster = member.name + "=" + member.peer_url(),
@@ -151,47 +147,16 @@ class ClusterInit {
 
   // Returns the restored state in words.
   Result<std::string> RestoreBackup(restore::RestoreOptions options) {
-    KEEL_ASSIGN_OR_RETURN(options.key, KeyOf(context_));
-    options.first_revision = restore::RevisionOfClock(clock_);
-    Progress progress(&context_.terminal(), BytesOf("restored"));
-    options.on_progress = ShowRestoreProgress(&progress);
+    KEEL_ASSIGN_OR_RETURN(
+        options.encryption_key,
+        encryption::LoadKey(&files_,
+                            {.file = host_->FlagValue("encryption-key-file"),
+                             .command = host_->FlagValue("encryption-key-command")},
+                            interrupt::StopRequested));
     options.on_verified = [this](const OldCluster& old) { return StageRestored(old); };
-    const bool is_of_etcd = restore::IsEtcdData(&files_, backup_);
-    if (is_of_etcd || IsSnapshot()) {
-      if (flags_.IsSet("to"))
-        return InvalidArgument("a snapshot has only one moment: leave out --to");
-      if (is_of_etcd) return RestoreEtcdData(options);
-      KEEL_ASSIGN_OR_RETURN(const restore::Restored restored, restore::Restore(options));
-      return "revision " + std::to_string(restored.snapshot.state.revision.value());
-    }
-    KEEL_ASSIGN_OR_RETURN(const client::Moment moment, MomentOf(context_, "to"));
-    KEEL_ASSIGN_OR_RETURN(const auto archive, OpenArchiveAt(context_, backup_));
-    KEEL_ASSIGN_OR_RETURN(
-        const restore::RestoredPoint point,
-        restore::RestoreArchive(
-            {.member = options, .archive = archive.get(), .target = RestoreTargetAt(moment)}));
-    WarnAboutRestore(context_, point);
-    return "revision " + std::to_string(point.old_revision.value()) + " of " +
-           FormatTimestamp(point.time_ms);
-  }
-
-  Result<std::string> RestoreEtcdData(const restore::RestoreOptions& options) {
-    // A directory may end with entries about which only the operator can decide.
-    if ((!backup::IsUrl(backup_) && files_.List(backup_).ok()) || !options.key.empty()) {
-      return InvalidArgument(
-          "for data of etcd, give a file of `etcdctl snapshot save`, and no --key-file");
-    }
-    KEEL_ASSIGN_OR_RETURN(
-        const restore::RestoredEtcd restored,
-        restore::RestoreEtcd({.member = options, .bump_revision = options.bump_revision}));
-    return "revision " + std::to_string(restored.member.snapshot.state.revision.value());
-  }
-
-  bool IsSnapshot() {
-    if (!backup::IsUrl(backup_)) return !files_.List(backup_).ok();
-    // Some servers answer the request for a folder with an empty object.
-    const auto object = files_.OpenReadable(backup_, AccessPattern::kSequential);
-    return object.ok() && (*object)->SizeBytes().value_or(0) > 0;
+    KEEL_RETURN_IF_ERROR(source_->Announce());
+    KEEL_ASSIGN_OR_RETURN(const BackupSource::Outcome outcome, source_->Restore(options));
+    return outcome.DescribeState();
   }
 
   Status StageRestored(const OldCluster& old) {
@@ -293,11 +258,12 @@ class ClusterInit {
 
   const Context& context_;
   Host* const host_;
+  BackupSource* const source_;
   const bool has_had_data_ = host_->HasData();
   const FlagValues& flags_ = context_.flags();
-  const std::string backup_ = flags_.Text("restore-from");
+  const std::string backup_ = source_ == nullptr ? "" : source_->address();
   const std::string key_path_ = host_->PathOf("recovery.key");
-  SnapshotFiles files_{backup_, &context_.terminal()};
+  PosixFileSystem files_;
   const net::SystemClock clock_;
   std::optional<std::string> recovery_key_;
   Host::Cluster cluster_;
@@ -307,15 +273,15 @@ class ClusterInit {
 Status InitCluster(Context& context) {
   if (context.arguments().before_dashes != 0)
     return InvalidArgument("cluster init takes no arguments: give the address as --address HOST");
-  for (const std::string flag : {"restore-from", "to", "key-file", "cluster-id"}) {
-    if (context.flags().IsSet(flag) && context.flags().Text("restore-from").empty())
-      return InvalidArgument("--" + flag + " needs a backup: give --restore-from ADDRESS");
-  }
-  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
-  return ClusterInit(context, host.get()).Run();
+  return InitClusterFrom(context, nullptr);
 }
 
 }  // namespace
+
+Status InitClusterFrom(const Context& context, BackupSource* source) {
+  KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
+  return ClusterInit(context, host.get(), source).Run();
+}
 
 ExitCode RunClusterInit(Context& context) { return RunSetupCommand(context, InitCluster); }
 

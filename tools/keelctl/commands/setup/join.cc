@@ -3,7 +3,7 @@
 #include <chrono>
 
 #include "base/fs/read_file.h"
-#include "server/restore/restore.h"
+#include "server/backup/restore/restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"

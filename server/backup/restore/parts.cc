@@ -1,0 +1,223 @@
+#include "server/backup/restore/parts.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "backup/crypt.h"
+#include "encryption/data_directory.h"
+#include "encryption/encrypted_files.h"
+#include "kv/auth/auth_state.h"
+#include "kv/engine/level_engine.h"
+#include "kv/index/archive_records.h"
+#include "kv/index/layout.h"
+#include "kv/index/state.h"
+#include "kv/snapshot/store_directory.h"
+#include "server/backup/restore/staging_directory.h"
+
+namespace keel::restore {
+
+namespace {
+
+// Only this restore writes to the store, and it syncs everything at the end.
+constexpr size_t kWriteBufferBytes = size_t{32} << 20;
+// The batches of several syncs can wait in memory, and a rehearsal runs beside a member.
+constexpr size_t kSyncEveryBytes = size_t{4} << 20;
+
+Status ReportOldCluster(const RestoreOptions& options, kv::Engine* engine) {
+  using kv::layout::NameKey;
+  RestoreOptions::OldCluster old;
+  std::string entry;
+  KEEL_RETURN_IF_ERROR(
+      engine->Get(NameKey(kv::Family::kState, kv::kMembershipName), &entry).status());
+  KEEL_RETURN_IF_ERROR(
+      engine->Get(NameKey(kv::Family::kAuth, kv::SetupRecords::kSealedCasName), &old.sealed_cas)
+          .status());
+  const node::ConfigAndMembers decoded = node::DecodeConfigEntry(entry);
+  if (decoded.membership.has_value()) old.members = decoded.membership->members();
+  return options.on_verified(old);
+}
+
+// Returns a first revision that no earlier restore has reached, even an unknown one: the
+// microseconds since 2026. No cluster makes a million revisions a second, and for 285 years the
+// number stays below 2^53, up to which JavaScript and Lua are exact. It has at least 14 digits, so
+// keelctl does not take it for a time.
+Revision RevisionOfClock(const Clock& clock) {
+  constexpr uint64_t kYear2026Ms = 1'767'225'600'000;
+  constexpr uint64_t kElapsedMsMin = 10'000'000'000;
+  return Revision((std::max(clock.WallMs(), kYear2026Ms + kElapsedMsMin) - kYear2026Ms) * 1'000);
+}
+
+// `known` is the highest revision that clients are known to have seen.
+Revision FirstRevision(const RestoreOptions& options, Revision known) {
+  if (!options.is_alone) return known + options.bump_revision;
+  const Revision now = RevisionOfClock(*options.clock);
+  // Otherwise a clock is wrong, or was. The sum still grows from one restore to the next.
+  return now > known ? now : known + now.value();
+}
+
+// Returns the new cluster's first catalogue, and sets its revision above those of its family.
+Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id,
+                                  kv::Engine* engine, Restored* restored) {
+  KEEL_ASSIGN_OR_RETURN(const kv::ArchiveRecords records, kv::ArchiveRecords::Load(engine));
+  KEEL_ASSIGN_OR_RETURN(backup::Catalogue old, backup::DecodeCatalogue(records.catalogue()));
+  old.cluster_id = old_id;
+  if (old.family_id == 0) old.family_id = old_id;
+  Revision known = restored->old_revision;
+  for (const backup::Head& head : options.heads) {
+    if (head.catalogue().family_id != old.family_id) continue;
+    old.timelines.push_back(head.catalogue().timelines.back());
+    known = std::max(known, head.manifest->times.revision);
+  }
+  restored->revision = FirstRevision(options, known);
+  backup::Catalogue successor = old.OfSuccessor();
+  successor.parent_revision = restored->old_revision;
+  return successor;
+}
+
+Result<NewCluster> FoundCluster(const RestoreOptions& options, const OldState& old) {
+  KEEL_ASSIGN_OR_RETURN(auto members, ParseInitialCluster(options.initial_cluster));
+  Origin origin{options.token, old.sum, options.bump_revision, options.mark_compacted};
+  if (options.is_alone) {
+    KEEL_ASSIGN_OR_RETURN(origin.snapshot_sum, backup::RandomBytes(backup::kSumBytes));
+  }
+  NewCluster cluster = GenerateCluster(std::move(members), origin);
+  for (node::MemberInfo& member : cluster.members) {
+    if (!options.is_alone || member.name != options.name) continue;
+    if (!options.own_id.IsNone()) member.id = options.own_id;
+    cluster.only_voter = member.id;
+  }
+  return cluster;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<kv::Engine>> OpenState(const RestoreOptions& options,
+                                              const std::string& root) {
+  KEEL_ASSIGN_OR_RETURN(const auto directory, kv::StoreDirectory::Open(options.files, root));
+  kv::LevelOptions level = options.engine;
+  level.files = options.files;
+  level.directory = directory.active();
+  level.clock = options.clock;
+  level.write_buffer_bytes = kWriteBufferBytes;
+  level.sync_every_bytes = kSyncEveryBytes;
+  KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine, kv::LevelEngine::Open(level));
+  return engine;
+}
+
+Result<BuiltState> BuildState(const RestoreOptions& options, backup::SnapshotFileReader* source,
+                              const std::string& root) {
+  std::unique_ptr<kv::SnapshotInstaller> installer;
+  const auto add = [&](const std::string& chunk) -> Status {
+    if (installer == nullptr) {
+      KEEL_RETURN_IF_ERROR(options.files->CreateDirectory(root));
+      KEEL_ASSIGN_OR_RETURN(auto empty, OpenState(options, root));
+      installer = std::make_unique<kv::SnapshotInstaller>(
+          kv::SnapshotInstaller::Options{.engine = std::move(empty)});
+    }
+    if (options.on_progress) {
+      KEEL_RETURN_IF_ERROR(options.on_progress(
+          {.done_bytes = source->offset(), .total_bytes = source->summary().file_bytes}));
+    }
+    return installer->Add(chunk);
+  };
+  BuiltState built;
+  KEEL_ASSIGN_OR_RETURN(built.findings, backup::CheckSnapshot(source, add));
+  KEEL_ASSIGN_OR_RETURN(built.engine, installer->Finish());
+  return built;
+}
+
+Builder BuilderOfSnapshot(backup::SnapshotFileReader* file) {
+  return [file](const RestoreOptions& options, const std::string& root) -> Result<OldState> {
+    KEEL_RETURN_IF_ERROR(BuildState(options, file, root).status());
+    return OldState{file->summary().cluster_id, file->summary().sum};
+  };
+}
+
+Status CheckInitialCluster(const RestoreOptions& options) {
+  KEEL_ASSIGN_OR_RETURN(const auto members, ParseInitialCluster(options.initial_cluster));
+  if (std::ranges::count(members, options.name, &node::MemberInfo::name) == 0) {
+    return InvalidArgument("--initial-cluster does not contain this member's name, \"" +
+                           options.name + "\": correct --name or --initial-cluster");
+  }
+  const std::string first = std::ranges::min(members, {}, &node::MemberInfo::name).name;
+  if (!options.is_alone || first == options.name) return {};
+  return InvalidArgument("only one member restores, and that is the first by name, " + first +
+                         ": restore there, and then start " + options.name +
+                         " with an empty data directory and its usual flags");
+}
+
+Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& directory,
+                              const Builder& build) {
+  const std::string root = directory + "/kv";
+  NewMember member;
+  encryption::EncryptedFiles files(options.files);
+  if (!options.encryption_key.empty()) {
+    KEEL_RETURN_IF_ERROR(member.ring.AddRandomKey());
+    member.ring.is_complete = true;
+    files.Enable(member.ring, {root});
+  }
+  RestoreOptions inner = options;
+  inner.files = &files;
+  KEEL_ASSIGN_OR_RETURN(const OldState old, build(inner, root));
+  KEEL_ASSIGN_OR_RETURN(member.cluster, FoundCluster(options, old));
+  member.id = member.cluster.Find(options.name)->id;
+  KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(inner, root));
+  KEEL_ASSIGN_OR_RETURN(member.cluster.version,
+                        node::CheckVersion(engine.get(), options.version_max));
+  if (options.on_verified) KEEL_RETURN_IF_ERROR(ReportOldCluster(options, engine.get()));
+  KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine.get()));
+  Restored& restored = member.restored;
+  restored = {.cluster_id = member.cluster.id,
+              .member_id = member.id.value(),
+              .revision = {},
+              .old_revision = state.revision};
+  KEEL_ASSIGN_OR_RETURN(const backup::Catalogue catalogue,
+                        Succeed(options, old.cluster_id, engine.get(), &restored));
+  KEEL_RETURN_IF_ERROR(
+      kv::MakeRestored(engine.get(), {.bump_revision = restored.revision - state.revision,
+                                      .mark_compacted = options.mark_compacted,
+                                      .applied = kRestoredBase.index,
+                                      .applied_term = kRestoredBase.term,
+                                      .membership = member.cluster.ConfigEntry(),
+                                      .catalogue = backup::EncodeCatalogue(catalogue),
+                                      .is_read_only = options.is_read_only}));
+  return member;
+}
+
+Status SaveMember(const RestoreOptions& options, const NewMember& member,
+                  const std::string& directory, node::MemberFiles* files) {
+  if (!member.ring.keys.empty()) {
+    KEEL_RETURN_IF_ERROR(encryption::WriteKeyRing(
+        options.files, {encryption::KeyRingPath(directory), options.encryption_key}, member.ring));
+  }
+  // No member has led in the term of the base, and none may do so later.
+  KEEL_RETURN_IF_ERROR(files->SaveTerm(member.base.term));
+  node::MemberRecord record = files->record();
+  record.phase = node::MemberPhase::kMember;
+  record.cluster_id = member.cluster.id;
+  record.base = member.base;
+  record.config = member.cluster.ConfigEntry();
+  return files->Save(record);
+}
+
+Status MakeMember(const RestoreOptions& options, const NewMember& member,
+                  const std::string& directory) {
+  KEEL_ASSIGN_OR_RETURN(const auto files, node::MemberFiles::Open(
+                                              options.files, {.directory = directory,
+                                                              .cluster_token = options.token,
+                                                              .random = member.id.value(),
+                                                              .wall_ms = options.clock->WallMs()}));
+  return SaveMember(options, member, directory, files.get());
+}
+
+Result<Restored> CreateMember(const RestoreOptions& options, const Builder& build) {
+  KEEL_RETURN_IF_ERROR(CheckInitialCluster(options));
+  StagingDirectory site(options.files, options.data_dir);
+  KEEL_RETURN_IF_ERROR(site.Begin());
+  KEEL_ASSIGN_OR_RETURN(const NewMember member, BuildMember(options, site.path(), build));
+  KEEL_RETURN_IF_ERROR(MakeMember(options, member, site.path()));
+  KEEL_RETURN_IF_ERROR(site.Complete());
+  return member.restored;
+}
+
+}  // namespace keel::restore

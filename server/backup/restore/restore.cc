@@ -1,0 +1,39 @@
+#include "server/backup/restore/restore.h"
+
+#include <memory>
+#include <utility>
+
+#include "base/fs/read_file.h"
+#include "server/backup/restore/parts.h"
+#include "server/backup/restore/staging_directory.h"
+#include "server/node/storage/member_files.h"
+
+namespace keel::restore {
+
+Result<Restored> Restore(const RestoreOptions& options) {
+  KEEL_RETURN_IF_ERROR(CheckInitialCluster(options));
+  KEEL_ASSIGN_OR_RETURN(
+      const auto file, backup::SnapshotFileReader::Open(
+                           {.files = options.files, .path = options.snapshot, .key = options.key}));
+  return CreateMember(options, BuilderOfSnapshot(file.get()));
+}
+
+Status CreateEmpty(const RestoreOptions& options) {
+  KEEL_RETURN_IF_ERROR(CheckInitialCluster(options));
+  KEEL_ASSIGN_OR_RETURN(auto members, ParseInitialCluster(options.initial_cluster));
+  NewMember member{.cluster = GenerateCluster(std::move(members), {.token = options.token}),
+                   .base = {}};
+  member.cluster.version.number = options.version_max;
+  member.id = member.cluster.Find(options.name)->id;
+  StagingDirectory site(options.files, options.data_dir);
+  KEEL_RETURN_IF_ERROR(site.Begin());
+  KEEL_RETURN_IF_ERROR(MakeMember(options, member, site.path()));
+  return site.Complete();
+}
+
+uint64_t ReadClusterId(const std::string& data_dir) {
+  const auto record = node::DecodeMemberRecord(ReadFile(data_dir + "/member").value_or(""));
+  return record.has_value() ? record->cluster_id : 0;
+}
+
+}  // namespace keel::restore

@@ -1,0 +1,84 @@
+// Creates a member's data directory from a backup, without a running cluster. keeld then starts
+// from it as a member of a new cluster.
+//
+// The whole backup is verified before keeld can start from the directory: see
+// staging_directory.h. The new cluster has an identity of its own; its log goes on behind index 1;
+// revisions are bumped and the history is marked compacted, so that no client sees a revision of
+// the old cluster stand for other data (etcd 16028, 9096). Blocking; one call.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "backup/archive/find.h"
+#include "backup/snapshot_check.h"
+#include "backup/snapshot_reader.h"
+#include "base/clock.h"
+#include "base/file_system.h"
+#include "base/result.h"
+#include "kv/engine/level_engine.h"
+#include "server/node/members/cluster_version.h"
+#include "server/node/members/membership.h"
+
+namespace keel::restore {
+
+struct RestoreOptions {
+  FileSystem* files = nullptr;
+  const Clock* clock = nullptr;
+  std::string snapshot;
+  std::string key;   // the key from the key file; empty: none
+  std::string name;  // name of the member to create
+  std::string data_dir;
+  std::string initial_cluster;
+  std::string token;
+  // True: the member is the only voter at first, and the others of `initial_cluster` join it with
+  // empty directories. It must be the first one by name, so that no two members can do that. Its
+  // first revision is above that of any earlier restore.
+  // False: as with etcd, each member is restored alike, and gets the same ids and revisions.
+  bool is_alone = false;
+  NodeId own_id = {};  // for a member that is alone and has drawn its id already
+  uint64_t bump_revision = 1'000'000'000;
+  bool mark_compacted = true;
+  bool is_read_only = false;
+  std::string encryption_key = {};  // the master key of the new directory; empty: none
+  // The histories at the address of the archive. The new cluster replaces those of its family.
+  std::vector<backup::Head> heads = {};
+  // A backup of a later cluster version is refused.
+  uint32_t version_max = node::kClusterVersionMax;
+  // The sizes of the caches and the limits of open files. The restore sets the rest.
+  kv::LevelOptions engine = {};
+  // Called regularly with the number of bytes that have been read and their total. If it returns an
+  // error, the restore ends and leaves nothing behind.
+  struct Progress {
+    uint64_t done_bytes = 0;
+    uint64_t total_bytes = 0;
+  };
+  std::function<Status(const Progress&)> on_progress;
+  // Called once the backup has been verified. An error ends the restore in the same way.
+  struct OldCluster {
+    std::vector<node::MemberInfo> members;
+    std::string sealed_cas;
+  };
+  std::function<Status(const OldCluster&)> on_verified;
+};
+
+struct Restored {
+  uint64_t cluster_id = 0;
+  uint64_t member_id = 0;
+  Revision revision;      // the first revision of the new cluster
+  Revision old_revision;  // of the backup
+};
+
+// Restores a snapshot file. Returns FAILED_PRECONDITION if the directory is not empty or the file
+// has another format, DATA_LOSS if the file is damaged or incomplete, and INVALID_ARGUMENT for
+// invalid options. Each message says what to do.
+[[nodiscard]] Result<Restored> Restore(const RestoreOptions& options);
+
+// Creates the directory of a new cluster without any data. The token must be unique.
+Status CreateEmpty(const RestoreOptions& options);
+// Returns the cluster of the member in this directory, which may be running; 0 if it is unknown.
+[[nodiscard]] uint64_t ReadClusterId(const std::string& data_dir);
+
+}  // namespace keel::restore

@@ -1,2 +1,0 @@
-# Layer 3: builds states and data directories from snapshots and archives.
-keel_library(restore DEPS base raft wal kv backup node MUTANTS)

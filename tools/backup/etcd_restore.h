@@ -1,0 +1,36 @@
+// Creates a member's data directory from a snapshot of etcd, or from the data directory of a
+// stopped etcd, with the same revisions, history, leases and users.
+//
+// The database is loaded like the first copy of a standby. Then the requests in the end of etcd's
+// log are applied as commands. As in restore.h, keeld can start only from a complete result.
+// Blocking; one call.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "server/backup/restore/restore.h"
+
+namespace keel::restore {
+
+struct EtcdRestoreOptions {
+  RestoreOptions member;  // `snapshot` is the file or the directory
+  // Without these two, a file that Keel has written is restored like any backup of Keel, and a
+  // database of etcd keeps its revisions.
+  std::optional<uint64_t> bump_revision;
+  std::optional<bool> mark_compacted;
+  bool skips_hash_check = false;
+  bool applies_uncommitted = false;
+};
+
+struct RestoredEtcd {
+  Restored member;
+  uint64_t applied_entries = 0;      // from etcd's log
+  uint64_t uncommitted_entries = 0;  // left out, because the member did not know of their commit
+};
+
+// Returns whether `path` is a database or a data directory of etcd.
+[[nodiscard]] bool IsEtcdData(FileSystem* files, const std::string& path);
+[[nodiscard]] Result<RestoredEtcd> RestoreEtcd(const EtcdRestoreOptions& options);
+
+}  // namespace keel::restore

@@ -1,0 +1,124 @@
+#include "tools/keelctl/commands/backup/backup_source.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "backup/s3/address.h"
+#include "base/numbers.h"
+#include "base/timestamp.h"
+#include "tools/backup/etcd_restore.h"
+#include "tools/keelctl/commands/backup/archive_words.h"
+#include "tools/keelctl/commands/backup/key_file.h"
+#include "tools/keelctl/history/moment.h"
+
+namespace keel::ctl {
+
+namespace {
+
+// The moment "now" stands for all that the archive has.
+restore::Target RestoreTargetAt(const client::Moment& moment) {
+  using Kind = restore::Target::Kind;
+  if (moment.time_ms.has_value()) return {.kind = Kind::kTime, .time_ms = *moment.time_ms};
+  if (moment.revision.IsNone()) return {};
+  return {.kind = Kind::kRevision, .revision = moment.revision};
+}
+
+}  // namespace
+
+std::string BackupSource::Outcome::DescribeState() const {
+  return "revision " + std::to_string(member.old_revision.value()) +
+         (point.has_value() ? " of " + FormatTimestamp(point->at.time_ms) : "");
+}
+
+bool BackupSource::IsSnapshot() {
+  if (!backup::IsUrl(address_)) return !files_.List(address_).ok();
+  // Some servers answer the request for a folder with an empty object.
+  const auto object = files_.OpenReadable(address_, AccessPattern::kSequential);
+  return object.ok() && (*object)->SizeBytes().value_or(0) > 0;
+}
+
+Status BackupSource::Announce() {
+  KEEL_ASSIGN_OR_RETURN(key_, KeyOf(context_));
+  is_of_etcd_ = restore::IsEtcdData(&files_, address_);
+  KEEL_ASSIGN_OR_RETURN(const std::string text,
+                        is_of_etcd_ || IsSnapshot() ? PlanSnapshot() : PlanArchive());
+  const std::string plan = "This restore brings back " + text + ".";
+  if (context_.settings().style.format == Format::kJson) {
+    context_.terminal().Note(plan);
+  } else {
+    context_.Out(plan + "\n");
+  }
+  for (const std::string& warning : plan_.warnings) context_.terminal().Note("warning: " + warning);
+  return {};
+}
+
+Result<std::string> BackupSource::PlanSnapshot() {
+  for (const std::string flag : {"to", "cluster-id", "timeline"}) {
+    if (context_.flags().IsSet(flag))
+      return InvalidArgument("a snapshot has only one moment: leave out --" + flag);
+  }
+  if (is_of_etcd_) {
+    // A directory may end with entries about which only the operator can decide.
+    if ((backup::IsUrl(address_) || !files_.List(address_).ok()) && key_.empty())
+      return "the snapshot " + address_ + ", which has etcd's format";
+    return InvalidArgument(
+        "for data of etcd, give a file of `etcdctl snapshot save`, and no --key-file; `keelctl "
+        "snapshot restore` takes a data directory too");
+  }
+  KEEL_ASSIGN_OR_RETURN(const auto file, backup::SnapshotFileReader::Open(
+                                             {.files = &files_, .path = address_, .key = key_}));
+  return "revision " + std::to_string(file->header().revision.value()) + " of the cluster " +
+         HexNumber(file->summary().cluster_id) + ", saved at " +
+         FormatTimestamp(file->summary().saved_ms) + ".\nIt needs " +
+         DescribeCost({.disk_bytes = file->summary().raw_bytes / 2 * 3});
+}
+
+Result<std::string> BackupSource::PlanArchive() {
+  KEEL_ASSIGN_OR_RETURN(const client::Moment moment, MomentOf(context_, "to"));
+  KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, key_, &heads_));
+  KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, key_));
+  KEEL_ASSIGN_OR_RETURN(plan_, restore::PlanRestore(*archive_, RestoreTargetAt(moment), clock_));
+  plan_.skips_hash_check = context_.flags().Switch("skip-hash-check");
+  for (const backup::Head& other : heads_) {
+    if (!Includes(other.catalogue().replaced, head.catalogue().timelines.back())) continue;
+    plan_.warnings.push_back("the cluster " + HexNumber(other.catalogue().cluster_id) +
+                             " has replaced this one, and its writes are not restored");
+  }
+  return "the cluster " + HexNumber(head.catalogue().cluster_id) + " at " + plan_.moment +
+         ".\nIts archive is complete until " + FormatTimestamp(archive_->WholeUntilMs()) +
+         ".\nThe restore needs " + DescribeCost(plan_.cost);
+}
+
+Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options) {
+  Progress progress(&context_.terminal(), BytesOf("restored"));
+  options.files = &files_;
+  options.clock = &clock_;
+  options.snapshot = address_;
+  options.key = key_;
+  options.is_alone = true;
+  options.is_read_only = context_.flags().Switch("read-only");
+  options.heads = heads_;
+  options.on_progress = ShowRestoreProgress(&progress);
+  Outcome outcome;
+  if (is_of_etcd_) {
+    KEEL_ASSIGN_OR_RETURN(
+        const restore::RestoredEtcd restored,
+        restore::RestoreEtcd({.member = options,
+                              .bump_revision = options.bump_revision,
+                              .skips_hash_check = context_.flags().Switch("skip-hash-check")}));
+    outcome.member = restored.member;
+  } else if (!archive_.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(outcome.member, restore::Restore(options));
+  } else {
+    restore::RestoredPoint& point = outcome.point.emplace();
+    KEEL_ASSIGN_OR_RETURN(outcome.member,
+                          restore::CreateMember(options, restore::BuilderOfArchive(plan_, &point)));
+    for (const std::string& damage : point.damaged_bases) {
+      context_.terminal().Note("restored from an older base, because a newer one is damaged: " +
+                               damage);
+    }
+  }
+  return outcome;
+}
+
+}  // namespace keel::ctl

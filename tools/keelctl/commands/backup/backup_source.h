@@ -1,0 +1,53 @@
+// The backup that `restore` is given: an archive, or a snapshot of Keel or etcd.
+//
+// The calls block the main thread, and Ctrl-C interrupts them.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/io/system_clock.h"
+#include "server/backup/restore/archive_restore.h"
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/commands/backup/places.h"
+
+namespace keel::ctl {
+
+class BackupSource {
+ public:
+  explicit BackupSource(const Context& context) : context_(context) {}
+
+  [[nodiscard]] const std::string& address() const { return address_; }
+  // Finds what a restore would bring back, and prints that. It reads little and writes nothing.
+  Status Announce();
+  // Creates the member that `options` name, and adds all other options. Requires Announce().
+  struct Outcome {
+    restore::Restored member;
+    std::optional<restore::RestoredPoint> point;  // of an archive
+
+    [[nodiscard]] std::string DescribeState() const;
+  };
+  [[nodiscard]] Result<Outcome> Restore(restore::RestoreOptions options);
+
+ private:
+  [[nodiscard]] bool IsSnapshot();
+  [[nodiscard]] Result<std::string> PlanArchive();
+  [[nodiscard]] Result<std::string> PlanSnapshot();
+
+  const Context& context_;
+  const std::string address_ = context_.words().front();
+  SnapshotFiles files_{address_, &context_.terminal()};
+  const net::SystemClock clock_;
+  std::string key_;
+  bool is_of_etcd_ = false;
+  std::vector<backup::Head> heads_;
+  std::optional<backup::Archive> archive_;
+  restore::RestorePlan plan_;
+};
+
+// Sets up this host as the first member of the restored cluster, as `cluster init` does.
+Status InitClusterFrom(const Context& context, BackupSource* source);
+
+}  // namespace keel::ctl

@@ -197,6 +197,43 @@ groups:
             {{ $labels.instance }} has deleted log entries that were not archived, so the moments in
             that gap cannot be restored. The log line with event=archive_gap gives the reason;
             keelctl archive status shows the start and the end of the gap.
+      - alert: KeelArchiveLost
+        expr: keel_archive_lost > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Objects of the archive of {{ $labels.job }} are missing, so some moments cannot be
+            restored. keelctl archive verify names them. Put them back, and find out what has
+            deleted them.
+      - alert: KeelArchiveForked
+        expr: keel_archive_forked == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            A copy of the disks of {{ $labels.job }} has written to its archive, so a restore will
+            refuse to choose. Stop the copy, and run keelctl doctor for the next step.
+      - alert: KeelRestoreFlagOutdated
+        expr: keel_restore_flag_outdated == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The flag --restore-from of {{ $labels.instance }} does not name the newest moment of the
+            archive, so an unattended restore is not safe. Run keelctl doctor.
+      - alert: KeelArchiveAmbiguous
+        expr: keel_archive_ambiguous == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The address of the archive of {{ $labels.job }} also has other clusters, so an
+            unattended restore will refuse to choose. Run keelctl doctor.
       - alert: KeelArchiveUnwritable
         expr: keel_archive_unwritable == 1
         for: 5m
@@ -234,15 +271,15 @@ groups:
           severity: warning
         annotations:
           summary: >-
-            {{ $labels.instance }} cannot merge or delete old objects, so the archive grows.
-            The log line with event=archive_cleaning_postponed gives the reason.
+            {{ $labels.instance }} cannot check the archive or delete old objects. The log line with
+            event=archive_cleaning_postponed gives the reason.
       - alert: KeelRehearsalFailed
         expr: keel_archive_rehearsal_failed == 1
         labels:
           severity: critical
         annotations:
           summary: >-
-            {{ $labels.instance }} could not restore its archive in a rehearsal. Run keelctl
+            {{ $labels.job }} could not restore its archive in a rehearsal. Run keelctl
             snapshot save now, then keelctl archive verify. The log line with event=rehearsal_failed
             gives the reason.
       # The delay leaves time for the first rehearsal of a new cluster.
@@ -257,7 +294,7 @@ groups:
         annotations:
           summary: >-
             No rehearsal of a restore of {{ $labels.job }} has passed for twice the usual interval.
-            Look for event=rehearsal_skipped in the leader's log: a rehearsal needs free disk space
+            Look for event=rehearsal_skipped in the members' logs: a rehearsal needs free disk space
             for a second copy of the data.
       # The hashes are comparable only if all members report the same index.
       - alert: KeelDivergence

@@ -391,6 +391,83 @@ tests:
                 archive status shows the start and the end of the gap.
       - eval_time: 30m
         alertname: KeelArchiveGap
+  - name: KeelArchiveLost
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_lost{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_archive_lost{job="keel", instance="good"}'
+        values: 1 0x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelArchiveLost
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                Objects of the archive of keel are missing, so some moments cannot be restored.
+                keelctl archive verify names them. Put them back, and find out what has deleted
+                them.
+  - name: KeelArchiveForked
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_forked{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_archive_forked{job="keel", instance="good"}'
+        values: 1 0x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelArchiveForked
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                A copy of the disks of keel has written to its archive, so a restore will refuse to
+                choose. Stop the copy, and run keelctl doctor for the next step.
+  - name: KeelRestoreFlagOutdated
+    interval: 1m
+    input_series:
+      - series: 'keel_restore_flag_outdated{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_restore_flag_outdated{job="keel", instance="good"}'
+        values: 1 0x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelRestoreFlagOutdated
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                The flag --restore-from of bad does not name the newest moment of the archive, so an
+                unattended restore is not safe. Run keelctl doctor.
+  - name: KeelArchiveAmbiguous
+    interval: 1m
+    input_series:
+      - series: 'keel_archive_ambiguous{job="keel", instance="bad"}'
+        values: 0 1x30
+      - series: 'keel_archive_ambiguous{job="keel", instance="good"}'
+        values: 1 0x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelArchiveAmbiguous
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                The address of the archive of keel also has other clusters, so an unattended restore
+                will refuse to choose. Run keelctl doctor.
   - name: KeelArchiveUnwritable
     interval: 1m
     input_series:
@@ -478,8 +555,8 @@ tests:
               instance: bad
             exp_annotations:
               summary: >-
-                bad cannot merge or delete old objects, so the archive grows.
-                The log line with event=archive_cleaning_postponed gives the reason.
+                bad cannot check the archive or delete old objects. The log line with
+                event=archive_cleaning_postponed gives the reason.
   - name: KeelRehearsalFailed
     interval: 1m
     input_series:
@@ -497,7 +574,7 @@ tests:
               instance: bad
             exp_annotations:
               summary: >-
-                bad could not restore its archive in a rehearsal. Run keelctl snapshot save now,
+                keel could not restore its archive in a rehearsal. Run keelctl snapshot save now,
                 then keelctl archive verify. The log line with event=rehearsal_failed gives the
                 reason.
   - name: KeelRehearsalOverdue
@@ -531,7 +608,7 @@ tests:
             exp_annotations:
               summary: >-
                 No rehearsal of a restore of keel has passed for twice the usual interval. Look for
-                event=rehearsal_skipped in the leader's log: a rehearsal needs free disk space for a
+                event=rehearsal_skipped in the members' logs: a rehearsal needs free disk space for a
                 second copy of the data.
   - name: KeelDivergence
     interval: 1m

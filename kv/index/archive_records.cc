@@ -27,12 +27,18 @@ Result<ArchiveRecords> ArchiveRecords::Load(Engine* engine) {
     if (!found) continue;
     ByteReader reader(bytes);
     uint64_t through = 0;
-    if (!reader.ReadVarint64(&record.serial) || !reader.ReadVarint64(&through))
-      return UndecodableRecord(KeyOfSlot(record.slot));
+    uint64_t body_bytes = 0;
+    std::string_view tail;
+    reader.ReadVarint64(&record.serial);
+    reader.ReadVarint64(&through);
+    reader.ReadVarint64(&body_bytes);
+    reader.ReadLengthPrefixed(&tail);
+    if (!reader.AtEnd()) return UndecodableRecord(KeyOfSlot(record.slot));
     record.through = Index(through);
-    record.tail = reader.rest();
-    KEEL_RETURN_IF_ERROR(
-        engine->Get(KeyOfSlot(record.slot, /*is_body=*/true), &record.body).status());
+    record.tail = tail;
+    const std::string body_key = KeyOfSlot(record.slot, /*is_body=*/true);
+    KEEL_RETURN_IF_ERROR(engine->Get(body_key, &record.body).status());
+    if (record.body.size() != body_bytes) return UndecodableRecord(body_key);
   }
   return loaded;
 }
@@ -42,13 +48,16 @@ void ArchiveRecords::Set(const ArchiveRecord& record, WriteBatch* batch) {
   stored.serial = record.serial;
   stored.through = record.through;
   stored.tail = record.tail;
+  if (!record.body.empty()) {
+    stored.body = record.body;
+    batch->Put(KeyOfSlot(stored.slot, /*is_body=*/true), stored.body);
+  }
   std::string bytes;
-  AppendVarint64(&bytes, stored.serial);
-  AppendVarint64(&bytes, stored.through.value());
-  batch->Put(KeyOfSlot(stored.slot), bytes + stored.tail);
-  if (record.body.empty()) return;
-  stored.body = record.body;
-  batch->Put(KeyOfSlot(stored.slot, /*is_body=*/true), stored.body);
+  for (const uint64_t number :
+       {stored.serial, stored.through.value(), uint64_t{stored.body.size()}})
+    AppendVarint64(&bytes, number);
+  AppendLengthPrefixed(&bytes, stored.tail);
+  batch->Put(KeyOfSlot(stored.slot), bytes);
 }
 
 void ArchiveRecords::Erase(ArchiveSlot slot, WriteBatch* batch) {

@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, STEADY_LEADER
+from tests.support.pages import shell_blocks
 from tests.system.backup.calls import KEELCTL, wait_until_archived, wait_until_voters
 from tests.system.backup.pages import run_blocks
 
@@ -30,8 +31,9 @@ def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path)
             wait_for("a put", lambda: cluster.members[0].put(f"k{number}", f"v{number}"))
         wait_until_archived(cluster)
 
-    run_blocks("docs/guides/backup.md", __file__, ["key", "archive", "save"], environment, tmp_path, {"archive": fill})
-    run_blocks("docs/reference/archive.md", __file__, ["export"], environment, tmp_path, {})
+    run_blocks(shell_blocks("docs/guides/backup.md", __file__), ["key", "archive", "save"], environment, tmp_path,
+               {"archive": fill})
+    run_blocks(shell_blocks("docs/reference/archive.md", __file__), ["export"], environment, tmp_path, {})
 
     def stop():
         for member in cluster.members:
@@ -54,7 +56,8 @@ def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path)
         wait_until_archived(cluster)
         lose_all_data()
 
-    run_blocks("docs/reference/recovery.md", __file__, ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
+    run_blocks(shell_blocks("docs/reference/recovery.md", __file__),
+               ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
                environment, tmp_path, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
     cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
     wait_until_voters(cluster)

@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER
+from tests.support.pages import shell_blocks
 from tests.system.backup.calls import KEELCTL
 from tests.system.backup.pages import run_blocks
 from tests.system.s3.s3_cluster import QUICK, S3Cluster, encrypt, variables_of, write_and_destroy
@@ -47,7 +48,10 @@ def test_the_guide_brings_back_an_archive_that_an_attacker_has_hidden(cluster):
         store.call("PUT", base, body=b"pay", headers={"content-md5": base64.b64encode(hashlib.md5(b"pay").digest()).decode()}, bucket=LOCKED)
         for key in keys:
             store.call("DELETE", key, bucket=LOCKED)
-        assert "has no archive" in cluster.fails("restore", archive, f"--key-file={key_file}", "--dry-run")
+        # Some servers still list a folder whose objects are all hidden.
+        error = cluster.fails("restore", archive, f"--key-file={key_file}", "--dry-run")
+        assert "has no archive" in error or "has no manifest" in error, error
 
-    run_blocks("docs/guides/backup.md", __file__, ["lock", "markers", "copy", "judge"], environment, cluster.directory, {"markers": attack})
+    run_blocks(shell_blocks("docs/guides/backup.md", __file__), ["lock", "markers", "copy", "judge"],
+               environment, cluster.directory, {"markers": attack})
     assert cluster.restore_beside(key_flag, source=copy) == 30, "restored writes"

@@ -113,7 +113,7 @@ class HistoryRun {
         if (prng_.OneIn(3)) LoseObject();
         return;
       case 9:
-        if (prng_.OneIn(3))
+        if (prng_.OneIn(3) && !log.last().IsNone())
           Found(std::make_unique<Log>(&world_, log.view(), &log), production_->id);
         return;
       default:

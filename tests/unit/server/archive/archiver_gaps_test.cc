@@ -86,6 +86,15 @@ TEST_F(ArchiverTest, WhatCountsSurvivesALossOfPower) {
   EXPECT_EQ(RestoreNewest(), "all");
 }
 
+TEST_F(ArchiverTest, AFolderThatADeadLeaderHasCreatedIsMadeDurable) {
+  ASSERT_TRUE(site_.files.SyncDirectory("/").ok());
+  ASSERT_TRUE(site_.files.CreateDirectory("/other/folder").ok());
+  const auto folder = site_.Open("/other/folder");
+  ASSERT_TRUE(folder->Prepare().ok() && folder->Put("object", "bytes").ok());
+  site_.files.Crash({.mode = simfs::LossMode::kEverything});
+  EXPECT_TRUE(folder->Get("object").ok());
+}
+
 TEST_F(ArchiverTest, AnUploadThatArrivesLateChangesNothing) {
   PutFor(1'000);
   int uploads = 0;

@@ -46,6 +46,7 @@ TEST_F(ArchiverTest, AnUploadCountsOnlyOnceItsRecordIsCommitted) {
 }
 
 TEST_F(ArchiverTest, MembersKeepTheLogFromTheEndOfTheArchiveOn) {
+  log_.commit_ms = 400;  // so the log has gone on when the next record is proposed
   for (int i = 0; i < 100; ++i) {
     PutFor(100);
     const backup::Catalogue catalogue = log_.catalogue();

@@ -187,7 +187,8 @@ def test_few_free_file_descriptors(cluster):
     member = cluster.members[0]
     bound = int(member.metric("process_open_fds")) + 4
     resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (bound, bound))
-    assert doctor(cluster, PATIENT) == ["descriptors"]
+    # The member checks in the background whether it could start again, and it could not with this limit.
+    await_findings(cluster, ["cannot-restart", "descriptors"])
 
 
 @pytest.mark.cluster(nodes=1)

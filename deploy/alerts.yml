@@ -197,6 +197,15 @@ groups:
             {{ $labels.instance }} has deleted log entries that were not archived, so the moments in
             that gap cannot be restored. The log line with event=archive_gap gives the reason;
             keelctl archive status shows the start and the end of the gap.
+      - alert: KeelReadOnly
+        expr: max by (job) (keel_read_only) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The cluster {{ $labels.job }} refuses the writes of applications. Once the counters
+            are raised after its restore, run keelctl settings reset read-only.
       - alert: KeelArchiveLost
         expr: keel_archive_lost > 0
         for: 1m

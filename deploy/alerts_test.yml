@@ -391,6 +391,24 @@ tests:
                 archive status shows the start and the end of the gap.
       - eval_time: 30m
         alertname: KeelArchiveGap
+  - name: KeelReadOnly
+    interval: 1m
+    input_series:
+      - series: 'keel_read_only{job="keel", instance="a"}'
+        values: 1x30
+      - series: 'keel_read_only{job="opened", instance="a"}'
+        values: 1x9 0x20
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelReadOnly
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+            exp_annotations:
+              summary: >-
+                The cluster keel refuses the writes of applications. Once the counters are raised
+                after its restore, run keelctl settings reset read-only.
   - name: KeelArchiveLost
     interval: 1m
     input_series:

@@ -228,6 +228,8 @@ Status Member::StartArchive() {
                         .node = node_.get(),
                         .name = config_.name,
                         .key = archive_.key(),
+                        .restore_from_flag = config_.restore_from,
+                        .archive_flag = config_.archive,
                         .fetch_report = std::bind_front(&ConsoleReports::Fetch, reports_.get())});
   return {};
 }

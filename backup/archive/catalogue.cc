@@ -31,6 +31,7 @@ static void Visit(auto& a, IsA<Run> auto& v) {
   VisitAll(a, v.revision, v.size_bytes, v.raw_bytes, v.is_lost);
 }
 static void Visit(auto& a, IsA<Timeline> auto& v) { VisitAll(a, v.id, v.last_serial); }
+static void Visit(auto& a, IsA<Ancestor> auto& v) { VisitAll(a, v.cluster_id, v.revision); }
 static void Visit(auto& a, IsA<LeftAddress> auto& v) {
   VisitAll(a, v.address, v.serial, v.uptime_ms);
 }
@@ -44,12 +45,18 @@ namespace {
 constexpr size_t kTimelineDigits = 16;
 constexpr size_t kNumberDigits = 10;
 constexpr size_t kPieceDigits = 4;
-// So many timelines of its parent are enough to name the parent's newest manifest.
-constexpr size_t kReplacedTimelinesMax = 64;
+// A catalogue remembers so many ancestors. So many of their timelines are enough to name their
+// newest manifests.
+constexpr size_t kAncestorsMax = 64;
+
+void KeepNewestAncestors(auto* list) {
+  if (list->size() > kAncestorsMax) list->erase(list->begin(), list->end() - kAncestorsMax);
+}
 
 void VisitBody(auto& a, auto& v) {
-  VisitAll(a, v.cluster_id, v.family_id, v.parent_id, v.parent_revision, v.address, v.key_id,
-           v.first_serial, v.bases_ended, v.start, v.is_cut_off);
+  VisitAll(a, v.cluster_id, v.family_id, v.address, v.key_id, v.first_serial, v.bases_ended,
+           v.start, v.is_cut_off);
+  a.Many(v.ancestors);
   a.Many(v.replaced);
   a.Many(v.left);
   a.Many(v.timelines);
@@ -222,13 +229,12 @@ uint64_t Catalogue::SizeBytes() const {
   return size_bytes;
 }
 
-Catalogue Catalogue::OfSuccessor() const {
-  Catalogue successor{.family_id = family_id, .parent_id = cluster_id, .replaced = replaced};
+Catalogue Catalogue::OfSuccessor(Revision restored) const {
+  Catalogue successor{.family_id = family_id, .ancestors = ancestors, .replaced = replaced};
+  successor.ancestors.push_back({cluster_id, restored});
   successor.replaced.insert(successor.replaced.end(), timelines.begin(), timelines.end());
-  const size_t spare =
-      successor.replaced.size() - std::min(successor.replaced.size(), kReplacedTimelinesMax);
-  successor.replaced.erase(successor.replaced.begin(),
-                           successor.replaced.begin() + static_cast<ptrdiff_t>(spare));
+  KeepNewestAncestors(&successor.ancestors);
+  KeepNewestAncestors(&successor.replaced);
   return successor;
 }
 

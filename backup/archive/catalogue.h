@@ -100,6 +100,14 @@ struct Timeline {
   uint64_t last_serial = 0;  // of its last record in this history
 };
 
+// A cluster from which another one was restored or forced.
+struct Ancestor {
+  uint64_t cluster_id = 0;
+  Revision revision;  // that was restored; none if it was forced
+
+  friend bool operator==(const Ancestor&, const Ancestor&) = default;
+};
+
 // An earlier address of the archive, which does not say yet that the cluster has left it.
 struct LeftAddress {
   std::string address;
@@ -126,8 +134,7 @@ struct Catalogue {
   // ---- whose archive it is ----
   uint64_t cluster_id = 0;  // 0: a restore has made this catalogue, and no leader has used it yet
   uint64_t family_id = 0;   // the first cluster of a line of restores
-  uint64_t parent_id = 0;   // the cluster from which this one was restored or forced
-  Revision parent_revision;
+  std::vector<Ancestor> ancestors;  // the last one is its parent
   // The newest manifests that the other clusters of the family had at the restore. A cluster that
   // has written none since is replaced by this one.
   std::vector<Timeline> replaced;
@@ -173,7 +180,7 @@ struct Catalogue {
   [[nodiscard]] uint64_t SizeBytes() const;
 
   // Returns the catalogue of a cluster that a restore or --force-new-cluster makes from this one.
-  [[nodiscard]] Catalogue OfSuccessor() const;
+  [[nodiscard]] Catalogue OfSuccessor(Revision restored = {}) const;
 };
 
 // Returns whether the timelines include the record with this serial number.

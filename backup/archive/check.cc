@@ -23,14 +23,18 @@ bool IsGarbage(const Catalogue& settled, const ObjectId& object) {
 
 class ArchiveCheck {
  public:
-  explicit ArchiveCheck(const CheckRequest& request)
-      : request_(request),
-        catalogue_(request.newest.catalogue),
-        folder_(FolderOfCluster(*request.place, catalogue_.cluster_id)) {}
+  ArchiveCheck(const CheckRequest& request, ObjectStore* folder)
+      : request_(request), catalogue_(request.newest.catalogue), folder_(folder) {}
+
+  Result<std::vector<ObjectId>> FindAllLost() {
+    for (const Timeline& timeline : catalogue_.timelines)
+      KEEL_RETURN_IF_ERROR(CheckTimeline(timeline.id, /*is_listed=*/false));
+    return findings_.lost;
+  }
 
   Result<CheckFindings> Run() {
     KEEL_ASSIGN_OR_RETURN(const Histories histories,
-                          ReadHistories(folder_.get(), request_.key, &request_.newest));
+                          ReadHistories(folder_, request_.key, &request_.newest));
     for (const Manifest& head : histories.heads) {
       if (head.catalogue.timeline() != catalogue_.timeline())
         findings_.forks.push_back(head.catalogue.timeline());
@@ -145,7 +149,7 @@ class ArchiveCheck {
 
   const CheckRequest& request_;
   const Catalogue& catalogue_;
-  const std::unique_ptr<ObjectStore> folder_;
+  ObjectStore* const folder_;
   bool is_alone_ = false;
   CheckFindings findings_;
 };
@@ -153,7 +157,13 @@ class ArchiveCheck {
 }  // namespace
 
 Result<CheckFindings> CheckArchive(const CheckRequest& request) {
-  return ArchiveCheck(request).Run();
+  const auto folder = FolderOfCluster(*request.place, request.newest.catalogue.cluster_id);
+  return ArchiveCheck(request, folder.get()).Run();
+}
+
+Result<std::vector<ObjectId>> FindLostObjects(ObjectStore* folder, const Manifest& manifest) {
+  const CheckRequest request{.key = "", .newest = manifest};
+  return ArchiveCheck(request, folder).FindAllLost();
 }
 
 void MarkLost(const std::vector<ObjectId>& lost, Catalogue* catalogue) {

@@ -34,6 +34,9 @@ struct CheckFindings {
 };
 
 [[nodiscard]] Result<CheckFindings> CheckArchive(const CheckRequest& request);
+// Does only the first part of that, and writes nothing. `folder` is the cluster's.
+[[nodiscard]] Result<std::vector<ObjectId>> FindLostObjects(ObjectStore* folder,
+                                                            const Manifest& manifest);
 
 // Sets and clears the marks `is_lost`.
 void MarkLost(const std::vector<ObjectId>& lost, Catalogue* catalogue);

@@ -39,7 +39,8 @@ std::string DescribeHead(const Head& head) {
                      FormatTimestamp(head.manifest->times.clock.time_ms) + " at revision " +
                      std::to_string(head.manifest->times.revision.value());
   if (head.manifest->times.revision == Revision(1)) text += " (empty)";
-  if (catalogue.parent_id != 0) text += ", restored from " + HexNumber(catalogue.parent_id);
+  if (!catalogue.ancestors.empty())
+    text += ", restored from " + HexNumber(catalogue.ancestors.back().cluster_id);
   return text;
 }
 
@@ -59,10 +60,11 @@ Status RefuseToChoose(const std::vector<Head>& heads, const ObjectStore& place) 
 
 bool HasSuccessor(const std::string& cluster, const Histories& read,
                   const std::vector<Head>& heads) {
+  const auto is_it = [&](const Ancestor& one) { return HexNumber(one.cluster_id) == cluster; };
   return std::ranges::any_of(heads, [&](const Head& head) {
     const Catalogue& other = head.catalogue();
     const auto is_replaced = [&other](uint64_t id) { return Includes(other.replaced, {.id = id}); };
-    return !other.bases.empty() && (HexNumber(other.parent_id) == cluster ||
+    return !other.bases.empty() && (std::ranges::any_of(other.ancestors, is_it) ||
                                     std::ranges::any_of(read.folders, is_replaced));
   });
 }
@@ -210,6 +212,19 @@ std::vector<Head> CurrentHeads(const std::vector<Head>& heads) {
            });
   });
   return current;
+}
+
+Revision ReplaceFamily(const std::vector<Head>& heads, Catalogue* successor) {
+  Revision newest;
+  for (const Head& head : heads) {
+    const Catalogue& other = head.catalogue();
+    if (other.family_id != successor->family_id || other.cluster_id == successor->cluster_id)
+      continue;
+    if (!Includes(successor->replaced, other.timelines.back()))
+      successor->replaced.push_back(other.timelines.back());
+    newest = std::max(newest, head.manifest->times.revision);
+  }
+  return newest;
 }
 
 Result<Head> ChooseHead(const std::vector<Head>& heads, const ObjectStore& place,

@@ -53,6 +53,10 @@ struct Head {
 // Returns the heads that have a base, and that no restored cluster with a base has replaced.
 [[nodiscard]] std::vector<Head> CurrentHeads(const std::vector<Head>& heads);
 
+// Lets a restored or forced cluster replace the heads of its family. Returns their highest
+// revision.
+Revision ReplaceFamily(const std::vector<Head>& heads, Catalogue* successor);
+
 struct ArchiveChoice {
   std::string key;
   std::string cluster = {};   // the name of its folder; may be empty, like the next field

@@ -97,6 +97,12 @@ TxnReadSummary SummarizeReads(const TxnOp& txn) {
   return reads;
 }
 
+bool WritesKeys(const Operation& operation) {
+  if (const auto* txn = std::get_if<TxnOp>(&operation)) return !SummarizeReads(*txn).only;
+  return std::holds_alternative<PutOp>(operation) ||
+         std::holds_alternative<DeleteRangeOp>(operation);
+}
+
 bool Puts(const TxnOp& txn) { return AnyOf(txn, IsPut); }
 
 bool IsRangeAtRevision(const RequestOp& op) {

@@ -40,6 +40,8 @@ struct TxnReadSummary {
   uint64_t count = 0;       // number of compares and ranges
 };
 [[nodiscard]] TxnReadSummary SummarizeReads(const TxnOp& txn);
+// Returns whether the operation is a put, a delete, or a transaction that may change keys.
+[[nodiscard]] bool WritesKeys(const Operation& operation);
 
 // Returns whether any branch has a put or an Add. etcd refuses such transactions while a NOSPACE
 // alarm is raised.

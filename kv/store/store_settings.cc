@@ -24,13 +24,8 @@ void Store::RecordArchive(const ArchiveRecord& record) {
 // Without logins every client is root, so the note tells the operator from the applications.
 bool Store::IsRefusedAsReadOnly(const Command& command) const {
   if (settings_->NumberOr(Setting::kReadOnly, 0) == 0) return false;
-  const Operation& op = command.operation;
-  const auto* const txn = std::get_if<TxnOp>(&op);
-  const bool writes = std::holds_alternative<PutOp>(op) ||
-                      std::holds_alternative<DeleteRangeOp>(op) ||
-                      (txn != nullptr && !SummarizeReads(*txn).only);
-  return writes && !(command.origin.note.starts_with("recovery") &&
-                     auth_->CheckRoot(command.origin) == KvError::kNone);
+  return WritesKeys(command.operation) && !(command.origin.note.starts_with("recovery") &&
+                                            auth_->CheckRoot(command.origin) == KvError::kNone);
 }
 
 }  // namespace keel::kv

@@ -12,6 +12,7 @@
 #include "backup/s3/address.h"
 #include "base/coding.h"
 #include "base/numbers.h"
+#include "server/backup/rehearsal.h"
 
 namespace keel::server {
 
@@ -78,8 +79,26 @@ std::string ArchiveTrial::Announced() const {
   return environment_.node->view()->settings().TextOr(kv::Setting::kArchiveTrial, "");
 }
 
+// After a disaster, --restore-from looks at its own address and at that of --archive. From there,
+// the note of a move leads on, but a cluster leaves one only where it has a base.
+Status ArchiveTrial::CheckRestoreFinds(const std::string& address) const {
+  const auto is_it = [&address](std::string_view flag) {
+    return flag.substr(0, flag.find_last_not_of('/') + 1) ==
+           address.substr(0, address.find_last_not_of('/') + 1);
+  };
+  const std::string& source = environment_.restore_from_flag;
+  if (source.empty() || is_it(source) || is_it(environment_.archive_flag) ||
+      !RecordedArchive(*environment_.node->view()).catalogue.bases.empty()) {
+    return {};
+  }
+  return FailedPrecondition(
+      "after a disaster, its --restore-from would bring back the old data in " + source +
+      ". Restart the members one by one without that flag, or with --archive=" + address);
+}
+
 // The listing comes before the write, because some servers create a missing bucket for a write.
 Result<std::unique_ptr<backup::ObjectStore>> ArchiveTrial::OpenAndCheck(const Trial& trial) {
+  KEEL_RETURN_IF_ERROR(CheckRestoreFinds(trial.address));
   deadline_ms_ = environment_.clock->MonotonicMs() + kTrialTimeoutMs;
   const backup::StoreEnvironment access{environment_.disk, environment_.clock,
                                         [this] { return IsOver(); }};

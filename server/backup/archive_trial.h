@@ -35,6 +35,8 @@ class ArchiveTrial {
     node::Node* node = nullptr;
     std::string name;  // of this member
     std::string key;   // of the archive
+    std::string restore_from_flag;
+    std::string archive_flag;
     // Returns an encoded api::MemberReport.
     std::function<void(const node::MemberInfo&, OnceCallback<Result<std::string>>)> fetch_report;
   };
@@ -69,6 +71,7 @@ class ArchiveTrial {
   [[nodiscard]] Status Announce(const std::string& text);
   [[nodiscard]] std::string Announced() const;
   [[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenAndCheck(const Trial& trial);
+  [[nodiscard]] Status CheckRestoreFinds(const std::string& address) const;
   [[nodiscard]] bool IsOver() const;
 
   Environment environment_;

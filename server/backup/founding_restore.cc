@@ -1,5 +1,6 @@
 #include "server/backup/founding_restore.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -184,10 +185,10 @@ Status FoundingRestore::CheckNotOutdated(const backup::Head& source) const {
 
 // A chosen moment is a decision of the operator, but only for one disaster.
 Status FoundingRestore::CheckNotRestoredBefore(uint64_t cluster_id) const {
+  const backup::Ancestor source{cluster_id, member_->restored.old_revision};
   for (const backup::Head& head : options_.heads) {
     const backup::Catalogue& other = head.catalogue();
-    if (other.parent_id == cluster_id && !other.bases.empty() &&
-        other.parent_revision == member_->restored.old_revision) {
+    if (!other.bases.empty() && std::ranges::count(other.ancestors, source) > 0) {
       KEEL_RETURN_IF_ERROR(CheckNotOutdated(head));  // this names an even newer one
       return RefuseOlderBackup(head);
     }

@@ -166,7 +166,9 @@ ProposalRouter::Options Node::ProposalOptions() {
           .transport = environment_.transport,
           .cluster_version = cluster_version,
           .stamp = [this] { return MakeTimeStamp(); },
-          .is_time_confirmed = [this] { return cluster_clock_.is_confirmed(); }};
+          .is_time_confirmed = [this] { return cluster_clock_.is_confirmed(); },
+          .awaits_second_voter =
+              [this] { return members_.membership()->AwaitsSecondVoter(core_.config()); }};
 }
 
 LeaseRouter::Options Node::LeaseOptions() {

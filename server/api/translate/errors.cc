@@ -50,6 +50,8 @@ ApiError ErrorOf(node::DropReason reason) {
       return ApiError::kNeedsUpgrade;
     case node::DropReason::kTimeUnknown:
       return ApiError::kTimeUnknown;
+    case node::DropReason::kOneDisk:
+      return ApiError::kOneDisk;
     case node::DropReason::kMalformed:
       return ApiError::kBadRequest;
     case node::DropReason::kShuttingDown:

@@ -61,6 +61,9 @@ namespace keel::server_api {
   X(kTimeUnknown, kUnavailable,                                                                 \
     "a TTL cannot begin, because the clocks of a majority have not agreed since the members "   \
     "started: correct the clocks (see keelctl doctor), or start the missing members")           \
+  X(kOneDisk, kUnavailable,                                                                     \
+    "this restored cluster takes no writes until a second member has its data: start the "      \
+    "other members, or remove them with keelctl member remove")                                 \
   X(kVersionUnsupported, kFailedPrecondition,                                                   \
     "the cluster version can rise only by one, and only while all members run and support the " \
     "new one: keelctl status shows their versions")                                             \

@@ -55,22 +55,6 @@ Status Move(const NewTimeline& timeline, uint64_t serial, Catalogue* catalogue) 
   return timeline.folder == nullptr ? Status() : Adopt(timeline, catalogue);
 }
 
-// A snapshot, or the survivor of --force-new-cluster, does not know how far its cluster has got.
-Status ReplaceFamily(const NewTimeline& timeline, Catalogue* catalogue) {
-  const auto heads = backup::ListHeads(timeline.place, timeline.key);
-  // The check reports the folders that cannot be read.
-  if (!heads.ok()) return heads.status().code() == Code::kUnavailable ? heads.status() : Status();
-  for (const backup::Head& head : *heads) {
-    const Catalogue& other = head.catalogue();
-    const backup::Timeline& end = other.timelines.back();
-    if (other.family_id == catalogue->family_id && other.cluster_id != catalogue->cluster_id &&
-        !Includes(catalogue->replaced, end)) {
-      catalogue->replaced.push_back(end);
-    }
-  }
-  return {};
-}
-
 // Returns the run that would continue the archive. It drops the runs that still wait for their
 // base.
 backup::Run CutBackToRestorable(uint64_t timeline, Catalogue* catalogue) {
@@ -93,8 +77,13 @@ Result<Catalogue> BeginTimeline(const NewTimeline& timeline, const kv::ArchiveRe
     catalogue.cluster_id = timeline.cluster_id;
     if (catalogue.family_id == 0) catalogue.family_id = timeline.cluster_id;
   }
-  if (is_first && catalogue.parent_id != 0 && timeline.place != nullptr)
-    KEEL_RETURN_IF_ERROR(ReplaceFamily(timeline, &catalogue));
+  // A snapshot, or the survivor of --force-new-cluster, does not know how far its cluster has got.
+  if (is_first && !catalogue.ancestors.empty() && timeline.place != nullptr) {
+    const auto heads = backup::ListHeads(timeline.place, timeline.key);
+    if (heads.status().code() == Code::kUnavailable) return heads.status();
+    // The check reports the folders that cannot be read.
+    if (heads.ok()) backup::ReplaceFamily(*heads, &catalogue);
+  }
   if (catalogue.address != timeline.address) {
     KEEL_RETURN_IF_ERROR(Move(timeline, committed.serial + 1, &catalogue));
   } else if (timeline.folder != nullptr) {

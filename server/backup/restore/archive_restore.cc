@@ -1,10 +1,12 @@
 #include "server/backup/restore/archive_restore.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <utility>
 
 #include "backup/archive/archive_reader.h"
+#include "backup/archive/check.h"
 #include "backup/archive/verify.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
@@ -150,6 +152,22 @@ Result<RestorePlan> PlanRestore(const backup::Archive& archive, const Target& ta
     }
   }
   return plan;
+}
+
+Status CheckPlannedObjects(RestorePlan* plan) {
+  const backup::Archive& archive = *plan->archive;
+  KEEL_ASSIGN_OR_RETURN(const auto lost, FindLostObjects(archive.folder.get(), archive.manifest));
+  const auto base = std::ranges::find_if(
+      plan->bases, [&lost](const auto* one) { return std::ranges::count(lost, one->id()) == 0; });
+  if (base == plan->bases.end()) return backup::ReportMissing(plan->bases.front()->id());
+  for (const backup::Run& run : archive.catalogue().RunsAfter((*base)->at.index)) {
+    const auto needed = std::ranges::find_if(lost, std::bind_front(&backup::Run::Has, &run));
+    if (needed == lost.end()) continue;
+    if (plan->target.kind == Target::Kind::kLatest) return backup::ReportMissing(*needed);
+    plan->warnings.push_back(needed->Path() + " is missing, so a moment after " +
+                             FormatTimestamp(run.begin.time_ms) + " may fail");
+  }
+  return {};
 }
 
 Result<RestoredPoint> RebuildState(const RestorePlan& plan, const RestoreOptions& options,

@@ -29,6 +29,9 @@ struct RestorePlan {
 // or in a gap, and if the target is the newest moment of an archive that is known to lack it.
 [[nodiscard]] Result<RestorePlan> PlanRestore(const backup::Archive& archive, const Target& target,
                                               const Clock& clock);
+// Lists the archive. Returns DATA_LOSS if an object that the plan needs is missing, and adds a
+// warning if only a replay can show whether it does.
+Status CheckPlannedObjects(RestorePlan* plan);
 
 // The restored position in the old cluster.
 struct RestoredPoint {

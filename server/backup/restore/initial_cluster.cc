@@ -32,7 +32,9 @@ std::string NewCluster::ConfigEntry() const {
   for (node::MemberInfo& info : infos) {
     const bool joins = !only_voter.IsNone() && info.id != only_voter;
     roles.push_back({.id = info.id, .votes = !joins, .learns = joins});
-    if (joins) info = {.id = info.id, .peer_urls = info.peer_urls, .votes_once_started = true};
+    if (!joins) continue;
+    info.name.clear();
+    info.votes_once_started = info.joins_restored = true;
   }
   return raft::Config::OfMembers(std::move(roles))
       .Encode(node::Membership(std::move(infos), version).Encode());

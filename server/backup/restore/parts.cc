@@ -62,15 +62,9 @@ Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id
   KEEL_ASSIGN_OR_RETURN(backup::Catalogue old, backup::DecodeCatalogue(records.catalogue()));
   old.cluster_id = old_id;
   if (old.family_id == 0) old.family_id = old_id;
-  Revision known = restored->old_revision;
-  for (const backup::Head& head : options.heads) {
-    if (head.catalogue().family_id != old.family_id) continue;
-    old.timelines.push_back(head.catalogue().timelines.back());
-    known = std::max(known, head.manifest->times.revision);
-  }
-  restored->revision = FirstRevision(options, known);
-  backup::Catalogue successor = old.OfSuccessor();
-  successor.parent_revision = restored->old_revision;
+  backup::Catalogue successor = old.OfSuccessor(restored->old_revision);
+  const Revision newest = backup::ReplaceFamily(options.heads, &successor);
+  restored->revision = FirstRevision(options, std::max(newest, restored->old_revision));
   return successor;
 }
 

@@ -96,10 +96,10 @@ Result<std::vector<const backup::Base*>> BasesBefore(const Target& target,
                std::to_string(at.revision.value()) + ", " + FormatTimestamp(at.time_ms);
     }
   }
-  if (catalogue.parent_id != 0) {
-    before += "; this cluster was restored from the cluster " + HexNumber(catalogue.parent_id) +
-              ", so for an earlier moment add /" + HexNumber(catalogue.parent_id) +
-              " to the address of its archive";
+  if (!catalogue.ancestors.empty()) {
+    const std::string parent = HexNumber(catalogue.ancestors.back().cluster_id);
+    before += "; this cluster was restored from the cluster " + parent +
+              ", so for an earlier moment add /" + parent + " to the address of its archive";
   }
   if (catalogue.bases.empty())
     return NotFound("the archive contains no base, so nothing can be restored");

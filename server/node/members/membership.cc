@@ -9,6 +9,8 @@ namespace keel::node {
 
 namespace {
 
+constexpr int kJoinsRestoredFlag = 4;
+
 void AppendStrings(std::string* out, const std::vector<std::string>& strings) {
   AppendVarint64(out, strings.size());
   for (const std::string& string : strings) AppendLengthPrefixed(out, string);
@@ -84,6 +86,13 @@ void Membership::Set(MemberInfo member) {
   }
 }
 
+bool Membership::AwaitsSecondVoter(const raft::Config& config) const {
+  return config.VoterCount() == 1 && std::ranges::any_of(members_, [&](const MemberInfo& member) {
+           const raft::Member* const role = config.Find(member.id);
+           return member.joins_restored && role != nullptr && role->learns;
+         });
+}
+
 void Membership::Prune(const raft::Config& config) {
   std::erase_if(members_,
                 [&](const MemberInfo& member) { return config.Find(member.id) == nullptr; });
@@ -99,7 +108,8 @@ std::string Membership::Encode() const {
     AppendLengthPrefixed(&bytes, member.name);
     AppendStrings(&bytes, member.peer_urls);
     AppendStrings(&bytes, member.client_urls);
-    bytes.push_back(member.is_read_replica ? '\2' : member.votes_once_started ? '\1' : '\0');
+    const int role = member.is_read_replica ? 2 : member.votes_once_started ? 1 : 0;
+    bytes.push_back(static_cast<char>(role + (member.joins_restored ? kJoinsRestoredFlag : 0)));
   }
   return bytes;
 }
@@ -118,11 +128,12 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     MemberInfo member;
     if (!reader.ReadVarint64(&id) || !reader.ReadLengthPrefixed(&name) ||
         !ReadStrings(&reader, &member.peer_urls) || !ReadStrings(&reader, &member.client_urls) ||
-        !reader.ReadByte(&flag) || flag > 2) {
+        !reader.ReadByte(&flag) || (flag & ~kJoinsRestoredFlag) > 2) {
       return std::nullopt;
     }
-    member.votes_once_started = flag == 1;
-    member.is_read_replica = flag == 2;
+    member.votes_once_started = (flag & 1) != 0;
+    member.is_read_replica = (flag & 2) != 0;
+    member.joins_restored = (flag & kJoinsRestoredFlag) != 0;
     member.id = NodeId(id);
     member.name = name;
     // Ids must ascend, so that equal memberships have equal bytes.

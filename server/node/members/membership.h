@@ -29,6 +29,8 @@ struct MemberInfo {
   bool votes_once_started = false;
   // True for a learner that never votes, and unlike etcd's learners serves all requests.
   bool is_read_replica = false;
+  // True for the initial members of a restored cluster that join the one that has restored.
+  bool joins_restored = false;
 
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };
@@ -48,6 +50,9 @@ class Membership {
   [[nodiscard]] const std::vector<MemberInfo>& members() const { return members_; }  // by id
   [[nodiscard]] const MemberInfo* Find(NodeId id) const;
   [[nodiscard]] bool IsReadReplica(NodeId id) const;
+  // Returns whether a restored cluster still has its data on one disk, although it is meant to have
+  // several members.
+  [[nodiscard]] bool AwaitsSecondVoter(const raft::Config& config) const;
   void Set(MemberInfo member);
   // Removes the members that are not in `config`.
   void Prune(const raft::Config& config);

@@ -24,6 +24,8 @@ std::string_view ToString(DropReason reason) {
       return "malformed";
     case DropReason::kTimeUnknown:
       return "time unknown";
+    case DropReason::kOneDisk:
+      return "no second voter";
   }
   return "?";
 }

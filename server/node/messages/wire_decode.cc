@@ -182,7 +182,7 @@ std::optional<PeerMessage> Message(peer::ForwardReply* from) {
   ForwardReply to{.boot = raft::BootId(from->boot()), .term = Term(from->term())};
   for (const peer::ForwardReply::Item& item : from->items()) {
     if (item.refusal() > static_cast<uint32_t>(raft::ProposalRefusal::kApplyBacklog) ||
-        item.rejection() > static_cast<uint32_t>(Rejection::kTimeUnknown)) {
+        item.rejection() > static_cast<uint32_t>(Rejection::kOneDisk)) {
       return std::nullopt;
     }
     to.items.push_back({.sequence = item.sequence(),

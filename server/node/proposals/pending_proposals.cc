@@ -132,6 +132,7 @@ void PendingProposals::OnRejected(uint64_t sequence, Rejection rejection) {
   if (rejection == Rejection::kTimeUnknown) {
     return Finish(sequence, Dropped{DropReason::kTimeUnknown});
   }
+  if (rejection == Rejection::kOneDisk) return Finish(sequence, Dropped{DropReason::kOneDisk});
   --failed_count_;  // the proposer tries again, so no client sees a failure
   Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->proposal.command});
 }

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
+#include "kv/command/txn.h"
 #include "server/node/messages/envelope.h"
 
 namespace keel::node {
@@ -14,21 +15,14 @@ constexpr uint64_t kRefusedRetryMs = 20;
 // An entry is larger than its command by at most this, because of the envelope.
 constexpr size_t kEnvelopeRoomBytes = 64;
 
-bool HasTtl(const kv::TxnOp& txn) {
-  const auto has_ttl = [](const kv::RequestOp& request) {
-    if (const auto* put = std::get_if<kv::PutOp>(&request)) return put->ttl_ms != 0;
-    const auto* nested = std::get_if<kv::NestedTxn>(&request);
-    return nested != nullptr && HasTtl(nested->txn.front());
+bool HasTtl(const kv::Operation& operation) {
+  bool has_ttl = false;
+  const auto visit = [&has_ttl](const auto& op) {
+    if (const auto* put = std::get_if<kv::PutOp>(&op)) has_ttl = has_ttl || put->ttl_ms != 0;
   };
-  return std::ranges::any_of(txn.success, has_ttl) || std::ranges::any_of(txn.failure, has_ttl);
-}
-
-bool HasTtl(std::string_view encoded) {
-  const std::optional<kv::Command> command = kv::DecodeCommand(encoded);
-  if (!command.has_value()) return false;
-  if (const auto* put = std::get_if<kv::PutOp>(&command->operation)) return put->ttl_ms != 0;
-  const auto* txn = std::get_if<kv::TxnOp>(&command->operation);
-  return txn != nullptr && HasTtl(*txn);
+  visit(operation);
+  if (const auto* txn = std::get_if<kv::TxnOp>(&operation)) kv::ForEachOperation(*txn, visit);
+  return has_ttl;
 }
 
 }  // namespace
@@ -104,7 +98,9 @@ std::optional<raft::Propose> ProposalRouter::Accept(NodeId from, const Forward& 
 Rejection ProposalRouter::Check(const Forward::Item& item) {
   const Rejection rejection = gate_.Check(item.command.view(), options_.cluster_version());
   if (rejection != Rejection::kNone) return rejection;
-  if (!options_.is_time_confirmed() && HasTtl(item.command.view())) return Rejection::kTimeUnknown;
+  const auto decode = [&item] { return kv::DecodeCommand(item.command.view())->operation; };
+  if (!options_.is_time_confirmed() && HasTtl(decode())) return Rejection::kTimeUnknown;
+  if (options_.awaits_second_voter() && kv::WritesKeys(decode())) return Rejection::kOneDisk;
   return fence_.Admit(item.check) ? Rejection::kNone : Rejection::kOutOfDate;
 }
 

@@ -39,6 +39,7 @@ class ProposalRouter {
     std::function<uint32_t()> cluster_version;
     std::function<kv::TimeStamp()> stamp;
     std::function<bool()> is_time_confirmed;
+    std::function<bool()> awaits_second_voter;
   };
   explicit ProposalRouter(Options options)
       : options_(std::move(options)), pending_(options_.pending) {}

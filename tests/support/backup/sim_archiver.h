@@ -28,11 +28,12 @@ struct SimArchiver {
       : ship(place.world, kUsual),
         base(place.world, {}),
         check(place.world, {}),
+        mark(place.world, {}),
         archiver(options, {.clock = place.clock,
                            .executor = &ship,
                            .base_executor = &base,
                            .check_executor = &check,
-                           .mark_executor = &check,
+                           .mark_executor = &mark,
                            .place = place.store,
                            .source = place.source,
                            .open = place.open,
@@ -45,6 +46,7 @@ struct SimArchiver {
   SimExecutor ship;
   SimExecutor base;
   SimExecutor check;
+  SimExecutor mark;
   server::Archiver archiver;
 };
 

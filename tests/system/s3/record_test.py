@@ -72,6 +72,49 @@ def test_an_old_flag_restores_nothing_after_the_setting_has_moved_the_archive(cl
     assert cluster.check_restored() == 40, "restored writes"
 
 
+@pytest.mark.cluster(archives=False, starts=False)
+def test_a_restored_cluster_refuses_an_address_that_its_old_flag_would_not_find(cluster):
+    member, moved = cluster.members[0], f"{cluster.folder}/moved"
+    cluster.start(f"--archive={cluster.archive}")
+    write_and_destroy(cluster, 10)
+    cluster.start(f"--restore-from={cluster.archive}")
+    assert "its --restore-from would bring back the old data" in cluster.fails("settings", "set", "archive", moved)
+    # A move from the old address leaves a note there.
+    cluster.succeeds("settings", "set", "archive", cluster.archive)
+    await_log(member, "event=archive_base")
+    write_and_archive(cluster, 1)
+    cluster.succeeds("settings", "set", "archive", moved)
+    await_log(member, "archive_move_noted")
+    cluster.destroy()
+    assert "has left this archive" in refusal(member, f"--restore-from={cluster.archive}")
+
+
+def test_an_old_snapshot_is_refused_even_if_only_a_later_generation_is_left(cluster):
+    member, snapshot = cluster.members[0], f"{cluster.folder}/one.keel"
+    write_and_archive(cluster, 5)
+    cluster.succeeds("snapshot", "save", snapshot)
+    cluster.destroy()
+    cluster.start(f"--restore-from={snapshot}")
+    cluster.load.rewind(5)
+    write_and_destroy(cluster, 5)
+    earlier = cluster.objects("manifest") + cluster.objects("base") + cluster.objects("segment")
+    cluster.start(f"--restore-from={cluster.archive}")
+    write_and_destroy(cluster, 5)
+    for key in earlier:
+        cluster.store.call("DELETE", key)
+    assert "has later writes" in refusal(member, f"--restore-from={snapshot}")
+
+
+@pytest.mark.parametrize("kind", ["base", "segment"])
+def test_a_dry_run_and_the_status_notice_an_object_that_was_lost_with_the_cluster(cluster, kind):
+    write_and_archive(cluster, 5)
+    cluster.members[0].stop()
+    cluster.succeeds("restore", cluster.archive, "--dry-run")
+    cluster.store.call("DELETE", cluster.objects(kind)[0 if kind == "base" else -1])
+    assert "is missing" in cluster.fails("restore", cluster.archive, "--dry-run")
+    assert cluster.archive_status()["lost"] == 1, "lost objects"
+
+
 def test_a_booted_copy_of_a_disk_is_a_fork_and_does_not_take_over(cluster):
     production = cluster.members[0]
     write_and_archive(cluster, 10)

@@ -50,6 +50,29 @@ def test_a_drill_of_three_members_only_reads_a_live_archive(cluster):
     assert cluster.restore_beside() == cluster.load.acknowledged, "writes of a restore after the drill"
 
 
+@pytest.mark.parametrize("remedy", ["start", "remove"])
+def test_a_restored_member_acknowledges_no_write_while_it_has_the_only_copy(cluster, remedy):
+    write_and_destroy(cluster, 5)
+    with cluster.beside(STEADY_LEADER, nodes=3, starts=False) as first:
+        endpoint = f"--endpoints={first.endpoint}"
+        cluster.succeeds("restore", cluster.archive, f"--name={first.name}", f"--data-dir={first.data_dir}",
+                         f"--initial-cluster={first.cluster.initial}", "--initial-cluster-token=test")
+        for _ in range(2):
+            first.start()
+            first.await_values({"load/count": "5"})
+            assert "takes no writes until a second member" in cluster.fails("put", "order", "1", endpoint)
+            first.kill()
+        first.start()
+        first.await_values({"load/count": "5"})
+        if remedy == "start":
+            first.cluster.members[1].start()
+        else:
+            for listed in json.loads(cluster.succeeds("member", "list", "-w", "json", endpoint))["members"]:
+                if "name" not in listed:
+                    cluster.succeeds("member", "remove", f"{listed['ID']:x}", endpoint)
+        wait_for("a write succeeds", lambda: first.put("order", "1"), 60)
+
+
 @pytest.mark.parametrize("kind", ["archive", "snapshot"])
 def test_a_second_restore_repeats_no_revision(cluster, kind):
     """The first restored cluster has no archive, so nothing tells the second one which revisions were used."""

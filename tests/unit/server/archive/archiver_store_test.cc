@@ -164,9 +164,56 @@ TEST_F(ArchiverTest, AForcedClusterReplacesTheOldOneWithoutAGap) {
   PutFor(1'000);
   world_.RunFor(5'000 * kMs);
   EXPECT_EQ(RestoreNewest(), "all");
-  EXPECT_EQ(Verified().parent_id, kCluster);
+  EXPECT_EQ(Verified().ancestors.back().cluster_id, kCluster);
   EXPECT_EQ(leader().counts().gaps, 0u);
   EXPECT_FALSE(leader().counts().leader.has_rivals);
+}
+
+// The survivor, like a snapshot, knows none of the last manifests of its cluster.
+TEST_F(ArchiverTest, ASuccessorThatBeginsWithAnOldStateStillReplacesItsParent) {
+  PutFor(1'000);
+  Log old_log(&world_, log_.view(), &log_);
+  Lead(1);
+  PutFor(3'000);
+  members_.clear();
+  Archiver::Options options = UsualOptions();
+  options.cluster_id = kCluster + 1;
+  const Member successor(&site_, &old_log, 0, options);
+  world_.RunFor(5'000 * kMs);
+  EXPECT_EQ(Verified().cluster_id, kCluster + 1);
+  EXPECT_FALSE(successor.counts().leader.has_rivals);
+}
+
+TEST_F(ArchiverTest, OnlyTheDamageOfAnAncestorStopsNoRestore) {
+  const auto remove_manifests = [this](const std::string& folder) {
+    const std::vector<std::string> names = site_.files.List(folder).value();
+    for (const std::string& name : names) {
+      if (name.starts_with("manifest")) (void)site_.files.Remove(folder + name);
+    }
+  };
+  Archiver::Options options = UsualOptions();
+  for (int generation = 0; generation < 3; ++generation, ++options.cluster_id) {
+    Restart(options);
+    PutFor(2'000);
+  }
+  remove_manifests("/archive/5/");
+  world_.RunFor(5'000 * kMs);
+  EXPECT_EQ(RestoreNewest(), "all");
+  EXPECT_FALSE(leader().counts().leader.has_rivals);
+  members_[0]->ship.SetStalled(true);
+  remove_manifests("/archive/7/");
+  EXPECT_THAT(RestoreNewest(), HasSubstr("has no manifest that can be read"));
+}
+
+TEST_F(ArchiverTest, AnOldAddressThatHangsDelaysNeitherWritesNorChecks) {
+  PutFor(2'000);
+  Restart(OptionsAt("/other"));
+  leader().mark.SetStalled(true);
+  PutFor(5'000);
+  world_.RunFor(1'000 * kMs);
+  EXPECT_THAT(log_.catalogue().left, testing::SizeIs(1));
+  EXPECT_GT(leader().counts().checks, 0u);
+  EXPECT_EQ(RestoreNewest("/other"), "all");
 }
 
 TEST_F(ArchiverTest, AMoveIsNotedEvenIfTheOldAddressFailsAndTheLeaderChanges) {

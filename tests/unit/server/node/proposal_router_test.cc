@@ -34,7 +34,8 @@ class ProposalRouterTest : public testing::Test {
                                  .transport = &transport_,
                                  .cluster_version = [] { return node::kClusterVersionMax; },
                                  .stamp = [] { return kv::TimeStamp{.time_ms = 77}; },
-                                 .is_time_confirmed = [] { return false; }});
+                                 .is_time_confirmed = [] { return false; },
+                                 .awaits_second_voter = [this] { return is_alone_; }});
   }
   void Add(node::ProposalRouter* router,
            std::string command = kv::EncodeClusterCommand(kv::PutOp{.key = "k"})) {
@@ -53,6 +54,7 @@ class ProposalRouterTest : public testing::Test {
   const std::unique_ptr<raft::Cluster> cluster_ =
       raft::ClusterWithLeader({.entry_bytes_max = 1'000});
   RecordingTransport transport_;
+  bool is_alone_ = false;
   node::ProposalRouter leader_ = RouterOf(kLeads);
   node::ProposalRouter follower_ = RouterOf(kFollows);
   std::vector<node::DropReason> dropped_;
@@ -79,6 +81,16 @@ TEST_F(ProposalRouterTest, NoTtlBeginsBeforeTheTimeIsConfirmed) {
   EXPECT_FALSE(leader_.Submit(0).has_value());
   EXPECT_EQ(dropped_, std::vector(2, node::DropReason::kTimeUnknown));
   Add(&leader_, kv::EncodeClusterCommand(kv::PutOp{.key = "k", .expires_at_ms = 1}));
+  EXPECT_TRUE(leader_.Submit(0).has_value());
+}
+
+TEST_F(ProposalRouterTest, ARestoredClusterWritesNoKeyToOneDisk) {
+  is_alone_ = true;
+  Add(&leader_);
+  Add(&leader_, kv::EncodeClusterCommand(kv::TxnOp{.failure = {kv::PutOp{.key = "k"}}}));
+  EXPECT_FALSE(leader_.Submit(0).has_value());
+  EXPECT_EQ(dropped_, std::vector(2, node::DropReason::kOneDisk));
+  Add(&leader_, kv::EncodeClusterCommand(kv::SettingsOp()));
   EXPECT_TRUE(leader_.Submit(0).has_value());
 }
 

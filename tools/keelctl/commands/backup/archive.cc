@@ -1,6 +1,7 @@
 // archive status, verify, drop-fork: the commands that work on an archive and need no member.
 #include <optional>
 
+#include "backup/archive/check.h"
 #include "backup/archive/verify.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -96,11 +97,11 @@ std::string DescribeArchive(const backup::Archive& archive) {
     text +=
         "  daily base: " + DescribePoint(base.at.revision, base.at.index, base.at.time_ms) + "\n";
   }
-  if (catalogue.parent_id != 0) {
-    const uint64_t revision = catalogue.parent_revision.value();
+  if (!catalogue.ancestors.empty()) {
+    const uint64_t revision = catalogue.ancestors.back().revision.value();
     text += "  restored from " +
             (revision == 0 ? "" : "revision " + std::to_string(revision) + " of ") +
-            "the cluster " + Hex(catalogue.parent_id, 1) +
+            "the cluster " + Hex(catalogue.ancestors.back().cluster_id, 1) +
             ", whose archive has the earlier moments\n";
   }
   text += "  the slowest restore needs " + DescribeCost(CostOf(archive)) + "\n";
@@ -147,8 +148,12 @@ std::string ArchiveAsJson(const backup::Archive& archive) {
 }  // namespace
 
 ExitCode RunArchiveStatus(Context& context) {
-  const auto archive = OpenNamedArchive(context);
+  auto archive = OpenNamedArchive(context);
   if (!archive.ok()) return FailForArchive(context, archive.status());
+  // The leader's last check may be long ago.
+  const auto lost = backup::FindLostObjects(archive->folder.get(), archive->manifest);
+  if (!lost.ok()) return FailForArchive(context, lost.status());
+  backup::MarkLost(*lost, &archive->manifest.catalogue);
   const auto describe = [&] {
     return archive->folder->address() +
            (archive->key.empty() ? "\n  not encrypted\n" : "\n  encrypted\n") +

@@ -78,6 +78,7 @@ Result<std::string> BackupSource::PlanArchive() {
   KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseHeadAt(context_, address_, key_, &heads_));
   KEEL_ASSIGN_OR_RETURN(archive_, backup::OpenHead(head, key_));
   KEEL_ASSIGN_OR_RETURN(plan_, restore::PlanRestore(*archive_, RestoreTargetAt(moment), clock_));
+  if (context_.flags().Switch("dry-run")) KEEL_RETURN_IF_ERROR(CheckPlannedObjects(&plan_));
   plan_.skips_hash_check = context_.flags().Switch("skip-hash-check");
   for (const backup::Head& other : heads_) {
     if (!Includes(other.catalogue().replaced, head.catalogue().timelines.back())) continue;

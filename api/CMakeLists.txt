@@ -81,6 +81,7 @@ keel_protos(api DEPS grpc_api PROTOS
   keel/session.proto
   keel/setup.proto
   keel/standby.proto
+  keel/tables.proto
   mvccpb/kv.proto
   v3electionpb/v3election.proto
   v3lockpb/v3lock.proto)

@@ -91,7 +91,17 @@ namespace keel::kv {
     "choose another prefix")                                                                      \
   X(kBadKeptPrefix, 81, kInvalidArgument,                                                         \
     "the history can be kept for at most 256 prefixes of 1 to 512 bytes: keep a common parent")   \
-  X(kPrefixNotKept, 82, kNotFound, "the history of this prefix is not kept")
+  X(kPrefixNotKept, 82, kNotFound, "the history of this prefix is not kept")                    \
+  X(kNoSuchTable, 83, kNotFound, "no such table or queue")                                        \
+  X(kBadTableRequest, 84, kInvalidArgument, "invalid request for a table")                        \
+  X(kBadRow, 85, kInvalidArgument, "the value does not fit its table")                            \
+  X(kNotUnique, 86, kAlreadyExists, "another row has the same value in a unique index")           \
+  X(kRowNotFound, 87, kNotFound, "the row does not exist")                                        \
+  X(kNotAsExpected, 88, kFailedPrecondition, "the row does not have the expected value")          \
+  X(kNoIndex, 89, kFailedPrecondition, "no complete index fits the query")                        \
+  X(kClaimLost, 90, kFailedPrecondition, "the claim of the task has ended")                       \
+  X(kServerKey, 91, kInvalidArgument,                                                             \
+    "only the server writes under __keel/tables/: leave these keys out, and use keelctl table")
 
 enum class KvError : uint8_t {
 #define KEEL_KV_ERROR_NAME(name, number, code, text) name = number,

@@ -11,31 +11,30 @@
 
 namespace keel::backup {
 
+using kv::Is;
+
 // These are outside the anonymous namespace, because the codec finds them by their arguments.
-template <class T, class Named>
-concept IsA = std::is_same_v<std::remove_const_t<T>, Named>;
-
-static void VisitAll(auto& codec, auto&... fields) { (codec(fields), ...); }
-
-static void Visit(auto& a, IsA<ArchivePosition> auto& v) {
+static void Visit(auto& a, Is<ArchivePosition> auto& v) {
   VisitAll(a, v.index, v.term, v.time_ms, v.chain);
 }
-static void Visit(auto& a, IsA<Base> auto& v) {
+static void Visit(auto& a, Is<Base> auto& v) {
   VisitAll(a, v.timeline, v.number, v.at.index, v.at.term, v.at.revision, v.at.time_ms,
            v.at.state_hash, v.written_ms, v.uptime_ms, v.size_bytes, v.raw_bytes, v.is_lost);
 }
-static void Visit(auto& a, IsA<Run> auto& v) {
+static void Visit(auto& a, Is<Run> auto& v) {
   VisitAll(a, v.timeline, v.first, v.segments, v.pieces);
   Visit(a, v.begin);
   Visit(a, v.end);
   VisitAll(a, v.revision, v.size_bytes, v.raw_bytes, v.is_lost);
 }
-static void Visit(auto& a, IsA<Timeline> auto& v) { VisitAll(a, v.id, v.last_serial); }
-static void Visit(auto& a, IsA<Ancestor> auto& v) { VisitAll(a, v.cluster_id, v.revision); }
-static void Visit(auto& a, IsA<LeftAddress> auto& v) {
+static void Visit(auto& a, Is<Timeline> auto& v) { VisitAll(a, v.id, v.last_serial); }
+static void Visit(auto& a, Is<Ancestor> auto& v) {
+  VisitAll(a, v.cluster_id, v.revision, v.restored_ms);
+}
+static void Visit(auto& a, Is<LeftAddress> auto& v) {
   VisitAll(a, v.address, v.serial, v.uptime_ms);
 }
-static void Visit(auto& a, IsA<Rehearsals> auto& v) {
+static void Visit(auto& a, Is<Rehearsals> auto& v) {
   VisitAll(a, v.first_serial, v.claimed_ms, v.claimed_by, v.passed_ms, v.failed_ms, v.has_failed,
            v.through, v.damaged_through, v.revision, v.took_ms, v.raw_bytes);
 }
@@ -229,9 +228,9 @@ uint64_t Catalogue::SizeBytes() const {
   return size_bytes;
 }
 
-Catalogue Catalogue::OfSuccessor(Revision restored) const {
+Catalogue Catalogue::OfSuccessor() const {
   Catalogue successor{.family_id = family_id, .ancestors = ancestors, .replaced = replaced};
-  successor.ancestors.push_back({cluster_id, restored});
+  successor.ancestors.push_back({.cluster_id = cluster_id});
   successor.replaced.insert(successor.replaced.end(), timelines.begin(), timelines.end());
   KeepNewestAncestors(&successor.ancestors);
   KeepNewestAncestors(&successor.replaced);

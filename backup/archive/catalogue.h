@@ -103,9 +103,8 @@ struct Timeline {
 // A cluster from which another one was restored or forced.
 struct Ancestor {
   uint64_t cluster_id = 0;
-  Revision revision;  // that was restored; none if it was forced
-
-  friend bool operator==(const Ancestor&, const Ancestor&) = default;
+  Revision revision;         // that was restored; none if it was forced
+  uint64_t restored_ms = 0;  // by the wall clock; 0: unknown
 };
 
 // An earlier address of the archive, which does not say yet that the cluster has left it.
@@ -180,7 +179,7 @@ struct Catalogue {
   [[nodiscard]] uint64_t SizeBytes() const;
 
   // Returns the catalogue of a cluster that a restore or --force-new-cluster makes from this one.
-  [[nodiscard]] Catalogue OfSuccessor(Revision restored = {}) const;
+  [[nodiscard]] Catalogue OfSuccessor() const;
 };
 
 // Returns whether the timelines include the record with this serial number.

@@ -1,8 +1,8 @@
 #include "backup/archive/check.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
-#include <set>
 #include <utility>
 
 #include "backup/archive/find.h"
@@ -20,6 +20,8 @@ bool IsGarbage(const Catalogue& settled, const ObjectId& object) {
   return has_run && (object.number < settled.runs.back().open_number() ||
                      (KEEL_MUTANT(kArchivePrunesUnmerged) && object.piece != 0));
 }
+
+using Listed = std::map<ObjectId, uint64_t>;  // with their sizes
 
 class ArchiveCheck {
  public:
@@ -40,6 +42,10 @@ class ArchiveCheck {
         findings_.forks.push_back(head.catalogue.timeline());
     }
     // A manifest that cannot be read may be that of a fork.
+    for (const auto& [id, why] : histories.unreadable) {
+      if (why.code() == Code::kDataLoss && id.record.id != catalogue_.timeline())
+        findings_.forks.push_back(id.record.id);
+    }
     is_alone_ = findings_.forks.empty() && histories.unreadable.empty();
     for (const Timeline& timeline : catalogue_.timelines) {
       if (timeline.last_serial < catalogue_.first_serial) continue;
@@ -70,12 +76,13 @@ class ArchiveCheck {
     const std::unique_ptr<ObjectStore> folder = folder_->Folder(TimelineName(timeline));
     const bool holds_any = std::ranges::count(catalogue_.bases, timeline, &Base::timeline) > 0 ||
                            std::ranges::count(catalogue_.runs, timeline, &Run::timeline) > 0;
-    std::set<ObjectId> listed;
+    Listed listed;
     if (is_listed || holds_any) {
-      const Result<std::vector<std::string>> names = folder->ListNames();
-      if (names.status().code() != Code::kNotFound) KEEL_RETURN_IF_ERROR(names.status());
-      for (const std::string& name : names.value_or(std::vector<std::string>())) {
-        if (const auto object = ObjectId::Parse(timeline, name)) listed.insert(*object);
+      const Result<std::vector<ObjectInfo>> infos = folder->List();
+      if (infos.status().code() != Code::kNotFound) KEEL_RETURN_IF_ERROR(infos.status());
+      for (const ObjectInfo& info : infos.value_or(std::vector<ObjectInfo>())) {
+        if (const auto object = ObjectId::Parse(timeline, info.name))
+          listed.emplace(*object, info.size_bytes);
       }
     }
     findings_.listed_objects += listed.size();
@@ -87,18 +94,23 @@ class ArchiveCheck {
     return {};
   }
 
-  Result<bool> IsLost(const ObjectId& object, const std::set<ObjectId>& listed) {
-    if (listed.contains(object)) return false;
+  // An object that was cut off is lost too. The catalogue knows the size only of a base.
+  Result<bool> IsLost(const ObjectId& object, const Listed& listed,
+                      uint64_t size_bytes_min = kSegmentHeaderBytes + kSegmentTrailerBytes) {
+    if (listed.contains(object) && listed.at(object) >= size_bytes_min) return false;
     if (KEEL_MUTANT(kArchiveTrustsListing)) return true;
-    const Status opened = folder_->Open(object.Path()).status();
-    if (opened.code() != Code::kNotFound) return opened.ok() ? Result<bool>(false) : opened;
-    return object.piece == 0 ? true : IsLost(object.Whole(), listed);
+    const auto opened = folder_->Open(object.Path());
+    if (opened.status().code() == Code::kNotFound)
+      return object.piece == 0 ? true : IsLost(object.Whole(), listed);
+    KEEL_RETURN_IF_ERROR(opened.status());
+    KEEL_ASSIGN_OR_RETURN(const uint64_t size_bytes, (*opened)->SizeBytes());
+    return size_bytes < size_bytes_min;
   }
 
-  Status FindLost(uint64_t timeline, const std::set<ObjectId>& listed) {
+  Status FindLost(uint64_t timeline, const Listed& listed) {
     for (const Base& base : catalogue_.bases) {
       if (base.timeline != timeline) continue;
-      KEEL_ASSIGN_OR_RETURN(const bool is_lost, IsLost(base.id(), listed));
+      KEEL_ASSIGN_OR_RETURN(const bool is_lost, IsLost(base.id(), listed, base.size_bytes));
       if (is_lost) findings_.lost.push_back(base.id());
     }
     for (const backup::Run& run : catalogue_.runs) {
@@ -111,9 +123,9 @@ class ArchiveCheck {
     return {};
   }
 
-  void RemoveGarbage(uint64_t timeline, const std::set<ObjectId>& listed, ObjectStore* folder) {
+  void RemoveGarbage(uint64_t timeline, const Listed& listed, ObjectStore* folder) {
     std::vector<std::string> names;
-    for (const ObjectId& object : listed) {
+    for (const auto& [object, size_bytes] : listed) {
       if (IsGarbage(*request_.settled, object)) names.push_back(object.Name());
     }
     NoteCleaning(folder->Remove(names));
@@ -124,7 +136,8 @@ class ArchiveCheck {
     }));
   }
 
-  // The oldest go first, because only its successors can show that a manifest is no fork.
+  // The oldest go first, because only its successors can show that a manifest is no fork. And the
+  // first one of a timeline may be all that shows that it is one.
   void RemoveManifests(const Histories& histories) {
     const auto is_old = [this](const ManifestId& id) {
       return (is_alone_ || id.record.id == catalogue_.timeline()) &&
@@ -135,6 +148,7 @@ class ArchiveCheck {
     for (auto id = histories.manifests.rbegin(); id != histories.manifests.rend(); ++id) {
       if (is_old(*id)) names.push_back(id->Name());
     }
+    if (!is_alone_ && !names.empty()) names.erase(names.begin());
     NoteCleaning(folder_->Remove(names));
     if (!request_.removes_unfinished) return;
     NoteCleaning(folder_->RemoveUnfinished([&](const ObjectStore::Unfinished& write) {

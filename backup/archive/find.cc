@@ -148,7 +148,7 @@ void NoteMissingManifests(const Head& head, Archive* archive) {
       archive->warnings.emplace_back(manifest.why.message());
     } else {
       archive->why_outdated =
-          "a newer manifest cannot be read: " + std::string(manifest.why.message());
+          "a manifest that may be newer cannot be read: " + std::string(manifest.why.message());
     }
   }
   for (const uint64_t timeline : histories.folders) {

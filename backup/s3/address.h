@@ -15,6 +15,10 @@ namespace keel::backup {
 
 // Returns whether the address is meant as a URL, even as a misspelled one, and not as a path.
 [[nodiscard]] bool IsUrl(std::string_view address);
+// Ignores slashes at their ends.
+[[nodiscard]] inline bool IsSameAddress(std::string_view a, std::string_view b) {
+  return a.substr(0, a.find_last_not_of('/') + 1) == b.substr(0, b.find_last_not_of('/') + 1);
+}
 // Returns INVALID_ARGUMENT unless the address is a path or a valid address of S3.
 [[nodiscard]] Status CheckAddress(std::string_view address);
 

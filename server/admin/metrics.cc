@@ -260,6 +260,7 @@ void Metrics::Finish(Scrape* scrape) {
   environment_.printer->Post([this, page = std::move(page), clients = std::move(scrape->clients),
                               callbacks = std::move(scrape->callbacks)]() mutable {
     for (Page& part : clients) page.Merge(std::move(part));
+    if (environment_.add_from_printer) environment_.add_from_printer(&page);
     AddProcess(&page);
     api::GetMetricsResponse response;
     response.set_page(page.ToString());

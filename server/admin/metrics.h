@@ -67,6 +67,7 @@ class Metrics {
     std::function<void(Page*)> add_from_core;
     std::function<void(Page*)> add_from_client;
     std::function<void(size_t thread, Page*)> add_from_each_client;
+    std::function<void(Page*)> add_from_printer;  // it may read the disk
     std::string version;
     uint64_t timeout_us = 2'000'000;
   };

@@ -2,6 +2,8 @@
 
 #include <optional>
 
+#include "backup/s3/address.h"
+
 namespace keel::server {
 
 namespace {
@@ -119,7 +121,8 @@ void AddArchiveMetrics(const Config& config, const ArchiveRunner& runner, const 
              MetricKind::kCounter},
             static_cast<double>(runner.rehearsals_skipped()));
   const bool names_newest =
-      config.restore_from == view.settings().TextOr(kv::Setting::kArchive, config.archive) &&
+      backup::IsSameAddress(config.restore_from,
+                            view.settings().TextOr(kv::Setting::kArchive, config.archive)) &&
       config.restore_target.kind == restore::Target::Kind::kLatest;
   page->Add({"keel_restore_flag_outdated",
              "1 if this member's --restore-from would not bring back the newest state of the "

@@ -82,12 +82,9 @@ std::string ArchiveTrial::Announced() const {
 // After a disaster, --restore-from looks at its own address and at that of --archive. From there,
 // the note of a move leads on, but a cluster leaves one only where it has a base.
 Status ArchiveTrial::CheckRestoreFinds(const std::string& address) const {
-  const auto is_it = [&address](std::string_view flag) {
-    return flag.substr(0, flag.find_last_not_of('/') + 1) ==
-           address.substr(0, address.find_last_not_of('/') + 1);
-  };
   const std::string& source = environment_.restore_from_flag;
-  if (source.empty() || is_it(source) || is_it(environment_.archive_flag) ||
+  if (source.empty() || backup::IsSameAddress(address, source) ||
+      backup::IsSameAddress(address, environment_.archive_flag) ||
       !RecordedArchive(*environment_.node->view()).catalogue.bases.empty()) {
     return {};
   }
@@ -99,6 +96,13 @@ Status ArchiveTrial::CheckRestoreFinds(const std::string& address) const {
 // The listing comes before the write, because some servers create a missing bucket for a write.
 Result<std::unique_ptr<backup::ObjectStore>> ArchiveTrial::OpenAndCheck(const Trial& trial) {
   KEEL_RETURN_IF_ERROR(CheckRestoreFinds(trial.address));
+  const auto view = environment_.node->view();
+  if (environment_.key.empty() && view->settings().TextOr(kv::Setting::kArchive, "").empty() &&
+      !view->settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty()) {
+    return FailedPrecondition(
+        "the cluster's earlier backups were encrypted: give all members --archive-key-file. To go "
+        "on without encryption, run `keelctl settings reset archive` first");
+  }
   deadline_ms_ = environment_.clock->MonotonicMs() + kTrialTimeoutMs;
   const backup::StoreEnvironment access{environment_.disk, environment_.clock,
                                         [this] { return IsOver(); }};

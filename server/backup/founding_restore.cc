@@ -26,11 +26,12 @@ backup::StoreEnvironment StoreEnvironmentOf(const FoundingRestore::Environment& 
           .must_stop = [inbox = environment.inbox] { return inbox->HasEvents(); }};
 }
 
-Status RefuseOlderBackup(const backup::Head& newer) {
-  return FailedPrecondition(
-      "this backup is outdated, because " + newer.folder->address() +
-      " has later writes: set --restore-from to that address, without a moment. To give those "
-      "writes up, use keelctl restore");
+// The manifest does not know the last segments.
+Revision FindLastRevision(const backup::Head& head, const std::string& key) {
+  const Result<backup::Archive> archive = backup::OpenHead(head, key);
+  const bool has_runs = archive.ok() && !archive->catalogue().runs.empty();
+  return std::max(head.manifest->times.revision,
+                  has_runs ? archive->catalogue().runs.back().revision : Revision());
 }
 
 // Returns null if the address names no file, so that it must be an archive.
@@ -100,7 +101,7 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
   };
   const backup::StoreEnvironment access = StoreEnvironmentOf(environment_);
   // The flags may have stayed in a unit file since the last disaster, or since the archive moved.
-  if (!config_.archive.empty() && config_.archive != config_.restore_from) {
+  if (!config_.archive.empty() && !backup::IsSameAddress(config_.archive, config_.restore_from)) {
     KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(config_.archive, access));
     const auto heads = backup::ListHeads(place.get(), options_.key);
     if (heads.ok()) options_.heads = *heads;
@@ -125,8 +126,6 @@ Status FoundingRestore::BuildFromArchive() {
   }
   KEEL_RETURN_IF_ERROR(head.status());
   options_.heads.insert(options_.heads.end(), heads->begin(), heads->end());
-  if (config_.restore_target.kind == restore::Target::Kind::kLatest)
-    KEEL_RETURN_IF_ERROR(CheckNotOutdated(*head));
   KEEL_ASSIGN_OR_RETURN(const backup::Archive archive, backup::OpenHead(*head, options_.key));
   KEEL_ASSIGN_OR_RETURN(const restore::RestorePlan plan,
                         restore::PlanRestore(archive, config_.restore_target, *options_.clock));
@@ -139,7 +138,7 @@ Status FoundingRestore::BuildFromArchive() {
   restore::RestoredPoint point;
   KEEL_ASSIGN_OR_RETURN(
       member_, restore::BuildMember(options_, staging_, restore::BuilderOfArchive(plan, &point)));
-  KEEL_RETURN_IF_ERROR(CheckNotRestoredBefore(archive.catalogue().cluster_id));
+  KEEL_RETURN_IF_ERROR(CheckNotOutdated(archive.catalogue().cluster_id, archive.folder->address()));
   for (const std::string& damage : point.damaged_bases)
     KEEL_LOG(kWarning, "restore_used_older_base").Text("reason", damage);
   KEEL_LOG(kInfo, "restored")
@@ -156,7 +155,7 @@ Status FoundingRestore::BuildFromSnapshot(backup::SnapshotFileReader* file) {
   }
   KEEL_ASSIGN_OR_RETURN(member_,
                         restore::BuildMember(options_, staging_, restore::BuilderOfSnapshot(file)));
-  KEEL_RETURN_IF_ERROR(CheckNotRestoredBefore(file->summary().cluster_id));
+  KEEL_RETURN_IF_ERROR(CheckNotOutdated(file->summary().cluster_id, ""));
   KEEL_LOG(kInfo, "restored")
       .Text("from", config_.restore_from)
       .Number("revision", member_->restored.old_revision)
@@ -164,36 +163,38 @@ Status FoundingRestore::BuildFromSnapshot(backup::SnapshotFileReader* file) {
   return {};
 }
 
-// The cluster may have moved its archive, or a restored one may have taken its place.
-Status FoundingRestore::CheckNotOutdated(const backup::Head& source) const {
-  const backup::Timeline& end = source.catalogue().timelines.back();
+// Revisions only grow within a family, so any higher one shows later writes: of the cluster itself,
+// or of a restored one. A chosen moment is a decision of the operator, but only for one disaster.
+Status FoundingRestore::CheckNotOutdated(uint64_t cluster_id, const std::string& folder) const {
+  const restore::Restored& restored = member_->restored;
+  const auto is_this_moment = [&](const backup::Ancestor& one) {
+    return one.cluster_id == cluster_id && one.revision == restored.old_revision;
+  };
   const backup::Head* newest = nullptr;
+  Revision highest = restored.old_revision;
   for (const backup::Head& head : options_.heads) {
     const backup::Catalogue& other = head.catalogue();
-    const bool has_gone_on = other.serial() > end.last_serial && Includes(other.timelines, end);
-    if (!has_gone_on && !Includes(other.replaced, end)) continue;
-    if (has_gone_on || !other.bases.empty()) {
-      newest = &head;
+    if (other.family_id != restored.family_id || head.folder->address() == folder ||
+        (config_.restore_target.kind != restore::Target::Kind::kLatest &&
+         std::ranges::none_of(other.ancestors, is_this_moment))) {
       continue;
     }
-    KEEL_LOG(kWarning, "restore_incomplete")
-        .Text("reason", "the restored cluster " + HexNumber(other.cluster_id) +
-                            " ended before its first backup, so any writes to it are lost");
-  }
-  return newest == nullptr ? Status() : RefuseOlderBackup(*newest);
-}
-
-// A chosen moment is a decision of the operator, but only for one disaster.
-Status FoundingRestore::CheckNotRestoredBefore(uint64_t cluster_id) const {
-  const backup::Ancestor source{cluster_id, member_->restored.old_revision};
-  for (const backup::Head& head : options_.heads) {
-    const backup::Catalogue& other = head.catalogue();
-    if (!other.bases.empty() && std::ranges::count(other.ancestors, source) > 0) {
-      KEEL_RETURN_IF_ERROR(CheckNotOutdated(head));  // this names an even newer one
-      return RefuseOlderBackup(head);
+    const Revision last = FindLastRevision(head, options_.key);
+    if (last <= highest) continue;
+    if (other.bases.empty()) {
+      KEEL_LOG(kWarning, "restore_incomplete")
+          .Text("reason", "the restored cluster " + HexNumber(other.cluster_id) +
+                              " ended before its first backup, so any writes to it are lost");
+      continue;
     }
+    newest = &head;
+    highest = last;
   }
-  return {};
+  if (newest == nullptr) return {};
+  return FailedPrecondition(
+      "this backup is outdated, because " + newest->folder->address() +
+      " has later writes: set --restore-from to that address, without a moment. To give those "
+      "writes up, use keelctl restore");
 }
 
 Status FoundingRestore::Save(node::MemberFiles* files) {

@@ -44,8 +44,8 @@ class FoundingRestore {
  private:
   [[nodiscard]] Status BuildFromArchive();
   [[nodiscard]] Status BuildFromSnapshot(backup::SnapshotFileReader* file);
-  [[nodiscard]] Status CheckNotOutdated(const backup::Head& source) const;
-  [[nodiscard]] Status CheckNotRestoredBefore(uint64_t cluster_id) const;
+  // `folder` is the address of the archive that was restored, or empty.
+  [[nodiscard]] Status CheckNotOutdated(uint64_t cluster_id, const std::string& folder) const;
 
   const Config& config_;
   const Environment environment_;

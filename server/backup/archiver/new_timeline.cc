@@ -55,6 +55,23 @@ Status Move(const NewTimeline& timeline, uint64_t serial, Catalogue* catalogue) 
   return timeline.folder == nullptr ? Status() : Adopt(timeline, catalogue);
 }
 
+// A snapshot, or the survivor of --force-new-cluster, does not know how far its cluster has got.
+// But nobody has chosen to give up another restore of it, or a cluster that has run beside this
+// one.
+Status ReplaceAncestors(const NewTimeline& timeline, Catalogue* catalogue) {
+  auto heads = backup::ListHeads(timeline.place, timeline.key);
+  // The check reports the folders that cannot be read.
+  if (!heads.ok()) return heads.status().code() == Code::kUnavailable ? heads.status() : Status();
+  std::erase_if(*heads, [catalogue](const backup::Head& head) {
+    return std::ranges::none_of(catalogue->ancestors, [&head](const backup::Ancestor& one) {
+      return one.cluster_id == head.catalogue().cluster_id &&
+             (one.restored_ms == 0 || head.manifest->times.clock.time_ms <= one.restored_ms);
+    });
+  });
+  backup::ReplaceFamily(*heads, catalogue);
+  return {};
+}
+
 // Returns the run that would continue the archive. It drops the runs that still wait for their
 // base.
 backup::Run CutBackToRestorable(uint64_t timeline, Catalogue* catalogue) {
@@ -77,13 +94,8 @@ Result<Catalogue> BeginTimeline(const NewTimeline& timeline, const kv::ArchiveRe
     catalogue.cluster_id = timeline.cluster_id;
     if (catalogue.family_id == 0) catalogue.family_id = timeline.cluster_id;
   }
-  // A snapshot, or the survivor of --force-new-cluster, does not know how far its cluster has got.
-  if (is_first && !catalogue.ancestors.empty() && timeline.place != nullptr) {
-    const auto heads = backup::ListHeads(timeline.place, timeline.key);
-    if (heads.status().code() == Code::kUnavailable) return heads.status();
-    // The check reports the folders that cannot be read.
-    if (heads.ok()) backup::ReplaceFamily(*heads, &catalogue);
-  }
+  if (is_first && !catalogue.ancestors.empty() && timeline.place != nullptr)
+    KEEL_RETURN_IF_ERROR(ReplaceAncestors(timeline, &catalogue));
   if (catalogue.address != timeline.address) {
     KEEL_RETURN_IF_ERROR(Move(timeline, committed.serial + 1, &catalogue));
   } else if (timeline.folder != nullptr) {

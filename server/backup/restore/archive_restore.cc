@@ -163,7 +163,10 @@ Status CheckPlannedObjects(RestorePlan* plan) {
   for (const backup::Run& run : archive.catalogue().RunsAfter((*base)->at.index)) {
     const auto needed = std::ranges::find_if(lost, std::bind_front(&backup::Run::Has, &run));
     if (needed == lost.end()) continue;
-    if (plan->target.kind == Target::Kind::kLatest) return backup::ReportMissing(*needed);
+    if (plan->target.kind == Target::Kind::kLatest) {
+      return DataLoss(std::string(backup::ReportMissing(*needed).message()) +
+                      "; a restore without --dry-run names the last revision before it");
+    }
     plan->warnings.push_back(needed->Path() + " is missing, so a moment after " +
                              FormatTimestamp(run.begin.time_ms) + " may fail");
   }

@@ -62,7 +62,11 @@ Result<backup::Catalogue> Succeed(const RestoreOptions& options, uint64_t old_id
   KEEL_ASSIGN_OR_RETURN(backup::Catalogue old, backup::DecodeCatalogue(records.catalogue()));
   old.cluster_id = old_id;
   if (old.family_id == 0) old.family_id = old_id;
-  backup::Catalogue successor = old.OfSuccessor(restored->old_revision);
+  backup::Catalogue successor = old.OfSuccessor();
+  successor.ancestors.back().revision = restored->old_revision;
+  // Members that each restore for themselves must get the same state.
+  if (options.is_alone) successor.ancestors.back().restored_ms = options.clock->WallMs();
+  restored->family_id = successor.family_id;
   const Revision newest = backup::ReplaceFamily(options.heads, &successor);
   restored->revision = FirstRevision(options, std::max(newest, restored->old_revision));
   return successor;

@@ -67,8 +67,9 @@ struct RestoreOptions {
 struct Restored {
   uint64_t cluster_id = 0;
   uint64_t member_id = 0;
-  Revision revision;      // the first revision of the new cluster
-  Revision old_revision;  // of the backup
+  Revision revision;       // the first revision of the new cluster
+  Revision old_revision;   // of the backup
+  uint64_t family_id = 0;  // see backup::Catalogue
 };
 
 // Restores a snapshot file. Returns FAILED_PRECONDITION if the directory is not empty or the file

@@ -15,14 +15,15 @@ constexpr uint64_t kRefusedRetryMs = 20;
 // An entry is larger than its command by at most this, because of the envelope.
 constexpr size_t kEnvelopeRoomBytes = 64;
 
-bool HasTtl(const kv::Operation& operation) {
-  bool has_ttl = false;
-  const auto visit = [&has_ttl](const auto& op) {
-    if (const auto* put = std::get_if<kv::PutOp>(&op)) has_ttl = has_ttl || put->ttl_ms != 0;
-  };
-  visit(operation);
-  if (const auto* txn = std::get_if<kv::TxnOp>(&operation)) kv::ForEachOperation(*txn, visit);
-  return has_ttl;
+// Returns false for the cluster's own commands, and for those that an operator needs to log in and
+// to change the members.
+bool MustSurvive(const kv::Command& command) {
+  const kv::Operation& op = command.operation;
+  if (command.origin.IsCluster()) return false;
+  if (const auto* auth = std::get_if<kv::AuthOp>(&op)) return !auth->IsAlwaysAccepted();
+  if (std::holds_alternative<kv::TxnOp>(op)) return kv::WritesKeys(op);
+  return !std::holds_alternative<kv::SessionOpenOp>(op) &&
+         !std::holds_alternative<kv::SessionCloseOp>(op);
 }
 
 }  // namespace
@@ -98,9 +99,10 @@ std::optional<raft::Propose> ProposalRouter::Accept(NodeId from, const Forward& 
 Rejection ProposalRouter::Check(const Forward::Item& item) {
   const Rejection rejection = gate_.Check(item.command.view(), options_.cluster_version());
   if (rejection != Rejection::kNone) return rejection;
-  const auto decode = [&item] { return kv::DecodeCommand(item.command.view())->operation; };
-  if (!options_.is_time_confirmed() && HasTtl(decode())) return Rejection::kTimeUnknown;
-  if (options_.awaits_second_voter() && kv::WritesKeys(decode())) return Rejection::kOneDisk;
+  const auto decode = [&item] { return *kv::DecodeCommand(item.command.view()); };
+  if (!options_.is_time_confirmed() && kv::CountsFromNow(decode().operation))
+    return Rejection::kTimeUnknown;
+  if (options_.awaits_second_voter() && MustSurvive(decode())) return Rejection::kOneDisk;
   return fence_.Admit(item.check) ? Rejection::kNone : Rejection::kOutOfDate;
 }
 

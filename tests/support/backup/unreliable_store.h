@@ -55,8 +55,11 @@ class UnreliableStore final : public ObjectStore {
   Result<std::vector<ObjectInfo>> ListAfter(const std::string& after) override {
     KEEL_ASSIGN_OR_RETURN(const auto names, ListNames());
     std::vector<ObjectInfo> objects;
+    std::map<std::string, uint64_t> sizes;
+    for (const ObjectInfo& info : store_->ListAfter(after).value_or(objects))
+      sizes[info.name] = info.size_bytes;
     for (const std::string& name : names) {
-      if (name > after && !name.starts_with('.')) objects.push_back({.name = name});
+      if (name > after && !name.starts_with('.')) objects.push_back({name, sizes[name]});
     }
     return objects;
   }

@@ -18,6 +18,7 @@ from tests.system.s3.s3_cluster import (
     await_log,
     await_more,
     await_refusal,
+    encrypt,
     grow_log,
     write_and_archive,
     write_and_destroy,
@@ -87,6 +88,47 @@ def test_a_restored_cluster_refuses_an_address_that_its_old_flag_would_not_find(
     await_log(member, "archive_move_noted")
     cluster.destroy()
     assert "has left this archive" in refusal(member, f"--restore-from={cluster.archive}")
+
+
+@pytest.mark.parametrize("source", ["snapshot", "archive"])
+def test_an_unattended_restore_gives_up_no_later_write_of_the_family(cluster, source):
+    """The snapshot is older than its own cluster's archive. The archive's cluster has gone on beside a restored one."""
+    flags = [f"--restore-from={cluster.archive}", f"--archive={cluster.folder}/moved"]
+    write_and_archive(cluster, 5)
+    if source == "snapshot":
+        cluster.succeeds("snapshot", "save", f"{cluster.folder}/one.keel")
+        flags = [f"--restore-from={cluster.folder}/one.keel"]
+    else:
+        with cluster.beside(*flags) as successor:
+            wait_until_archived(successor.cluster)
+    write_and_destroy(cluster, 5)
+    assert "has later writes" in refusal(cluster.members[0], *flags)
+
+
+def test_a_restored_cluster_hides_neither_a_sibling_nor_a_parent_that_has_gone_on(cluster):
+    moved = f"{cluster.folder}/moved"
+    write_and_archive(cluster, 5)
+    for address in (moved, moved, cluster.archive):
+        with cluster.restored_by_keelctl("restore", cluster.archive) as member:
+            cluster.members[0].stop()  # it writes a manifest
+            cluster.start()
+            cluster.succeeds("settings", "set", "archive", address, f"--endpoints={member.endpoint}")
+            await_log(member, "event=archive_base")
+            wait_until_archived(member.cluster)
+    for address in (moved, cluster.archive):
+        assert "archives of several clusters" in cluster.fails("restore", address, "--dry-run")
+
+
+@pytest.mark.cluster(starts=False)
+def test_a_restored_cluster_does_not_drop_the_encryption_of_its_backups_by_mistake(cluster):
+    key = encrypt(cluster).replace("archive-", "", 1)
+    cluster.start()
+    write_and_destroy(cluster, 5)
+    with cluster.restored_by_keelctl("restore", cluster.archive, key) as member:
+        command = ("settings", "set", "archive", f"{cluster.folder}/moved", f"--endpoints={member.endpoint}")
+        assert "earlier backups were encrypted" in cluster.fails(*command)
+        cluster.succeeds("settings", "reset", "archive", command[-1])
+        cluster.succeeds(*command)
 
 
 def test_an_old_snapshot_is_refused_even_if_only_a_later_generation_is_left(cluster):

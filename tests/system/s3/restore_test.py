@@ -61,6 +61,7 @@ def test_a_restored_member_acknowledges_no_write_while_it_has_the_only_copy(clus
             first.start()
             first.await_values({"load/count": "5"})
             assert "takes no writes until a second member" in cluster.fails("put", "order", "1", endpoint)
+            assert '"restored-alone"' in cluster.keelctl("doctor", "--watch-for=1ms", "-w", "json", endpoint).stdout
             first.kill()
         first.start()
         first.await_values({"load/count": "5"})

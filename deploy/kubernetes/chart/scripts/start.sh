@@ -100,7 +100,7 @@ choose_state() {
 
 restore() {
   rm -rf "$data" "$data.restoring"
-  keelctl snapshot restore "$RESTORE_FILE" ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} \
+  keelctl restore "$RESTORE_FILE" ${BACKUP_KEY_FILE:+"--key-file=$BACKUP_KEY_FILE"} \
     --name="$POD" --data-dir="$data.restoring" --initial-cluster="$POD=$peer_url" \
     --initial-cluster-token="$DOMAIN"
   mv "$data.restoring" "$data"

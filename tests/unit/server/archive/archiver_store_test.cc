@@ -184,6 +184,33 @@ TEST_F(ArchiverTest, ASuccessorThatBeginsWithAnOldStateStillReplacesItsParent) {
   EXPECT_FALSE(successor.counts().leader.has_rivals);
 }
 
+// Only the copy's first manifest shows that it has begun before the cluster's last segments.
+TEST_F(ArchiverTest, AnOldCopyOfADeadClusterStaysAFork) {
+  PutFor(1'000);
+  Log copy(&world_, log_.view(), &log_);
+  PutFor(1'000);
+  members_.clear();
+  const Member other(&site_, &copy, 0);
+  for (int i = 0; i < 300; ++i) {
+    copy.Put("test", std::to_string(i), other.source.TimeMs());
+    world_.RunFor(200 * kMs);
+  }
+  EXPECT_THAT(Open().status().ToString(), HasSubstr("has a fork"));
+  EXPECT_TRUE(other.counts().leader.is_forked);
+}
+
+TEST_F(ArchiverTest, ACutOffBaseIsLostAndAnUnreadableManifestIsAFork) {
+  PutFor(1'000);
+  const auto folder = backup::DirectoryStore({.files = &site_.files, .directory = "/archive/5"});
+  const backup::ObjectId base = Verified().bases.front().id();
+  ASSERT_TRUE(folder.Folder(backup::TimelineName(base.timeline))->Put(base.Name(), "k").ok());
+  ASSERT_TRUE(
+      folder.Folder("")->Put(backup::ManifestId{{.id = 8, .last_serial = 1}}.Name(), "").ok());
+  PutFor(5'000);
+  EXPECT_EQ(log_.catalogue().CountLost(), 1u);
+  EXPECT_TRUE(leader().counts().leader.is_forked);
+}
+
 TEST_F(ArchiverTest, OnlyTheDamageOfAnAncestorStopsNoRestore) {
   const auto remove_manifests = [this](const std::string& folder) {
     const std::vector<std::string> names = site_.files.List(folder).value();

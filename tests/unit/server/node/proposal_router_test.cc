@@ -84,14 +84,17 @@ TEST_F(ProposalRouterTest, NoTtlBeginsBeforeTheTimeIsConfirmed) {
   EXPECT_TRUE(leader_.Submit(0).has_value());
 }
 
-TEST_F(ProposalRouterTest, ARestoredClusterWritesNoKeyToOneDisk) {
+TEST_F(ProposalRouterTest, ARestoredClusterTakesNoWriteOfAClientOnOneDisk) {
   is_alone_ = true;
-  Add(&leader_);
-  Add(&leader_, kv::EncodeClusterCommand(kv::TxnOp{.failure = {kv::PutOp{.key = "k"}}}));
+  const std::vector<kv::Operation> writes{kv::PutOp{.key = "k"}, kv::LeaseRevokeOp(), kv::AuthOp(),
+                                          kv::TxnOp{.failure = {kv::PutOp{.key = "k"}}},
+                                          kv::SettingsOp()};
+  for (const kv::Operation& op : writes) Add(&leader_, kv::EncodeCommand({.operation = op}));
   EXPECT_FALSE(leader_.Submit(0).has_value());
-  EXPECT_EQ(dropped_, std::vector(2, node::DropReason::kOneDisk));
+  EXPECT_EQ(dropped_, std::vector(writes.size(), node::DropReason::kOneDisk));
   Add(&leader_, kv::EncodeClusterCommand(kv::SettingsOp()));
-  EXPECT_TRUE(leader_.Submit(0).has_value());
+  Add(&leader_, kv::EncodeCommand({.operation = kv::SessionOpenOp()}));
+  EXPECT_EQ(leader_.Submit(0)->payloads.size(), 2u);
 }
 
 TEST_F(ProposalRouterTest, LargeAndMalformedCommandsNeverReachTheCore) {

@@ -72,7 +72,7 @@ std::string DescribeLosses(const backup::Catalogue& catalogue) {
   }
   for (const backup::Run& run : catalogue.runs) {
     if (!run.is_lost) continue;
-    text += "  LOST: segments between " + FormatTimestamp(run.begin.time_ms) + " and " +
+    text += "  LOST: one or more of the segments between " + FormatTimestamp(run.begin.time_ms) + " and " +
             FormatTimestamp(run.end.time_ms) + "\n";
   }
   return text;
@@ -104,7 +104,8 @@ std::string DescribeArchive(const backup::Archive& archive) {
             "the cluster " + Hex(catalogue.ancestors.back().cluster_id, 1) +
             ", whose archive has the earlier moments\n";
   }
-  text += "  the slowest restore needs " + DescribeCost(CostOf(archive)) + "\n";
+  if (const backup::RestoreCost cost = CostOf(archive); cost.disk_bytes != 0)
+    text += "  the slowest restore needs " + DescribeCost(cost) + "\n";
   const backup::Rehearsals& last = archive.manifest.rehearsals;
   if (!last.through.IsNone()) {
     text += std::string("  the last rehearsal ") + (last.has_failed ? "FAILED" : "passed") +

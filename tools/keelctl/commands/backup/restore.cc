@@ -63,8 +63,9 @@ std::string DescribeRestored(const restore::RestoreOptions& options,
          (others.empty()
               ? ""
               : ". Then start " + Join(others, " and ") +
-                    " with theirs and with empty data directories: they join by themselves") +
-         ".\n";
+                    " with theirs and with empty data directories: they join by themselves, and writes wait for that") +
+         ".\nThe new cluster has no archive, unless its members have --archive: set one with "
+         "`keelctl settings set archive`.\n";
 }
 
 std::string RestoredAsJson(const BackupSource::Outcome& outcome) {

@@ -208,6 +208,13 @@ std::vector<Finding> DiagnoseBackups(const Survey& survey) {
                         .advice = "correct the data with --note recovery, and then run `keelctl "
                                   "settings reset read-only`"});
   }
+  if (leader != nullptr && leader->metrics.ValueOr("keel_awaits_second_voter", 0) != 0) {
+    findings.push_back({.name = "restored-alone",
+                        .what = "only the restored member has the cluster's data",
+                        .meaning = "the cluster refuses all writes",
+                        .advice = "start the other members with their usual flags and empty data "
+                                  "directories, or remove them with `keelctl member remove`"});
+  }
   if (backups->with_archive.empty()) {
     CheckSnapshots(survey, *backups, &findings);
     return findings;

@@ -108,7 +108,7 @@ class ClusterInit {
     if (source_ != nullptr && flags_.IsSet("key-file") && !host_->HasFlag("--archive-key-file=")) {
       return FailedPrecondition(
           "the backup is encrypted, but the next ones would not be: add `-- "
-          "--archive-key-file=FILE`, or leave FILE empty if you want that");
+          "--archive-key-file=FILE`, or `-- --archive-key-file=` if you want that");
     }
     return {};
   }
@@ -138,7 +138,8 @@ class ClusterInit {
       PrintAdvice(
           context_,
           "Restored " + state + ". " + about_cas_ +
-              "\nThe new cluster has no archive until you set one with `keelctl settings set`.\n");
+              "\nThe new cluster has no archive until you set one with `keelctl settings set`. Let "
+              "the other hosts join before applications write, or their writes are on one disk.\n");
     }
     return host_->Commit();
   }

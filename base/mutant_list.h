@@ -87,6 +87,12 @@
   X(kMoveUndoesCompaction, "moving a value brings back a version that a compaction has removed") \
   X(kCountMissesChange, "a start does not add the newest changes to the saved key map")          \
   X(kCachesOldVersion, "a reader of an old view puts its version into the cache")                \
+  X(kOldEntryStays, "a put leaves the index entry of the row's old value")                       \
+  X(kEntryOutlivesRow, "a deleted row keeps its index entries")                                  \
+  X(kNewIndexMissesWrites, "writes ignore an index while it is built")                           \
+  X(kUniqueIgnoresOwnRows, "two rows of one transaction get the same value in a unique index")   \
+  X(kDigestIgnoresChanges, "the digest of a query does not change with its rows")                \
+  X(kLostClaimFinishes, "a worker settles a task that another one has claimed since")            \
   X(kAddRepeated132, "a session does not keep the outcome of an Add, so a retry adds again")     \
   X(kKeyExpiresEarly133, "an expiry also deletes the keys that are due within two seconds")      \
   X(kLeaseEndsEarly, "a lease is revoked after two thirds of its time to live")

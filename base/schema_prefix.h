@@ -1,5 +1,5 @@
-// Schemas are ordinary keys under one prefix, so backups, copies and the history include them.
-// The store notes when they change, and schema/prefix_schema.h reads them.
+// Schemas and tables are ordinary keys under these prefixes, so backups, copies and the history
+// include them. schema/prefix_schema.h reads the schemas, and kv/table/table.h the tables.
 #pragma once
 
 #include <string_view>
@@ -7,5 +7,8 @@
 namespace keel {
 
 inline constexpr std::string_view kSchemaPrefix = "__keel/schemas/";
+// The definitions of tables and their index entries. Only the server writes these keys.
+inline constexpr std::string_view kTablesPrefix = "__keel/tables/";
+inline constexpr std::string_view kCountersPrefix = "__keel/counters/";
 
 }  // namespace keel

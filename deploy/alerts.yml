@@ -197,6 +197,15 @@ groups:
             {{ $labels.instance }} has deleted log entries that were not archived, so the moments in
             that gap cannot be restored. The log line with event=archive_gap gives the reason;
             keelctl archive status shows the start and the end of the gap.
+      - alert: KeelDeadLetters
+        expr: max by (job, queue) (keel_queue_dead_letters) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Tasks of the queue {{ $labels.queue }} in {{ $labels.job }} have failed too often.
+            keelctl queue dead shows their errors.
       - alert: KeelReadOnly
         expr: max by (job) (keel_read_only) == 1
         for: 15m

@@ -391,6 +391,25 @@ tests:
                 archive status shows the start and the end of the gap.
       - eval_time: 30m
         alertname: KeelArchiveGap
+  - name: KeelDeadLetters
+    interval: 1m
+    input_series:
+      - series: 'keel_queue_dead_letters{job="keel", instance="a", queue="mails"}'
+        values: 2x30
+      - series: 'keel_queue_dead_letters{job="keel", instance="a", queue="retried"}'
+        values: 1x9 0x20
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: KeelDeadLetters
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              queue: mails
+            exp_annotations:
+              summary: >-
+                Tasks of the queue mails in keel have failed too often. keelctl queue dead shows
+                their errors.
   - name: KeelReadOnly
     interval: 1m
     input_series:

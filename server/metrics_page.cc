@@ -1,5 +1,6 @@
 #include "server/metrics_page.h"
 
+#include <algorithm>
 #include <iterator>
 #include <map>
 #include <string>
@@ -9,6 +10,7 @@
 
 #include "base/numbers.h"
 #include "base/text.h"
+#include "kv/read/table_report.h"
 #include "server/admin/call_metrics.h"
 #include "server/backup/archive_metrics.h"
 #include "server/settings/flag_reconciler.h"
@@ -120,6 +122,34 @@ void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {
             static_cast<double>(sum.refused));
 }
 
+// A failed read is reported as damage elsewhere, so here its table is only left out.
+void AddTables(const node::Node& node, admin::Page* page) {
+  const auto view = node.view();
+  std::vector<std::pair<std::string, kv::TableCounts>> queues;
+  std::map<kv::IndexState, double> indexes;
+  for (const kv::Table& table : kv::ReadTables(*view).value_or(std::vector<kv::Table>())) {
+    for (const kv::TableIndex& index : table.indexes) ++indexes[index.state];
+    if (!table.is_queue) continue;
+    const Result<kv::TableCounts> counts = kv::CountTable(*view, table, node.TimeMs());
+    if (counts.ok()) queues.emplace_back(table.name, *counts);
+  }
+  page->Add({"keel_table_indexes_building", "Indexes of tables that are not complete yet."},
+            indexes[kv::IndexState::kBuilding]);
+  page->Add({"keel_table_indexes_failed", "Indexes that could not be built."},
+            indexes[kv::IndexState::kFailed]);
+  const auto add = [&](const admin::Page::Name& name, uint64_t kv::TableCounts::* count,
+                       double unit) {
+    for (const auto& [queue, counts] : queues)
+      page->Add(name, static_cast<double>(counts.*count) * unit, {{"queue", queue}});
+  };
+  add({"keel_queue_ready_tasks", "Tasks that wait for a worker."}, &kv::TableCounts::ready, 1);
+  add({"keel_queue_later_tasks", "Tasks that are claimed, delayed or backing off."},
+      &kv::TableCounts::later, 1);
+  add({"keel_queue_dead_letters", "Tasks that have failed too often."}, &kv::TableCounts::dead, 1);
+  add({"keel_queue_oldest_seconds", "The longest time for which a ready task has been due."},
+      &kv::TableCounts::oldest_ms, 1e-3);
+}
+
 }  // namespace
 
 MetricsPage::MetricsPage(const Config& config, const Sources& sources)
@@ -144,6 +174,7 @@ admin::Metrics::Environment MetricsPage::MetricsEnvironment() const {
           },
       .add_from_client = [this](admin::Page* page) { AddShared(page); },
       .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },
+      .add_from_printer = [node = sources_.node](admin::Page* page) { AddTables(*node, page); },
       .version = config_.release.name};
 }
 
@@ -157,6 +188,9 @@ void MetricsPage::AddIdentity(admin::Page* page) const {
   page->Add({"keel_raft_last_term", "Term of the newest entry in the log."},
             static_cast<double>(sources_.node->core().log().last().term.value()));
   const node::NodeStatus status = sources_.node->status();
+  page->Add({"keel_awaits_second_voter",
+             "1 while a restored cluster refuses writes, because only one member has its data."},
+            status.membership->AwaitsSecondVoter(sources_.node->core().config()) ? 1 : 0);
   page->Add({"keel_raft_state_lost", "1 while this member's log does not continue its state."},
             status.is_state_lost ? 1 : 0);
 }

@@ -7,6 +7,7 @@
 
 #include "base/mutant.h"
 #include "kv/command/counter.h"
+#include "kv/command/txn.h"
 #include "kv/index/layout.h"
 
 namespace keel::kv {
@@ -48,6 +49,8 @@ struct KeyCheck {
     if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
       return MayChange(remove->keys, remove->prev_kv);
     }
+    if (const std::optional<RowAccess> rows = FindRowAccess(op))
+      return rows->writes ? MayChange(rows->keys, rows->reads) : Permits(rows->keys, Access::kRead);
     const auto* nested = std::get_if<NestedTxn>(&op);
     return nested == nullptr || MayRun(nested->txn.front()) || KEEL_MUTANT(kNestedUnchecked63);
   }
@@ -78,6 +81,7 @@ bool Attaches(const TxnOp& txn) {
 
 // Returns whether every user may send the command. Its keys are checked apart from this.
 bool IsForEveryUser(const Operation& operation) {
+  if (const auto* op = std::get_if<TableOp>(&operation)) return op->action != TableAction::kStep;
   return std::holds_alternative<PutOp>(operation) ||
          std::holds_alternative<DeleteRangeOp>(operation) ||
          std::holds_alternative<TxnOp>(operation) ||
@@ -122,6 +126,8 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
     check.placeholders = Placeholders(*txn);
     may = check.MayRun(*txn);
   }
+  if (const auto* op = std::get_if<TableOp>(&operation))
+    may = check.MayChange(RowsOf(op->name), true);
   // Revoking a lease deletes its keys.
   if (const auto* revoke = std::get_if<LeaseRevokeOp>(&operation)) {
     leases.insert(revoke->ids.begin(), revoke->ids.end());

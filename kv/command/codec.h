@@ -67,6 +67,7 @@ class Encoder {
   void Each(const StrongId<Tag>& value) {
     (*this)(value);
   }
+  void Each(const std::string& value) { (*this)(value); }
 
   std::string* const out_;
 };
@@ -147,6 +148,7 @@ class Decoder {
   void Each(StrongId<Tag>& value) {
     (*this)(value);
   }
+  void Each(std::string& value) { (*this)(value); }
   template <class Variant, size_t... kIndexes>
   void Emplace(Variant& value, size_t index, std::index_sequence<kIndexes...> /*indexes*/) {
     if (index != value.index()) {
@@ -160,6 +162,12 @@ class Decoder {
   bool ok_ = true;
   int depth_ = 0;
 };
+
+// Matches T and const T, so that one description serves both encoding and decoding.
+template <class T, class Named>
+concept Is = std::is_same_v<std::remove_const_t<T>, Named>;
+
+void VisitAll(auto& codec, auto&... fields) { (codec(fields), ...); }
 
 // ---- types that commands and outcomes share ----
 template <class Codec>

@@ -2,6 +2,7 @@
 
 #include "base/checksum.h"
 #include "kv/command/codec.h"
+#include "kv/command/table_codec.h"
 
 namespace keel::kv {
 
@@ -12,10 +13,6 @@ bool operator==(const TxnOp& a, const TxnOp& b) {
 // The version and the flags come before the fields.
 constexpr size_t kCommandHeadBytes = 2;
 constexpr uint8_t kUpdateFormat = 1;
-
-// Matches T and const T, so that one description serves both encoding and decoding.
-template <class T, class Named>
-concept Is = std::is_same_v<std::remove_const_t<T>, Named>;
 
 template <class Codec>
 void Visit(Codec& a, Is<RangeRequest> auto& v) {
@@ -86,9 +83,12 @@ template <class Codec>
 void Visit(Codec& a, Is<Compare> auto& v) {
   Visit(a, v.keys);
   a.Limited(v.result, CompareResult::kNotEqual);
-  a.Limited(v.target, CompareTarget::kCount);
+  a.Limited(v.target, CompareTarget::kQuery);
   a(v.number);
   a(v.value);
+  const bool has_query = v.target == CompareTarget::kQuery;
+  if constexpr (Codec::kDecoding) v.query.resize(has_query ? 1 : 0);
+  if (has_query) Visit(a, v.query.front());
 }
 
 template <class Codec>
@@ -242,6 +242,7 @@ void Visit(Codec& a, Is<SourceUpdate> auto& v) {
   a(v.compacted);
   a(v.source_revision);
   a(v.complete_at_ms);
+  a(v.is_from_etcd);
 }
 
 namespace {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "kv/command/table_ops.h"
 #include "kv/command/types.h"
 
 namespace keel::kv {
@@ -70,6 +71,7 @@ enum class CompareTarget : uint8_t {
   kLease = 4,
   kNumber = 5,  // the value of a counter
   kCount = 6,   // the number of keys in the range
+  kQuery = 7,   // the digest of a query's result; the range is that of the table's rows
 };
 
 struct Compare {
@@ -78,6 +80,7 @@ struct Compare {
   CompareTarget target = CompareTarget::kVersion;
   uint64_t number = 0;  // used by every target except the value; signed for kLease and kNumber
   std::string value;
+  std::vector<QueryOp> query = {};  // exactly one for kQuery, and otherwise none
 
   friend bool operator==(const Compare&, const Compare&) = default;
 };
@@ -88,8 +91,8 @@ struct NestedTxn {
   std::vector<TxnOp> txn;
 };
 // std::monostate stands for a request that the client left empty.
-using RequestOp =
-    std::variant<std::monostate, RangeRequest, PutOp, DeleteRangeOp, NestedTxn, AddOp>;
+using RequestOp = std::variant<std::monostate, RangeRequest, PutOp, DeleteRangeOp, NestedTxn, AddOp,
+                               InsertOp, UpdateOp, QueryOp, ClaimOp, SettleOp>;
 
 struct TxnOp {
   std::vector<Compare> compares;
@@ -290,6 +293,7 @@ struct SourceUpdate {
   Revision source_revision;  // the newest revision of the source that the sender knows
   // The update completes all writes that the source acknowledged before this time; 0: unknown.
   uint64_t complete_at_ms = 0;
+  bool is_from_etcd = false;  // such a source changes rows without their indexes
 };
 
 // A part of an encoded SourceUpdate, which may be larger than a log entry. The last part applies
@@ -330,7 +334,7 @@ struct VoidOp {
 using Operation = std::variant<PutOp, DeleteRangeOp, TxnOp, CompactOp, LeaseGrantOp, LeaseRevokeOp,
                                LeaseCheckpointOp, SessionOpenOp, SessionCloseOp, AlarmOp, AuthOp,
                                ArchiveRecord, CopyOp, PromoteOp, FenceOp, ReleaseLeasesOp, VoidOp,
-                               ExpireKeysOp, KeepHistoryOp, SettingsOp>;
+                               ExpireKeysOp, KeepHistoryOp, SettingsOp, TableOp>;
 
 // Names the sender of a command. Without a session, a command that is sent twice may take effect
 // twice.

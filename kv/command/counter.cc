@@ -53,6 +53,8 @@ bool UsesOnlyEarlierNumbers(const TxnOp& txn, const Placeholders& all, const Pla
     for (const RequestOp& op : *branch) {
       const auto* nested = std::get_if<NestedTxn>(&op);
       bool is_valid = nested == nullptr || UsesOnlyEarlierNumbers(nested->txn.front(), all, later);
+      // Operations on tables are not filled in, so a placeholder would stay in their rows.
+      is_valid &= !FindRowAccess(op).has_value();
       ForEachText(op, [&](const std::string& text) { is_valid &= !later.OccurIn(text); });
       if (!is_valid) return false;
       const auto* add = std::get_if<AddOp>(&op);
@@ -135,6 +137,8 @@ std::vector<KeyRange> FindComputedWrites(const TxnOp& txn) {
     if (const auto* add = std::get_if<AddOp>(&op)) {
       found.push_back(placeholders.Cover({.begin = add->key}));
     }
+    if (auto rows = FindRowAccess(op); rows.has_value() && rows->writes)
+      found.push_back(std::move(rows->keys));
     const auto* put = std::get_if<PutOp>(&op);
     if (put != nullptr && (placeholders.OccurIn(put->key) || placeholders.OccurIn(put->value))) {
       found.push_back(placeholders.Cover({.begin = put->key}));

@@ -55,7 +55,7 @@ class Placeholders {
 // Returns whether the placeholders are well-formed, and occur only after their Add.
 [[nodiscard]] bool HasValidPlaceholders(const TxnOp& txn, const Placeholders& placeholders);
 
-// Returns ranges that contain all keys whose changes depend on a counter.
+// Returns ranges that contain all keys whose changes depend on a counter or a row.
 [[nodiscard]] std::vector<KeyRange> FindComputedWrites(const TxnOp& txn);
 
 // Returns whether the value can be written in the place of the placeholder.

@@ -68,7 +68,8 @@ namespace keel::kv {
   X(kBadPlaceholder, 64, kInvalidArgument,                                                        \
     "invalid placeholder: use at most 8, each with at most 32 bytes, without digits and not "     \
     "part of another; use each only in the operations that follow its Add, and neither in a "     \
-    "condition nor in the key of an Add that has a placeholder itself")                           \
+    "condition nor in the key of an Add that has a placeholder itself; with tables, use "         \
+    "references instead")                                                                         \
   X(kBadTtl, 65, kInvalidArgument,                                                                \
     "invalid TTL: a put takes only one of lease, ignore_lease, ttl_ms and expires_at_ms, and "    \
     "ttl_ms must be between 1 and 9000000000000, and expires_at_ms between 1 and twice that")     \
@@ -91,7 +92,7 @@ namespace keel::kv {
     "choose another prefix")                                                                      \
   X(kBadKeptPrefix, 81, kInvalidArgument,                                                         \
     "the history can be kept for at most 256 prefixes of 1 to 512 bytes: keep a common parent")   \
-  X(kPrefixNotKept, 82, kNotFound, "the history of this prefix is not kept")                    \
+  X(kPrefixNotKept, 82, kNotFound, "the history of this prefix is not kept")                      \
   X(kNoSuchTable, 83, kNotFound, "no such table or queue")                                        \
   X(kBadTableRequest, 84, kInvalidArgument, "invalid request for a table")                        \
   X(kBadRow, 85, kInvalidArgument, "the value does not fit its table")                            \

@@ -3,15 +3,13 @@
 #include <algorithm>
 
 #include "kv/command/codec.h"
+#include "kv/command/table_codec.h"
 
 namespace keel::kv {
 
 bool operator==(const TxnResult& a, const TxnResult& b) {
   return a.succeeded == b.succeeded && a.results == b.results;
 }
-
-template <class T, class Named>
-concept IsOutcomeValue = std::is_same_v<std::remove_const_t<T>, Named>;
 
 namespace {
 constexpr uint8_t kOutcomeFormat = 1;
@@ -21,7 +19,7 @@ constexpr KvError kErrorGreatest = std::max({KEEL_KV_ERROR_LIST(KEEL_KV_ERROR_VA
 }  // namespace
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<RangeResult> auto& v) {
+void Visit(Codec& a, Is<RangeResult> auto& v) {
   a.Limited(v.error, kErrorGreatest);
   a.Many(v.kvs);
   a(v.count);
@@ -29,7 +27,7 @@ void Visit(Codec& a, IsOutcomeValue<RangeResult> auto& v) {
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<PutResult> auto& v) {
+void Visit(Codec& a, Is<PutResult> auto& v) {
   bool has_previous = v.previous.has_value();
   a(has_previous);
   if (!has_previous) return;
@@ -38,27 +36,28 @@ void Visit(Codec& a, IsOutcomeValue<PutResult> auto& v) {
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<DeleteRangeResult> auto& v) {
+void Visit(Codec& a, Is<DeleteRangeResult> auto& v) {
   a(v.deleted);
   a.Many(v.previous);
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<AddResult> auto& v) {
+void Visit(Codec& a, Is<AddResult> auto& v) {
   a(v.value);
   a(v.placeholder);
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<RefusedKey> auto& v) {
+void Visit(Codec& a, Is<RefusedKey> auto& v) {
   a(v.key);
+  a(v.details);
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<NestedTxnResult> auto& v);
+void Visit(Codec& a, Is<NestedTxnResult> auto& v);
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<TxnResult> auto& v) {
+void Visit(Codec& a, Is<TxnResult> auto& v) {
   if (!a.Enter()) return;
   a(v.succeeded);
   a.Many(v.results);
@@ -66,27 +65,29 @@ void Visit(Codec& a, IsOutcomeValue<TxnResult> auto& v) {
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<NestedTxnResult> auto& v) {
+void Visit(Codec& a, Is<NestedTxnResult> auto& v) {
   if constexpr (Codec::kDecoding) v.txn.resize(1);
   Visit(a, v.txn.front());
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<LeaseResult> auto& v) {
+void Visit(Codec& a, Is<LeaseResult> auto& v) {
   a(v.id);
   a(v.ttl_s);
 }
 
 template <class Codec>
-void Visit(Codec& a, IsOutcomeValue<Outcome> auto& v) {
+void Visit(Codec& a, Is<Outcome> auto& v) {
   a.Limited(v.error, kErrorGreatest);
   a(v.revision);
   a.OneOf(v.answer);
 }
 
-Outcome RefuseForKey(KvError error, std::string_view key) {
+Outcome RefuseForKey(KvError error, std::string_view key, std::string_view details) {
   constexpr size_t kRefusedKeyBytesMax = 256;
-  return {.error = error, .answer = RefusedKey{std::string(key.substr(0, kRefusedKeyBytesMax))}};
+  return {
+      .error = error,
+      .answer = RefusedKey{std::string(key.substr(0, kRefusedKeyBytesMax)), std::string(details)}};
 }
 
 std::string EncodeOutcome(const Outcome& outcome) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kv/command/error.h"
+#include "kv/command/table_ops.h"
 #include "kv/command/types.h"
 
 namespace keel::kv {
@@ -34,8 +35,8 @@ struct TxnResult;
 struct NestedTxnResult {
   std::vector<TxnResult> txn;
 };
-using OpResult =
-    std::variant<RangeResult, PutResult, DeleteRangeResult, NestedTxnResult, AddResult>;
+using OpResult = std::variant<RangeResult, PutResult, DeleteRangeResult, NestedTxnResult, AddResult,
+                              InsertResult, UpdateResult, QueryResult, ClaimResult, SettleResult>;
 
 struct TxnResult {
   bool succeeded = false;
@@ -55,6 +56,7 @@ struct LeaseResult {
 // The answer that goes with an error about one key.
 struct RefusedKey {
   std::string key;  // the beginning of a long one
+  std::string details = {};
   friend bool operator==(const RefusedKey&, const RefusedKey&) = default;
 };
 
@@ -72,7 +74,8 @@ struct Outcome {
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 
-[[nodiscard]] Outcome RefuseForKey(KvError error, std::string_view key);
+[[nodiscard]] Outcome RefuseForKey(KvError error, std::string_view key,
+                                   std::string_view details = {});
 
 [[nodiscard]] std::string EncodeOutcome(const Outcome& outcome);
 [[nodiscard]] std::optional<Outcome> DecodeOutcome(std::string_view bytes);

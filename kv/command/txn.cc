@@ -24,7 +24,11 @@ bool Satisfies(const T& have, const T& want, CompareResult result) {
 }
 
 bool IsPut(const RequestOp& op) {
-  return std::holds_alternative<PutOp>(op) || std::holds_alternative<AddOp>(op);
+  if (const auto* settle = std::get_if<SettleOp>(&op))
+    return settle->action != SettleAction::kFinish;
+  return std::holds_alternative<PutOp>(op) || std::holds_alternative<AddOp>(op) ||
+         std::holds_alternative<InsertOp>(op) || std::holds_alternative<UpdateOp>(op) ||
+         std::holds_alternative<ClaimOp>(op);
 }
 
 void Count(const KeyRange& keys, TxnReadSummary* reads) {
@@ -38,7 +42,9 @@ void Count(const TxnOp& txn, TxnReadSummary* reads) {
     for (const RequestOp& op : *branch) {
       if (const auto* range = std::get_if<RangeRequest>(&op)) Count(range->keys, reads);
       if (const auto* nested = std::get_if<NestedTxn>(&op)) Count(nested->txn.front(), reads);
-      const bool changes = IsPut(op) || std::holds_alternative<DeleteRangeOp>(op);
+      if (const auto* query = std::get_if<QueryOp>(&op)) Count(RowsOf(query->table), reads);
+      const bool changes = IsPut(op) || std::holds_alternative<DeleteRangeOp>(op) ||
+                           std::holds_alternative<SettleOp>(op);
       reads->only = reads->only && !changes;
     }
   }
@@ -53,6 +59,34 @@ bool AnyOf(const TxnOp& txn, const Matches& matches) {
 }
 
 }  // namespace
+
+std::optional<RowAccess> FindRowAccess(const RequestOp& op) {
+  if (const auto* insert = std::get_if<InsertOp>(&op)) {
+    return RowAccess{.keys = insert->id.empty() ? RowsOf(insert->table)
+                                                : KeyRange{RowKey(insert->table, insert->id), ""},
+                     .writes = true};
+  }
+  if (const auto* update = std::get_if<UpdateOp>(&op))
+    return RowAccess{{.begin = RowKey(update->table, update->id)}, true, true};
+  if (const auto* query = std::get_if<QueryOp>(&op)) return RowAccess{RowsOf(query->table), true};
+  if (const auto* claim = std::get_if<ClaimOp>(&op))
+    return RowAccess{RowsOf(claim->queue), true, true};
+  if (const auto* settle = std::get_if<SettleOp>(&op))
+    return RowAccess{{.begin = RowKey(settle->queue, IdOfNumber(settle->number))}, true, true};
+  return std::nullopt;
+}
+
+bool CountsFromNow(const Operation& operation) {
+  if (const auto* put = std::get_if<PutOp>(&operation)) return put->ttl_ms != 0;
+  const auto* txn = std::get_if<TxnOp>(&operation);
+  return txn != nullptr && AnyOf(*txn, [](const RequestOp& op) {
+           if (const auto* put = std::get_if<PutOp>(&op)) return put->ttl_ms != 0;
+           if (const auto* row = std::get_if<InsertOp>(&op))
+             return row->is_task || row->after_ms != 0;
+           return std::holds_alternative<ClaimOp>(op) ||
+                  (std::holds_alternative<SettleOp>(op) && IsPut(op));
+         });
+}
 
 bool ReadsValues(const Compare& compare) {
   return compare.target == CompareTarget::kValue || compare.target == CompareTarget::kNumber;
@@ -83,6 +117,8 @@ bool Holds(const Compare& compare, const KeyValue& kv) {
     }
     case CompareTarget::kCount:
       return HoldsForCount(compare, kv.version == 0 ? 0 : 1);
+    case CompareTarget::kQuery:
+      break;
   }
   return false;
 }
@@ -99,6 +135,8 @@ TxnReadSummary SummarizeReads(const TxnOp& txn) {
 
 bool WritesKeys(const Operation& operation) {
   if (const auto* txn = std::get_if<TxnOp>(&operation)) return !SummarizeReads(*txn).only;
+  if (const auto* table = std::get_if<TableOp>(&operation))
+    return table->action != TableAction::kStep;
   return std::holds_alternative<PutOp>(operation) ||
          std::holds_alternative<DeleteRangeOp>(operation);
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <variant>
 
 #include "kv/command/command.h"
@@ -24,9 +25,20 @@ void ForEachOperation(const TxnOp& txn, const Visitor& visit) {
   }
 }
 
+// The rows that an operation on a table or a queue may touch.
+struct RowAccess {
+  KeyRange keys;
+  bool reads = false;
+  bool writes = false;
+};
+// Returns nothing for other operations.
+[[nodiscard]] std::optional<RowAccess> FindRowAccess(const RequestOp& op);
+// Returns whether the operation sets a time in a row or a key, counting from the cluster's time.
+[[nodiscard]] bool CountsFromNow(const Operation& operation);
+
 // Returns whether the compare needs the values of its keys.
 [[nodiscard]] bool ReadsValues(const Compare& compare);
-// Returns whether a compare of kCount is true for a range with this many keys.
+// Returns whether a compare of kCount or kQuery is true for this count or digest.
 [[nodiscard]] bool HoldsForCount(const Compare& compare, uint64_t count);
 // Returns whether a compare is true for this key, if the range has no other.
 [[nodiscard]] bool Holds(const Compare& compare, const KeyValue& kv);
@@ -40,10 +52,10 @@ struct TxnReadSummary {
   uint64_t count = 0;       // number of compares and ranges
 };
 [[nodiscard]] TxnReadSummary SummarizeReads(const TxnOp& txn);
-// Returns whether the operation is a put, a delete, or a transaction that may change keys.
+// Returns whether the operation is a client's, and may change keys.
 [[nodiscard]] bool WritesKeys(const Operation& operation);
 
-// Returns whether any branch has a put or an Add. etcd refuses such transactions while a NOSPACE
+// Returns whether any branch may put a key. etcd refuses such transactions while a NOSPACE
 // alarm is raised.
 [[nodiscard]] bool Puts(const TxnOp& txn);
 

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/schema_prefix.h"
 #include "kv/command/counter.h"
 #include "kv/command/range.h"
 #include "kv/command/txn.h"
@@ -15,15 +16,30 @@ namespace keel::kv {
 
 namespace {
 
+constexpr uint64_t kTtlMsMax = kLeaseTtlMax * 1000;
+
+KvError CheckWrittenKey(const std::string& key) {
+  if (key.empty()) return KvError::kEmptyKey;
+  return key.starts_with(kTablesPrefix) ? KvError::kServerKey : KvError::kNone;
+}
+
+// The rest of such an operation is checked when it meets its table.
+KvError CheckRowOp(const RequestOp& op) {
+  uint64_t time_ms = 0;
+  if (const auto* insert = std::get_if<InsertOp>(&op)) time_ms = insert->after_ms;
+  if (const auto* claim = std::get_if<ClaimOp>(&op)) time_ms = claim->duration_ms;
+  if (const auto* settle = std::get_if<SettleOp>(&op)) time_ms = settle->duration_ms;
+  return time_ms <= kTtlMsMax ? KvError::kNone : KvError::kBadTtl;
+}
+
 KvError CheckPut(const PutOp& put) {
-  if (put.key.empty()) return KvError::kEmptyKey;
+  if (const KvError bad = CheckWrittenKey(put.key); bad != KvError::kNone) return bad;
   if (put.ignore_value && !put.value.empty()) return KvError::kValueProvided;
   if (put.ignore_lease && !put.lease.IsNone()) return KvError::kLeaseProvided;
   if (!put.sets_deadline()) return KvError::kNone;
   const bool is_alone =
       !put.ignore_lease && put.lease.IsNone() && (put.ttl_ms == 0 || put.expires_at_ms == 0);
   // A copy of a key must be able to name the deadline that the longest TTL has given it.
-  constexpr uint64_t kTtlMsMax = kLeaseTtlMax * 1000;
   return is_alone && put.ttl_ms <= kTtlMsMax && put.expires_at_ms <= 2 * kTtlMsMax
              ? KvError::kNone
              : KvError::kBadTtl;
@@ -44,26 +60,23 @@ KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
     return remove->keys.begin.empty() ? KvError::kEmptyKey : KvError::kNone;
   }
-  if (const auto* add = std::get_if<AddOp>(&op)) {
-    return add->key.empty() ? KvError::kEmptyKey : KvError::kNone;
-  }
+  if (const auto* add = std::get_if<AddOp>(&op)) return CheckWrittenKey(add->key);
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     if (nested->txn.size() != 1) return KvError::kBadCommand;
     return CheckShape(nested->txn.front(), ops_left);
   }
-  return KvError::kKeyNotFound;  // etcd's error for an empty request
+  // This is etcd's error for an empty request.
+  return std::holds_alternative<std::monostate>(op) ? KvError::kKeyNotFound : CheckRowOp(op);
 }
 
 // ---- duplicate keys ----
-// The keys that the operations of one level and of all nested levels may put and delete.
+// The keys that the operations of one level and of all nested levels may put and delete. Those of
+// operations on tables are known only when they are applied.
 struct Touched {
   std::set<std::string_view> puts;
+  std::set<std::string_view> plain_puts;  // only Adds may share the other keys
   std::vector<const KeyRange*> deletes;
 
-  [[nodiscard]] bool Deletes(std::string_view key) const {
-    return std::any_of(deletes.begin(), deletes.end(),
-                       [key](const KeyRange* range) { return range->Contains(key); });
-  }
   [[nodiscard]] bool DeletesAnyOf(const std::set<std::string_view>& keys) const {
     return !keys.empty() && std::ranges::any_of(deletes, [&](const KeyRange* range) {
       const auto first = keys.lower_bound(range->begin);
@@ -72,42 +85,47 @@ struct Touched {
   }
 };
 
-std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops);
+std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops, RepeatedAdds adds);
+
+void AddTouched(const Touched& more, Touched* all) {
+  all->puts.insert(more.puts.begin(), more.puts.end());
+  all->plain_puts.insert(more.plain_puts.begin(), more.plain_puts.end());
+  all->deletes.insert(all->deletes.end(), more.deletes.begin(), more.deletes.end());
+}
 
 // Combines the two branches of a transaction. Only one of them runs, so they cannot conflict.
-std::optional<Touched> CollectBranches(const TxnOp& txn) {
-  auto both = CollectTouched(txn.success);
-  const auto failure = CollectTouched(txn.failure);
+std::optional<Touched> CollectBranches(const TxnOp& txn, RepeatedAdds adds) {
+  auto both = CollectTouched(txn.success, adds);
+  const auto failure = CollectTouched(txn.failure, adds);
   if (!both.has_value() || !failure.has_value()) return std::nullopt;
-  both->puts.insert(failure->puts.begin(), failure->puts.end());
-  both->deletes.insert(both->deletes.end(), failure->deletes.begin(), failure->deletes.end());
+  AddTouched(*failure, &*both);
   return both;
 }
 
 // Adds operations that run together with those in `all`. Returns false if they conflict.
 bool Join(const Touched& more, Touched* all) {
   for (const std::string_view key : more.puts) {
-    if (all->puts.contains(key)) return false;
+    if ((more.plain_puts.contains(key) ? all->puts : all->plain_puts).contains(key)) return false;
   }
   // This is stricter than etcd, which lets a nested transaction delete a key that an earlier one
   // has put. Here a revision changes a key at most once, as etcd's documentation says.
   if (all->DeletesAnyOf(more.puts) || more.DeletesAnyOf(all->puts)) return false;
-  all->puts.insert(more.puts.begin(), more.puts.end());
-  all->deletes.insert(all->deletes.end(), more.deletes.begin(), more.deletes.end());
+  AddTouched(more, all);
   return true;
 }
 
-std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
+std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops, RepeatedAdds adds) {
   Touched all;
   for (const RequestOp& op : ops) {
-    if (const std::string* key = WrittenKey(op)) {
-      if (all.Deletes(*key) || !all.puts.insert(*key).second) return std::nullopt;
-      continue;
-    }
     Touched one;
+    if (const std::string* key = WrittenKey(op)) {
+      one.puts.insert(*key);
+      if (adds == RepeatedAdds::kRefused || std::holds_alternative<PutOp>(op))
+        one.plain_puts.insert(*key);
+    }
     if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) one.deletes.push_back(&remove->keys);
     if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-      auto branches = CollectBranches(nested->txn.front());
+      auto branches = CollectBranches(nested->txn.front(), adds);
       if (!branches.has_value()) return std::nullopt;
       one = std::move(*branches);
     }
@@ -121,10 +139,9 @@ bool HasOnlyDistinctPuts(const std::vector<RequestOp>& ops) {
   std::vector<size_t> hashes;
   hashes.reserve(ops.size());
   for (const RequestOp& op : ops) {
-    if (std::holds_alternative<RangeRequest>(op)) continue;
-    const std::string* key = WrittenKey(op);
-    if (key == nullptr) return false;
-    hashes.push_back(std::hash<std::string>()(*key));
+    if (std::holds_alternative<DeleteRangeOp>(op) || std::holds_alternative<NestedTxn>(op))
+      return false;
+    if (const std::string* key = WrittenKey(op)) hashes.push_back(std::hash<std::string>()(*key));
   }
   std::ranges::sort(hashes);
   return std::ranges::adjacent_find(hashes) == hashes.end();
@@ -135,6 +152,10 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
   if (ops > ops_max) return KvError::kTooManyOps;
   for (const Compare& compare : txn.compares) {
     if (compare.keys.begin.empty()) return KvError::kEmptyKey;
+    // The permissions are checked for the range.
+    if (!compare.query.empty() && (compare.keys != RowsOf(compare.query.front().table) ||
+                                   !compare.query.front().revision.IsNone()))
+      return KvError::kBadCommand;
   }
   for (const auto* branch : {&txn.success, &txn.failure}) {
     for (const RequestOp& op : *branch) {
@@ -146,15 +167,15 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
 
 }  // namespace
 
-KvError CheckDuplicateKeys(const TxnOp& txn) {
+KvError CheckDuplicateKeys(const TxnOp& txn, RepeatedAdds adds) {
   if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
-  return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;
+  return CollectBranches(txn, adds).has_value() ? KvError::kNone : KvError::kDuplicateKey;
 }
 
 KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
   if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
   const Placeholders placeholders(txn);
-  if (placeholders.empty()) return CheckDuplicateKeys(txn);
+  if (placeholders.empty()) return CheckDuplicateKeys(txn, RepeatedAdds::kAllowed);
   return HasValidPlaceholders(txn, placeholders) ? KvError::kNone : KvError::kBadPlaceholder;
 }
 
@@ -185,6 +206,8 @@ size_t LongestWrittenKeyBytes(const Operation& operation) {
   if (const auto* txn = std::get_if<TxnOp>(&operation)) {
     ForEachOperation(*txn, [&longest](const RequestOp& op) {
       if (const std::string* key = WrittenKey(op)) longest = std::max(longest, key->size());
+      if (const auto* row = std::get_if<InsertOp>(&op))
+        longest = std::max(longest, row->table.size() + 1 + row->id.size());
     });
   }
   return longest;

@@ -108,9 +108,9 @@ bool Settings::Apply(const SettingsOp& op) {
 }
 
 void Settings::ForgetArchiveAddress() {
-  for (const Setting id : {Setting::kArchive, Setting::kArchiveEncrypted, Setting::kArchiveTrial}) {
-    values_.erase(id);
-  }
+  for (const Setting id : {Setting::kArchive, Setting::kArchiveTrial}) values_.erase(id);
+  // Its next archive must not be readable by mistake.
+  if (TextOr(Setting::kArchiveEncrypted, "").empty()) values_.erase(Setting::kArchiveEncrypted);
 }
 
 const SettingValue* Settings::Find(Setting id) const {

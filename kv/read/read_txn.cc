@@ -9,7 +9,21 @@
 
 namespace keel::kv {
 
+Result<size_t> CompareReader::StepQuery() {
+  if (query_ == nullptr) {
+    query_ = std::make_unique<QueryReader>(source_, compare_.query.front(),
+                                           QueryReader::Wanted::kDigest);
+  }
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, query_->Step());
+  done_ = query_->done();
+  if (!done_) return bytes;
+  refusal_ = query_->refusal();
+  holds_ = !refusal_.has_value() && HoldsForCount(compare_, query_->TakeResult().digest);
+  return bytes;
+}
+
 Result<size_t> CompareReader::Step() {
+  if (compare_.target == CompareTarget::kQuery) return StepQuery();
   const bool with_value = ReadsValues(compare_);
   const bool is_first = cursor_ == nullptr;
   std::optional<KeyValue> kv;
@@ -61,6 +75,7 @@ Result<size_t> TxnReader::Step() {
     open_.push_back({.txn = &nested->txn.front()});
     return size_t{0};
   }
+  if (const auto* query = std::get_if<QueryOp>(&op)) return StepQuery(*query, &open);
   const auto* range = std::get_if<RangeRequest>(&op);
   KEEL_CHECK(range != nullptr) << "ReadTxn got a transaction that writes";
   return StepRange(*range, &open);
@@ -71,9 +86,7 @@ Result<size_t> TxnReader::StepCompare(OpenTxn* open) {
   KEEL_ASSIGN_OR_RETURN(const size_t bytes, compare_->Step());
   if (!compare_->done()) return bytes;
   if (compare_->refusal().has_value()) {
-    outcome_ = *compare_->refusal();
-    outcome_.revision = view_.revision();
-    open_.clear();
+    Refuse(*compare_->refusal());
     return bytes;
   }
   open->result.succeeded = compare_->holds();
@@ -98,6 +111,28 @@ Result<size_t> TxnReader::StepRange(const RangeRequest& request, OpenTxn* open) 
   open->result.results.emplace_back(std::move(result));
   if (outcome_.error != KvError::kNone) open_.clear();
   return bytes;
+}
+
+Result<size_t> TxnReader::StepQuery(const QueryOp& query, OpenTxn* open) {
+  if (!query_.has_value()) query_.emplace(view_, query, QueryReader::Wanted::kRows);
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, query_->Step());
+  result_bytes_ += bytes;
+  held_bytes_ += bytes + sizeof(KeyValue);
+  if (result_bytes_ > bytes_max_) {
+    Refuse({.error = KvError::kAnswerTooLarge});
+  } else if (query_->done() && query_->refusal().has_value()) {
+    Refuse(*query_->refusal());
+  } else if (query_->done()) {
+    open->result.results.emplace_back(query_->TakeResult());
+    query_.reset();
+  }
+  return bytes;
+}
+
+void TxnReader::Refuse(Outcome refusal) {
+  outcome_ = std::move(refusal);
+  outcome_.revision = view_.revision();
+  open_.clear();
 }
 
 void TxnReader::Close() {

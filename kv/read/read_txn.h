@@ -14,6 +14,7 @@
 #include "kv/command/outcome.h"
 #include "kv/read/range_reader.h"
 #include "kv/read/read_view.h"
+#include "kv/table/query_reader.h"
 
 namespace keel::kv {
 
@@ -33,13 +34,17 @@ class CompareReader {
   [[nodiscard]] bool done() const { return done_; }
   // Requires done().
   [[nodiscard]] bool holds() const { return holds_; }
-  // Requires done(). It is set if a value that is compared as a number is none.
+  // Requires done(). It is set if a value that is compared as a number is none, or a query is
+  // wrong.
   [[nodiscard]] const std::optional<Outcome>& refusal() const { return refusal_; }
 
  private:
+  [[nodiscard]] Result<size_t> StepQuery();
+
   const KeySource& source_;
   const Compare& compare_;
   std::unique_ptr<KeyCursor> cursor_;
+  std::unique_ptr<QueryReader> query_;
   uint64_t count_ = 0;  // the keys so far
   std::optional<Outcome> refusal_;
   bool holds_ = false;
@@ -72,6 +77,8 @@ class TxnReader {
 
   [[nodiscard]] Result<size_t> StepCompare(OpenTxn* open);
   [[nodiscard]] Result<size_t> StepRange(const RangeRequest& request, OpenTxn* open);
+  [[nodiscard]] Result<size_t> StepQuery(const QueryOp& query, OpenTxn* open);
+  void Refuse(Outcome refusal);
   void Close();
 
   const ReadView& view_;
@@ -79,7 +86,8 @@ class TxnReader {
   std::vector<OpenTxn> open_;  // the transaction, and the nested ones that have begun
   std::optional<CompareReader> compare_;
   std::optional<RangeCollector> range_;
-  // Totals of the finished ranges.
+  std::optional<QueryReader> query_;
+  // Totals of the finished ranges, and of all queries.
   uint64_t result_bytes_ = 0;
   size_t held_bytes_ = 0;
   Outcome outcome_;

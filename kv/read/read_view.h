@@ -45,6 +45,7 @@ class ReadView final : public KeySource {
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
     std::optional<uint64_t> next_expiry_ms;
+    bool has_table_work = false;
     uint64_t chain_hash = 0;
     std::shared_ptr<const ArchiveRecords> archive;
     std::shared_ptr<const Settings> settings;
@@ -65,6 +66,8 @@ class ReadView final : public KeySource {
   [[nodiscard]] Fence fence() const { return options_.fence; }
   // No key expires before this time. Returns nothing if the store would expire no key at any time.
   [[nodiscard]] std::optional<uint64_t> next_expiry_ms() const { return options_.next_expiry_ms; }
+  // Returns whether a step of TableOp would build or delete a part of an index.
+  [[nodiscard]] bool has_table_work() const { return options_.has_table_work; }
   [[nodiscard]] uint64_t chain_hash() const { return options_.chain_hash; }
   [[nodiscard]] const std::shared_ptr<const ArchiveRecords>& archive() const {
     return options_.archive;

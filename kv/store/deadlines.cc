@@ -40,7 +40,7 @@ void Deadlines::Remove(std::string_view key, uint64_t expires_at_ms) {
 
 void Deadlines::PrepareSearch(uint64_t now_ms) { parts_.batch->Put(EndOfSearch(now_ms), {}); }
 
-Result<std::vector<std::string>> Deadlines::TakeDue(uint64_t now_ms) {
+Result<std::vector<std::string>> Deadlines::TakeDue(uint64_t now_ms, const BytesRead& bytes_read) {
   std::string end = EndOfSearch(now_ms);
   parts_.batch->Delete(end);
   std::vector<std::string> due;
@@ -61,7 +61,8 @@ Result<std::vector<std::string>> Deadlines::TakeDue(uint64_t now_ms) {
       end = iterator->key();
       break;
     }
-    spent_bytes += kExpiryCostBytes + entry->key.size();
+    KEEL_ASSIGN_OR_RETURN(const uint64_t read_bytes, bytes_read(entry->key));
+    spent_bytes += kExpiryCostBytes + entry->key.size() + read_bytes / 8;
     due.emplace_back(entry->key);
   }
   KEEL_RETURN_IF_ERROR(iterator->status());

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,7 +38,10 @@ class Deadlines {
   void PrepareSearch(uint64_t now_ms);
   // Returns a limited number of keys that are due, which the caller must delete. Keys with one
   // deadline are returned together, unless they are thousands.
-  [[nodiscard]] Result<std::vector<std::string>> TakeDue(uint64_t now_ms);
+  // `bytes_read` returns how much the deletion of a key has to read.
+  using BytesRead = std::function<Result<uint64_t>(std::string_view key)>;
+  [[nodiscard]] Result<std::vector<std::string>> TakeDue(uint64_t now_ms,
+                                                         const BytesRead& bytes_read);
 
  private:
   const Parts parts_;

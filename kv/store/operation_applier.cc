@@ -1,11 +1,13 @@
 #include "kv/store/operation_applier.h"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "base/check.h"
+#include "base/schema_prefix.h"
 #include "kv/auth/authorise.h"
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"
@@ -25,6 +27,11 @@ const std::vector<RequestOp>& Branch(const TxnOp& op, bool success) {
   return success ? op.success : op.failure;
 }
 
+const KeySet& TableKeys() {
+  static const KeySet keys({PrefixRange(kTablesPrefix)});
+  return keys;
+}
+
 bool NeedsCompletion(const PutOp& op) {
   return op.ignore_value || op.ignore_lease || op.sets_deadline();
 }
@@ -34,7 +41,8 @@ bool NeedsCompletion(const PutOp& op) {
 Result<Outcome> OperationApplier::Put(const PutOp& op) {
   KEEL_ASSIGN_OR_RETURN(const KvError refused, CheckPut(op));
   if (refused != KvError::kNone) return Outcome{.error = refused};
-  if (!op.prev_kv && !op.create_only && !NeedsCompletion(op)) {
+  if (!op.prev_kv && !op.create_only && !NeedsCompletion(op) &&
+      parts_.tables->FindOf(op.key) == nullptr) {
     KEEL_RETURN_IF_ERROR(WritePut(op));
     return Outcome{.answer = PutResult()};
   }
@@ -43,7 +51,7 @@ Result<Outcome> OperationApplier::Put(const PutOp& op) {
 }
 
 Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
-  if (!op.prev_kv && !parts_.is_trial) {
+  if (!op.prev_kv && !parts_.is_trial && !ReachesTables(op.keys)) {
     KEEL_ASSIGN_OR_RETURN(const uint64_t deleted, WriteDelete({&op.keys, 1}));
     return Outcome{.answer = DeleteRangeResult{.deleted = deleted}};
   }
@@ -56,7 +64,7 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
   Path path;
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
-  if (HasFailed()) return Commit({});
+  if (plan_.HasFailed()) return Commit({});
   return Placeholders(op).empty() ? Run(op, path) : RunNumbered(op, path);
 }
 
@@ -64,9 +72,9 @@ Result<Outcome> OperationApplier::RunNumbered(const TxnOp& op, const Path& path)
   TxnOp filled;
   size_t at = 0;
   KEEL_RETURN_IF_ERROR(FillInNumbers(op, path, &at, &filled));
-  if (HasFailed()) return Commit({});
+  if (plan_.HasFailed()) return Commit({});
   KvError refused = AuthoriseKeys(*parts_.auth, *parts_.origin, filled);
-  if (refused == KvError::kNone) refused = CheckDuplicateKeys(filled);
+  if (refused == KvError::kNone) refused = CheckDuplicateKeys(filled, RepeatedAdds::kRefused);
   if (refused != KvError::kNone) return Outcome{.error = refused};
   return Run(filled, path);
 }
@@ -80,22 +88,16 @@ Result<Outcome> OperationApplier::Run(const TxnOp& op, const Path& path) {
   return Commit(std::move(result));
 }
 
-bool OperationApplier::IsOverBudget(uint64_t more_bytes) const {
-  if (parts_.is_trial) more_bytes += keys_.cursors() * kSearchCostBytes;
-  return parts_.budget_bytes != 0 &&
-         spent_bytes_ + keys_.skipped_bytes() + more_bytes > parts_.budget_bytes;
-}
-
 // ---- compares ----
 
 Result<bool> OperationApplier::Evaluate(const Compare& compare) {
-  CompareReader reader(keys_, compare);
+  CompareReader reader(plan_.keys(), compare);
   while (!reader.done()) {
-    if (IsOverBudget()) return false;
+    if (plan_.IsOverBudget()) return false;
     KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
-    spent_bytes_ += kKeyCostBytes + bytes;
+    plan_.Charge(kKeyCostBytes + bytes);
   }
-  if (reader.refusal().has_value()) refusal_ = reader.refusal();
+  if (reader.refusal().has_value()) plan_.Refuse(*reader.refusal());
   return reader.holds();
 }
 
@@ -108,7 +110,7 @@ Status OperationApplier::Choose(const TxnOp& op, Path* path) {
   }
   path->push_back(success);
   for (const RequestOp& request : Branch(op, success)) {
-    if (refusal_.has_value()) break;
+    if (plan_.refusal().has_value()) break;
     if (const auto* nested = std::get_if<NestedTxn>(&request)) {
       KEEL_RETURN_IF_ERROR(Choose(nested->txn.front(), path));
     }
@@ -118,13 +120,14 @@ Status OperationApplier::Choose(const TxnOp& op, Path* path) {
 
 // ---- counters ----
 
-// A transaction changes a key at most once, so the counter still has its value from before.
 Result<AddResult> OperationApplier::Sum(const AddOp& op) {
   KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
-  spent_bytes_ += kKeyCostBytes;
+  plan_.Charge(kKeyCostBytes);
   std::string value = head.has_value() ? "" : "0";
   // A longer value is no number, so it need not be read.
-  if (head.has_value() && head->value_bytes <= kCounterBytesMax) {
+  if (const PutOp* const earlier = plan_.FindComputed(op.key)) {
+    value = earlier->value.substr(0, kCounterBytesMax + 1);
+  } else if (head.has_value() && head->value_bytes <= kCounterBytesMax) {
     KEEL_ASSIGN_OR_RETURN(value, parts_.pending->ValueAt(op.key, head->mod));
   }
   const std::optional<int64_t> old = ParseCounter(value);
@@ -139,7 +142,7 @@ Result<AddResult> OperationApplier::Sum(const AddOp& op) {
   } else if (!op.placeholder.empty() && !FitsPlaceholder(sum)) {
     refused = KvError::kNumberDoesNotFit;
   }
-  if (refused != KvError::kNone) refusal_ = RefuseForKey(refused, op.key);
+  if (refused != KvError::kNone) plan_.Refuse(RefuseForKey(refused, op.key));
   return sum;
 }
 
@@ -149,7 +152,7 @@ Status OperationApplier::FillInNumbers(const TxnOp& op, const Path& path, size_t
   std::vector<RequestOp>& copies = success ? filled->success : filled->failure;
   copies.reserve(Branch(op, success).size());
   for (const RequestOp& request : Branch(op, success)) {
-    if (refusal_.has_value()) break;
+    if (plan_.refusal().has_value()) break;
     if (const auto* nested = std::get_if<NestedTxn>(&request)) {
       TxnOp& inner = std::get<NestedTxn>(copies.emplace_back(NestedTxn())).txn.emplace_back();
       KEEL_RETURN_IF_ERROR(FillInNumbers(nested->txn.front(), path, at, &inner));
@@ -204,7 +207,7 @@ Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, s
   const std::vector<RequestOp>& requests = Branch(op, result.succeeded);
   result.results.reserve(requests.size());
   for (const RequestOp& request : requests) {
-    if (HasFailed()) break;
+    if (plan_.HasFailed()) break;
     KEEL_ASSIGN_OR_RETURN(OpResult one, PlanOp(request, path, at));
     result.results.push_back(std::move(one));
   }
@@ -230,11 +233,16 @@ Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path,
     result.txn.push_back(std::move(inner));
     return OpResult(std::move(result));
   }
+  if (const auto* insert = std::get_if<InsertOp>(&op)) return rows_.Plan(*insert);
+  if (const auto* update = std::get_if<UpdateOp>(&op)) return rows_.Plan(*update);
+  if (const auto* query = std::get_if<QueryOp>(&op)) return rows_.Plan(*query);
+  if (const auto* claim = std::get_if<ClaimOp>(&op)) return rows_.Plan(*claim);
+  if (const auto* settle = std::get_if<SettleOp>(&op)) return rows_.Plan(*settle);
   const auto* range = std::get_if<RangeRequest>(&op);
   KEEL_CHECK(range != nullptr) << "validation accepted an empty request";
   ++ranges_;
   if (IsRangeAtRevision(op) && range->keys.Contains(range->keys.begin)) {
-    if (read_earlier_.Overlaps(range->keys)) spent_bytes_ += kRepeatedEarlierRangeCostBytes;
+    if (read_earlier_.Overlaps(range->keys)) plan_.Charge(kRepeatedEarlierRangeCostBytes);
     read_earlier_.Add(range->keys);
   }
   KEEL_ASSIGN_OR_RETURN(RangeResult result, Read(*range));
@@ -245,22 +253,23 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
   PutResult result;
   if (op.create_only) {
     KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
-    if (head.has_value()) refusal_ = RefuseForKey(KvError::kKeyExists, op.key);
+    if (head.has_value()) plan_.Refuse(RefuseForKey(KvError::kKeyExists, op.key));
   }
   if (op.prev_kv) {
     KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = {.begin = op.key}}));
     if (!old.kvs.empty()) result.previous = std::move(old.kvs.front());
   }
-  PutOp* const completed = NeedsCompletion(op) ? &completed_puts_.emplace_back(op) : nullptr;
+  PutOp* const completed = NeedsCompletion(op) ? plan_.Keep(op) : nullptr;
   if (op.sets_deadline()) {
     KEEL_CHECK(completed != nullptr);
     completed->expires_at_ms = std::max(op.expires_at_ms, parts_.now_ms + op.ttl_ms);
   }
   if (op.ignore_value || op.ignore_lease) {
     KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> old,
-                          keys_.Get(op.key, keys_.revision(), op.ignore_value));
-    KEEL_CHECK(old.has_value()) << "CheckPut accepted a missing key";
-    spent_bytes_ += old->value.size();
+                          plan_.keys().Get(op.key, plan_.keys().revision(), op.ignore_value));
+    // CheckPut has found the key, so an operation on a table has deleted it since.
+    if (!old.has_value()) old.emplace();
+    plan_.Charge(old->value.size());
     if (op.ignore_lease) {
       completed->lease = old->lease;
       completed->expires_at_ms = old->expires_at_ms;
@@ -270,9 +279,7 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
       completed->value_offset = 0;
     }
   }
-  const PutOp* const put = completed == nullptr ? &op : completed;
-  keys_.PlanPut(put);
-  planned_.emplace_back(put);
+  plan_.Put(completed == nullptr ? &op : completed);
   return result;
 }
 
@@ -280,33 +287,43 @@ Result<AddResult> OperationApplier::PlanAdd(const AddOp& op) {
   KEEL_ASSIGN_OR_RETURN(AddResult sum, Sum(op));
   KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
   const KeyMetadata old = head.value_or(KeyMetadata());
-  const PutOp* const put = &completed_puts_.emplace_back(PutOp{.key = op.key,
-                                                               .value = std::to_string(sum.value),
-                                                               .lease = old.lease,
-                                                               .expires_at_ms = old.expires_at_ms});
-  keys_.PlanPut(put);
-  planned_.emplace_back(put);
+  plan_.PutComputed({.key = op.key,
+                     .value = std::to_string(sum.value),
+                     .lease = old.lease,
+                     .expires_at_ms = old.expires_at_ms});
   return sum;
+}
+
+bool OperationApplier::ReachesTables(const KeyRange& keys) const {
+  return !parts_.tables->empty() && keys.Contains(keys.begin) && TableKeys().Overlaps(keys);
 }
 
 // Deleting must always be possible, so except in a trial the keys that it removes cost nothing.
 Result<DeleteRangeResult> OperationApplier::PlanDelete(const DeleteRangeOp& op) {
   const Cost cost = op.prev_kv ? Cost::kCharged : Cost::kFree;
-  KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = op.keys, .count_only = !op.prev_kv}, cost));
-  if (parts_.is_trial && !op.prev_kv) spent_bytes_ += old.count * PassCostBytes({});
-  planned_.emplace_back(keys_.PlanDelete(op.keys));
-  return DeleteRangeResult{.deleted = old.count, .previous = std::move(old.kvs)};
+  const std::vector<KeyRange> parts =
+      ReachesTables(op.keys) ? TableKeys().RemoveFrom(op.keys) : std::vector{op.keys};
+  if (parts.empty()) plan_.Refuse({.error = KvError::kServerKey});
+  DeleteRangeResult result;
+  for (const KeyRange& keys : parts) {
+    KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = keys, .count_only = !op.prev_kv}, cost));
+    if (parts_.is_trial && !op.prev_kv) plan_.Charge(old.count * PassCostBytes({}));
+    plan_.Delete(keys);
+    result.deleted += old.count;
+    std::ranges::move(old.kvs, std::back_inserter(result.previous));
+  }
+  return result;
 }
 
 Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cost) {
   const uint64_t room_bytes = parts_.kept_bytes_max - std::min(parts_.kept_bytes_max, reply_bytes_);
-  RangeCollector collector(keys_, request,
+  RangeCollector collector(plan_.keys(), request,
                            {.bytes_max = request.bytes_max, .kept_bytes_max = room_bytes});
   const auto cost_bytes = [&] { return cost == Cost::kFree ? 0 : collector.cost_bytes(); };
-  while (!collector.done() && !IsOverBudget(cost_bytes())) {
+  while (!collector.done() && !plan_.IsOverBudget(cost_bytes())) {
     KEEL_RETURN_IF_ERROR(collector.Step().status());
   }
-  spent_bytes_ += cost_bytes();
+  plan_.Charge(cost_bytes());
   if (!collector.done()) return RangeResult();
   RangeResult result = collector.TakeResult();
   if (result.error == KvError::kNone) reply_bytes_ += collector.result_bytes();
@@ -316,20 +333,22 @@ Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cos
 // ---- changes ----
 
 Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
-  if (IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
-  if (refusal_.has_value()) return *refusal_;
-  for (const auto& change : planned_) {
+  KEEL_RETURN_IF_ERROR(rows_.PlanEntries());
+  if (plan_.IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
+  if (plan_.refusal().has_value()) return *plan_.refusal();
+  for (const auto& change : plan_.changes()) {
     const auto* const put = std::get_if<const PutOp*>(&change);
     KEEL_RETURN_IF_ERROR(put != nullptr
                              ? WritePut(**put)
                              : WriteDelete(std::get<std::vector<KeyRange>>(change)).status());
   }
+  KEEL_RETURN_IF_ERROR(rows_.WriteEntries());
   if (parts_.counts != nullptr) {
     parts_.counts->ranges.Add(ranges_);
     // etcd also counts only transactions with more than one operation.
-    if (planned_.size() + ranges_ > 1) parts_.counts->txns.Add();
+    if (plan_.changes().size() + ranges_ > 1) parts_.counts->txns.Add();
   }
-  return Outcome{.answer = std::move(answer), .is_partial = reply_bytes_ > parts_.kept_bytes_max};
+  return Outcome{.answer = std::move(answer), .is_partial = reply_bytes() > parts_.kept_bytes_max};
 }
 
 Status OperationApplier::WritePut(const PutOp& op) {
@@ -364,7 +383,7 @@ Result<uint64_t> OperationApplier::DeleteKeys(const KeyRange& keys) {
     do {
       if (!cursor->Next())
         return cursor->status().ok() ? Result<uint64_t>(deleted) : cursor->status();
-      parts_.pending->Delete(*cursor);
+      KEEL_RETURN_IF_ERROR(parts_.pending->Delete(cursor.get()));
       ++deleted;
     } while (!parts_.pending->is_step_full());
     rest.begin = std::string(cursor->key()) + '\0';

@@ -12,10 +12,7 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
-#include <optional>
 #include <span>
-#include <variant>
 #include <vector>
 
 #include "base/result.h"
@@ -25,7 +22,8 @@
 #include "kv/lease/lease_table.h"
 #include "kv/store/operation_counts.h"
 #include "kv/store/pending_writes.h"
-#include "kv/store/txn_keys.h"
+#include "kv/store/row_applier.h"
+#include "kv/store/write_plan.h"
 
 namespace keel::kv {
 
@@ -34,6 +32,7 @@ class OperationApplier {
   struct Parts {
     PendingWrites* pending = nullptr;
     const LeaseTable* leases = nullptr;
+    const Tables* tables = nullptr;
     const StoreState* state = nullptr;
     bool no_space = false;              // an alarm stops growth
     OperationCounts* counts = nullptr;  // may be null
@@ -47,14 +46,16 @@ class OperationApplier {
     const Origin* origin = nullptr;
   };
   explicit OperationApplier(const Parts& parts)
-      : parts_(parts), keys_(parts.pending, *parts.state, parts.budget_bytes) {}
+      : parts_(parts),
+        plan_(parts.pending, *parts.state, {parts.budget_bytes, parts.is_trial}),
+        rows_({parts.tables, &plan_, parts.pending, parts.now_ms}) {}
 
   // The outcomes have no revision yet; the store sets it.
   [[nodiscard]] Result<Outcome> Put(const PutOp& op);
   [[nodiscard]] Result<Outcome> DeleteRange(const DeleteRangeOp& op);
   [[nodiscard]] Result<Outcome> Txn(const TxnOp& op);
   // Returns the size of the keys and values in the complete reply.
-  [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_; }
+  [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_ + rows_.reply_bytes(); }
 
  private:
   // The results of the compares, in the order in which Txn visits the transactions. They select the
@@ -64,7 +65,7 @@ class OperationApplier {
   [[nodiscard]] Result<bool> Evaluate(const Compare& compare);
   Status Choose(const TxnOp& op, Path* path);
 
-  // Returns the counter's new value, unless it sets refusal_.
+  // Returns the counter's new value, unless it refuses the command.
   [[nodiscard]] Result<AddResult> Sum(const AddOp& op);
   // Copies the chosen branches to `filled`, with numbers in the place of their placeholders.
   Status FillInNumbers(const TxnOp& op, const Path& path, size_t* at, TxnOp* filled);
@@ -81,12 +82,10 @@ class OperationApplier {
   [[nodiscard]] Result<PutResult> PlanPut(const PutOp& op);
   [[nodiscard]] Result<AddResult> PlanAdd(const AddOp& op);
   [[nodiscard]] Result<DeleteRangeResult> PlanDelete(const DeleteRangeOp& op);
+  [[nodiscard]] bool ReachesTables(const KeyRange& keys) const;
   enum class Cost : uint8_t { kCharged, kFree };
   [[nodiscard]] Result<RangeResult> Read(const RangeRequest& request, Cost cost = Cost::kCharged);
-  [[nodiscard]] bool IsOverBudget(uint64_t more_bytes = 0) const;
 
-  // Returns whether the budget is exceeded or an operation has failed.
-  [[nodiscard]] bool HasFailed() const { return refusal_.has_value() || IsOverBudget(); }
   // Makes the planned changes, unless the command has failed.
   [[nodiscard]] Result<Outcome> Commit(OutcomeValue answer);
   Status WritePut(const PutOp& op);
@@ -95,14 +94,11 @@ class OperationApplier {
   [[nodiscard]] Result<uint64_t> DeleteKeys(const KeyRange& keys);
 
   const Parts parts_;
-  TxnKeys keys_;
-  std::vector<std::variant<const PutOp*, std::vector<KeyRange>>> planned_;  // puts and deletes
-  KeySet read_earlier_;              // the ranges that were read at a named revision
-  std::list<PutOp> completed_puts_;  // with their final value, lease and deadline
-  std::vector<AddResult> numbers_;   // of the placeholders so far
-  std::optional<Outcome> refusal_;
+  WritePlan plan_;
+  RowApplier rows_;
+  KeySet read_earlier_;             // the ranges that were read at a named revision
+  std::vector<AddResult> numbers_;  // of the placeholders so far
   uint64_t ranges_ = 0;
-  uint64_t spent_bytes_ = 0;
   uint64_t reply_bytes_ = 0;
 };
 

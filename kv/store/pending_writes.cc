@@ -20,6 +20,7 @@ constexpr size_t kEffectsBytesMax = size_t{64} << 10;
 // Earlier batches reach LevelDB in the background. An iterator from before that moment must not
 // show their records, and steps over thousands of them in each search, so it is soon replaced.
 constexpr int kIteratorUsesMax = 32;
+constexpr uint64_t kRowBytesPerPassedKey = 256;
 constexpr uint64_t kKeysPerLongCommandStep = 4'096;
 
 void AppendEffect(std::string* out, const EventView& event) {
@@ -99,6 +100,12 @@ Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
   return std::string(value);
 }
 
+const PendingWrites::EventsByKey& PendingWrites::SortEarlierEvents() {
+  for (; sorted_events_ < earlier_events().size(); ++sorted_events_)
+    by_key_.insert_or_assign(events_[sorted_events_].kv.key, sorted_events_);
+  return by_key_;
+}
+
 void PendingWrites::PutRecords(std::string_view key, const DataRecord& data,
                                const RevisionRecord& revision) {
   const Revision at = parts_.state->revision.Next();
@@ -169,12 +176,30 @@ Status PendingWrites::PutVersion(KeyValueView kv, size_t value_offset, const Bit
 
 Result<bool> PendingWrites::Delete(std::string_view key) {
   KEEL_ASSIGN_OR_RETURN(const auto old, FindHead(key));
-  if (old.has_value()) DeleteVersion(key, *old);
-  return old.has_value();
+  if (!old.has_value()) return false;
+  if (const Table* const table = parts_.tables->FindIndexedOf(key)) {
+    KEEL_ASSIGN_OR_RETURN(const std::string value, ValueAt(key, old->mod));
+    KEEL_RETURN_IF_ERROR(DeleteEntriesOf(*table, {.key = key, .value = value}));
+  }
+  DeleteVersion(key, *old);
+  return true;
 }
 
-void PendingWrites::Delete(const KeyCursor& cursor) {
-  DeleteVersion(cursor.key(), cursor.record().MetadataAt(cursor.mod()));
+Status PendingWrites::Delete(KeyCursor* cursor) {
+  if (const Table* const table = parts_.tables->FindIndexedOf(cursor->key())) {
+    KEEL_ASSIGN_OR_RETURN(const std::string_view value, cursor->value());
+    KEEL_RETURN_IF_ERROR(DeleteEntriesOf(*table, {.key = cursor->key(), .value = value}));
+  }
+  DeleteVersion(cursor->key(), cursor->record().MetadataAt(cursor->mod()));
+  return {};
+}
+
+Status PendingWrites::DeleteEntriesOf(const Table& table, const KeyValueView& row) {
+  if (KEEL_MUTANT(kEntryOutlivesRow)) return {};
+  CountPassedKeys(table.indexes.size() + row.value.size() / kRowBytesPerPassedKey);
+  for (const std::string& entry : table.EntriesOf(row))
+    KEEL_RETURN_IF_ERROR(Delete(entry).status());
+  return {};
 }
 
 void PendingWrites::DeleteVersion(std::string_view key, const KeyMetadata& old) {
@@ -315,6 +340,8 @@ void PendingWrites::ClearEvents() {
   arena_.release();
   kept_bytes_ = 0;
   events_.clear();
+  by_key_.clear();
+  sorted_events_ = 0;
   if (events_.capacity() > kKeptEventsMax) events_.shrink_to_fit();
   iterator_.reset();
 }

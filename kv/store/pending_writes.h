@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <memory_resource>
 #include <optional>
@@ -32,6 +33,7 @@
 #include "kv/store/deadlines.h"
 #include "kv/store/key_map.h"
 #include "kv/store/operation_counts.h"
+#include "kv/table/tables.h"
 
 namespace keel::kv {
 
@@ -42,6 +44,7 @@ class PendingWrites {
     KeyCache* key_cache = nullptr;
     KeyMap* key_map = nullptr;
     StoreState* state = nullptr;
+    const Tables* tables = nullptr;
     OperationCounts* counts = nullptr;  // may be null
     size_t step_changes_max = 0;
   };
@@ -60,6 +63,9 @@ class PendingWrites {
   [[nodiscard]] std::span<const EventView> earlier_events() const {
     return events().first(events_.size() - std::min<size_t>(sub_, events_.size()));
   }
+  // Returns the position of the last of those changes for each key.
+  using EventsByKey = std::map<std::string_view, size_t>;
+  [[nodiscard]] const EventsByKey& SortEarlierEvents();
 
   // ---- changes: all changes of a command have one revision ----
   struct Source {
@@ -75,10 +81,10 @@ class PendingWrites {
   void CountPassedKeys(uint64_t count);
   // The revision begins with the first change, and EndCommand makes it current.
   Status Put(const PutOp& op);
-  // Returns false if the key does not exist.
+  // Returns false if the key does not exist. A row takes its index entries along.
   [[nodiscard]] Result<bool> Delete(std::string_view key);
   // Saves the search for a key that existed before this command, and has not changed since.
-  void Delete(const KeyCursor& cursor);
+  Status Delete(KeyCursor* cursor);
   // For a standby: the next revision follows `last`, which is not below the current one.
   void SkipTo(Revision last);
   // For a standby: writes a version of the source, even if its earlier versions are compacted.
@@ -153,6 +159,7 @@ class PendingWrites {
   Status WriteRecords(Index applied);
   void ClearWritten();
   void ClearEvents();
+  Status DeleteEntriesOf(const Table& table, const KeyValueView& row);
   void DeleteVersion(std::string_view key, const KeyMetadata& old);
   void PutDeletion(std::string_view key, Revision previous);
   void Record(const Bits128& key_hash, const std::optional<KeyMetadata>& head,
@@ -180,6 +187,8 @@ class PendingWrites {
   std::optional<WrittenMap> written_{&written_arena_};
   std::vector<KeyMetadata> heads_;
   std::vector<EventView> events_;
+  EventsByKey by_key_;  // the first `sorted_events_` of them; only commands with ranges need it
+  size_t sorted_events_ = 0;
   std::unique_ptr<EngineIterator> iterator_;
   int iterator_uses_ = 0;
   size_t kept_bytes_ = 0;     // the keys and values in the arena

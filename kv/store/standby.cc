@@ -57,13 +57,14 @@ Status Standby::Load() {
   KEEL_ASSIGN_OR_RETURN(const bool found, parts_.engine->Get(NameKey(), &record));
   if (!found) return {};
   ByteReader reader(record);
-  uint64_t numbers[5] = {};
+  uint64_t numbers[6] = {};
   for (uint64_t& number : numbers) reader.ReadVarint64(&number);
   state_ = {.source_id = numbers[0],
             .is_loading = numbers[1] != 0,
             .compacted = Revision(numbers[2]),
             .source_revision = Revision(numbers[3]),
-            .complete_at_ms = numbers[4]};
+            .complete_at_ms = numbers[4],
+            .is_from_etcd = numbers[5] != 0};
   return reader.AtEnd() ? Status() : UndecodableRecord(NameKey());
 }
 
@@ -82,11 +83,12 @@ Status Standby::SaveState(const SourceUpdate& update) {
       .is_loading = update.is_loading,
       .compacted = std::max(old.compacted, update.compacted),
       .source_revision = std::max({old.source_revision, update.source_revision, update.through}),
-      .complete_at_ms = IsOutdated(update) ? old.complete_at_ms : update.complete_at_ms};
+      .complete_at_ms = IsOutdated(update) ? old.complete_at_ms : update.complete_at_ms,
+      .is_from_etcd = old.is_from_etcd || update.is_from_etcd};
   std::string record;
   for (const uint64_t number :
        {state_->source_id, uint64_t{state_->is_loading}, state_->compacted.value(),
-        state_->source_revision.value(), state_->complete_at_ms}) {
+        state_->source_revision.value(), state_->complete_at_ms, uint64_t{state_->is_from_etcd}}) {
     AppendVarint64(&record, number);
   }
   parts_.pending->batch().Put(NameKey(), record);

@@ -26,6 +26,7 @@ struct StandbyState {
   Revision compacted;
   Revision source_revision;
   uint64_t complete_at_ms = 0;
+  bool is_from_etcd = false;
 };
 
 // Returns whether a standby applies the command.

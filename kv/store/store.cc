@@ -69,6 +69,7 @@ Store::Store(StoreOptions options, const StoreState& state)
                 .key_cache = key_cache_.get(),
                 .key_map = &key_map_,
                 .state = &state_,
+                .tables = &tables_,
                 .counts = options_.counts,
                 .step_changes_max = options_.sizes.step_changes_max}),
       standby_({.engine = options_.engine,
@@ -117,6 +118,7 @@ Status Store::Load() {
   settings_ = std::make_shared<Settings>(std::move(settings));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
   KEEL_RETURN_IF_ERROR(standby_.Load());
+  if (!standby().has_value()) KEEL_RETURN_IF_ERROR(TakeOverTables(/*rebuilds=*/false));
   KEEL_RETURN_IF_ERROR(switchover_.Load(options_.engine));
   const std::string membership = layout::NameKey(Family::kState, kMembershipName);
   KEEL_RETURN_IF_ERROR(options_.engine->Get(membership, &membership_).status());
@@ -127,9 +129,9 @@ Status Store::Load() {
 }
 
 ReadView Store::MakeView() const {
-  const bool expires_keys = state_.expiring_keys > 0 && !standby().has_value() &&
-                            switchover_.fence() == Fence::kNone &&
+  const bool changes_keys = !standby().has_value() && switchover_.fence() == Fence::kNone &&
                             !alarms_.IsRaised(AlarmKind::kCorrupt);
+  const bool expires_keys = changes_keys && state_.expiring_keys > 0;
   return ReadView(
       {.engine = options_.engine,
        .snapshot = options_.engine->Snapshot(),
@@ -144,6 +146,7 @@ ReadView Store::MakeView() const {
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
+       .has_table_work = changes_keys && tables_.HasWork(IsFull()),
        .chain_hash = state_.chain_hash,
        .archive = archive_,
        .settings = settings_,
@@ -298,6 +301,7 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
   if (const auto* op = std::get_if<CompactOp>(&operation)) return Outcome{.error = Compact(*op)};
   if (const auto* op = std::get_if<KeepHistoryOp>(&operation)) return KeepHistory(*op);
   if (std::holds_alternative<ExpireKeysOp>(operation)) return ExpireKeys(entry.stamped_ms);
+  if (const auto* op = std::get_if<TableOp>(&operation)) return ChangeTables(*op, command.origin);
   if (IsOfLeases(operation)) return ApplyLeaseOperation(entry, command);
   if (const auto* op = std::get_if<SessionOpenOp>(&operation)) {
     return Outcome{.error = sessions_.Open(op->id, command.origin.user, SessionScope())};
@@ -332,25 +336,14 @@ Result<Outcome> Store::ApplyOperation(const LogEntry& entry, const Command& comm
   return ApplyKeyOperation(entry, command);
 }
 
-Result<Outcome> Store::Promote(const PromoteOp& op) {
-  const uint64_t source_id = standby().value_or(StandbyState()).source_id;
-  KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
-  if (refused != KvError::kNone) return Outcome{.error = refused};
-  if (op.bump_revision == 0) switchover_.SetPredecessor(source_id, &pending_.batch());
-  if (!op.holds_leases) return Outcome();
-  switchover_.HoldLeases(true, &pending_.batch());
-  // Held leases are renewed without a clock, so no checkpoint may shorten them afterwards.
-  LeaseCheckpointOp clearing;
-  for (const auto& [id, lease] : leases_.leases()) {
-    if (lease.remaining_s != 0) clearing.remainders.push_back({.id = id});
-  }
-  MakeLeaseApplier().Checkpoint(clearing);
-  return Outcome();
-}
-
 Result<Outcome> Store::ExpireKeys(uint64_t now_ms) {
   if (KEEL_MUTANT(kKeyExpiresEarly133)) now_ms += 2'000;
-  KEEL_ASSIGN_OR_RETURN(const std::vector<std::string> due, pending_.deadlines().TakeDue(now_ms));
+  const auto bytes_read = [this](std::string_view key) -> Result<uint64_t> {
+    if (tables_.FindIndexedOf(key) == nullptr) return uint64_t{0};
+    KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_.FindHead(key));
+    return head.value_or(KeyMetadata()).value_bytes;
+  };
+  KEEL_ASSIGN_OR_RETURN(const auto due, pending_.deadlines().TakeDue(now_ms, bytes_read));
   for (const std::string& key : due) {
     KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_.FindHead(key));
     if (!head.has_value() || head->expires_at_ms == 0 || head->expires_at_ms > now_ms) {
@@ -397,6 +390,7 @@ Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& c
   if (entry.is_awaited && awaited_bytes_ < kAwaitedBytesMax) kept_bytes_max = UINT64_MAX;
   OperationApplier applier({.pending = &pending_,
                             .leases = &leases_,
+                            .tables = &tables_,
                             .state = &state_,
                             .no_space = IsFull(),
                             .counts = options_.counts,

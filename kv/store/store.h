@@ -42,6 +42,7 @@
 #include "kv/store/standby.h"
 #include "kv/store/switchover.h"
 #include "kv/store/value_collector.h"
+#include "kv/table/tables.h"
 
 namespace keel::kv {
 
@@ -145,6 +146,8 @@ class Store {
   [[nodiscard]] Result<Outcome> ApplyLeaseOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> ApplyKeyOperation(const LogEntry& entry, const Command& command);
   [[nodiscard]] Result<Outcome> Promote(const PromoteOp& op);
+  [[nodiscard]] Result<Outcome> ChangeTables(const TableOp& op, const Origin& origin);
+  Status TakeOverTables(bool rebuilds);
   [[nodiscard]] Result<Outcome> ExpireKeys(uint64_t now_ms);
   [[nodiscard]] KvError Compact(const CompactOp& op);
   [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
@@ -168,6 +171,7 @@ class Store {
   const std::shared_ptr<ValueCache> value_cache_;
   KeyMap key_map_;
   LeaseTable leases_;
+  Tables tables_;  // empty in a standby, which copies rows and entries alike
   SessionTable sessions_;
   std::shared_ptr<const AuthState> auth_;          // replaced by each change; views keep theirs
   std::shared_ptr<const TimeJumps> time_jumps_;    // likewise

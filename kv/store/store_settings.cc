@@ -1,8 +1,10 @@
-// The part of Store that keeps the cluster's settings and the records of its archive.
+// The part of Store that applies the commands of operators and of the archive: settings, the
+// definitions of tables, and the promotion of a standby.
 #include <utility>
 
 #include "kv/command/txn.h"
 #include "kv/store/store.h"
+#include "kv/store/table_applier.h"
 
 namespace keel::kv {
 
@@ -19,6 +21,39 @@ void Store::RecordArchive(const ArchiveRecord& record) {
   auto changed = std::make_shared<ArchiveRecords>(*archive_);
   changed->Set(record, &pending_.batch());
   archive_ = std::move(changed);
+}
+
+Result<Outcome> Store::ChangeTables(const TableOp& op, const Origin& origin) {
+  const bool is_root = auth_->CheckRoot(origin) == KvError::kNone;
+  return TableApplier({&tables_, &pending_, &state_, IsFull(), is_root}).Apply(op);
+}
+
+Status Store::TakeOverTables(bool rebuilds) {
+  KEEL_ASSIGN_OR_RETURN(tables_, LoadTables(key_map_));
+  if (!rebuilds) return {};
+  // Each table gets a revision, from which its indexes take their new ids.
+  for (const auto& [prefix, table] : decltype(tables_.by_prefix)(tables_.by_prefix)) {
+    KEEL_RETURN_IF_ERROR(TableApplier({&tables_, &pending_, &state_}).Rebuild(table));
+    pending_.EndCommand();
+  }
+  return {};
+}
+
+Result<Outcome> Store::Promote(const PromoteOp& op) {
+  const StandbyState old = standby().value_or(StandbyState());
+  KEEL_ASSIGN_OR_RETURN(const KvError refused, standby_.Promote(op));
+  if (refused != KvError::kNone) return Outcome{.error = refused};
+  KEEL_RETURN_IF_ERROR(TakeOverTables(old.is_from_etcd));
+  if (op.bump_revision == 0) switchover_.SetPredecessor(old.source_id, &pending_.batch());
+  if (!op.holds_leases) return Outcome();
+  switchover_.HoldLeases(true, &pending_.batch());
+  // Held leases are renewed without a clock, so no checkpoint may shorten them afterwards.
+  LeaseCheckpointOp clearing;
+  for (const auto& [id, lease] : leases_.leases()) {
+    if (lease.remaining_s != 0) clearing.remainders.push_back({.id = id});
+  }
+  MakeLeaseApplier().Checkpoint(clearing);
+  return Outcome();
 }
 
 // Without logins every client is root, so the note tells the operator from the applications.

@@ -1,6 +1,8 @@
 #include "kv/store/txn_keys.h"
 
 #include <algorithm>
+#include <iterator>
+#include <optional>
 #include <utility>
 
 #include "kv/read/version_iterator.h"
@@ -21,10 +23,10 @@ class TxnKeys::Cursor final : public KeyCursor {
       : source_(source),
         is_newest_(at == source->next_),
         stored_(source->pending_->key_map().Walk(keys, at, direction)),
-        newer_(Order{direction}) {
+        keys_(keys),
+        is_forward_(direction == Direction::kForward) {
     stored_->AllowPauses();
-    if (is_newest_) CollectNewer(keys);
-    next_newer_ = newer_.begin();
+    if (is_newest_) FindNewer(std::nullopt);
   }
 
   [[nodiscard]] bool Next() override {
@@ -45,23 +47,38 @@ class TxnKeys::Cursor final : public KeyCursor {
   }
 
  private:
-  struct Order {
-    Direction direction;
-    bool operator()(std::string_view a, std::string_view b) const {
-      return direction == Direction::kForward ? a < b : b < a;
-    }
-  };
-  using Versions = std::map<std::string_view, KeyValueView, Order>;
+  [[nodiscard]] bool Precedes(std::string_view a, std::string_view b) const {
+    return is_forward_ ? a < b : b < a;
+  }
 
-  void CollectNewer(const KeyRange& keys) {
-    for (const EventView& event : source_->pending_->earlier_events()) {
-      if (keys.Contains(event.kv.key)) newer_[event.kv.key] = event.kv;
+  // Returns the element of the range that follows `after`, or else the first one; null if none.
+  template <class Map>
+  [[nodiscard]] const typename Map::value_type* FindNext(
+      const Map& map, std::optional<std::string_view> after) const {
+    auto at = map.end();
+    if (is_forward_) {
+      at = after.has_value() ? map.upper_bound(*after) : map.lower_bound(keys_.begin);
+    } else {
+      if (after.has_value() || !keys_.IsOpen()) {
+        at = after.has_value()  ? map.lower_bound(*after)
+             : keys_.IsSingle() ? map.upper_bound(keys_.begin)
+                                : map.lower_bound(keys_.end);
+      }
+      at = at == map.begin() ? map.end() : std::prev(at);
     }
-    for (auto put = source_->puts_.lower_bound(keys.begin);
-         failure_.ok() && put != source_->puts_.end() && keys.Contains(put->first); ++put) {
+    return at != map.end() && keys_.Contains(at->first) ? &*at : nullptr;
+  }
+
+  void FindNewer(std::optional<std::string_view> after) {
+    const auto* const event = FindNext(source_->pending_->SortEarlierEvents(), after);
+    const auto* const put = FindNext(source_->puts_, after);
+    newer_.reset();
+    if (put != nullptr && (event == nullptr || !Precedes(event->first, put->first))) {
       const Result<KeyValueView> version = source_->VersionOf(*put->second);
       failure_ = version.status();
-      if (version.ok()) newer_[put->first] = *version;
+      if (version.ok()) newer_ = *version;
+    } else if (event != nullptr) {
+      newer_ = source_->pending_->events()[event->second].kv;
     }
   }
 
@@ -73,18 +90,18 @@ class TxnKeys::Cursor final : public KeyCursor {
       }
       if (!has_stored_) failure_ = stored_->status();
     }
-    const bool has_newer = next_newer_ != newer_.end();
+    const bool has_newer = newer_.has_value();
     if (!failure_.ok() || (!has_stored_ && !has_newer)) return false;
-    is_stored_used_ =
-        has_stored_ && (!has_newer || !newer_.key_comp()(next_newer_->first, stored_->key()));
-    is_stored_ = is_stored_used_ && (!has_newer || stored_->key() != next_newer_->first);
+    is_stored_used_ = has_stored_ && (!has_newer || !Precedes(newer_->key, stored_->key()));
+    is_stored_ = is_stored_used_ && (!has_newer || stored_->key() != newer_->key);
     if (is_stored_) {
       key_ = stored_->key();
       mod_ = stored_->mod();
       record_ = stored_->record();
       return true;
     }
-    const KeyValueView& kv = next_newer_++->second;
+    const KeyValueView kv = *newer_;
+    FindNewer(kv.key);
     key_ = kv.key;
     mod_ = kv.mod;
     record_ = {.deleted = kv.version == 0,
@@ -99,8 +116,9 @@ class TxnKeys::Cursor final : public KeyCursor {
   const TxnKeys* const source_;
   const bool is_newest_;
   const std::unique_ptr<KeyCursor> stored_;
-  Versions newer_;
-  Versions::const_iterator next_newer_;
+  const KeyRange keys_;
+  const bool is_forward_;
+  std::optional<KeyValueView> newer_;  // the next version that is not in the engine
   bool has_stored_ = false;
   bool is_stored_used_ = true;  // `stored_` must move before it is read again
   bool is_stored_ = false;      // the current key comes from `stored_`

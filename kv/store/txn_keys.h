@@ -28,11 +28,20 @@ class TxnKeys final : public KeySource {
   TxnKeys(PendingWrites* pending, const StoreState& state, uint64_t budget_bytes = 0)
       : pending_(pending), next_(state.revision.Next()), budget_bytes_(budget_bytes) {}
 
-  // `op` must outlive this object, and must have its final value, lease and deadline. A command
-  // never puts a key twice, and never puts a key that it deletes.
-  void PlanPut(const PutOp* op) { puts_.emplace(op->key, op); }
+  // `op` must outlive this object, and must have its final value, lease and deadline. Returns
+  // false if the key has a planned put already.
+  [[nodiscard]] bool PlanPut(const PutOp* op) { return puts_.emplace(op->key, op).second; }
   // Returns the parts of the range that no earlier delete has taken.
   [[nodiscard]] std::vector<KeyRange> PlanDelete(const KeyRange& keys);
+  // These three are about the planned changes.
+  [[nodiscard]] bool IsDeleted(std::string_view key) const {
+    return !deleted_.empty() && deleted_.Covers({.begin = std::string(key)});
+  }
+  [[nodiscard]] bool DeletesFrom(const KeyRange& keys) const { return deleted_.Overlaps(keys); }
+  [[nodiscard]] bool PutsInto(const KeyRange& keys) const {
+    const auto first = puts_.lower_bound(keys.begin);
+    return first != puts_.end() && keys.Contains(first->first);
+  }
   // Returns the cost of the keys that cursors have skipped although they exist: those that this
   // command deletes, and those that are newer than the revision that was read.
   [[nodiscard]] uint64_t skipped_bytes() const { return skipped_bytes_; }
@@ -54,9 +63,6 @@ class TxnKeys final : public KeySource {
  private:
   class Cursor;
 
-  [[nodiscard]] bool IsDeleted(std::string_view key) const {
-    return !deleted_.empty() && deleted_.Covers({.begin = std::string(key)});
-  }
   [[nodiscard]] Result<uint64_t> CountUndeleted(const KeyRange& keys) const;
   // A value that alone exceeds the budget is charged, but not read.
   [[nodiscard]] bool MayRead(uint64_t value_bytes) const;

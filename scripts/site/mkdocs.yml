@@ -66,6 +66,7 @@ nav:
       - Compatibility: docs/reference/compatibility.md
       - Performance: docs/reference/performance.md
       - The API: docs/reference/api.md
+      - Tables and queues: docs/reference/tables.md
       - Counters and TTLs: docs/reference/counters.md
       - How clients behave: docs/reference/clients.md
       - How values are stored: docs/reference/values.md
@@ -94,6 +95,7 @@ nav:
       - The Raft core: raft/README.md
       - Setting up a cluster: docs/design/cluster_setup.md
       - Failover: docs/design/failover.md
+      - Tables and queues: docs/design/tables.md
       - The archive: docs/design/archive.md
       - Time: docs/design/time.md
       - Network: docs/design/net.md

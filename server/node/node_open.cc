@@ -192,8 +192,8 @@ LeaseRouter::Options Node::LeaseOptions() {
 }
 
 KeyExpiry::Options Node::ExpiryOptions() {
-  const auto propose = [this](ProposalDone done) {
-    Propose({.command = Payload::Of(kv::EncodeClusterCommand(kv::ExpireKeysOp())),
+  const auto propose = [this](kv::Operation operation, ProposalDone done) {
+    Propose({.command = Payload::Of(kv::EncodeClusterCommand(std::move(operation))),
              .essential = true,
              .leader_term = leadership_.term,
              .done = std::move(done)});

@@ -117,12 +117,17 @@ class EtcdRestoration {
     LocalStore local(std::move(opened));
     const auto apply = [&](kv::SourceUpdate update) {
       update.after = local.store().state().revision;
+      update.is_from_etcd = true;
       kv::CopyOp op = std::move(kv::EncodeUpdate(update, SIZE_MAX).front());
       KEEL_RETURN_IF_ERROR(ReportProgress(op.bytes.size()));
       return local.MustApply(std::move(op));
     };
     KEEL_RETURN_IF_ERROR(LoadImage(*database_, Revision(1), apply));
     KEEL_RETURN_IF_ERROR(local.MustApply(kv::PromoteOp()));
+    while (local.store().view()->has_table_work()) {
+      KEEL_RETURN_IF_ERROR(ReportProgress(0));
+      KEEL_RETURN_IF_ERROR(local.MustApply(kv::TableOp{.action = kv::TableAction::kStep}));
+    }
     // The alarms make the store refuse the same writes of the log as etcd. They are cleared later.
     for (const kv::AlarmOp& alarm : database_->facts().alarms) {
       KEEL_RETURN_IF_ERROR(local.MustApply(alarm));

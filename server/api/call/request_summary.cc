@@ -45,6 +45,11 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Election/Resign", kDeleteClass},
     {"Election/Leader", kReadClass},
     {"Election/Observe", kReadClass},
+    {"Tables/Create", kWriteClass},
+    {"Tables/Drop", kDeleteClass},
+    {"Tables/List", kReadClass},
+    {"Tables/Verify", kReadClass},
+    {"Tables/Claim", kWriteClass},
     {"Session/Open", kWriteClass},
     {"Session/Close", kReleaseClass},
     {"History/Changes", kReadClass},
@@ -75,8 +80,9 @@ RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   for (const auto* branch : {&txn.success(), &txn.failure()}) {
     for (const api::RequestOp& op : *branch) {
       const Lane nested = op.has_request_txn() ? ClassOfTxn(op.request_txn()).lane : Lane::kReads;
-      if (op.has_request_put() || op.has_request_add() || nested == Lane::kWrites)
-        return kWriteClass;
+      const bool puts = !op.has_request_range() && !op.has_request_query() &&
+                        !op.has_request_delete_range() && !op.has_request_txn();
+      if (puts || nested == Lane::kWrites) return kWriteClass;
       if (op.has_request_delete_range() || nested == Lane::kUrgent) found = kDeleteClass;
     }
   }
@@ -91,6 +97,21 @@ void CollectNumbers(const kv::TxnResult& result, std::vector<kv::AddResult>* num
     const auto* number = std::get_if<kv::AddResult>(&one);
     if (number != nullptr && !number->placeholder.empty()) numbers->push_back(*number);
   }
+}
+
+// A lock, an election, a table and a queue keep their keys below their names.
+bool NamesPrefix(const Field& field) {
+  if (field.file() == api::Table::descriptor()->file())
+    return field.name() == "name" || field.name() == "table" || field.name() == "queue";
+  return field.name() == "name" && field.type() == Field::TYPE_BYTES;
+}
+
+kv::KeyRange FindNamedKeys(const google::protobuf::Message& request, const Field& name) {
+  const google::protobuf::Reflection& read = *request.GetReflection();
+  const std::string prefix = read.GetString(request, &name) + "/";
+  const Field* const id = request.GetDescriptor()->FindFieldByName("id");
+  const std::string row = id == nullptr ? "" : read.GetString(request, id);
+  return row.empty() ? kv::PrefixRange(prefix) : kv::KeyRange{.begin = prefix + row};
 }
 
 std::string ArgumentText(const google::protobuf::Message& message, const Field* field) {
@@ -151,8 +172,10 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
   const google::protobuf::Reflection& read = *request.GetReflection();
   const bool is_admin = request_class.kind == RequestKind::kAdmin;
   const bool only_reads = request_class.kind == RequestKind::kRead ||
-                          type.name() == "RangeRequest" || type.name() == "Compare";
-  KeyAccess access{.reads = only_reads || type.name() == "AddRequest",
+                          type.name() == "RangeRequest" || type.name() == "Compare" ||
+                          type.name() == "QueryRequest";
+  KeyAccess access{.reads = only_reads || type.name() == "AddRequest" ||
+                            type.name() == "UpdateRequest" || type.name() == "ClaimRequest",
                    .writes = !only_reads && !is_admin};
   bool has_key = false;
   for (int i = 0; i < type.field_count(); ++i) {
@@ -169,11 +192,8 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       access.keys = {.begin = read.GetString(request, field)};
       const Field* const end = type.FindFieldByName("range_end");
       if (end != nullptr) access.keys.end = read.GetString(request, end);
-    } else if (name == "name" && field->type() == Field::TYPE_BYTES) {
-      // A lock or an election keeps its keys below its name.
-      if (!std::exchange(has_key, true)) {
-        access.keys = kv::PrefixRange(read.GetString(request, field) + "/");
-      }
+    } else if (NamesPrefix(*field)) {
+      if (!std::exchange(has_key, true)) access.keys = FindNamedKeys(request, *field);
     } else if (name == "placeholder") {
       placeholders.Add(read.GetString(request, field));
     } else if (name == "new_value") {

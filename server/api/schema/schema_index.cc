@@ -88,7 +88,8 @@ Status AsViolation(const Status& status) {
 
 Status RefuseComputedWrite(std::string_view prefix) {
   return AsViolation(InvalidArgument(
-      "a counter or a numbered key may change a key under " + schema::QuoteName(prefix) +
+      "a counter, a numbered key or an operation on a table may change a key under " +
+      schema::QuoteName(prefix) +
       ", which its schema could not check: use a key that begins otherwise, or a plain put"));
 }
 

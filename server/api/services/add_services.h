@@ -16,6 +16,9 @@ namespace keel::server_api {
 // few single keys run on the client thread. All other reads may be large and run on the pool.
 void AddKv(const PartsPtr& parts, net::MethodTable* methods);
 
+// keel.api.Tables: defines, lists and verifies tables, and lets workers wait for tasks.
+void AddTables(const PartsPtr& parts, net::MethodTable* methods);
+
 // etcdserverpb.Watch: streams the changes of keys.
 void AddWatch(const PartsPtr& parts, net::MethodTable* methods);
 

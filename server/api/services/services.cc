@@ -93,6 +93,7 @@ Services::~Services() { parts_->Close(); }
 
 void Services::Register(net::MethodTable* methods) {
   AddKv(parts_, methods);
+  AddTables(parts_, methods);
   AddAuth(parts_, methods);
   AddLease(parts_, methods);
   AddWatch(parts_, methods);

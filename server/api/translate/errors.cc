@@ -134,8 +134,9 @@ Status StatusOf(const kv::Outcome& outcome) {
   const auto* refused = std::get_if<kv::RefusedKey>(&outcome.answer);
   if (refused == nullptr) return StatusOf(outcome.error);
   const Row row = RowOf(outcome.error);
-  return {row.code, std::string(row.words) + ": key \"" +
-                        ToPrintable(refused->key, kShownKeyBytesMax) + "\""};
+  const std::string details = refused->details.empty() ? "" : " (" + refused->details + ")";
+  return {row.code,
+          row.words + details + ": key \"" + ToPrintable(refused->key, kShownKeyBytesMax) + "\""};
 }
 
 Status StatusOf(const node::Dropped& dropped) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "server/api/translate/errors.h"
+#include "server/api/translate/table_messages.h"
 
 namespace keel::server_api {
 
@@ -81,6 +82,26 @@ Status ToRequestOps(google::protobuf::RepeatedPtrField<api::RequestOp>* from,
         to->emplace_back(std::move(nested));
         break;
       }
+      case api::RequestOp::kRequestInsert:
+        to->emplace_back(ToInsert(op.mutable_request_insert()));
+        break;
+      case api::RequestOp::kRequestUpdate:
+        to->emplace_back(ToUpdate(op.mutable_request_update()));
+        break;
+      case api::RequestOp::kRequestQuery:
+        to->emplace_back(ToQuery(op.request_query()));
+        break;
+      case api::RequestOp::kRequestEnqueue:
+        to->emplace_back(ToEnqueue(op.mutable_request_enqueue()));
+        break;
+      case api::RequestOp::kRequestClaim:
+        to->emplace_back(ToClaim(op.request_claim()));
+        break;
+      case api::RequestOp::kRequestSettle: {
+        KEEL_ASSIGN_OR_RETURN(kv::SettleOp settle, ToSettle(op.request_settle()));
+        to->emplace_back(std::move(settle));
+        break;
+      }
       case api::RequestOp::REQUEST_NOT_SET:
         to->emplace_back();
         break;
@@ -112,7 +133,8 @@ Result<kv::Compare> ToCompare(api::Compare* from) {
   kv::Compare to;
   to.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
   to.result = static_cast<kv::CompareResult>(from->result());
-  to.target = from->target() == api::Compare::NUMBER ? kv::CompareTarget::kNumber
+  to.target = from->target() == api::Compare::NUMBER  ? kv::CompareTarget::kNumber
+              : from->target() == api::Compare::QUERY ? kv::CompareTarget::kQuery
               : from->target() == api::Compare::COUNT
                   ? kv::CompareTarget::kCount
                   : static_cast<kv::CompareTarget>(from->target());
@@ -138,6 +160,11 @@ Result<kv::Compare> ToCompare(api::Compare* from) {
     case kv::CompareTarget::kValue:
       to.value = from->value();
       break;
+    case kv::CompareTarget::kQuery:
+      to.query.emplace_back(ToQuery(from->query().query())).revision = Revision();
+      to.keys = kv::RowsOf(to.query.front().table);
+      to.number = from->query().digest();
+      break;
   }
   return to;
 }
@@ -154,6 +181,7 @@ RangeKinds KindsIn(const api::TxnRequest& txn) {
     for (const api::RequestOp& op : *branch) {
       RangeKinds more;
       if (op.has_request_txn()) more = KindsIn(op.request_txn());
+      if (op.has_request_query()) more.linearizable = true;
       if (op.has_request_range()) {
         more.serializable = op.request_range().serializable();
         more.linearizable = !more.serializable;
@@ -165,11 +193,20 @@ RangeKinds KindsIn(const api::TxnRequest& txn) {
   return kinds;
 }
 
+// Returns false for deletes and nested transactions.
+bool IsChange(const kv::OpResult& result) {
+  if (const auto* claim = std::get_if<kv::ClaimResult>(&result)) return claim->number != 0;
+  return std::holds_alternative<kv::PutResult>(result) ||
+         std::holds_alternative<kv::AddResult>(result) ||
+         std::holds_alternative<kv::InsertResult>(result) ||
+         std::holds_alternative<kv::UpdateResult>(result) ||
+         std::holds_alternative<kv::SettleResult>(result);
+}
+
 // Returns whether the transaction has changed a key.
 bool Changed(const kv::TxnResult& txn) {
   for (const kv::OpResult& result : txn.results) {
-    if (std::holds_alternative<kv::PutResult>(result)) return true;
-    if (std::holds_alternative<kv::AddResult>(result)) return true;
+    if (IsChange(result)) return true;
     if (const auto* deleted = std::get_if<kv::DeleteRangeResult>(&result)) {
       if (deleted->deleted > 0) return true;
     }
@@ -194,14 +231,30 @@ struct OpWriter {
     response->mutable_header()->set_revision(Signed(now->value()));
   }
   void operator()(kv::PutResult& result) const {
-    *now = after;
     pb::PutResponse* response = to->mutable_response_put();
     Write(std::move(result), response);
     response->mutable_header()->set_revision(Signed(now->value()));
   }
   void operator()(const kv::AddResult& result) const {
-    *now = after;
     to->mutable_response_add()->set_value(result.value);
+  }
+  void operator()(const kv::InsertResult& result) const {
+    to->mutable_response_insert()->set_number(Signed(result.number));
+  }
+  void operator()(kv::UpdateResult& result) const {
+    to->mutable_response_update()->set_value(std::move(result.value));
+  }
+  void operator()(kv::QueryResult& result) const {
+    api::QueryResponse* response = to->mutable_response_query();
+    for (kv::KeyValue& row : result.rows) Write(std::move(row), response->add_rows());
+    response->set_cursor(std::move(result.cursor));
+    response->set_digest(result.digest);
+  }
+  void operator()(kv::ClaimResult& result) const {
+    Write(std::move(result), to->mutable_response_claim());
+  }
+  void operator()(const kv::SettleResult& result) const {
+    to->mutable_response_settle()->set_is_dead(result.is_dead);
   }
   void operator()(kv::DeleteRangeResult& result) const {
     if (result.deleted > 0) *now = after;
@@ -219,6 +272,7 @@ struct OpWriter {
 void WriteOps(kv::TxnResult&& from, Revision after, Revision* now, api::TxnResponse* to) {
   to->set_succeeded(from.succeeded);
   for (kv::OpResult& result : from.results) {
+    if (IsChange(result)) *now = after;
     std::visit(OpWriter{after, now, to->add_responses()}, result);
   }
 }

@@ -43,7 +43,7 @@ enum class DropReason : uint8_t {
   kNeedsUpgrade,   // the command belongs to a later cluster version
   kMalformed,      // the command cannot be decoded
   kTimeUnknown,    // the command has a TTL, and the cluster's time is not confirmed
-  kOneDisk,        // the command writes keys, and a restored cluster has no second voter yet
+  kOneDisk,        // it is a client's write, and a restored cluster has no second voter yet
 };
 [[nodiscard]] std::string_view ToString(DropReason reason);
 

@@ -42,6 +42,8 @@ bool HoldsOf(const Compare& compare, const KeyValue& kv) {
     case CompareTarget::kCount:  // the caller passes the count as the version
       by(kv.version, compare.number);
       break;
+    case CompareTarget::kQuery:  // see table_model.h
+      break;
   }
   switch (compare.result) {
     case CompareResult::kEqual:
@@ -115,6 +117,7 @@ struct Change {
   std::vector<std::pair<const TxnOp*, bool>> branches;
   const std::string* key = nullptr;  // of a put or an Add
   const DeleteRangeOp* remove = nullptr;
+  bool is_add = false;
 };
 
 void ListChanges(const TxnOp& txn, std::vector<std::pair<const TxnOp*, bool>> branches,
@@ -123,7 +126,8 @@ void ListChanges(const TxnOp& txn, std::vector<std::pair<const TxnOp*, bool>> br
     branches.emplace_back(&txn, success);
     for (const RequestOp& op : success ? txn.success : txn.failure) {
       if (const auto* put = std::get_if<PutOp>(&op)) changes->push_back({branches, &put->key});
-      if (const auto* add = std::get_if<AddOp>(&op)) changes->push_back({branches, &add->key});
+      if (const auto* add = std::get_if<AddOp>(&op))
+        changes->push_back({branches, &add->key, nullptr, true});
       const auto* remove = std::get_if<DeleteRangeOp>(&op);
       if (remove != nullptr) changes->push_back({branches, nullptr, remove});
       if (const auto* nested = std::get_if<NestedTxn>(&op)) {
@@ -143,12 +147,13 @@ bool Exclude(const Change& a, const Change& b) {
   return false;
 }
 
-bool ChangesAKeyTwice(const TxnOp& txn) {
+bool ChangesAKeyTwice(const TxnOp& txn, bool may_repeat_adds) {
   std::vector<Change> changes;
   ListChanges(txn, {}, &changes);
   for (size_t i = 0; i < changes.size(); ++i) {
     for (size_t j = 0; j < changes.size(); ++j) {
       if (i == j || changes[i].key == nullptr || Exclude(changes[i], changes[j])) continue;
+      if (may_repeat_adds && changes[i].is_add && changes[j].is_add) continue;
       const std::string& key = *changes[i].key;
       if (changes[j].key != nullptr && *changes[j].key == key) return true;
       if (changes[j].remove != nullptr && In(changes[j].remove->keys, key)) return true;
@@ -317,7 +322,12 @@ PutResult Model::Put(const PutOp& put, Draft* draft) {
 AddResult Model::Add(const AddOp& add, Draft* draft) {
   const counter_model::Sum sum = SumIn(draft->keys, add);
   RefuseOnce(sum.error, add.key, &draft->refusal);
-  Put({.key = add.key, .value = std::to_string(sum.value), .ignore_lease = true}, draft);
+  const auto earlier = std::ranges::find(draft->events, add.key, [](auto& e) { return e.kv.key; });
+  if (earlier == draft->events.end()) {
+    Put({.key = add.key, .value = std::to_string(sum.value), .ignore_lease = true}, draft);
+  } else {
+    earlier->kv.value = draft->keys[add.key].value = std::to_string(sum.value);
+  }
   return {sum.value, add.placeholder};
 }
 
@@ -355,13 +365,13 @@ Outcome Model::RunTxn(TxnOp txn, Draft* draft) {
   if (const KvError bad = Malformed(txn); bad != KvError::kNone) return {.error = bad};
   if (counter_model::MisusesPlaceholders(txn)) return {.error = KvError::kBadPlaceholder};
   // With placeholders, only the keys that result count as duplicates.
-  if (counter_model::ListPlaceholders(txn).empty() && ChangesAKeyTwice(txn)) {
-    return {.error = KvError::kDuplicateKey};
-  }
+  const bool is_plain = counter_model::ListPlaceholders(txn).empty();
+  if (is_plain && ChangesAKeyTwice(txn, true)) return {.error = KvError::kDuplicateKey};
   Prune(now(), &txn, &draft->refusal);
   DrawNumbers(now(), &txn, &draft->refusal);
   if (draft->refusal.has_value()) return *draft->refusal;
-  const KvError bad = ChangesAKeyTwice(txn) ? KvError::kDuplicateKey : RefusesTxn(txn, now(), 0);
+  const KvError bad =
+      ChangesAKeyTwice(txn, is_plain) ? KvError::kDuplicateKey : RefusesTxn(txn, now(), 0);
   if (bad != KvError::kNone) return {.error = bad};
   const Outcome done{.answer = Run(txn, now(), draft)};
   return draft->refusal.value_or(done);

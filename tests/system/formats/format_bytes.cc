@@ -11,6 +11,7 @@
 
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
+#include "kv/table/table.h"
 #include "server/node/messages/envelope.h"
 #include "server/peer/framing.h"
 #include "server/peer/handshake.h"
@@ -91,7 +92,32 @@ void PrintKeyCommands() {
   PrintCommand("command/expire", kv::ExpireKeysOp());
 }
 
+void PrintTableFormats() {
+  const kv::TableOp create{kv::TableAction::kCreate, "t", {{{"a", "b", "c"}, true}}, false, 2, 3};
+  PrintCommand("command/table", create);
+  const kv::QueryOp query{"t", "e", "o", {{"1", true, false}}, true, 2, "c", Revision(3)};
+  PrintCommand(
+      "command/rows",
+      kv::TxnOp{.compares = {{.target = kv::CompareTarget::kQuery, .number = 1, .query = {query}}},
+                .success = {kv::InsertOp{"t", "i", "v", {{"f", 1}}, true, 2},
+                            kv::UpdateOp{
+                                "t", "i", "e", "s", "b", {"r"}, {{"f", 1, 2, 3}}, {{"f", 4}}, true},
+                            query, kv::ClaimOp{"q", 1},
+                            kv::SettleOp{"q", 1, Revision(2), kv::SettleAction::kFail, 3, "e"}}});
+  const kv::TxnResult results{.results = {kv::InsertResult{1}, kv::UpdateResult{"v"},
+                                          kv::QueryResult{{SampleKey()}, "c", 2},
+                                          kv::ClaimResult{1, "b", 2, Revision(3), "e", 4},
+                                          kv::SettleResult{true}}};
+  Print("outcome/rows", kv::EncodeOutcome({.answer = results}));
+  kv::Table table{.name = "t"};
+  KEEL_CHECK(table.Extend(create, Revision(26)).ok());
+  Print("table/definition", table.Encode());
+  Print("table/entry",
+        table.EntriesOf({.key = "t/id", .value = R"({"a":"x\u0000","b":-2,"c":true})"}).at(0));
+}
+
 void PrintOtherCommands() {
+  PrintTableFormats();
   const kv::LeaseId lease(1);
   PrintCommand("command/grant", kv::LeaseGrantOp{.id = lease, .ttl_s = 2});
   PrintCommand("command/revoke", kv::LeaseRevokeOp{.ids = {lease}, .leader_term = Term(2)});

@@ -92,6 +92,12 @@ def write_new_part(sample):
     sample.keelctl("put", "leased/kept", "value", f"--lease={kept}")
     sample.keelctl("put", "leased/revoked", "value", f"--lease={revoked}")
     sample.keelctl("lease", "revoke", revoked)
+    sample.keelctl("table", "create", "users", "--index=city,age", "--unique=mail")
+    for mail in ("a", "b"):
+        sample.keelctl("table", "insert", "users", f'{{"mail": "{mail}", "city": "Köln", "age": 7}}')
+    sample.keelctl("table", "update", "users", 1, "mail=c", "--add=age=1")
+    sample.keelctl("queue", "create", "mails")
+    sample.keelctl("queue", "enqueue", "mails", '{"user": 1}')
     add_members(sample)
     wait_for("the key expires", lambda: "ttl/expired" not in sample.keys())
 

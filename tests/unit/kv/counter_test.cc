@@ -148,7 +148,7 @@ TEST_F(CounterTest, APlaceholderIsValidOnlyFromItsAddToTheEndOfItsList) {
 TEST_F(CounterTest, DuplicatesAreFoundAmongTheResultingKeys) {
   const PutOp numbered{.key = "k#"};
   const std::vector<Ops> duplicates = {
-      {Draw(""), Draw("")},
+      {Draw("#"), Draw("")},
       {Draw("#"), Draw("@")},
       {Draw("#"), PutOp{.key = "next"}},
       {DeleteRangeOp{{"next"}}, Draw("#")},
@@ -158,6 +158,14 @@ TEST_F(CounterTest, DuplicatesAreFoundAmongTheResultingKeys) {
     EXPECT_EQ(Send(duplicates[i]).error, KvError::kDuplicateKey) << i;
   }
   EXPECT_EQ(Send({Draw("#"), numbered, DeleteRangeOp{{"k", "k1"}}}).error, KvError::kNone);
+}
+
+TEST_F(CounterTest, RepeatedAddsMakeOneVersionAndEachHasItsBounds) {
+  const AddOp take{.key = "next", .delta = -2, .min = 0};
+  EXPECT_EQ(Send({Draw("", 3), take, take, Draw("", 9)}).error, KvError::kOutOfBounds);
+  EXPECT_EQ(Send({Draw("", 5), take, Nest({.success = {take}})}).error, KvError::kNone);
+  EXPECT_EQ(std::pair(Stored("next").value, Stored("next").version),
+            std::pair(std::string("1"), 1ul));
 }
 
 TEST_F(CounterTest, PermissionsAreCheckedOnTheResultingKeys) {

@@ -17,6 +17,7 @@
 #include "kv/snapshot/store_directory.h"
 #include "tests/support/kv/model_world.h"
 #include "tests/support/kv/store_world.h"
+#include "tests/support/kv/table_model.h"
 
 namespace keel::kv {
 namespace {
@@ -377,7 +378,14 @@ std::vector<HuntTarget> AllHuntTargets() {
   const Hunt level = [] { return ModelHunt(EngineKind::kLevel); };
   const Hunt engine = [] { return EngineHunt(false); };
   const Hunt waiting = [] { return EngineHunt(false, /*has_large_batches=*/true); };
+  const Hunt tables = [] { return CompareTablesWithModel(1, 3'000); };
   return {
+      {Mutant::kOldEntryStays, "kOldEntryStays", tables},
+      {Mutant::kEntryOutlivesRow, "kEntryOutlivesRow", tables},
+      {Mutant::kNewIndexMissesWrites, "kNewIndexMissesWrites", tables},
+      {Mutant::kUniqueIgnoresOwnRows, "kUniqueIgnoresOwnRows", tables},
+      {Mutant::kDigestIgnoresChanges, "kDigestIgnoresChanges", tables},
+      {Mutant::kLostClaimFinishes, "kLostClaimFinishes", tables},
       {Mutant::kRotatesUnsynced46, "kRotatesUnsynced46", engine},
       {Mutant::kCurrentUnsynced46, "kCurrentUnsynced46", [] { return EngineHunt(true); }},
       {Mutant::kTornTailKept46, "kTornTailKept46", engine},

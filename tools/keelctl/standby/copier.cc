@@ -264,6 +264,7 @@ Status Copier::CopyLeases(kv::SourceUpdate* update) {
 
 Status Copier::Send(kv::SourceUpdate update) {
   update.source_id = source_id_;
+  update.is_from_etcd = source_.is_etcd();
   update.after = revision_;
   for (kv::CopyOp& part : kv::EncodeUpdate(update, part_bytes_max_)) {
     api::CopyRequest request;

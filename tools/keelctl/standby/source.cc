@@ -58,6 +58,7 @@ Result<uint64_t> Source::ReadId() {
     return FailedPrecondition("it is a standby itself, and may lack writes: use its source, " +
                               Hex(own->source_id()));
   }
+  is_etcd_ = own.status().code() == Code::kUnimplemented;
   return id_ = header.cluster_id();
 }
 

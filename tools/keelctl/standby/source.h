@@ -28,6 +28,8 @@ class Source {
       : calls_(*calls), terminal_(terminal), work_directory_(work_directory) {}
 
   [[nodiscard]] Result<uint64_t> ReadId();
+  // Requires ReadId().
+  [[nodiscard]] bool is_etcd() const { return is_etcd_; }
 
   struct Image {
     std::shared_ptr<const backup::EtcdDatabase> contents;
@@ -79,6 +81,7 @@ class Source {
   Terminal* const terminal_;
   const std::string work_directory_;
   uint64_t id_ = 0;
+  bool is_etcd_ = false;
   PosixFileSystem files_;
   net::SystemClock clock_;
   std::optional<client::Watcher> watcher_;

@@ -1,0 +1,304 @@
+#include "kv/store/row_applier.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/mutant.h"
+#include "kv/command/counter.h"
+#include "kv/table/query_reader.h"
+
+namespace keel::kv {
+
+namespace {
+
+// A claim makes at most so many tasks dead letters before it finds one to hand out.
+constexpr int kBuriedTasksMax = 16;
+// Each claim of a transaction passes the tasks that the earlier ones have taken.
+constexpr uint64_t kPassedTaskCostBytes = 500;
+
+}  // namespace
+
+bool RowApplier::Refuse(const MaybeRefusal& refusal, std::string_view key) {
+  if (refusal.has_value()) plan_.Refuse(RefuseForKey(refusal->error, key, refusal->details));
+  return refusal.has_value();
+}
+
+const Table* RowApplier::FindTable(const std::string& name, bool is_queue) {
+  const Table* const table = parts_.tables->Find(name);
+  if (table != nullptr && table->is_queue == is_queue) return table;
+  Refuse(table == nullptr ? RowRefusal{KvError::kNoSuchTable, "create it first"}
+                          : RowRefusal{KvError::kBadTableRequest,
+                                       is_queue ? "this is no queue" : "this is a queue"},
+         name);
+  return nullptr;
+}
+
+std::optional<JsonFields> RowApplier::ParseRow(const Table& table, const KeyValueView& row) {
+  Result<JsonFields> fields = table.ParseRow(row);
+  if (fields.ok()) return *std::move(fields);
+  Refuse(RowRefusal{KvError::kBadRow, std::string(fields.status().message())}, row.key);
+  return std::nullopt;
+}
+
+Result<std::optional<KeyValue>> RowApplier::Read(const std::string& key) {
+  KEEL_ASSIGN_OR_RETURN(auto row, plan_.keys().Get(key, plan_.keys().revision()));
+  plan_.Charge(kKeyCostBytes + (row.has_value() ? kParseCostBytes * row->value.size() : 0));
+  return row;
+}
+
+void RowApplier::Rewrite(const KeyValue& row, std::string value) {
+  plan_.PutComputed({.key = row.key,
+                     .value = std::move(value),
+                     .lease = row.lease,
+                     .expires_at_ms = row.expires_at_ms});
+}
+
+// ---- inserts ----
+
+Result<uint64_t> RowApplier::FindHighestNumber(const Table& table, uint64_t taken) {
+  const KeyRange higher{RowKey(table.name, IdOfNumber(taken)),
+                        RowKey(table.name, IdOfNumber(uint64_t{INT64_MAX} + 1))};
+  const auto rows = plan_.keys().Walk(higher, plan_.keys().revision(), Direction::kBackward, true);
+  while (!plan_.IsOverBudget() && rows->Next()) {
+    plan_.Charge(PassCostBytes(rows->key()));
+    if (const uint64_t number = NumberOfId(table.IdIn(rows->key()))) return number;
+  }
+  KEEL_RETURN_IF_ERROR(rows->status());
+  return taken;
+}
+
+Result<uint64_t> RowApplier::TakeNumber(const Table& table) {
+  const std::string key = CounterKey(table.name);
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> stored, Read(key));
+  const KeyValue counter = stored.value_or(KeyValue{.key = key, .value = "0"});
+  const int64_t last = ParseCounter(counter.value).value_or(-1);
+  if (last < 0) Refuse(RowRefusal{KvError::kNotANumber, "or it is negative"}, key);
+  uint64_t number = static_cast<uint64_t>(std::max<int64_t>(last, 0)) + 1;
+  // Rows may have been imported without their counter.
+  KEEL_ASSIGN_OR_RETURN(const auto taken, plan_.keys().Get(RowKey(table.name, IdOfNumber(number)),
+                                                           plan_.keys().revision(), false));
+  if (taken.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t highest, FindHighestNumber(table, number));
+    number = highest + 1;
+  }
+  if (number > INT64_MAX) Refuse(RowRefusal{KvError::kOverflow}, key);
+  Rewrite(counter, std::to_string(number));
+  return number;
+}
+
+std::string RowApplier::MakeValue(const InsertOp& op) {
+  std::string value = op.value;
+  if (!op.references.empty()) {
+    Result<JsonFields> fields = JsonFields::Parse(op.value);
+    Refuse(fields.ok() ? SetReferences(op.references, numbers_, &*fields)
+                       : RowRefusal{KvError::kBadRow, std::string(fields.status().message())},
+           op.table);
+    if (fields.ok()) value = fields->ToJson();
+  }
+  if (!op.is_task) return value;
+  const std::optional<std::string_view> body = ParseJsonValue(value);
+  if (!body.has_value()) Refuse(RowRefusal{KvError::kBadRow, "the body must be JSON"}, op.table);
+  return MakeTask(body.value_or(""), parts_.now_ms + op.after_ms);
+}
+
+Result<OpResult> RowApplier::Plan(const InsertOp& op) {
+  InsertResult result;
+  const Table* const table = FindTable(op.table, op.is_task);
+  if (table == nullptr) return OpResult(result);
+  if (op.id.empty()) {
+    KEEL_ASSIGN_OR_RETURN(result.number, TakeNumber(*table));
+  }
+  PutOp put{.key = RowKey(op.table, op.id.empty() ? IdOfNumber(result.number) : op.id),
+            .value = MakeValue(op)};
+  if (!op.id.empty()) {
+    KEEL_ASSIGN_OR_RETURN(const auto old,
+                          plan_.keys().Get(put.key, plan_.keys().revision(), false));
+    if (old.has_value()) Refuse(RowRefusal{KvError::kKeyExists}, put.key);
+  }
+  if (!op.is_task && op.after_ms != 0) put.expires_at_ms = parts_.now_ms + op.after_ms;
+  if (!op.is_task) numbers_.push_back(result.number);
+  plan_.PutComputed(std::move(put));
+  return OpResult(result);
+}
+
+// ---- updates and queries ----
+
+Result<OpResult> RowApplier::Plan(const UpdateOp& op) {
+  const Table* const table = FindTable(op.table, /*is_queue=*/false);
+  if (table == nullptr) return OpResult();
+  const std::string key = RowKey(op.table, op.id);
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> row, Read(key));
+  if (!row.has_value()) Refuse(RowRefusal{KvError::kRowNotFound}, key);
+  const ChargeCost charge = [this](uint64_t bytes) {
+    plan_.Charge(bytes);
+    return !plan_.IsOverBudget();
+  };
+  std::optional<JsonFields> fields =
+      plan_.HasFailed() ? std::nullopt : ParseRow(*table, ViewOf(*row));
+  if (!fields.has_value() || Refuse(UpdateRow(op, charge, &*fields), key) ||
+      Refuse(SetReferences(op.references, numbers_, &*fields), key)) {
+    return OpResult();
+  }
+  std::string value = fields->ToJson();
+  UpdateResult result{.value = op.returns_row ? value : ""};
+  reply_bytes_ += result.value.size();
+  Rewrite(*row, std::move(value));
+  return OpResult(std::move(result));
+}
+
+Result<OpResult> RowApplier::Plan(const QueryOp& op) {
+  // The entries of those writes are planned only at the end.
+  const KeyRange rows = RowsOf(op.table);
+  if (plan_.keys().PutsInto(rows) || plan_.keys().DeletesFrom(rows)) {
+    Refuse(RowRefusal{KvError::kBadTableRequest, "query a table before you write to it"}, op.table);
+    return OpResult();
+  }
+  if (!op.revision.IsNone()) {
+    Refuse(RowRefusal{KvError::kBadTableRequest, "a write cannot query an earlier revision"},
+           op.table);
+    return OpResult();
+  }
+  QueryReader reader(plan_.keys(), op, QueryReader::Wanted::kRows);
+  while (!reader.done()) {
+    if (plan_.IsOverBudget()) return OpResult();
+    KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
+    plan_.Charge(kKeyCostBytes + bytes);
+    reply_bytes_ += bytes;
+  }
+  if (reader.refusal().has_value()) plan_.Refuse(*reader.refusal());
+  return OpResult(reader.TakeResult());
+}
+
+// ---- tasks ----
+
+Result<std::optional<ClaimResult>> RowApplier::Claim(const Table& queue, const ClaimOp& op,
+                                                     const std::string& key) {
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> row, Read(key));
+  std::optional<JsonFields> task = row.has_value() ? ParseRow(queue, ViewOf(*row)) : std::nullopt;
+  if (!task.has_value()) return std::optional<ClaimResult>();
+  std::optional<ClaimResult> claimed = ClaimTask(
+      queue,
+      {.claim = plan_.keys().revision(), .now_ms = parts_.now_ms, .duration_ms = op.duration_ms},
+      &*task);
+  Rewrite(*row, task->ToJson());
+  if (!claimed.has_value()) return claimed;
+  claimed->number = NumberOfId(queue.IdIn(key));
+  reply_bytes_ += claimed->body.size();
+  return claimed;
+}
+
+Result<OpResult> RowApplier::Plan(const ClaimOp& op) {
+  const Table* const queue = FindTable(op.queue, /*is_queue=*/true);
+  const TableIndex* const due = queue == nullptr ? nullptr : queue->FindIndex(kDueField);
+  if (due == nullptr) {
+    Refuse(RowRefusal{KvError::kNoIndex, "see keelctl queue list"}, op.queue);
+    return OpResult();
+  }
+  ClaimResult result;
+  const auto entries = plan_.keys().Walk(PrefixRange(EntriesPrefix(due->id)),
+                                         plan_.keys().revision(), Direction::kForward, true);
+  for (int tried = 0; !plan_.HasFailed() && entries->Next();) {
+    plan_.Charge(PassCostBytes(entries->key()));
+    const std::string key = RowKey(op.queue, due->RowIdIn(entries->key()));
+    if (plan_.keys().IsDeleted(key) || plan_.keys().PutsInto({.begin = key})) {
+      plan_.Charge(kPassedTaskCostBytes);
+      continue;
+    }
+    const uint64_t due_ms = due->TimeIn(entries->key());
+    if (result.number != 0 || due_ms > parts_.now_ms || tried++ == kBuriedTasksMax) {
+      result.next_due_in_ms = due_ms - std::min(due_ms, parts_.now_ms);
+      break;
+    }
+    KEEL_ASSIGN_OR_RETURN(std::optional<ClaimResult> claimed, Claim(*queue, op, key));
+    if (claimed.has_value()) result = *std::move(claimed);
+  }
+  KEEL_RETURN_IF_ERROR(entries->status());
+  return OpResult(std::move(result));
+}
+
+Result<OpResult> RowApplier::Plan(const SettleOp& op) {
+  const Table* const queue = FindTable(op.queue, /*is_queue=*/true);
+  if (queue == nullptr) return OpResult();
+  const std::string key = RowKey(op.queue, IdOfNumber(op.number));
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> row, Read(key));
+  if (!row.has_value()) {
+    Refuse(
+        RowRefusal{op.action == SettleAction::kRetry ? KvError::kRowNotFound : KvError::kClaimLost},
+        key);
+  }
+  std::optional<JsonFields> task =
+      plan_.HasFailed() ? std::nullopt : ParseRow(*queue, ViewOf(*row));
+  if (!task.has_value() || Refuse(SettleTask(*queue, op, parts_.now_ms, &*task), key))
+    return OpResult();
+  if (op.action == SettleAction::kFinish) {
+    plan_.Delete({.begin = key});
+  } else {
+    Rewrite(*row, task->ToJson());
+  }
+  return OpResult(SettleResult{.is_dead = task->Get(kDeadField) != "null"});
+}
+
+// ---- index entries ----
+
+Status RowApplier::PlanEntriesOf(const Table& table, const PutOp& put) {
+  const std::optional<JsonFields> fields = ParseRow(table, {.key = put.key, .value = put.value});
+  if (!fields.has_value() || table.indexes.empty()) return {};
+  std::vector<std::string> old_entries;
+  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(put.key));
+  if (head.has_value()) plan_.Charge(kParseCostBytes * head->value_bytes);
+  if (head.has_value() && !plan_.IsOverBudget()) {
+    KEEL_ASSIGN_OR_RETURN(const std::string old, parts_.pending->ValueAt(put.key, head->mod));
+    old_entries = table.EntriesOf({.key = put.key, .value = old});
+  }
+  for (const TableIndex& index : table.indexes) {
+    const bool is_skipped = KEEL_MUTANT(kNewIndexMissesWrites) ? index.state != IndexState::kReady
+                                                               : index.state == IndexState::kFailed;
+    if (is_skipped) continue;
+    auto entry = index.EntryOf(*fields, table.IdIn(put.key));
+    if (!entry.ok())
+      Refuse(RowRefusal{KvError::kBadRow, std::string(entry.status().message())}, put.key);
+    if (!entry.ok() || !entry->has_value() || std::erase(old_entries, (*entry)->key) > 0) continue;
+    plan_.Charge(kKeyCostBytes + (*entry)->key.size());
+    added_.emplace(std::move((*entry)->key), NewEntry{(*entry)->unique_bytes, &table, &index});
+  }
+  if (!KEEL_MUTANT(kOldEntryStays)) removed_.insert(old_entries.begin(), old_entries.end());
+  return {};
+}
+
+Status RowApplier::CheckUnique(const std::string& key, const NewEntry& entry) {
+  const KeyRange same = PrefixRange(std::string_view(key).substr(0, entry.unique_bytes));
+  const auto row_of = [&entry](std::string_view entry_key) {
+    return RowKey(entry.table->name, entry.index->RowIdIn(entry_key));
+  };
+  bool is_taken =
+      added_.lower_bound(same.begin)->first != key && !KEEL_MUTANT(kUniqueIgnoresOwnRows);
+  const auto stored = plan_.keys().Walk(same, plan_.keys().revision(), Direction::kForward, true);
+  while (!is_taken && stored->Next())
+    is_taken = !removed_.contains(stored->key()) && !plan_.keys().IsDeleted(row_of(stored->key()));
+  // The caller may not be allowed to read the other row, so it is not named.
+  if (is_taken) Refuse(RowRefusal{KvError::kNotUnique, entry.index->NameFields()}, row_of(key));
+  return stored->status();
+}
+
+Status RowApplier::PlanEntries() {
+  if (parts_.tables->empty()) return {};
+  for (const WritePlan::Change& change : plan_.changes()) {
+    const auto* const put = std::get_if<const PutOp*>(&change);
+    const Table* const table = put == nullptr ? nullptr : parts_.tables->FindOf((*put)->key);
+    if (table != nullptr && !plan_.HasFailed()) KEEL_RETURN_IF_ERROR(PlanEntriesOf(*table, **put));
+  }
+  for (const auto& [key, entry] : added_) {
+    if (entry.unique_bytes != 0 && !plan_.HasFailed())
+      KEEL_RETURN_IF_ERROR(CheckUnique(key, entry));
+  }
+  return {};
+}
+
+Status RowApplier::WriteEntries() {
+  for (const std::string& key : removed_)
+    KEEL_RETURN_IF_ERROR(parts_.pending->Delete(key).status());
+  for (const auto& [key, entry] : added_) KEEL_RETURN_IF_ERROR(parts_.pending->Put({.key = key}));
+  return {};
+}
+
+}  // namespace keel::kv

@@ -1,0 +1,76 @@
+// Plans the operations of a transaction on rows and tasks, and then the index entries of all rows
+// that the command puts, whoever has planned them. docs/design/tables.md shows the steps.
+//
+// A refusal goes into the plan, and the results are then meaningless. The object belongs to the
+// apply role and lives for one command.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "kv/store/write_plan.h"
+#include "kv/table/row_changes.h"
+#include "kv/table/tables.h"
+
+namespace keel::kv {
+
+class RowApplier {
+ public:
+  struct Parts {
+    const Tables* tables = nullptr;
+    WritePlan* plan = nullptr;
+    PendingWrites* pending = nullptr;
+    uint64_t now_ms = 0;
+  };
+  explicit RowApplier(const Parts& parts) : parts_(parts), plan_(*parts.plan) {}
+
+  [[nodiscard]] Result<OpResult> Plan(const InsertOp& op);
+  [[nodiscard]] Result<OpResult> Plan(const UpdateOp& op);
+  [[nodiscard]] Result<OpResult> Plan(const QueryOp& op);
+  [[nodiscard]] Result<OpResult> Plan(const ClaimOp& op);
+  [[nodiscard]] Result<OpResult> Plan(const SettleOp& op);
+  // Returns the size of the rows in these results.
+  [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_; }
+
+  // Follows all operations. It refuses rows that do not fit, and duplicates.
+  Status PlanEntries();
+  // Requires that the plan has not failed.
+  Status WriteEntries();
+
+ private:
+  struct NewEntry {
+    size_t unique_bytes = 0;
+    const Table* table = nullptr;
+    const TableIndex* index = nullptr;
+  };
+
+  // Returns whether there is a refusal.
+  bool Refuse(const MaybeRefusal& refusal, std::string_view key);
+  // These two return null or nothing after a refusal.
+  [[nodiscard]] const Table* FindTable(const std::string& name, bool is_queue);
+  [[nodiscard]] std::optional<JsonFields> ParseRow(const Table& table, const KeyValueView& row);
+  [[nodiscard]] Result<std::optional<KeyValue>> Read(const std::string& key);
+  void Rewrite(const KeyValue& row, std::string value);
+
+  [[nodiscard]] Result<uint64_t> TakeNumber(const Table& table);
+  [[nodiscard]] Result<uint64_t> FindHighestNumber(const Table& table, uint64_t taken);
+  [[nodiscard]] std::string MakeValue(const InsertOp& op);
+  [[nodiscard]] Result<std::optional<ClaimResult>> Claim(const Table& queue, const ClaimOp& op,
+                                                         const std::string& key);
+
+  Status PlanEntriesOf(const Table& table, const PutOp& put);
+  Status CheckUnique(const std::string& key, const NewEntry& entry);
+
+  const Parts parts_;
+  WritePlan& plan_;
+  std::vector<uint64_t> numbers_;  // of the inserts so far
+  std::map<std::string, NewEntry> added_;
+  std::set<std::string, std::less<>> removed_;
+  uint64_t reply_bytes_ = 0;
+};
+
+}  // namespace keel::kv

@@ -1,0 +1,183 @@
+#include "kv/table/row_changes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/mutant.h"
+
+namespace keel::kv {
+
+namespace {
+
+// Each level is parsed again, so deeper objects are replaced as a whole.
+constexpr int kMergedLevelsMax = 8;
+
+constexpr uint64_t kBackoffMsMax = 3'600'000;
+
+struct RowDifference {
+  const JsonFields& before;
+  const JsonFields& after;
+  const ChargeCost& charge;
+};
+
+Result<JsonFields> ParseInner(std::string_view text, const ChargeCost& charge) {
+  if (!charge(kParseCostBytes * text.size())) return ResourceExhausted("over the budget");
+  Result<JsonFields> fields = JsonFields::Parse(text, SIZE_MAX);
+  if (fields.ok()) charge(kParseCostBytes * kKeyCostBytes * fields->all().size());
+  return fields;
+}
+
+void ApplyDifference(const RowDifference& difference, int level, JsonFields* row) {
+  const auto& before = difference.before.all();
+  for (const auto& [name, field] : before) {
+    if (!difference.after.all().contains(name)) row->Remove(name);
+  }
+  for (const auto& [name, field] : difference.after.all()) {
+    const auto old = before.find(name);
+    if (old != before.end() && old->second.value == field.value) continue;
+    if (old != before.end() && field.value.starts_with('{') && level < kMergedLevelsMax) {
+      const auto inner_before = ParseInner(old->second.value, difference.charge);
+      const auto inner_after = ParseInner(field.value, difference.charge);
+      auto inner = ParseInner(row->Get(name), difference.charge);
+      if (inner_before.ok() && inner_after.ok() && inner.ok()) {
+        ApplyDifference({*inner_before, *inner_after, difference.charge}, level + 1, &*inner);
+        row->Set(name, inner->ToJson());
+        continue;
+      }
+    }
+    row->Set(name, std::string(field.value));
+  }
+}
+
+MaybeRefusal CheckExpected(const JsonFields& expected, const JsonFields& row) {
+  for (const auto& [name, field] : expected.all()) {
+    std::string wanted;
+    std::string found;
+    if (!AppendSortable(field.value, &wanted)) {
+      return RowRefusal{KvError::kBadTableRequest,
+                        "the expected value of the " + NameField(name) +
+                            " must be a string, a 64-bit integer, a boolean or null"};
+    }
+    if (!AppendSortable(row.Get(name), &found) || found != wanted)
+      return RowRefusal{KvError::kNotAsExpected, NameField(name)};
+  }
+  return std::nullopt;
+}
+
+MaybeRefusal AddToField(const FieldAdd& add, JsonFields* row) {
+  const std::string_view text = row->Get(add.field);
+  const std::optional<int64_t> old = text == "null" ? 0 : JsonInteger(text);
+  int64_t sum = 0;
+  const KvError refused = !old.has_value()                                ? KvError::kNotANumber
+                          : __builtin_add_overflow(*old, add.delta, &sum) ? KvError::kOverflow
+                          : sum < add.min || sum > add.max                ? KvError::kOutOfBounds
+                                                                          : KvError::kNone;
+  if (refused != KvError::kNone) return RowRefusal{refused, NameField(add.field)};
+  row->Set(add.field, std::to_string(sum));
+  return std::nullopt;
+}
+
+uint64_t TaskNumber(const JsonFields& task, std::string_view field) {
+  return static_cast<uint64_t>(std::max<int64_t>(JsonInteger(task.Get(field)).value_or(0), 0));
+}
+
+// `field` is kDueField or kDeadField.
+void Schedule(std::string_view field, uint64_t time_ms, JsonFields* task) {
+  task->Remove(field == kDueField ? kDeadField : kDueField);
+  task->Set(field, std::to_string(time_ms));
+}
+
+}  // namespace
+
+MaybeRefusal SetReferences(std::span<const Reference> references, std::span<const uint64_t> numbers,
+                           JsonFields* row) {
+  for (const Reference& reference : references) {
+    if (reference.insert >= numbers.size() || numbers[reference.insert] == 0) {
+      return RowRefusal{KvError::kBadTableRequest,
+                        "the " + NameField(reference.field) +
+                            " must refer to an earlier insert of the transaction, without an id"};
+    }
+    row->Set(reference.field, std::to_string(numbers[reference.insert]));
+  }
+  return std::nullopt;
+}
+
+MaybeRefusal UpdateRow(const UpdateOp& op, const ChargeCost& charge, JsonFields* row) {
+  JsonFields objects[3];
+  const std::pair<const char*, std::string_view> texts[] = {
+      {"expected", op.expected}, {"base", op.base}, {"set", op.set}};
+  for (size_t i = 0; i < std::size(texts); ++i) {
+    if (texts[i].second.empty()) continue;
+    Result<JsonFields> parsed = JsonFields::Parse(texts[i].second);
+    if (!parsed.ok()) {
+      return RowRefusal{KvError::kBadTableRequest,
+                        std::string(parsed.status().WithContext(texts[i].first).message())};
+    }
+    objects[i] = *std::move(parsed);
+  }
+  if (MaybeRefusal refusal = CheckExpected(objects[0], *row)) return refusal;
+  ApplyDifference({.before = objects[1], .after = objects[2], .charge = charge}, 1, row);
+  for (const std::string& field : op.remove) row->Remove(field);
+  for (const FieldAdd& add : op.add) {
+    if (MaybeRefusal refusal = AddToField(add, row)) return refusal;
+  }
+  return std::nullopt;
+}
+
+// ---- tasks ----
+
+std::string MakeTask(std::string_view body, uint64_t due_ms) {
+  JsonFields task;
+  task.Set(kBodyField, std::string(body));
+  task.Set(kAttemptsField, "0");
+  Schedule(kDueField, due_ms, &task);
+  return task.ToJson();
+}
+
+std::optional<ClaimResult> ClaimTask(const Table& queue, const ClaimTerms& terms,
+                                     JsonFields* task) {
+  if (task->Get(kClaimField) != "null")
+    task->Set(kErrorField, QuoteJson("the claim has ended before the task was finished"));
+  const uint64_t attempts = TaskNumber(*task, kAttemptsField) + 1;
+  if (attempts > queue.attempts_max) {
+    task->Remove(kClaimField);
+    Schedule(kDeadField, terms.now_ms, task);
+    return std::nullopt;
+  }
+  task->Set(kAttemptsField, std::to_string(attempts));
+  task->Set(kClaimField, std::to_string(terms.claim.value()));
+  Schedule(kDueField, terms.now_ms + ClaimMs(terms.duration_ms), task);
+  return ClaimResult{.body = std::string(task->Get(kBodyField)),
+                     .attempts = attempts,
+                     .claim = terms.claim,
+                     .error = JsonString(task->Get(kErrorField)).value_or("")};
+}
+
+MaybeRefusal SettleTask(const Table& queue, const SettleOp& op, uint64_t now_ms, JsonFields* task) {
+  if (op.action == SettleAction::kRetry) {
+    if (task->Get(kDeadField) == "null")
+      return RowRefusal{KvError::kNotAsExpected, "the task is no dead letter"};
+    task->Set(kAttemptsField, "0");
+    Schedule(kDueField, now_ms, task);
+    return std::nullopt;
+  }
+  const bool is_own =
+      TaskNumber(*task, kClaimField) == op.claim.value() || KEEL_MUTANT(kLostClaimFinishes);
+  if (op.claim.IsNone() || !is_own || TaskNumber(*task, kDueField) <= now_ms)
+    return RowRefusal{KvError::kClaimLost};
+  if (op.action == SettleAction::kExtend)
+    Schedule(kDueField, now_ms + ClaimMs(op.duration_ms), task);
+  if (op.action != SettleAction::kFail) return std::nullopt;
+  task->Remove(kClaimField);
+  task->Set(kErrorField, QuoteJson(std::string_view(op.error).substr(0, kTaskErrorBytesMax)));
+  const uint64_t attempts = TaskNumber(*task, kAttemptsField);
+  if (attempts >= queue.attempts_max) {
+    Schedule(kDeadField, now_ms, task);
+  } else {
+    const uint64_t backoff_ms = queue.backoff_ms << (std::clamp<uint64_t>(attempts, 1, 32) - 1);
+    Schedule(kDueField, now_ms + std::min(backoff_ms, kBackoffMsMax), task);
+  }
+  return std::nullopt;
+}
+
+}  // namespace keel::kv

@@ -1,0 +1,159 @@
+"""Tests tables and queues on real members, through the JSON gateway. The model in tests/unit/kv covers their rules."""
+
+import base64
+import concurrent.futures
+import json
+import shutil
+import threading
+import urllib.error
+import urllib.request
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import STEADY_LEADER
+from tests.system.backup.calls import succeeds
+
+pytestmark = pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, "--max-txn-ops=1000"])
+HOUR_MS = 3_600_000
+
+
+def post(member, path, **message):
+    """Returns the reply, which has the field `error` after a failure."""
+    try:
+        with urllib.request.urlopen(f"{member.client_url}/v3/keel/{path}", json.dumps(message).encode(), timeout=120) as reply:
+            return json.load(reply)
+    except urllib.error.HTTPError as error:
+        return json.load(error)
+    except OSError as error:
+        return {"error": str(error)}
+
+
+def txn(member, *operations):
+    return post(member, "txn", success=operations)
+
+
+def insert(**row):
+    return {"request_insert": {"table": "orders", "value": json.dumps(row)}}
+
+
+def enqueue(body, delay_ms=0):
+    return {"request_enqueue": {"queue": "mails", "body": json.dumps(body), "delay_ms": delay_ms}}
+
+
+def create(member, *fields):
+    return post(member, "tables/create", name="orders", indexes=[{"fields": [field]} for field in fields])
+
+
+def fill(member, thousands):
+    for _ in range(thousands):
+        assert "error" not in txn(member, *(insert(user=number % 10, total=number) for number in range(1000)))
+
+
+def count_rows(member, **equal):
+    reply = txn(member, {"request_query": {"table": "orders", "equal": json.dumps(equal)}})
+    return reply.get("error") or len(reply["responses"][0]["response_query"].get("rows", []))
+
+
+def verify(member):
+    reply = post(member, "tables/verify", name="orders")
+    return reply.get("error") or (int(reply.get("rows", 0)), int(reply.get("entries", 0)), reply.get("problems", []))
+
+
+def start_claims(pool, member, count, **options):
+    """Returns when all of them have found the queue empty."""
+    before = member.metric("etcd_server_proposals_applied_total")
+    calls = [pool.submit(post, member, "tables/claim", queue="mails", wait_ms=HOUR_MS, **options) for _ in range(count)]
+    wait_for("the claims wait", lambda: member.metric("etcd_server_proposals_applied_total") >= before + count)
+    return calls
+
+
+@pytest.mark.cluster(nodes=3)
+def test_an_index_is_built_under_writes_and_across_a_failover(cluster):
+    leader = cluster.leader()
+    member = cluster.others(leader)[0]
+    create(leader)
+    fill(leader, 20)
+    done = threading.Event()
+
+    def change_rows():
+        number = 0
+        while not done.is_set():
+            number = (number + 7919) % 20_000
+            txn(member, {"request_update": {"table": "orders", "id": base64.b64encode(b"%020d" % (number + 1)).decode(),
+                                            "add": [{"field": "total", "delta": 1}]}})
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(change_rows)
+        try:
+            assert create(leader, "user", "total")["tables"][0]["indexes"][1]["state"] == "BUILDING"
+            leader.kill()
+            wait_for("the new leader completes the indexes", lambda: count_rows(member, user=3) == 2000 and count_rows(member, total=-1) == 0, 120)
+        finally:
+            done.set()
+        writer.result()
+    leader.start()
+    for one in cluster.members:
+        wait_for(f"the indexes of {one.name} are right", lambda each=one: verify(each) == (20_000, 40_000, []), 120)
+
+
+def test_waiting_workers_get_a_task_each_without_polling(cluster):
+    member = cluster.members[0]
+    post(member, "tables/create", name="mails", queue={})
+    with concurrent.futures.ThreadPoolExecutor(20) as pool:
+        calls = start_claims(pool, member, 20, duration_ms=HOUR_MS)
+        before = member.last_index()
+        txn(member, enqueue("first"))
+        next(concurrent.futures.as_completed(calls))
+        assert member.last_index() < before + 10, "one task has woken many workers"
+        txn(member, *(enqueue(number) for number in range(18)), enqueue("late", delay_ms=300))
+        assert sorted(int(call.result()["task"]["number"]) for call in calls) == list(range(1, 21))
+    assert "task" not in post(member, "tables/claim", queue="mails", wait_ms=50)
+    assert 'keel_queue_later_tasks{queue="mails"} 20\n' in member.fetch("/metrics")[1]
+
+
+def test_a_waiting_worker_gets_the_task_of_an_ended_claim_and_does_not_delay_a_stop(cluster):
+    member = cluster.members[0]
+    post(member, "tables/create", name="mails", queue={"max_attempts": 2})
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        calls = start_claims(pool, member, 3, duration_ms=100)
+        txn(member, enqueue("never finished"))
+        wait_for("it is a dead letter", lambda: 'keel_queue_dead_letters{queue="mails"} 1\n' in member.fetch("/metrics")[1])
+        assert member.stop() == 0
+        assert sorted(call.result().get("task", {}).get("attempts", "") for call in calls) == ["", "1", "2"]
+
+
+def test_a_crash_in_a_huge_delete_leaves_rows_and_entries_together(cluster):
+    member = cluster.members[0]
+    create(member, "user", "total")
+    fill(member, 30)
+    before = member.last_index()
+    with cluster.start_client("etcdctl", "del", "orders/", "--prefix", "--command-timeout=120s") as client:
+        # The first attempt has too small a budget.
+        wait_for("the delete is in the log", lambda: member.last_index() >= before + 2, pause_s=0.01)
+        member.kill()
+        client.kill()
+    cluster.start()
+    assert verify(member) in ((0, 0, []), (30_000, 60_000, []))
+
+
+def test_a_snapshot_in_the_format_of_etcd_brings_the_tables_back(cluster):
+    member, path = cluster.members[0], cluster.directory / "saved.db"
+    create(member, "user")
+    fill(member, 1)
+    assert cluster.etcdctl("snapshot", "save", str(path)).returncode == 0
+    member.stop()
+    shutil.rmtree(member.data_dir)
+    succeeds("restore", str(path), f"--name={member.name}", f"--data-dir={member.data_dir}", f"--initial-cluster={cluster.initial}",
+             "--initial-cluster-token=test")
+    cluster.start()
+    assert txn(member, insert(user=3))["responses"][0]["response_insert"]["number"] == "1001"
+    assert (count_rows(member, user=3), verify(member)) == (101, (1001, 1001, []))
+
+
+def test_under_a_schema_puts_meet_both_rules_and_inserts_are_refused(cluster):
+    member = cluster.members[0]
+    create(member, "user")
+    assert member.put("__keel/schemas/values/orders/", '{"required": ["total"]}')
+    assert [member.put("orders/a", value) for value in ('{"user": 1}', '{"user": 1.5, "total": 1}', '{"user": 1, "total": 1}')] == [False, False, True]
+    assert "which its schema could not check" in txn(member, insert(user=1))["error"]
+    assert count_rows(member, user=1) == 1

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "api/keel/history.pb.h"
+#include "base/schema_prefix.h"
 #include "base/timestamp.h"
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/view_call.h"
@@ -272,12 +273,19 @@ Result<Origin> History::VisitChanges(HistoryRequest request, const Archive::Visi
 
 Result<std::vector<Change>> History::DiffRevisions(const KeyRange& range, Revision from,
                                                    Revision to) const {
-  Result<std::vector<Change>> by_states = DiffStates(range, from, to);
-  if (by_states.status().code() != Code::kOutOfRange) return by_states;
-  // No read can see a compacted revision, but the changes under a kept prefix lead there.
-  Result<std::vector<Change>> summed = SumChanges(range, from, to);
-  const Code code = summed.status().code();
-  return code == Code::kOutOfRange || code == Code::kUnimplemented ? by_states : summed;
+  Result<std::vector<Change>> changes = DiffStates(range, from, to);
+  if (changes.status().code() == Code::kOutOfRange) {
+    // No read can see a compacted revision, but the changes under a kept prefix lead there.
+    Result<std::vector<Change>> summed = SumChanges(range, from, to);
+    const Code code = summed.status().code();
+    if (code != Code::kOutOfRange && code != Code::kUnimplemented) changes = std::move(summed);
+  }
+  KEEL_RETURN_IF_ERROR(changes.status());
+  // Only the server writes the definitions and the indexes of tables.
+  std::erase_if(*changes, [&](const Change& change) {
+    return (view_.prefix + change.key).starts_with(kTablesPrefix);
+  });
+  return changes;
 }
 
 Result<std::vector<Change>> History::SumChanges(const KeyRange& range, Revision from,

@@ -28,7 +28,7 @@ Route ForWrites() { return {.kind = Route::Kind::kPreferLeader}; }
 bool ReadsOnly(const Txn& txn) {
   const auto reads = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return ReadsOnly(*nested);
-    return std::holds_alternative<GetRequest>(step);
+    return std::holds_alternative<GetRequest>(step) || std::holds_alternative<QueryRequest>(step);
   };
   return std::all_of(txn.then_steps().begin(), txn.then_steps().end(), reads) &&
          std::all_of(txn.else_steps().begin(), txn.else_steps().end(), reads);
@@ -38,7 +38,7 @@ bool ReadsRange(const Txn& txn) {
   const auto reads_range = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return ReadsRange(*nested);
     const auto* get = std::get_if<GetRequest>(&step);
-    return get != nullptr && !get->range.IsOne();
+    return get != nullptr ? !get->range.IsOne() : std::holds_alternative<QueryRequest>(step);
   };
   return std::ranges::any_of(txn.then_steps(), reads_range) ||
          std::ranges::any_of(txn.else_steps(), reads_range);
@@ -52,7 +52,7 @@ Done<Result<Answer>> ExplainKeelTxnErrors(std::string prefix, Done<Result<Answer
       return done(WithoutKeyPrefix(prefix, answer.status()));
     }
     done(answer.status().WithContext(
-        "counters, TTLs and conditions on numbers need Keel, and this server seems to be etcd"));
+        "counters, TTLs, tables and queues need Keel, and this server seems to be etcd"));
   };
 }
 

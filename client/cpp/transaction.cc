@@ -15,6 +15,10 @@ namespace {
 
 // The pause after a conflict is random. Its limit doubles each time, up to 128 ms.
 constexpr uint32_t kPauseDoublingsMax = 7;
+// Ends a transaction whose timeout applies to each call.
+constexpr uint32_t kConflictsMax = 100;
+// A server's default limit for the operations of one call.
+constexpr size_t kFetchReadsMax = 128;
 
 Status TransactionEndedError() {
   return FailedPrecondition("the transaction has been committed: begin a new one");
@@ -31,6 +35,7 @@ struct Transaction::State {
   // Returns nothing if there is no timeout.
   [[nodiscard]] std::optional<Milliseconds> TimeLeft() const {
     if (view().timeout.count() == 0) return std::nullopt;
+    if (has_timeout_per_call) return view().timeout;
     return view().timeout -
            std::chrono::floor<Milliseconds>(std::chrono::steady_clock::now() - began);
   }
@@ -52,23 +57,26 @@ struct Transaction::State {
     Fail(Aborted(std::move(words)));
   }
 
-  void Log(Workspace::Write write) {
-    if (is_committed) return Fail(TransactionEndedError());
-    workspace.Log(std::move(write));
+  // Returns false, and fails the transaction, after the commit.
+  bool MayWrite() {
+    if (is_committed) Fail(TransactionEndedError());
+    return !is_committed;
   }
 
-  // Continues a read, or the commit if `query` is null. Returns the next call, or else nothing and
+  // Continues a read, or the commit if `read` is null. Returns the next call, or else nothing and
   // sets `rows`.
-  std::optional<Txn> Advance(const internal::Query* query, internal::StoredRows* rows) {
+  std::optional<Txn> Advance(const internal::ReadRequest* read, Rows* rows) {
     std::optional<Txn> next;
     if (failure.ok() && !workspace.needs_fetch()) {
-      if (query == nullptr) {
+      if (read == nullptr) {
         next = PlanCommit();
       } else {
-        *rows = is_committed ? TransactionEndedError() : workspace.Read(*query);
+        *rows = is_committed ? TransactionEndedError() : workspace.Read(*read);
       }
     }
-    if (failure.ok() && workspace.needs_fetch()) next = workspace.PlanFetch();
+    // ShardedKv needs one operation for itself.
+    const size_t reads_max = kFetchReadsMax - (std::holds_alternative<ShardedKv>(kv) ? 1 : 0);
+    if (failure.ok() && workspace.needs_fetch()) next = workspace.PlanFetch(reads_max);
     if (next.has_value() && TimeLeft().value_or(Milliseconds(1)).count() <= 0) Fail(TimeoutError());
     if (failure.ok()) return next;
     *rows = failure;
@@ -105,16 +113,11 @@ struct Transaction::State {
     }
     if (IsOutcomeUnknown(status)) return Fail(status);
     if (status.code() == Code::kUnimplemented && workspace.FallBackToEtcd()) return;
-    // A numbered key has turned out to be one that the transaction also names itself.
-    const bool is_duplicate =
-        status.message().find("duplicate key given") != std::string_view::npos;
-    if (is_duplicate && workspace.ResolveNumbers()) return;
     if (IsTooLarge(status)) {
       return Fail(status.WithContext(
           "the transaction reads or writes too much (by default 128 keys each; with etcd, every "
           "listed key counts): split it, or raise the server's --max-txn-ops"));
     }
-    if (status.code() == Code::kAlreadyExists) return Fail(ExplainTakenNumber(status));
     if (!status.ok()) return Fail(status);
     if (!reply->succeeded) {
       return NoteConflict("another client has changed keys that the transaction has read");
@@ -123,9 +126,9 @@ struct Transaction::State {
     is_committed = true;
   }
 
-  internal::StoredRows Run(const internal::Query* query) {
-    internal::StoredRows rows = std::vector<internal::StoredRow>();
-    while (std::optional<Txn> txn = Advance(query, &rows)) {
+  Rows Run(const internal::ReadRequest* read) {
+    Rows rows = internal::StoredRows();
+    while (std::optional<Txn> txn = Advance(read, &rows)) {
       OnReply(internal::Await<Result<TxnResult>>(*view().core, [&](Done<Result<TxnResult>> done) {
         Send(std::move(*txn), std::move(done));
       }));
@@ -136,6 +139,7 @@ struct Transaction::State {
   const AnyKv kv;
   const std::chrono::steady_clock::time_point began = std::chrono::steady_clock::now();
   uint32_t conflicts = 0;
+  bool has_timeout_per_call = false;
 
   // ---- the current attempt ----
   Workspace workspace;
@@ -148,9 +152,8 @@ struct Transaction::State {
 class Transaction::AsyncRun final : public Cancellable,
                                     public std::enable_shared_from_this<AsyncRun> {
  public:
-  AsyncRun(std::shared_ptr<State> state, std::optional<internal::Query> query,
-           Done<internal::StoredRows> done)
-      : state_(std::move(state)), query_(std::move(query)), done_(std::move(done)) {}
+  AsyncRun(std::shared_ptr<State> state, std::optional<internal::ReadRequest> read, Done<Rows> done)
+      : state_(std::move(state)), read_(std::move(read)), done_(std::move(done)) {}
 
   Operation Start() {
     state_->view().core->executor().Post([self = shared_from_this()] { self->Continue(); });
@@ -165,8 +168,8 @@ class Transaction::AsyncRun final : public Cancellable,
 
  private:
   void Continue() {
-    internal::StoredRows rows = std::vector<internal::StoredRow>();
-    std::optional<Txn> txn = state_->Advance(query_.has_value() ? &*query_ : nullptr, &rows);
+    Rows rows = internal::StoredRows();
+    std::optional<Txn> txn = state_->Advance(read_.has_value() ? &*read_ : nullptr, &rows);
     if (!txn.has_value()) return done_(std::move(rows));
     if (is_cancelled_) {
       state_->Fail(Cancelled("the operation was cancelled"));
@@ -181,8 +184,8 @@ class Transaction::AsyncRun final : public Cancellable,
   }
 
   const std::shared_ptr<State> state_;
-  const std::optional<internal::Query> query_;
-  Done<internal::StoredRows> done_;
+  const std::optional<internal::ReadRequest> read_;
+  Done<Rows> done_;
   Operation running_;
   bool is_cancelled_ = false;
 };
@@ -192,50 +195,65 @@ int64_t Number::value() const {
   return state_->value.value_or(0);
 }
 
-std::string Number::text() const {
-  if (state_->value.has_value()) return KeyPart(*state_->value).text();
-  if (state_->placeholder.empty()) state_->placeholder = NewPlaceholder();
-  return state_->placeholder;
-}
-
 Transaction::Transaction(AnyKv kv) : state_(std::make_shared<State>(std::move(kv))) {}
 
-internal::StoredRows Transaction::ReadStored(const internal::Query& query) {
-  return state_->Run(&query);
+Transaction::Rows Transaction::ReadStored(const internal::ReadRequest& request) {
+  return state_->Run(&request);
 }
 
-Operation Transaction::StartRead(internal::Query query, Done<internal::StoredRows> done) {
-  return std::make_shared<AsyncRun>(state_, std::move(query), std::move(done))->Start();
+Operation Transaction::StartRead(std::shared_ptr<State> state, internal::ReadRequest request,
+                                 Done<Rows> done) {
+  return std::make_shared<AsyncRun>(std::move(state), std::move(request), std::move(done))->Start();
 }
 
-void Transaction::PutRow(std::string key, Result<std::string> value, Expiry expiry,
-                         internal::RowIndexes indexes, bool is_appended) {
+void Transaction::PutEncoded(std::string key, Result<std::string> value, Expiry expiry) {
   if (!value.ok()) return state_->Fail(internal::NameKeyIn(value.status(), key));
-  state_->Log({.key = std::move(key),
-               .value = std::move(*value),
-               .expiry = expiry,
-               .indexes = std::move(indexes),
-               .is_appended = is_appended});
+  if (state_->MayWrite()) state_->workspace.LogPut(std::move(key), std::move(*value), expiry);
 }
 
-void Transaction::DeleteRow(std::string key, internal::RowIndexes indexes) {
-  state_->Log({.key = std::move(key), .indexes = std::move(indexes)});
+void Transaction::Delete(std::string key) {
+  if (state_->MayWrite()) state_->workspace.LogPut(std::move(key), std::nullopt, {});
 }
 
 Number Transaction::Add(std::string key, int64_t delta, Bounds bounds) {
+  return Log(
+      AddRequest{.key = std::move(key), .delta = delta, .min = bounds.min, .max = bounds.max});
+}
+
+Number Transaction::Log(Result<Txn::Step> step, const References& references) {
   Number number;
-  state_->Log({.key = std::move(key), .number = number.state_, .delta = delta, .bounds = bounds});
+  state_->Fail(step.status());
+  if (!step.ok() || !state_->MayWrite()) return number;
+  std::vector<FieldReference> fields;
+  for (const auto& [field, reference] : references) {
+    if (const auto insert = state_->workspace.FindInsert(reference.number_.state_.get())) {
+      fields.push_back({.field = field, .insert = *insert});
+    } else {
+      state_->Fail(InvalidArgument("the reference for the field '" + field +
+                                   "' is from another transaction, or from another run of this "
+                                   "one: after a commit, store its number()"));
+    }
+  }
+  if (auto* insert = std::get_if<InsertRequest>(&*step)) insert->references = fields;
+  if (auto* update = std::get_if<UpdateRequest>(&*step)) update->references = fields;
+  if (auto* enqueue = std::get_if<EnqueueRequest>(&*step)) enqueue->references = fields;
+  state_->workspace.LogStep(std::move(*step), number.state_);
   return number;
 }
 
 Status Transaction::Commit() { return state_->Run(nullptr).status(); }
 
-Operation Transaction::StartCommit(Done<Status> done) {
-  auto report = [done = std::move(done)](const internal::StoredRows& rows) mutable {
-    done(rows.status());
-  };
-  return std::make_shared<AsyncRun>(state_, std::nullopt, std::move(report))->Start();
+Result<int64_t> Transaction::CommitFor(const Number& number) {
+  KEEL_RETURN_IF_ERROR(Commit());
+  return number.value();
 }
+
+Operation Transaction::StartCommit(std::shared_ptr<State> state, Done<Status> done) {
+  auto report = [done = std::move(done)](const Rows& rows) mutable { done(rows.status()); };
+  return std::make_shared<AsyncRun>(std::move(state), std::nullopt, std::move(report))->Start();
+}
+
+void Transaction::ApplyTimeoutToEachCall() { state_->has_timeout_per_call = true; }
 
 Revision Transaction::revision() const { return state_->workspace.revision(); }
 
@@ -246,11 +264,21 @@ Result<Milliseconds> Transaction::Restart() {
   const uint64_t limit_ms = uint64_t{1} << std::min(state_->conflicts++, kPauseDoublingsMax);
   const Milliseconds pause(static_cast<int64_t>(prng.Below(limit_ms)));
   if (state_->TimeLeft().value_or(Milliseconds::max()) <= pause) return state_->TimeoutError();
+  if (state_->has_timeout_per_call && state_->conflicts == kConflictsMax) return state_->failure;
   state_->workspace.Restart();
   state_->failure = Status();
   state_->has_conflict = false;
   state_->is_committed = false;
   return pause;
+}
+
+// A transaction already splits its reads into calls at one revision.
+Operation Kv::StartGetMany(std::vector<std::string> keys,
+                           Done<Result<std::vector<std::optional<KeyValue>>>> done) const {
+  return Transaction::StartRead(Transaction(*this).state_, {.keys = std::move(keys)},
+                                [done = std::move(done)](Transaction::Rows rows) mutable {
+                                  rows.ok() ? done(std::move(rows->kvs)) : done(rows.status());
+                                });
 }
 
 }  // namespace keel::client

@@ -13,7 +13,8 @@ namespace {
 // In etcd's API, a range with this end has no upper bound.
 const std::string kNoEnd(1, '\0');
 constexpr std::string_view kOutcomeUnknown = "outcome unknown";
-constexpr std::string_view kOutOfBoundsWords = "the counter would be outside its bounds: key \"";
+constexpr std::string_view kOutOfBoundsWords = "the counter would be outside its bounds";
+constexpr std::string_view kKeyMark = ": key \"";
 
 struct KindRule {
   Code code;
@@ -38,6 +39,11 @@ constexpr auto kKindRules = std::to_array<KindRule>({
     {Code::kAlreadyExists, "", ErrorKind::kAlreadyExists},
     {Code::kNotFound, "requested lease not found", ErrorKind::kLeaseNotFound},
     {Code::kNotFound, "the lease has expired", ErrorKind::kLeaseNotFound},
+    {Code::kNotFound, "no such table or queue", ErrorKind::kNotFound},
+    {Code::kNotFound, "the row does not exist", ErrorKind::kNotFound},
+    {Code::kFailedPrecondition, "etcdserver: the row does not have the", ErrorKind::kNotAsExpected},
+    {Code::kFailedPrecondition, "etcdserver: the claim of the task has", ErrorKind::kClaimLost},
+    {Code::kFailedPrecondition, "etcdserver: no complete index fits", ErrorKind::kInvalidArgument},
     {Code::kFailedPrecondition, kClusterChangedWords, ErrorKind::kClusterChanged},
     {Code::kUnimplemented, "", ErrorKind::kUnsupported},
     {Code::kCancelled, "", ErrorKind::kClosed},
@@ -96,7 +102,9 @@ bool IsOutOfBounds(const Status& status) {
 bool IsOutOfBounds(const Status& status, std::string_view key) {
   if (!IsOutOfBounds(status)) return false;
   std::string_view shown = status.message();
-  shown.remove_prefix(shown.find(kOutOfBoundsWords) + kOutOfBoundsWords.size());
+  const size_t mark = shown.rfind(kKeyMark);
+  if (mark == std::string_view::npos) return false;
+  shown.remove_prefix(mark + kKeyMark.size());
   const std::string whole = ToPrintable(key, key.size()) + '"';
   // The server shows only the beginning of a long key.
   return shown == whole ||

@@ -1,6 +1,7 @@
 // Plans and writes an undo (keel/history.h).
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <iterator>
 #include <map>
 #include <optional>
@@ -32,6 +33,15 @@ bool InterferesWithLease(const Change& change) {
   const LeaseId current = change.before.has_value() ? change.before->lease : LeaseId();
   if (!change.after.has_value()) return !current.IsNone();
   return !change.after->lease.IsNone() && change.after->lease != current;
+}
+
+// A table whose counter went back would give the same numbers to other rows.
+bool LowersTableCounter(const std::string& view_prefix, const Change& change) {
+  const auto number = [](const std::optional<KeyValue>& kv) {
+    return kv.has_value() ? std::strtoll(kv->value.c_str(), nullptr, 10) : 0;
+  };
+  return (view_prefix + change.key).starts_with(kCountersPrefix) &&
+         number(change.after) < number(change.before);
 }
 
 template <class T>
@@ -177,6 +187,8 @@ Result<UndoPlan> History::PlanUndo(const UndoRequest& request) const {
                            std::to_string(plan.to.value()));
   }
   KEEL_ASSIGN_OR_RETURN(plan.changes, DiffRevisions(plan.range, plan.read_at, plan.to));
+  std::erase_if(plan.changes,
+                [&](const Change& change) { return LowersTableCounter(view_.prefix, change); });
   if (plan.changes.empty()) return plan;
   KEEL_RETURN_IF_ERROR(FindLastChanges(&plan));
   KEEL_RETURN_IF_ERROR(SkipProtectedKeys(&plan));

@@ -12,7 +12,7 @@ set(KEEL_PCH_NAME keel_pch_shop)
 set(KEEL_PCH_HEADERS <boost/asio/awaitable.hpp> <boost/asio/io_context.hpp> <boost/asio/steady_timer.hpp>
                      <boost/asio/use_awaitable.hpp> <nlohmann/json.hpp>)
 
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS common/*.cc queue/*.cc)
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS common/*.cc)
 keel_library(shop_common SOURCES ${sources} DEPS keel_client
              LINKS nlohmann_json::nlohmann_json OpenSSL::Crypto ${KEEL_GFLAGS} ${KEEL_CRYPT})
 set_source_files_properties(common/http.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # Beast takes as long as the rest

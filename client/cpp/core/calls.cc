@@ -111,7 +111,8 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
                             << std::min(call->attempt_timeouts, kAttemptTimeoutsCounted);
   if (IsRepeatable(call->spec.retry) && call->spec.length != Length::kUnlimited && limit_us != 0 &&
       call->spec.route.kind != Route::Kind::kEndpoint) {
-    if (options.timeout_us == 0 || options.timeout_us > limit_us) options.timeout_us = limit_us;
+    const uint64_t whole_us = limit_us + call->spec.wait_us;
+    if (options.timeout_us == 0 || options.timeout_us > whole_us) options.timeout_us = whole_us;
   }
   net::Channel* const channel = pool_.ChannelOf(endpoint);
   endpoint->upload_bytes += call->UploadBytes();
@@ -297,7 +298,8 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   if (IsReplyOfMember(status)) pool_.OnContact();
   last_failure_ = IndicatesLeaderChange(status) ? status : Status();
   if (status.ok()) {
-    if (!is_unlimited) pool_.OnAnswered(endpoint, now_us - attempt.sent_us);
+    const bool shows_latency = !is_unlimited && call->spec.wait_us == 0;
+    if (shows_latency) pool_.OnAnswered(endpoint, now_us - attempt.sent_us);
     const Hedging::Reply reply{.sent_us = attempt.sent_us, .received_us = now_us};
     if (call->spec.length == Length::kShort) hedging_.OnReply(KindOf(call->spec), reply);
     if (call->UploadBytes() != 0) hedging_.OnUpload(attempt.queued_bytes, reply);
@@ -309,7 +311,7 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   pool_.ForgetFirstIf(endpoint);
   // If the caller's timeout is shorter than the attempt timeout, a timeout says nothing about the
   // member.
-  const bool early = now_us - attempt.sent_us < ToUs(options_.attempt_timeout);
+  const bool early = now_us - attempt.sent_us < ToUs(options_.attempt_timeout) + call->spec.wait_us;
   if (status.code() == Code::kDeadlineExceeded && (is_unlimited || early)) return;
   if (never_sent || !IsReplyOfMember(status)) {
     pool_.OnUnreachable(endpoint);

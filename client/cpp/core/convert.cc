@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "base/bytes.h"
+#include "base/text.h"
 #include "client/cpp/core/outcome.h"
 
 namespace keel::client {
@@ -109,8 +110,41 @@ etcdserverpb::DeleteRangeRequest Encode(std::string_view prefix, const DeleteReq
 
 namespace {
 
+// On the wire, 0 means that the key stays for ever.
+int64_t EncodeTtl(const std::optional<Milliseconds>& ttl) {
+  if (!ttl.has_value()) return 0;
+  return ttl->count() == 0 ? 1 : ttl->count();
+}
+
+template <class Message>
+void EncodeReferences(const std::vector<FieldReference>& references, Message* to) {
+  for (const FieldReference& each : references) {
+    api::Reference* const reference = to->add_references();
+    reference->set_field(each.field);
+    reference->set_insert(each.insert);
+  }
+}
+
+void EncodeQuery(std::string_view prefix, const QueryRequest& query, api::QueryRequest* to) {
+  to->set_table(std::string(prefix) + query.table);
+  to->set_equal(query.equal);
+  to->set_order_by(query.order_by);
+  to->set_at_least(query.at_least);
+  to->set_above(query.above);
+  to->set_at_most(query.at_most);
+  to->set_below(query.below);
+  to->set_reverse(query.descending);
+  to->set_limit(Signed(std::min<uint64_t>(query.limit, INT64_MAX)));
+  to->set_cursor(query.cursor);
+  to->set_revision(Signed(query.revision.value()));
+}
+
 void EncodeCompare(std::string_view prefix, const Compare& compare, api::Compare* to) {
-  SetRange(prefix, compare.range, to->mutable_key(), to->mutable_range_end());
+  if (compare.query == nullptr) {
+    SetRange(prefix, compare.range, to->mutable_key(), to->mutable_range_end());
+  } else {
+    EncodeQuery(prefix, *compare.query, to->mutable_query()->mutable_query());
+  }
   to->set_result(static_cast<etcdserverpb::Compare::CompareResult>(compare.relation));
   to->set_target(static_cast<api::Compare::CompareTarget>(compare.subject));
   switch (compare.subject) {
@@ -130,6 +164,9 @@ void EncodeCompare(std::string_view prefix, const Compare& compare, api::Compare
     case Compare::Subject::kCount:
       to->set_target(api::Compare::COUNT);
       return to->set_count(Signed(compare.number));
+    case Compare::Subject::kQuery:
+      to->set_target(api::Compare::QUERY);
+      return to->mutable_query()->set_digest(compare.number);
   }
 }
 
@@ -144,8 +181,7 @@ struct StepEncoder {
   void operator()(const PutRequest& put) const {
     api::PutRequest* const message = to->mutable_request_put();
     *message = EncodePut<api::PutRequest>(prefix, put);
-    // On the wire, 0 means that the key stays for ever.
-    if (put.ttl.has_value()) message->set_ttl_ms(put.ttl->count() == 0 ? 1 : put.ttl->count());
+    message->set_ttl_ms(EncodeTtl(put.ttl));
     message->set_expires_at_ms(Signed(put.expires_at_ms));
     message->set_create_only(put.create_only);
   }
@@ -161,6 +197,52 @@ struct StepEncoder {
     *to->mutable_request_delete_range() = Encode(prefix, remove);
   }
   void operator()(const Txn& txn) const { *to->mutable_request_txn() = Encode(prefix, txn); }
+  void operator()(const InsertRequest& insert) const {
+    api::InsertRequest* const message = to->mutable_request_insert();
+    message->set_table(std::string(prefix) + insert.table);
+    message->set_value(insert.value);
+    message->set_id(insert.id);
+    message->set_ttl_ms(EncodeTtl(insert.ttl));
+    EncodeReferences(insert.references, message);
+  }
+  void operator()(const UpdateRequest& update) const {
+    api::UpdateRequest* const message = to->mutable_request_update();
+    message->set_table(std::string(prefix) + update.table);
+    message->set_id(update.id);
+    message->set_expected(update.expected);
+    message->set_set(update.set);
+    message->set_base(update.base);
+    for (const std::string& field : update.remove) message->add_remove(field);
+    for (const FieldAdd& each : update.add) {
+      api::UpdateRequest::Add* const add = message->add_add();
+      add->set_field(each.field);
+      add->set_delta(each.delta);
+      if (each.min.has_value()) add->set_min(*each.min);
+      if (each.max.has_value()) add->set_max(*each.max);
+    }
+    EncodeReferences(update.references, message);
+  }
+  void operator()(const QueryRequest& query) const {
+    EncodeQuery(prefix, query, to->mutable_request_query());
+  }
+  void operator()(const EnqueueRequest& enqueue) const {
+    api::EnqueueRequest* const message = to->mutable_request_enqueue();
+    message->set_queue(std::string(prefix) + enqueue.queue);
+    message->set_body(enqueue.body);
+    message->set_delay_ms(enqueue.delay.count());
+    EncodeReferences(enqueue.references, message);
+  }
+  void operator()(const SettleRequest& settle) const {
+    api::SettleRequest* const message = to->mutable_request_settle();
+    message->set_queue(std::string(prefix) + settle.queue);
+    message->set_number(settle.number);
+    message->set_claim(settle.claim);
+    message->set_action(static_cast<api::SettleRequest::Action>(settle.action));
+    message->set_duration_ms(settle.duration.count());
+    // Protobuf takes only UTF-8, but the text of an error may quote any bytes.
+    const std::string& error = settle.error;
+    message->set_error(IsUtf8(error) ? error : ToPrintable(error, error.size()));
+  }
 };
 
 }  // namespace
@@ -184,12 +266,14 @@ bool NeedsKeel(const PutRequest& request) {
 bool NeedsKeel(const Txn& txn) {
   const auto is_keel_compare = [](const Compare& compare) {
     return compare.subject == Compare::Subject::kNumber ||
-           compare.subject == Compare::Subject::kCount;
+           compare.subject == Compare::Subject::kCount ||
+           compare.subject == Compare::Subject::kQuery;
   };
   const auto is_keel_step = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return NeedsKeel(*nested);
     if (const auto* put = std::get_if<PutRequest>(&step)) return NeedsKeel(*put);
-    return std::holds_alternative<AddRequest>(step);
+    return !std::holds_alternative<GetRequest>(step) &&
+           !std::holds_alternative<DeleteRequest>(step);
   };
   return std::ranges::any_of(txn.compares(), is_keel_compare) ||
          std::ranges::any_of(txn.then_steps(), is_keel_step) ||
@@ -220,6 +304,17 @@ DeleteResult Decode(std::string_view prefix, etcdserverpb::DeleteRangeResponse* 
   return result;
 }
 
+namespace {
+
+QueryResult DecodeQuery(std::string_view prefix, const Header& header, api::QueryResponse* from) {
+  QueryResult result{.header = header, .cursor = from->cursor(), .digest = from->digest()};
+  result.rows.reserve(static_cast<size_t>(from->rows_size()));
+  for (auto& kv : *from->mutable_rows()) result.rows.push_back(ToKeyValue(prefix, &kv));
+  return result;
+}
+
+}  // namespace
+
 TxnResult Decode(std::string_view prefix, api::TxnResponse* from) {
   TxnResult result{.header = ToHeader(from->header()), .succeeded = from->succeeded()};
   for (auto& answer : *from->mutable_responses()) {
@@ -240,6 +335,22 @@ TxnResult Decode(std::string_view prefix, api::TxnResponse* from) {
         result.answers.emplace_back(
             AddResult{.header = result.header, .value = answer.response_add().value()});
         break;
+      case api::ResponseOp::kResponseInsert:
+        result.answers.emplace_back(
+            InsertResult{.header = result.header, .number = answer.response_insert().number()});
+        break;
+      case api::ResponseOp::kResponseUpdate:
+        result.answers.emplace_back(UpdateResult{.header = result.header});
+        break;
+      case api::ResponseOp::kResponseQuery:
+        result.answers.emplace_back(
+            DecodeQuery(prefix, result.header, answer.mutable_response_query()));
+        break;
+      case api::ResponseOp::kResponseSettle:
+        result.answers.emplace_back(
+            SettleResult{.header = result.header, .is_dead = answer.response_settle().is_dead()});
+        break;
+      case api::ResponseOp::kResponseClaim:  // a Txn has no such step
       case api::ResponseOp::RESPONSE_NOT_SET:
         break;
     }
@@ -251,7 +362,7 @@ Status WithoutKeyPrefix(std::string_view prefix, const Status& status) {
   const std::string mark = ": key \"";
   const std::string shown = ToPrintable(prefix, prefix.size());
   std::string message(status.message());
-  const size_t at = message.find(mark + shown);
+  const size_t at = message.rfind(mark + shown);
   if (at != std::string::npos) message.erase(at + mark.size(), shown.size());
   return {status.code(), std::move(message)};
 }

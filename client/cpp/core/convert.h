@@ -49,7 +49,7 @@ struct GetEncoding {
 [[nodiscard]] DeleteResult Decode(std::string_view prefix, etcdserverpb::DeleteRangeResponse* from);
 [[nodiscard]] TxnResult Decode(std::string_view prefix, api::TxnResponse* from);
 
-// Removes the prefix from the key with which an error about a counter ends.
+// Removes the prefix from the key with which an error about a counter or a row ends.
 [[nodiscard]] Status WithoutKeyPrefix(std::string_view prefix, const Status& status);
 
 [[nodiscard]] Status MissingAnswerError();

@@ -77,6 +77,8 @@ struct CallSpec {
   // Limit for all attempts together; 0: none.
   uint64_t timeout_us = 0;
   Length length = Length::kShort;
+  // The request lets the member wait this long, so each attempt gets that much more time.
+  uint64_t wait_us = 0;
   // The client makes this call for operations that are already counted, so the limits on operations
   // do not apply to it.
   bool by_client = false;

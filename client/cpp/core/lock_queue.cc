@@ -23,7 +23,7 @@ using Time = std::chrono::steady_clock::time_point;
 constexpr Milliseconds kQueueCheckInterval{3'000};
 constexpr Milliseconds kLoginPause{500};
 
-struct Queue {
+struct LockQueue {
   const Client* client;
   ViewOptions view;
   Kv kv;
@@ -49,7 +49,7 @@ struct Queue {
   }
 };
 
-Status Queue::Join() {
+Status LockQueue::Join() {
   turn.key = queue_request.name + "/" + HexNumber(queue_request.lease.value());
   // Each request has a key of its own, so that no release or cleanup can hit that of another.
   if (queue_request.keeps_lease) {
@@ -63,7 +63,7 @@ Status Queue::Join() {
   return {};
 }
 
-Result<Queue::Before> Queue::Poll() {
+Result<LockQueue::Before> LockQueue::Poll() {
   const GetRequest youngest_before{.range = KeyRange::Prefix(queue_request.name + "/"),
                                    .limit = 1,
                                    .order = GetRequest::Order::kDescend,
@@ -84,7 +84,7 @@ Result<Queue::Before> Queue::Poll() {
   return before;
 }
 
-Status Queue::AwaitEnd(const Before& before) const {
+Status LockQueue::AwaitEnd(const Before& before) const {
   Watcher watcher(client,
                   {.range = KeyRange::One(before.key), .start = before.as_of.Next(), .puts = false},
                   view);
@@ -95,7 +95,7 @@ Status Queue::AwaitEnd(const Before& before) const {
 
 // Waits until the cluster has deleted the key, without a timeout: the key would last as long as the
 // lease, and keep all others out.
-void Queue::Leave() const {
+void LockQueue::Leave() const {
   const Kv patient_kv(client, WithTimeout(view, Milliseconds(0)));
   Txn leave;
   leave.Then(DeleteRequest{.range = KeyRange::One(turn.key)});
@@ -135,17 +135,18 @@ bool PauseIfLoginWasUnchecked(const Status& status) {
 
 Result<Turn> WaitInQueue(const Client* client, const ViewOptions& view,
                          const QueueRequest& queue_request) {
-  Queue queue{.client = client,
-              .view = view,
-              .kv = Kv(client, view),
-              .queue_request = queue_request,
-              .deadline = std::chrono::steady_clock::now() + ClampDuration(queue_request.timeout)};
+  LockQueue queue{
+      .client = client,
+      .view = view,
+      .kv = Kv(client, view),
+      .queue_request = queue_request,
+      .deadline = std::chrono::steady_clock::now() + ClampDuration(queue_request.timeout)};
   if (const Status joined = queue.Join(); !joined.ok()) {
     if (queue_request.keeps_lease && IsOutcomeUnknown(joined)) queue.Leave();
     return joined;
   }
   while (true) {
-    const Result<Queue::Before> before = queue.Poll();
+    const Result<LockQueue::Before> before = queue.Poll();
     if (before.ok() && before->key.empty()) return queue.turn;
     Status failure = before.status();
     if (queue.AdaptiveTimeout().count() != 0 && PauseIfLoginWasUnchecked(failure)) continue;

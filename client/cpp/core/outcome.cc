@@ -27,6 +27,7 @@ constexpr auto kErrorPatterns = std::to_array<ErrorPattern>({
     {"etcdserver: this member is new or has crashed, and must catch up with a leader first: use "
      "another member, or run keelctl doctor",
      Outcome::kNotDone},
+    {"etcdserver: this restored cluster takes no writes until a second member", Outcome::kNotDone},
     {"etcdserver: unhealthy cluster", Outcome::kFinal},
     {"election: no leader", Outcome::kFinal},
     {"election: not leader", Outcome::kFinal},

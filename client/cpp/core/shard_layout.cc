@@ -27,8 +27,15 @@ Result<std::string> GroupOf(const KeyRange& range) {
   return group;
 }
 
+Status ShardedTableError() {
+  return InvalidArgument("tables and queues cannot be sharded: use them with a Kv");
+}
+
 Status CollectRanges(const Txn& txn, std::vector<KeyRange>* ranges) {
-  for (const Compare& compare : txn.compares()) ranges->push_back(compare.range);
+  for (const Compare& compare : txn.compares()) {
+    if (compare.query != nullptr) return ShardedTableError();
+    ranges->push_back(compare.range);
+  }
   for (const auto* steps : {&txn.then_steps(), &txn.else_steps()}) {
     for (const Txn::Step& step : *steps) {
       if (const auto* get = std::get_if<GetRequest>(&step)) {
@@ -44,8 +51,10 @@ Status CollectRanges(const Txn& txn, std::vector<KeyRange>* ranges) {
         ranges->push_back(KeyRange::One(put->key));
       } else if (const auto* add = std::get_if<AddRequest>(&step)) {
         ranges->push_back(KeyRange::One(add->key));
+      } else if (const auto* nested = std::get_if<Txn>(&step)) {
+        KEEL_RETURN_IF_ERROR(CollectRanges(*nested, ranges));
       } else {
-        KEEL_RETURN_IF_ERROR(CollectRanges(std::get<Txn>(step), ranges));
+        return ShardedTableError();
       }
     }
   }

@@ -19,6 +19,7 @@ struct Method {
   Retry retry;
   Length length = Length::kShort;
   Retry retry_without_session = Retry::kSafe;
+  Milliseconds wait{0};  // see CallSpec::wait_us
 };
 
 // Returns the view's own target if it has one.
@@ -38,6 +39,7 @@ Operation StartCall(const View& view, const Method& method, Route route,
                             .retry_without_session = method.retry_without_session,
                             .timeout_us = ToTimeoutUs(view.timeout),
                             .length = method.length,
+                            .wait_us = ToUs(method.wait),
                             .metadata = view.metadata,
                             .done = [done = std::move(done), decode = std::move(decode),
                                      retry = method.retry](Result<std::string> answer) mutable {

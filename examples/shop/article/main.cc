@@ -8,6 +8,7 @@
 namespace shop {
 namespace {
 
+const std::string kTexts = "article/texts/";
 const std::string kList = "article/list/";
 constexpr size_t kVersionsListedMax = 20;
 
@@ -23,11 +24,9 @@ struct Article {
 };
 KEEL_JSON(Article, id, title, text, language, author, version, published_ms, edited_ms)
 
-const Table<Article> kTexts("article/texts");
-
 // `version` in the request is the version that the author has edited, or 0 for a new article.
 Async<Json> PutArticle(const Request& request, Transaction& txn) {
-  const auto stored = co_await kTexts.Get(txn, request.id, kOrThrow);
+  const auto stored = co_await txn.Get<Article>(kTexts + request.id, kOrThrow);
   const Article old = stored.value_or(Article{.published_ms = NowMs()});
   const Article article{.id = request.id,
                         .title = request.Text("title", 200),
@@ -44,7 +43,7 @@ Async<Json> PutArticle(const Request& request, Transaction& txn) {
     throw Error(409, "edited_meanwhile",
                 "the article is at version " + std::to_string(old.version) + ": read it again");
   }
-  kTexts.Put(txn, article.id, article);
+  txn.Put(kTexts + article.id, article);
   Json entry = article;
   entry.erase("text");
   txn.Put(kList + SortableTime(article.published_ms) + "-" + article.id, entry);
@@ -56,8 +55,7 @@ Async<Json> ListArticles(const Request& request, Transaction& txn) {
 }
 
 Async<Json> GetArticle(const Request& request, Transaction& /*txn*/) {
-  static const client::Cache cache(Keel(),
-                                   {.prefix = kTexts.KeyOf(""), .timeout = RequestTimeout()});
+  static const client::Cache cache(Keel(), {.prefix = kTexts, .timeout = RequestTimeout()});
   const auto article = co_await cache.Get<Article>(request.id, kOrThrow);
   Metric("shop_cache_hits_total") = static_cast<double>(cache.hits());
   Metric("shop_cache_misses_total") = static_cast<double>(cache.misses());
@@ -67,7 +65,7 @@ Async<Json> GetArticle(const Request& request, Transaction& /*txn*/) {
 // Each version is the value of the key just before the revision that wrote the next one.
 Async<Json> ListVersions(const Request& request, Transaction& /*txn*/) {
   Json versions = Json::array();
-  client::GetRequest read{.range = client::KeyRange::One(kTexts.KeyOf(request.id))};
+  client::GetRequest read{.range = client::KeyRange::One(kTexts + request.id)};
   while (versions.size() < kVersionsListedMax) {
     const client::Kv kv = Home(request.context);
     keel::Result<client::GetResult> result = co_await kv.Get(read, use_awaitable);

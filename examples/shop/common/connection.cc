@@ -3,7 +3,10 @@
 #include <gflags/gflags.h>
 #include <keel/async_transact.h>
 
+#include <cstdlib>
+#include <iostream>
 #include <sstream>
+#include <thread>
 
 DEFINE_string(endpoints, "127.0.0.1:2379", "Addresses of Keel's members, separated by commas.");
 DEFINE_string(cacert, "", "File with the CA of Keel's members; empty: no TLS.");
@@ -54,6 +57,23 @@ client::Kv Home(const Context& context) {
 
 void ValueOrThrow(const keel::Status& status) {
   if (!status.ok()) throw Error(503, "unavailable", "Keel: " + status.ToString());
+}
+
+void RefuseToStart(const std::string& reason) {
+  std::cerr << "cannot start: " << reason << "; --help lists the flags\n";
+  std::_Exit(2);
+}
+
+void RepeatAtStart(const std::string& name, const std::function<keel::Status()>& call) {
+  using enum client::ErrorKind;
+  for (keel::Status status = call(); !status.ok(); status = call()) {
+    const client::ErrorKind kind = client::ErrorKindOf(status);
+    if (kind == kDenied || kind == kTls || kind == kInvalidArgument) {
+      RefuseToStart(status.ToString());
+    }
+    Log("failed", {{"work", name}, {"error", status.ToString()}});
+    std::this_thread::sleep_for(250ms);
+  }
 }
 
 Async<> RunTransaction(client::AnyKv kv, std::function<Async<>(Transaction&)> work) {

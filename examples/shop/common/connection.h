@@ -3,6 +3,7 @@
 #pragma once
 
 #include <keel/keel.h>
+#include <keel/table.h>
 
 #include <functional>
 #include <optional>
@@ -36,8 +37,15 @@ struct OrThrow {};
 inline constexpr OrThrow kOrThrow;
 
 inline const client::ListOptions kAllRows;
-// Such a put does not look for an earlier deadline, so it needs no permission to read.
-inline const client::Expiry kForever{.never = true};
+
+[[noreturn]] void RefuseToStart(const std::string& reason);
+// Repeats the call until Keel has answered it, and refuses to start if that answer is final.
+void RepeatAtStart(const std::string& name, const std::function<keel::Status()>& call);
+// Creates a table or a queue unless it exists. The service that owns it does so at each start.
+template <class TableOrQueue, class... Settings>
+void CreateAtStart(const TableOrQueue& table, Settings... settings) {
+  RepeatAtStart("create a table", [&] { return table.Create(client::Kv(Keel()), settings...); });
+}
 
 // Calls AsyncTransact(), counts the conflicts, and throws if it fails.
 Async<> RunTransaction(client::AnyKv kv, std::function<Async<>(Transaction&)> work);

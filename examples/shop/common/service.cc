@@ -4,9 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
 #include <cstdlib>
-#include <iostream>
+#include <thread>
+
+#include "base/bytes.h"
+#include "base/text.h"
 
 DEFINE_string(host, "127.0.0.1", "IPv4 address at which the balancer reaches this instance.");
 DEFINE_uint32(port, 0, "Port on which to listen; 0: any free port.");
@@ -39,6 +43,21 @@ std::string HeaderOf(const HttpRequest& http, const std::string& name) {
   return found == http.headers.end() ? "" : found->second;
 }
 
+std::string FindParameter(const HttpRequest& http, const std::string& name) {
+  std::string query = http.target;
+  std::replace(query.begin(), query.end(), '?', '&');
+  const size_t found = query.find("&" + name + "=");
+  if (found == std::string::npos) return "";
+  const size_t begin = found + name.size() + 2;
+  return query.substr(begin, query.find('&', begin) - begin);
+}
+
+Json ValuesOf(const std::vector<client::Row<Json>>& rows) {
+  Json values = Json::array();
+  for (const auto& row : rows) values.push_back(row.value);
+  return values;
+}
+
 // Sets `id` to the part of the request line that the pattern has as *.
 bool Matches(const std::string& pattern, const std::string& line, std::string* id) {
   const size_t star = pattern.find('*');
@@ -60,11 +79,6 @@ Async<Claims> Authorize(const Request& request, Transaction& txn, Access access)
     throw Error(403, "clerks_only", "only a clerk may do this");
   }
   co_return user;
-}
-
-Async<> CountWhileRunning(Async<> work, int* count) {
-  const Counted counted(count);
-  co_await std::move(work);
 }
 
 }  // namespace
@@ -93,12 +107,7 @@ int64_t Request::Number(const std::string& field, int64_t max) const {
 }
 
 std::string Request::Parameter(const std::string& name) const {
-  std::string query = http.target;
-  std::replace(query.begin(), query.end(), '?', '&');
-  const size_t found = query.find("&" + name + "=");
-  if (found == std::string::npos) return "";
-  const size_t begin = found + name.size() + 2;
-  std::string value = query.substr(begin, query.find('&', begin) - begin);
+  std::string value = FindParameter(http, name);
   if (!value.empty() && !IsName(value)) throw BadRequest("the parameter '" + name + "' is invalid");
   return value;
 }
@@ -113,21 +122,30 @@ client::ListOptions Request::Page() const {
   return {.descending = true, .limit = kPageSize, .after = Parameter("after")};
 }
 
-Json ToPage(const std::vector<client::Row<Json>>& rows) {
-  Json page = {{"items", Json::array()}};
-  for (const auto& row : rows) page["items"].push_back(row.value);
-  if (rows.size() == kPageSize) page["next"] = rows.back().id;
-  return page;
+client::QueryOptions Request::PageWhere(client::Fields equal) const {
+  client::QueryOptions query{.equal = std::move(equal), .descending = true, .limit = kPageSize};
+  const std::string hex = FindParameter(http, "after");
+  for (size_t at = 0; at < hex.size(); at += 2) {
+    const int high = keel::HexDigitValue(hex[at]);
+    const int low = keel::HexDigitValue(hex[at + 1]);
+    if (high < 0 || low < 0) throw BadRequest("the parameter 'after' is invalid");
+    query.cursor += static_cast<char>(16 * high + low);
+  }
+  return query;
+}
+
+Json ToPage(const client::RowPage<Json>& page) {
+  Json reply = {{"items", ValuesOf(page.rows)}};
+  if (!page.cursor.empty()) reply["next"] = keel::Hex(page.cursor);
+  return reply;
 }
 
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix) {
   const client::ListOptions page = request.Page();
-  co_return ToPage(co_await txn.List<Json>(prefix, page, kOrThrow));
-}
-
-void RefuseToStart(const std::string& reason) {
-  std::cerr << "cannot start: " << reason << "; --help lists the flags\n";
-  std::_Exit(2);
+  const auto rows = co_await txn.List<Json>(prefix, page, kOrThrow);
+  Json reply = {{"items", ValuesOf(rows)}};
+  if (rows.size() == kPageSize) reply["next"] = rows.back().id;
+  co_return reply;
 }
 
 Service::Service(std::string name, int argc, char** argv)
@@ -147,6 +165,10 @@ void Service::Route(std::string pattern, Access access, Handler handler) {
   endpoints_.push_back({std::move(pattern), access, std::move(handler)});
 }
 
+void Service::Work(const Queue& queue, TaskHandler handler) {
+  worker_ = StartWorker(queue, std::move(handler), LeaseTtl());
+}
+
 void Service::Run() {
   Log("started", {{"service", name_}, {"address", server_->address()}, {"pid", getpid()}});
   boost::asio::signal_set signals(EventLoop(), SIGTERM, SIGINT);
@@ -157,7 +179,7 @@ void Service::Run() {
   auto registration = client::Registration::Register(Keel(), name_, instance, {.ttl = LeaseTtl()});
   if (!registration.ok()) RefuseToStart(registration.status().ToString());
   registration_ = std::move(*registration);
-  Repeat("keep the lease", [this] { return KeepLease(); });
+  Repeat("check Keel", [this] { return CheckKeel(); });
   EventLoop().run();
   // All state is in Keel, so nothing has to be saved or closed.
   std::_Exit(0);
@@ -225,13 +247,11 @@ Async<Json> Service::Dispatch(Request& request, std::string& route) {
 
 void Service::Resolve(const std::vector<std::string>& services) {
   for (const std::string& service : services) {
-    auto resolver = client::Resolver::Resolve(Keel(), service);
-    while (client::ErrorKindOf(resolver.status()) == client::ErrorKind::kUnavailable) {
-      Log("failed", {{"work", "resolve " + service}, {"error", resolver.status().ToString()}});
-      resolver = client::Resolver::Resolve(Keel(), service);
-    }
-    if (!resolver.ok()) RefuseToStart(resolver.status().ToString());
-    resolvers_.emplace(service, std::move(*resolver));
+    RepeatAtStart("resolve " + service, [&] {
+      auto resolver = client::Resolver::Resolve(Keel(), service);
+      if (resolver.ok()) resolvers_.emplace(service, std::move(*resolver));
+      return resolver.status();
+    });
   }
 }
 
@@ -264,48 +284,37 @@ Async<Json> Service::Call(Context context, std::string service, std::string path
   }
 }
 
-// Grants a lease and renews it. Returns when the lease is lost.
-Async<> Service::KeepLease() {
-  if (is_stopping_) {
-    co_return co_await Sleep(kShutdownTimeout);
-  }
-  const client::Leases leases(Keel());
-  const client::GrantRequest grant{.ttl = LeaseTtl()};
-  const auto granted = co_await leases.Grant(grant, kOrThrow);
-  const client::RenewRequest renew{granted.id};
-  lease_ = renew.id;
-  renewed_ = std::chrono::steady_clock::now();
-  while (true) {
-    co_await Sleep(Duration(LeaseTtl()) / 4);
-    const keel::Result<client::RenewResult> renewed = co_await leases.Renew(renew, use_awaitable);
-    if (!renewed.ok()) continue;
-    if (renewed->ttl == 0s) break;
-    renewed_ = std::chrono::steady_clock::now();
-  }
-  lease_ = {};
-  if (!is_stopping_) Log("lease_lost", {{"lease", renew.id.value()}});
+// An instance is ready while a majority of Keel's members answers its reads.
+Async<> Service::CheckKeel() {
+  const client::Kv kv(Keel());
+  const std::string key = "services/" + name_ + "/";
+  co_await kv.Get(key, kOrThrow);
+  ready_until_ = std::chrono::steady_clock::now() + LeaseTtl();
+  co_await Sleep(Duration(LeaseTtl()) / 4);
 }
 
 bool Service::IsReady() const {
-  return !is_stopping_ && !lease_.IsNone() &&
-         std::chrono::steady_clock::now() - renewed_ < LeaseTtl();
-}
-
-void Service::SpawnAndFinish(Async<> work) {
-  Spawn(CountWhileRunning(std::move(work), &background_work_));
+  return !is_stopping_ && std::chrono::steady_clock::now() < ready_until_;
 }
 
 Async<> Service::Stop() {
   is_stopping_ = true;
   const auto deadline = std::chrono::steady_clock::now() + kShutdownTimeout;
+  // The running tasks need this thread, so another one waits for them.
+  has_running_tasks_ = true;
+  std::thread([this] {
+    worker_.reset();
+    boost::asio::post(EventLoop(), [this] { has_running_tasks_ = false; });
+  }).detach();
   // If Keel cannot be reached, this holds up the requests for two seconds, but they need Keel too.
   registration_->Close();
   co_await Sleep(kDrainTime);
   server_->Close();
-  while (server_->busy() + background_work_ > 0 && std::chrono::steady_clock::now() < deadline) {
+  const auto unfinished = [this] { return server_->busy() + (has_running_tasks_ ? 1 : 0); };
+  while (unfinished() > 0 && std::chrono::steady_clock::now() < deadline) {
     co_await Sleep(10ms);
   }
-  Log("stopped", {{"unfinished", server_->busy() + background_work_}});
+  Log("stopped", {{"unfinished", unfinished()}});
   EventLoop().stop();
 }
 

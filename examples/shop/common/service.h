@@ -14,6 +14,7 @@
 
 #include "examples/shop/common/connection.h"
 #include "examples/shop/common/http.h"
+#include "examples/shop/common/tasks.h"
 #include "examples/shop/common/tokens.h"
 
 namespace shop {
@@ -32,6 +33,8 @@ struct Request {
   [[nodiscard]] std::string IdempotencyKey() const;
   // Lists newest first. The parameter `after=ID` asks for the next page.
   [[nodiscard]] client::ListOptions Page() const;
+  // The same for the rows of a table that have these values.
+  [[nodiscard]] client::QueryOptions PageWhere(client::Fields equal) const;
 
   Context context;
   HttpRequest http;
@@ -40,11 +43,9 @@ struct Request {
   Claims user;  // empty if the route is for anyone
 };
 
-// Returns {"items": [...], "next": ID}, given the rows of a Page().
-[[nodiscard]] Json ToPage(const std::vector<client::Row<Json>>& rows);
+// These two return {"items": [...], "next": TEXT}, where the text is for the parameter `after`.
+[[nodiscard]] Json ToPage(const client::RowPage<Json>& page);
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix);
-
-[[noreturn]] void RefuseToStart(const std::string& reason);
 
 enum class Access : uint8_t { kAnyone, kCustomer, kClerk };
 
@@ -59,6 +60,8 @@ class Service {
 
   // `pattern` is a method and a path, such as "GET /api/orders/*".
   void Route(std::string pattern, Access access, Handler handler);
+  // Runs the tasks of one queue. Call it before Run; it waits until Keel has answered.
+  void Work(const Queue& queue, TaskHandler handler);
   // Serves until SIGTERM or SIGINT, finishes the work that has begun, and ends the process.
   [[noreturn]] void Run();
 
@@ -70,12 +73,6 @@ class Service {
   // Posts to an instance of a resolved service, and tries others while the retry budget lasts.
   Async<Json> Call(Context context, std::string service, std::string path, Json body);
 
-  // The lease that holds the tasks of this instance; none while it is lost.
-  [[nodiscard]] client::LeaseId lease() const { return lease_; }
-  [[nodiscard]] bool is_stopping() const { return is_stopping_; }
-  // Runs a coroutine in the background. A shutdown waits for it.
-  void SpawnAndFinish(Async<> work);
-
  private:
   struct Endpoint {
     std::string pattern;
@@ -85,7 +82,7 @@ class Service {
 
   Async<HttpReply> Handle(HttpRequest http);
   Async<Json> Dispatch(Request& request, std::string& route);
-  Async<> KeepLease();
+  Async<> CheckKeel();
   Async<> Stop();
   [[nodiscard]] bool IsReady() const;
 
@@ -94,10 +91,10 @@ class Service {
   std::unique_ptr<HttpServer> server_;
   std::optional<client::Registration> registration_;
   std::map<std::string, client::Resolver> resolvers_;
-  client::LeaseId lease_;
-  std::chrono::steady_clock::time_point renewed_;
+  std::optional<client::QueueWorker> worker_;
+  std::chrono::steady_clock::time_point ready_until_;
   bool is_stopping_ = false;
-  int background_work_ = 0;
+  bool has_running_tasks_ = false;
   double retry_budget_ = 0;
 };
 

@@ -6,9 +6,15 @@ import time
 
 from .processes import ShopError, wait_for
 
+INDEXED_TABLES = ("order/requests", "user/mails", "queue/order", "queue/payment", "queue/mail")
+
 
 def below(data, prefix):
     return {key[len(prefix):]: value for key, value in data.items() if key.startswith(prefix)}
+
+
+def is_waiting_to_cancel(task):
+    return "expire" in task["body"] and not task.get("attempts") and task["due_ms"] > time.time() * 1000
 
 
 class Books:
@@ -16,31 +22,28 @@ class Books:
 
     def __init__(self, shop):
         wait_for("the queues are empty", lambda: self._read(shop))
+        for table in INDEXED_TABLES:
+            shop.home.keelctl("table", "verify", table)
 
     def _read(self, shop):
-        def tasks():
-            return sorted(shop.home.read("queue/"))
-        before = tasks()
-        if any("/claims/" in key or ("/ready/" in key and int(key.split("/")[3][:13]) < time.time() * 1000) for key in before):
+        tasks = shop.home.read("queue/")
+        self.dead_letters = [key for key, task in tasks.items() if task.get("dead_ms")]
+        # Only the tasks that cancel unpaid orders may be waiting.
+        if not all(task.get("dead_ms") or is_waiting_to_cancel(task) for task in tasks.values()):
             return False
-        home = {key: value for prefix in ("order/", "payment/", "bank/", "user/mails/", "queue/")
+        home = {key: value for prefix in ("order/", "payment/", "bank/", "user/mails/", "__keel/counters/order/")
                 for key, value in shop.home.read(prefix).items()}
         self.orders_by_shard = [list(cluster.read("orders/data/").values()) for cluster in shop.clusters]
         self.items = below(home, "order/items/")
         for name, item in self.items.items():
             item["sold"] = home.get(f"order/sold/{name}", 0)
-        self.last_number = home.get("order/last-number", 0)
+        self.last_number = home.get("__keel/counters/order/requests", 0)
         self.invoices = below(home, "payment/invoices/")
         self.ledger = list(below(home, "payment/ledger/").values())
         self.transfers = [each for each in below(home, "bank/transfers/").values() if each["accepted"]]
         self.mails = list(below(home, "user/mails/").values())
-        self.mail_users = {number: mail["user"] for number, mail in below(home, "user/mails/").items()}
-        self.mail_index = set(shop.home.read("user/mails.user/", parse=bytes))
         self.requests = below(home, "order/requests/")
-        self.dead_letters = [key for key in home if key.startswith("queue/") and "/dead/" in key]
-        waiting = [task for key, task in home.items() if key.startswith("queue/") and "/ready/" in key]
-        # Only the tasks that cancel unpaid orders may be waiting, and nothing may have run meanwhile.
-        return all("expire" in task["payload"] for task in waiting) and tasks() == before
+        return shop.home.read("queue/") == tasks  # nothing has run meanwhile
 
     @property
     def orders(self):
@@ -55,10 +58,8 @@ class Books:
             yield f"{name} has no order or no invoice"
         for name in set(orders) - {order["id"] for order in self.requests.values()}:
             yield f"the order {name} belongs to no request"
-        if sorted(int(order["number"]) for order in orders.values()) != list(range(1, self.last_number + 1)):
+        if sorted(order["number"] for order in orders.values()) != list(range(1, self.last_number + 1)):
             yield f"the {len(orders)} orders do not have the numbers from 1 to {self.last_number}"
-        for key in self.mail_index ^ {f"user/mails.user/{user}/{number}" for number, user in self.mail_users.items()}:
-            yield f"the index of the mails differs from them at {key}"
         for name, promise in accepted.items():
             if any(orders.get(name, {}).get(field) != promise.order[field] for field in ("number", "user", "items", "cents")):
                 yield f"the accepted order {name} is lost or changed"

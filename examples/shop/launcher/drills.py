@@ -18,7 +18,7 @@ INTERRUPTION_S_MAX = 2
 FAILOVER_S_MAX = 0.6
 FREEZE_S = 3
 # The keys that never expire.
-KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails")
+KEPT_PREFIXES = ("orders/", "payment/", "bank/", "user/accounts/", "user/mails/")
 PUBLIC_SERVICES = ("user", "order", "payment", "article")
 
 # A fault freezes all its targets for `freeze_s` seconds, or kills them if that is 0. A pause follows the recovery.
@@ -226,6 +226,7 @@ def capacity(shop):
 
         def count():
             kept = sum(shop.home.count(prefix) for prefix in KEPT_PREFIXES)
+            kept += shop.home.count("user/mails/")  # each mail also has an index entry
             return time.monotonic(), len(customers.accepted), shop.home.metric("etcd_mvcc_put_total"), kept
         before = count()
         customers.wait_for_orders(per_customer=5, skips_pauses=False)

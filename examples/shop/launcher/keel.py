@@ -16,8 +16,8 @@ from .processes import ShopError, wait_for
 # own entry below services/.
 PERMISSIONS = {
     "user": {"readwrite": ["user/", "tokens/", "queue/mail/"]},
-    "order": {"readwrite": ["order/", "orders/", "queue/order/"], "write": ["payment/invoices/", "queue/payment/ready/"]},
-    "payment": {"readwrite": ["payment/", "queue/payment/"], "write": ["queue/order/ready/", "queue/mail/ready/"]},
+    "order": {"readwrite": ["order/", "orders/", "queue/order/"], "write": ["payment/invoices/", "queue/payment/"]},
+    "payment": {"readwrite": ["payment/", "queue/payment/"], "write": ["queue/order/", "queue/mail/"]},
     "article": {"readwrite": ["article/"]},
     "bank": {"readwrite": ["bank/"]},
     "operator": {"readwrite": ["operator/", "queue/"]},

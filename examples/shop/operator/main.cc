@@ -4,7 +4,7 @@
 //   operator/events/ID  something that has happened, such as a fault; it expires after an hour
 #include <gflags/gflags.h>
 
-#include "examples/shop/queue/queue.h"
+#include "examples/shop/common/service.h"
 
 DEFINE_string(prometheus, "127.0.0.1:9090", "Address of Prometheus, as IP:PORT.");
 
@@ -13,19 +13,35 @@ namespace {
 
 const std::string kEvents = "operator/events/";
 const Queue* const kQueues[] = {&kOrderQueue, &kPaymentQueue, &kMailQueue};
+constexpr uint64_t kDeadTasksListedMax = 100;
 
 // deploy/shop_alerts.yml defines the series that begin with shop:. This is their query,
 // URL-encoded:
 // {__name__=~"shop:.*|ALERTS"}
 const std::string kSeriesQuery = "/api/v1/query?query=%7B__name__%3D~%22shop%3A.*%7CALERTS%22%7D";
 
+std::string IdOfTask(const Queue& queue, const client::Row<Json>& task) {
+  return LabelOf(queue) + "-" + std::to_string(task.number());
+}
+
+// A queue is a table, with an index on the time at which a task has become a dead letter.
+Async<std::vector<client::Row<Json>>> FindDeadTasks(Transaction& txn, const Queue& queue) {
+  const Table<Json> tasks(queue.name());
+  const client::QueryOptions oldest{.order_by = "dead_ms", .limit = kDeadTasksListedMax};
+  const auto page = co_await tasks.Query(txn, oldest, kOrThrow);
+  co_return page.rows;
+}
+
 Async<Json> ListDeadLetters(Transaction& txn) {
   Json letters = Json::array();
   for (const Queue* queue : kQueues) {
-    const auto dead = co_await queue->ListDead(txn);
-    Metric("shop_dead_letters{queue=\"" + queue->name() + "\"}") = static_cast<double>(dead.size());
-    for (const auto& [id, task] : dead) {
-      letters.push_back({{"id", id}, {"queue", queue->name()}, {"error", task.error}});
+    const auto dead = co_await FindDeadTasks(txn, *queue);
+    Metric("shop_dead_letters{queue=\"" + LabelOf(*queue) + "\"}") =
+        static_cast<double>(dead.size());
+    for (const client::Row<Json>& task : dead) {
+      letters.push_back({{"id", IdOfTask(*queue, task)},
+                         {"queue", LabelOf(*queue)},
+                         {"error", task.value.value("error", "")}});
     }
   }
   co_return letters;
@@ -72,9 +88,13 @@ Async<Json> PutEvent(const Request& request, Transaction& txn) {
   co_return event;
 }
 
+// Does nothing if the task is no dead letter, so the request can be repeated.
 Async<Json> ReviveTask(const Request& request, Transaction& txn) {
   for (const Queue* queue : kQueues) {
-    co_await queue->Revive(txn, request.id);
+    const auto dead = co_await FindDeadTasks(txn, *queue);
+    for (const client::Row<Json>& task : dead) {
+      if (IdOfTask(*queue, task) == request.id) queue->Retry(txn, task.number());
+    }
   }
   co_return Json::object();
 }

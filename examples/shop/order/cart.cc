@@ -17,7 +17,7 @@ constexpr int64_t kSuppliedMax = 1'000'000'000;
 }  // namespace
 
 Async<Json> ListItems(const Request& /*request*/, Transaction& txn) {
-  const auto items = co_await kItems.List(txn, kAllRows, kOrThrow);
+  const auto items = co_await txn.List<Item>(kItems.KeyOf(""), kAllRows, kOrThrow);
   const auto sold = co_await txn.List<int64_t>(kSold, kAllRows, kOrThrow);
   const auto holds = co_await txn.List<int64_t>(kHolds, kAllRows, kOrThrow);
   Cart taken;
@@ -42,7 +42,12 @@ Async<Json> PutItem(const Request& request, Transaction& txn) {
   if (sold > item.supplied) {
     throw Error(409, "bad_request", std::to_string(*sold) + " are already sold: supply more");
   }
-  kItems.Put(txn, request.id, item);
+  const auto old = co_await kItems.Get(txn, request.id, kOrThrow);
+  if (old) {
+    kItems.Update(txn, request.id, {.set = Json(item).get<client::Fields>()});
+  } else {
+    kItems.InsertWithId(txn, request.id, item);
+  }
   co_return item;
 }
 
@@ -71,17 +76,17 @@ Async<int64_t> CountHeldByOthers(Transaction& txn, std::string user, std::string
 }
 
 Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart) {
-  const auto stored = co_await kCarts.Get(txn, user, kOrThrow);
+  const auto stored = co_await txn.Get<Cart>(kCarts + user, kOrThrow);
   const Cart old = stored.value_or(Cart());
   for (const auto& [item_id, count] : old) txn.Delete(kHolds + item_id + "/" + user);
   const client::Expiry expiry{.ttl = std::chrono::seconds(FLAGS_cart_seconds)};
   for (const auto& [item_id, count] : cart) txn.Put(kHolds + item_id + "/" + user, count, expiry);
-  cart.empty() ? kCarts.Delete(txn, user) : kCarts.Put(txn, user, cart, expiry);
+  cart.empty() ? txn.Delete(kCarts + user) : txn.Put(kCarts + user, cart, expiry);
   co_return old;
 }
 
 Async<Json> GetCart(const Request& request, Transaction& txn) {
-  const auto cart = co_await kCarts.Get(txn, request.user.sub, kOrThrow);
+  const auto cart = co_await txn.Get<Cart>(kCarts + request.user.sub, kOrThrow);
   co_return Json{{"items", cart.value_or(Cart())}};
 }
 

@@ -11,7 +11,9 @@ int main(int argc, char** argv) {
   service.Route("POST /api/orders", Access::kCustomer, PlaceOrder);
   service.Route("GET /api/orders", Access::kCustomer, ListOrders);
   service.Route("GET /api/orders/*", Access::kCustomer, GetOrder);
-  const Worker worker(&service, kOrderQueue, ApplyChange);
+  CreateAtStart(kItems);
+  CreateAtStart(kRequests);
+  service.Work(kOrderQueue, ApplyChange);
   Metric("shop_orders_total") = 0;
   service.Run();
 }

@@ -2,13 +2,13 @@
 //
 // In the home cluster, where one transaction can change all of them:
 //
-//   order/items/ITEM         an Item
+//   order/items/ITEM         a table of Item
 //   order/sold/ITEM          a counter: how many of the item are in orders
-//   order/last-number        a counter: the number of the newest order
 //   order/carts/USER         a Cart
 //   order/holds/ITEM/USER    how many of the item that cart holds; the cart and its holds expire
 //                            together, so an abandoned cart gives its stock back by itself
-//   order/requests/USER/KEY  the order that an idempotency key has placed; it expires after a day
+//   order/requests/NUMBER    a table that numbers each new Order, and finds it by its idempotency
+//                            key; a row expires after a day
 //
 // In the user's shard, because there are more every day:
 //
@@ -18,7 +18,7 @@
 #include <map>
 #include <string>
 
-#include "examples/shop/queue/queue.h"
+#include "examples/shop/common/service.h"
 
 namespace shop {
 
@@ -37,8 +37,9 @@ using Cart = std::map<std::string, int64_t>;
 struct Order {
   std::string id;
   // For people: it counts the orders without gaps. Unlike an id, it is used again after a restore.
-  std::string number;
+  int64_t number = 0;
   std::string user;
+  std::string request;  // the idempotency key
   Cart items;
   int64_t cents = 0;
   int64_t placed_ms = 0;
@@ -46,10 +47,11 @@ struct Order {
   std::string status = "open";
   int64_t sequence = 0;
 };
-KEEL_JSON(Order, id, number, user, items, cents, placed_ms, status, sequence)
+KEEL_JSON(Order, id, number, user, request, items, cents, placed_ms, status, sequence)
 
 inline const Table<Item> kItems("order/items");
-inline const Table<Cart> kCarts("order/carts");
+inline const Table<Order> kRequests("order/requests", {client::UniqueIndexOn("user", "request")});
+inline const std::string kCarts = "order/carts/";
 inline const std::string kSold = "order/sold/";
 inline const std::string kHolds = "order/holds/";
 

@@ -9,17 +9,23 @@ DEFINE_uint32(pay_seconds, 1800, "Time after which an unpaid order is cancelled.
 namespace shop {
 
 Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
-  // A repeated request gets the order that the first one has placed.
-  const std::string request_key =
-      "order/requests/" + request.user.sub + "/" + request.IdempotencyKey();
-  const auto earlier = co_await txn.Get<Order>(request_key, kOrThrow);
-  if (earlier && earlier->items != CartIn(request)) {
-    throw Error(422, "key_reused", "this Idempotency-Key belongs to another order: use a new one");
-  }
-  if (earlier) co_return *earlier;
-
   Order order{.id = NewId(), .user = request.user.sub, .placed_ms = NowMs()};
+  order.request = request.IdempotencyKey();
   order.items = CartIn(request);
+
+  // A repeated request gets the order that the first one has placed.
+  const client::QueryOptions same{.equal = {{"user", order.user}, {"request", order.request}}};
+  auto earlier = co_await kRequests.Query(txn, same, kOrThrow);
+  if (!earlier.rows.empty()) {
+    client::Row<Order>& first = earlier.rows.front();
+    if (first.value.items != order.items) {
+      throw Error(422, "key_reused",
+                  "this Idempotency-Key belongs to another order: use a new one");
+    }
+    first.value.number = first.number();
+    co_return first.value;
+  }
+
   if (order.items.empty()) throw Error(400, "bad_request", "an order needs at least one item");
   Cart cart = co_await ReplaceCart(txn, order.user, Cart());
   for (const auto& [item_id, count] : order.items) {
@@ -35,20 +41,18 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   if (order.cents != request.Number("cents", INT64_MAX)) {
     throw Error(409, "price_changed", "the order costs " + std::to_string(order.cents) + " cents");
   }
-  const client::Number number = txn.Add("order/last-number", 1);
-  order.number = number.text();
-  txn.Put(request_key, order, {.ttl = 24h});
-  kInvoices.Put(txn, order.id, {.order = order.id, .user = order.user, .cents = order.cents},
-                kForever);
-  kOrderQueue.Push(request.context, txn, order);
-  kPaymentQueue.Push(request.context, txn, {{"expire", order.id}},
-                     std::chrono::seconds(FLAGS_pay_seconds));
+  const client::Reference row = kRequests.Insert(txn, order, {.ttl = 24h});
+  kInvoices.InsertWithId(txn, order.id,
+                         {.order = order.id, .user = order.user, .cents = order.cents});
+  Push(request.context, txn, kOrderQueue, order, {.references = {{"number", row}}});
+  Push(request.context, txn, kPaymentQueue, {{"expire", order.id}},
+       {.delay = std::chrono::seconds(FLAGS_pay_seconds)});
 
   // One Keel transaction writes all of the above, or nothing.
   const keel::Status committed = co_await txn.Commit(use_awaitable);
   if (client::IsOutOfBounds(committed)) throw Error(409, "sold_out", "too few items are left");
   ValueOrThrow(committed);
-  order.number = client::PadNumber(number.value());
+  order.number = row.number();
   ++Metric("shop_orders_total");
 
   // The user's shard may be another cluster. If this write fails, the task in the queue makes it.

@@ -4,11 +4,12 @@
 // the same transfer until it has an answer. One transaction records that answer in the invoice and
 // the ledger, and queues the mail and the report to the order service.
 //
-//   payment/invoices/ORDER  an Invoice
-//   payment/ledger/NUMBER   the amounts that one transfer adds to the accounts; their sum is zero
+//   payment/invoices/ORDER  a table of Invoice
+//   payment/ledger/NUMBER   a table of the amounts that each transfer adds to the accounts; their
+//                           sum is zero
 #include "examples/shop/bank/transfer.h"
+#include "examples/shop/common/service.h"
 #include "examples/shop/payment/invoice.h"
-#include "examples/shop/queue/queue.h"
 
 namespace shop {
 namespace {
@@ -27,19 +28,22 @@ Async<Invoice> GetInvoice(Transaction& txn, std::string order) {
 void SetStatus(const Context& context, Transaction& txn, Invoice* invoice, std::string status) {
   invoice->status = std::move(status);
   ++invoice->sequence;
-  kInvoices.Put(txn, invoice->order, *invoice);
-  kOrderQueue.Push(context, txn,
-                   {{"id", invoice->order},
-                    {"user", invoice->user},
-                    {"status", invoice->status},
-                    {"sequence", invoice->sequence}});
+  kInvoices.Update(txn, invoice->order,
+                   {.set = {{"status", invoice->status},
+                            {"sequence", invoice->sequence},
+                            {"transfer", invoice->transfer}}});
+  Push(context, txn, kOrderQueue,
+       {{"id", invoice->order},
+        {"user", invoice->user},
+        {"status", invoice->status},
+        {"sequence", invoice->sequence}});
 }
 
 void BeginTransfer(const Context& context, Transaction& txn, Invoice* invoice,
                    const Transfer& transfer) {
   invoice->transfer = transfer.id;
   SetStatus(context, txn, invoice, transfer.cents > 0 ? "paying" : "refunding");
-  kPaymentQueue.Push(context, txn, {{"transfer", transfer}});
+  Push(context, txn, kPaymentQueue, {{"transfer", transfer}});
 }
 
 Async<Json> Pay(const Request& request, Transaction& txn) {
@@ -75,7 +79,7 @@ Async<Json> Refund(const Request& request, Transaction& txn) {
 void Book(Transaction& txn, const Transfer& transfer) {
   const int64_t fee = transfer.cents * kBankFeePercent / 100;
   const Json accounts = {{"bank", transfer.cents - fee}, {"fees", fee}, {"sales", -transfer.cents}};
-  kLedger.Append(txn, {{"order", transfer.order}, {"accounts", accounts}});
+  kLedger.Insert(txn, {{"order", transfer.order}, {"accounts", accounts}});
 }
 
 bool IsWaitingFor(const Invoice& invoice, const Transfer& transfer) {
@@ -93,8 +97,8 @@ Async<> RecordAnswer(const Context& context, Transaction& txn, Transfer answer) 
   SetStatus(context, txn, &invoice, is_refund ? "refunded" : answer.accepted ? "paid" : "refused");
   if (!answer.accepted) co_return;
   Book(txn, answer);
-  kMailQueue.Push(context, txn,
-                  {{"user", invoice.user}, {"order", invoice.order}, {"status", invoice.status}});
+  Push(context, txn, kMailQueue,
+       {{"user", invoice.user}, {"order", invoice.order}, {"status", invoice.status}});
 }
 
 // The balancer does not forward this route: it is for the bank alone.
@@ -107,7 +111,9 @@ Async<> CancelIfUnpaid(const Context& context, Transaction& txn, std::string ord
   Invoice invoice = co_await GetInvoice(txn, order);
   if (IsUnpaid(invoice)) SetStatus(context, txn, &invoice, "cancelled");
   // The bank may still refuse.
-  if (invoice.status == "paying") kPaymentQueue.Push(context, txn, {{"expire", order}}, 10s);
+  if (invoice.status == "paying") {
+    Push(context, txn, kPaymentQueue, {{"expire", order}}, {.delay = 10s});
+  }
 }
 
 Async<> RunTask(Service* service, const Context& context, const Json& task, Transaction& txn) {
@@ -136,6 +142,8 @@ int main(int argc, char** argv) {
   service.Route("POST /api/payments/*/refund", Access::kClerk, Refund);
   service.Route("GET /api/payments/ledger", Access::kClerk, ListLedger);
   service.Route("POST /bank-answers", Access::kAnyone, ReceiveAnswer);
-  const Worker worker(&service, kPaymentQueue, std::bind_front(RunTask, &service));
+  CreateAtStart(kInvoices);
+  CreateAtStart(kLedger);
+  service.Work(kPaymentQueue, std::bind_front(RunTask, &service));
   service.Run();
 }

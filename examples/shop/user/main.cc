@@ -1,11 +1,10 @@
 // The user service: accounts, logins and mails.
 //
-//   user/accounts/NAME     an Account
+//   user/accounts/NAME     a table of Account
 //   user/signing-key       signs new tokens; when it expires, the next login makes a new key
 //   user/failures/NAME/ID  a recent login with a wrong password
 //   user/last-logins/NAME  the time of the last login with the right password
-//   user/mails/NUMBER      a mail, with an index by user; a real shop would hand it to a mail
-//   server
+//   user/mails/NUMBER      a table of mails by user; a real shop would hand them to a mail server
 #include <crypt.h>
 #include <gflags/gflags.h>
 #include <openssl/crypto.h>
@@ -15,7 +14,7 @@
 #include <fstream>
 #include <memory>
 
-#include "examples/shop/queue/queue.h"
+#include "examples/shop/common/service.h"
 
 DEFINE_string(clerk_password_file, "", "File with the password of 'clerk', the first account.");
 DEFINE_uint32(token_seconds, 3600, "Time for which a login is valid.");
@@ -41,8 +40,7 @@ struct Account {
 KEEL_JSON(Account, password_hash, role)
 
 const Table<Account> kAccounts("user/accounts");
-const Table<Json> kMails("user/mails",
-                         {{"user", [](const Json& mail) { return mail.value("user", ""); }}});
+const Table<Json> kMails("user/mails", {client::IndexOn("user")});
 
 std::string NewSalt() {
   char salt[CRYPT_GENSALT_OUTPUT_SIZE];
@@ -122,7 +120,7 @@ Async<Json> Register(const Request& request, Transaction& txn) {
   if (!existing && name != "clerk") {
     Account account;
     account.password_hash = co_await HashPassword(password, NewSalt());
-    kAccounts.Put(txn, name, account);
+    kAccounts.InsertWithId(txn, name, account);
     co_return co_await IssueToken(txn, name, account.role);
   }
   // A repeated request has the same password, so it is a login.
@@ -145,12 +143,12 @@ Async<Json> SetRole(const Request& request, Transaction& txn) {
   // A clerk who has lost the role still has a token, and must not use it to get the role back.
   const Account caller = Require(co_await kAccounts.Get(txn, request.user.sub, kOrThrow), "user");
   if (caller.role != "clerk") throw Error(403, "clerks_only", "only a clerk may do this");
-  Account account = Require(co_await kAccounts.Get(txn, request.id, kOrThrow), "user");
-  account.role = request.Text("role", 16);
-  if (account.role != "customer" && account.role != "clerk") {
+  Require(co_await kAccounts.Get(txn, request.id, kOrThrow), "user");
+  const std::string role = request.Text("role", 16);
+  if (role != "customer" && role != "clerk") {
     throw Error(400, "bad_request", "'role' must be customer or clerk");
   }
-  kAccounts.Put(txn, request.id, account);
+  kAccounts.Update(txn, request.id, {.set = {{"role", role}}});
   co_return Json::object();
 }
 
@@ -161,13 +159,13 @@ Async<Json> RotateKey(const Request& /*request*/, Transaction& txn) {
 }
 
 Async<Json> ListMails(const Request& request, Transaction& txn) {
-  const client::ListOptions page = request.Page();
-  co_return ToPage(co_await kMails.ListBy(txn, "user", request.user.sub, page, kOrThrow));
+  const client::QueryOptions page = request.PageWhere({{"user", request.user.sub}});
+  co_return ToPage(co_await kMails.Query(txn, page, kOrThrow));
 }
 
 Async<> SendMail(const Context& /*context*/, const Json& mail, Transaction& txn) {
   if (!IsName(mail.value("user", ""))) throw std::runtime_error("the mail names no user");
-  kMails.Append(txn, mail);
+  kMails.Insert(txn, mail);
   co_return;
 }
 
@@ -179,7 +177,7 @@ Async<> CreateClerk(std::string password) {
   }
   Account account{.role = "clerk"};
   account.password_hash = co_await HashPassword(password, NewSalt());
-  kAccounts.Put(txn, "clerk", account);
+  kAccounts.InsertWithId(txn, "clerk", account);
   co_await txn.Commit(kOrThrow);
 }
 
@@ -203,6 +201,8 @@ int main(int argc, char** argv) {
   service.Route("GET /api/users/mails", Access::kCustomer, ListMails);
   service.Route("PUT /api/users/*/role", Access::kClerk, SetRole);
   service.Route("POST /api/users/rotate-key", Access::kClerk, RotateKey);
-  const Worker worker(&service, kMailQueue, SendMail);
+  CreateAtStart(kAccounts);
+  CreateAtStart(kMails);
+  service.Work(kMailQueue, SendMail);
   service.Run();
 }

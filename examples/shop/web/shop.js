@@ -83,7 +83,7 @@ async function orderView(id) {
   const card = el('form.card.narrow', { onsubmit: action(({ target }) => api('POST', `payments/${id}`, { card: target.card.value })) });
   const draw = () => card.replaceChildren(...el('div',
     el('div.row', el('h1', t('order')), el('span', { role: 'status' }, badge(order.status))),
-    el('p.hint', `#${Number(order.number)} · ${date(order.placed_ms)}`),
+    el('p.hint', `#${order.number} · ${date(order.placed_ms)}`),
     Object.entries(order.items).map(([item, count]) => el('p.row', nameOf(goods[item]), el('span', `× ${count}`))),
     el('p.row.total', t('total'), el('span', money(order.cents))),
     ['open', 'refused'].includes(order.status) && [

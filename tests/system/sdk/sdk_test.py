@@ -146,7 +146,7 @@ def test_the_whole_api_works_with_healthy_members(cluster):
 
 
 @pytest.mark.cluster(make=lambda _: Cluster(program_path("etcd"), nodes=1))
-def test_transactions_and_tables_work_with_etcd(cluster):
+def test_transactions_work_with_etcd(cluster):
     run_tests(cluster, "Transactions.*", KEEL_SERVER_IS_ETCD="1")
 
 

@@ -82,6 +82,7 @@ TEST(Sharding, RefusesRequestsThatCannotStayInOneCluster) {
         Txn().Then(PutRequest{.key = "ann/1", .lease = LeaseId(1)}), Txn().Then(PutRequest{}),
         Txn().Then(GetRequest{.range = KeyRange::Prefix("ann")}),
         Txn().Then(GetRequest{.range = KeyRange::All()}),
+        Txn().Then(InsertRequest{.table = "ann/orders", .value = "{}"}),
         Txn().Then(DeleteRequest{.range = KeyRange::From("ann/")})}) {
     EXPECT_EQ(code(txn), Code::kInvalidArgument);
   }
@@ -91,11 +92,12 @@ TEST(Sharding, CountersAndDeadlinesMoveWithTheirGroup) {
   const Program program;
   const std::string group = FirstGroupToMove();
   const auto append = [&](Transaction& txn) {
-    txn.Add(group + "/sold", 1, {.max = 2});
-    return Table<int>(group + "/rows").Append(txn, 7, {.ttl = std::chrono::hours(10)});
+    txn.Put(group + "/row", 7, {.ttl = std::chrono::hours(10)});
+    txn.Add(group + "/visits", 1);
+    return txn.Add(group + "/sold", 1, {.max = 2});
   };
   const auto deadline = [&] {
-    return program.kv.Get(group + "/rows/" + PadNumber(1)).value().value().expires_at_ms;
+    return program.kv.Get(group + "/row").value().value().expires_at_ms;
   };
   EXPECT_EQ(Transact(program.kv, append).value().value(), 1);
   const uint64_t before_ms = deadline();

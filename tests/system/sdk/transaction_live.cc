@@ -1,4 +1,4 @@
-// Tests of counters, TTLs, transactions, tables and the cache with real members. The suite runs
+// Tests of counters, TTLs, transactions and the cache with real members. The suite runs
 // the tests named Transactions also against etcd, and those named KeelOnly only against Keel.
 #include <gtest/gtest.h>
 
@@ -19,23 +19,6 @@
 #include "tests/system/sdk/live_options.h"
 
 namespace keel::client {
-
-struct Person {
-  std::string email;
-  std::string town;
-};
-
-template <>
-struct Codec<Person> {
-  static Result<std::string> Encode(const Person& person) {
-    return person.email + "," + person.town;
-  }
-  static Result<Person> Decode(std::string_view bytes) {
-    const size_t comma = bytes.find(',');
-    if (comma == std::string_view::npos) return FailedPrecondition("no comma");
-    return Person{std::string(bytes.substr(0, comma)), std::string(bytes.substr(comma + 1))};
-  }
-};
 
 namespace {
 
@@ -74,15 +57,11 @@ class Transactions : public testing::Test {
     EXPECT_EQ(status.code(), txn.has_conflict() ? Code::kAborted : Code::kOk) << status;
     return txn.has_conflict();
   }
-  [[nodiscard]] Status Save(const KeyPart& id, const Person& person, Expiry expiry = {}) const {
-    return Transact(kv_, [&](Transaction& txn) { people_.Put(txn, id, person, expiry); });
-  }
 
   const std::string prefix_ =
       std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/";
   Client client_{LiveOptions()};
   const Kv kv_{&client_, {.prefix = prefix_}};
-  const Table<Person> people_{"p", {{"email", &Person::email, kUnique}, {"town", &Person::town}}};
 };
 class KeelOnly : public Transactions {};
 
@@ -111,7 +90,6 @@ TEST_F(Transactions, MistakesOfTheCallerAreErrors) {
   EXPECT_EQ(inner.get_future().get().code(), Code::kFailedPrecondition);
   Transaction txn(kv_);
   EXPECT_EQ(txn.Get<int>("k").status().code(), Code::kFailedPrecondition);
-  EXPECT_EQ(people_.FindBy(txn, "typo", 1).status().code(), Code::kInvalidArgument);
   EXPECT_TRUE(txn.Commit().ok());
   txn.Put("late", 1);
   EXPECT_EQ(txn.Commit().code(), Code::kFailedPrecondition);
@@ -181,13 +159,13 @@ TEST_F(Transactions, EndlessConflictsEndAtTheTimeoutAndAnErrorWritesNothing) {
   EXPECT_EQ(StoredKeys(), "k/a ");
 }
 
-TEST_F(Transactions, ConcurrentOrdersSellTheStockWithoutGaps) {
+TEST_F(Transactions, ConcurrentOrdersSellExactlyTheStock) {
   ASSERT_TRUE(kv_.Put("stock", "9").ok());
   const auto buy = [&] {
     while (true) {
       const Result<Number> placed = Transact(kv_, [&](Transaction& txn) {
         txn.Add("stock", -1, {.min = 0});
-        return people_.Append(txn, {.town = "Oslo"});
+        return txn.Add("sold", 1);
       });
       if (IsOutOfBounds(placed.status(), "stock")) return;
       ASSERT_TRUE(placed.ok()) << placed.status();
@@ -198,44 +176,23 @@ TEST_F(Transactions, ConcurrentOrdersSellTheStockWithoutGaps) {
   buy();
   other.join();
   Transaction txn(kv_);
-  EXPECT_EQ(IdsOf(people_.ListBy(txn, "town", "Oslo", {.descending = true})), "987654321");
+  EXPECT_EQ(txn.Get<int>("sold").value(), 9);
   EXPECT_EQ(txn.Get<int>("stock").value(), 0);
 }
 
-TEST_F(Transactions, NumberedRowsCanBeReadBeforeTheCommit) {
+TEST_F(Transactions, ManyKeysAreReadInTheirOrder) {
+  Fill("ab");
+  std::vector<std::string> keys = {"k/b"};
+  for (int i = 0; i < 300; ++i) keys.push_back("none/" + std::to_string(i));
+  keys.emplace_back("k/a");
+  const std::vector<std::optional<KeyValue>> found = kv_.GetMany(keys).value();
+  ASSERT_EQ(found.size(), keys.size());
+  EXPECT_EQ(found.front().value().key + found.back().value().key, "k/bk/a");
+  EXPECT_FALSE(found[1].has_value());
   Transaction txn(kv_);
-  const Number first = people_.Append(txn, {"a", "Oslo"});
-  txn.Put("last", first.text());
-  EXPECT_EQ(txn.Get<int>("last").value(), 1);
-  const Number second = people_.Append(txn, {"b", "Oslo"});
-  EXPECT_EQ(people_.Get(txn, second.text()).value().value().email, "b");
-  EXPECT_EQ(IdsOf(people_.ListBy(txn, "town", "Oslo")), "12");
-  ASSERT_EQ(txn.Commit(), Status());
-  EXPECT_EQ(second.value(), 2);
-  EXPECT_EQ(Stored()["p.email/b"].value, PadNumber(2));
-  EXPECT_EQ(Stored()["p.counter"].value, "2");
-}
-
-TEST_F(Transactions, AppendNeverReplacesARow) {
-  ASSERT_EQ(Save(1, {"old", "x"}), Status());
-  const std::string before = StoredKeys();
-  for (const bool reads_counter : {false, true}) {
-    const Status refused = Transact(kv_, [&](Transaction& txn) {
-      people_.Append(txn, {"new", "y"});
-      if (reads_counter) (void)txn.Get("p.counter");
-    });
-    EXPECT_EQ(refused.code(), Code::kAlreadyExists) << refused;
-    EXPECT_NE(refused.message().find("table's counter"), std::string_view::npos) << refused;
-    EXPECT_EQ(StoredKeys(), before);
-  }
-  ASSERT_TRUE(kv_.Put("p.counter", "1").ok());
-  EXPECT_EQ(Transact(kv_,
-                     [&](Transaction& txn) {
-                       people_.Put(txn, 1, {"old", "z"});
-                       people_.Append(txn, {"new", "y"});
-                       EXPECT_EQ(IdsOf(people_.List(txn)), "12");
-                     }),
-            Status());
+  txn.Delete("k/b");
+  txn.Add("k/a", 1);
+  EXPECT_EQ(txn.GetMany<int>({"k/b", "k/a"}).value(), (std::vector<std::optional<int>>{{}, 2}));
 }
 
 TEST_F(Transactions, ANumberThatIsReadBeforeTheCommitFailsIt) {
@@ -253,84 +210,24 @@ TEST_F(Transactions, JsonThatIsNestedTooDeeplyIsAnError) {
   EXPECT_EQ(txn.Commit().code(), Code::kInvalidArgument);
 }
 
-TEST_F(Transactions, AnAppendedRowCanAlsoBeNamedByItsNumber) {
-  const Status replaced = Transact(kv_, [&](Transaction& txn) {
-    people_.Append(txn, {"first", "x"});
-    people_.Put(txn, 1, {"second", "x"});
-  });
-  ASSERT_EQ(replaced, Status());
-  Transaction txn(kv_);
-  EXPECT_EQ(IdsOf(people_.ListBy(txn, "email", "first")), "");
-  EXPECT_EQ(IdsOf(people_.ListBy(txn, "email", "second")), "1");
-}
-
 TEST_F(Transactions, NegativeIdsSortFirstAndKeepTheirValue) {
-  for (const int id : {3, -1, -20}) ASSERT_EQ(Save(id, {}), Status());
   Transaction txn(kv_);
-  EXPECT_EQ(IdsOf(people_.List(txn)), "-20-13");
+  for (const int id : {3, -1, -20}) txn.Put("k/" + KeyPart(id).text(), id);
+  EXPECT_EQ(IdsOf(txn.List("k/")), "-20-13");
 }
 
-TEST_F(Transactions, IndexesFollowTheirRows) {
-  ASSERT_EQ(Save("a", {"1", "x"}), Status());
-  ASSERT_EQ(Save("b", {"2", "x/y"}), Status());
-  EXPECT_EQ(Save("c", {"1", "x"}).code(), Code::kAlreadyExists);
-  Transaction reader(kv_);
-  EXPECT_EQ(IdsOf(people_.ListBy(reader, "town", "x")), "a");
-  const Status twins = Transact(kv_, [&](Transaction& txn) {
-    people_.Put(txn, "c", {"3", ""});
-    people_.Put(txn, "d", {"3", ""});
-  });
-  EXPECT_EQ(twins.code(), Code::kAlreadyExists);
-  const Status exchanged = Transact(kv_, [&](Transaction& txn) {
-    people_.Put(txn, "a", {"2", "z"});
-    people_.Put(txn, "b", {"1", ""});
-    EXPECT_EQ(people_.FindBy(txn, "email", "1").value().value().id, "b");
-  });
-  ASSERT_EQ(exchanged, Status());
-  EXPECT_EQ(StoredKeys(), "p.email/1 p.email/2 p.town/z/a p/a p/b ");
-  ASSERT_EQ(Transact(kv_, [&](Transaction& txn) { people_.Delete(txn, "a"); }), Status());
-  EXPECT_EQ(StoredKeys(), "p.email/1 p/b ");
-}
-
-TEST_F(Transactions, AnIndexOverANumberSeesItsDigits) {
-  const Table<std::string> codes(
-      "codes", {{"end", [](const std::string& code) { return code.substr(18); }, kUnique}});
-  const auto store = [&](const char* id) {
-    return Transact(kv_, [&](Transaction& txn) { codes.Put(txn, id, txn.Add("n", 1).text()); });
-  };
-  ASSERT_TRUE(store("a").ok());
-  EXPECT_EQ(StoredKeys(), "codes.end/01 codes/a n ");
-  ASSERT_TRUE(kv_.Delete("n").ok());
-  EXPECT_EQ(store("b").code(), Code::kAlreadyExists);
-
-  Transaction txn(kv_);
-  EXPECT_EQ(IdsOf(codes.ListBy(txn, "end", "01")), "a");
-  EXPECT_EQ(IdsOf(codes.ListBy(txn, "end", "01", {.after = "a"})), "");
-  codes.Put(txn, "c", "too short");
-  EXPECT_EQ(txn.Commit().code(), Code::kInvalidArgument) << "the index throws";
-}
-
-TEST_F(Transactions, ANumberedRowCanHaveNumberedChildren) {
-  ASSERT_TRUE(Transact(kv_, [&](Transaction& txn) {
-                const Number order = Table<std::string>("orders").Append(txn, "o");
-                Table<std::string>("lines/" + order.text()).Append(txn, "l");
-              }).ok());
-  EXPECT_TRUE(Stored().contains("lines/" + PadNumber(1) + "/" + PadNumber(1))) << StoredKeys();
-}
-
-TEST_F(Transactions, CountersMayHaveANumberInTheirKeyOrValue) {
-  ASSERT_TRUE(kv_.Put("k/" + PadNumber(1), "5").ok());
+TEST_F(Transactions, ACounterCanBeChangedSeveralTimes) {
   const auto add_twice = [](Transaction& txn) {
-    const std::string key = "k/" + txn.Add("n", 1).text();
-    txn.Add(key, 1);
-    return txn.Add(key, 1);
+    txn.Add("n", 5);
+    return txn.Add("n", 2);
   };
   EXPECT_EQ(Transact(kv_, add_twice).value().value(), 7);
-  const auto add_to_number = [](Transaction& txn) {
-    txn.Put("copy", txn.Add("n", 1).text());
-    return txn.Add("copy", 10);
+  const auto add_around_a_put = [](Transaction& txn) {
+    txn.Add("n", 1);
+    txn.Put("n", 2);
+    return txn.Add("n", 10);
   };
-  EXPECT_EQ(Transact(kv_, add_to_number).value().value(), 12);
+  EXPECT_EQ(Transact(kv_, add_around_a_put).value().value(), 12);
 }
 
 TEST_F(Transactions, UpdatesKeepTheLease) {
@@ -380,16 +277,14 @@ TEST_F(Transactions, TheCacheForgetsChangedValues) {
   while (cache.Get<int>("a").value() != 2) std::this_thread::sleep_for(Milliseconds(5));
 }
 
-TEST_F(KeelOnly, AnOrderIsOneCallWithoutARead) {
+TEST_F(KeelOnly, RepeatedAddsReadNothing) {
   Transaction txn(kv_);
-  txn.Add("sold", 1);
-  const Number number = people_.Append(txn, {.town = "Oslo"});
+  const Number first = txn.Add("sold", 2);
+  txn.Add("sold", -1);
   EXPECT_EQ(IdsOf(txn.List("k/")), "");
   ASSERT_TRUE(kv_.Add({.key = "sold"}).ok());
-  ASSERT_EQ(kv_.Add({.key = "p.counter", .delta = 41}).value().value, 41);
   ASSERT_EQ(txn.Commit(), Status());
-  EXPECT_EQ(number.value(), 42);
-  EXPECT_TRUE(Stored().contains("p.town/Oslo/" + PadNumber(42)));
+  EXPECT_EQ(first.value(), 3);
   EXPECT_TRUE(kv_.Commit(Txn().If(NumberOf("sold") > -1, NumberOf("sold") == 2))->succeeded);
   const Status full = kv_.Add({.key = "sold", .max = 2}).status();
   EXPECT_TRUE(IsOutOfBounds(full, "sold")) << full;
@@ -401,23 +296,17 @@ TEST_F(KeelOnly, ATtlOfZeroDoesNotMakeAKeyPermanent) {
   while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
 }
 
-TEST_F(KeelOnly, ARowAndItsEntriesShareOneDeadline) {
-  const auto deadline = [&] {
-    std::map<std::string, KeyValue> all = Stored();
-    EXPECT_EQ(all.size(), 3U);
-    for (const auto& [key, kv] : all) EXPECT_EQ(kv.expires_at_ms, all["p/a"].expires_at_ms) << key;
-    return all["p/a"].expires_at_ms;
+TEST_F(KeelOnly, APutKeepsOrChangesTheDeadline) {
+  const auto deadline_after = [&](Expiry expiry) {
+    EXPECT_EQ(Transact(kv_, [&](Transaction& txn) { txn.Put("k", 1, expiry); }), Status());
+    return Stored()["k"].expires_at_ms;
   };
-  ASSERT_EQ(Save("a", {"1", "x"}, {.ttl = kFarTtl}), Status());
-  const uint64_t first = deadline();
+  const uint64_t first = deadline_after({.ttl = kFarTtl});
   EXPECT_NE(first, 0U);
-  ASSERT_EQ(Save("a", {"2", "y"}), Status());
-  EXPECT_EQ(deadline(), first);
-  ASSERT_EQ(Save("a", {"2", "y"}, {.ttl = 2 * kFarTtl}), Status());
-  EXPECT_GT(deadline(), first);
-  ASSERT_EQ(Save("a", {"2", "y"}, {.never = true}), Status());
-  EXPECT_EQ(deadline(), 0U);
-  ASSERT_EQ(Save("a", {"2", "y"}, {.ttl = Milliseconds(0)}), Status());
+  EXPECT_EQ(deadline_after({}), first);
+  EXPECT_GT(deadline_after({.ttl = 2 * kFarTtl}), first);
+  EXPECT_EQ(deadline_after({.never = true}), 0U);
+  deadline_after({.ttl = Milliseconds(0)});
   while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
 }
 
@@ -443,14 +332,15 @@ TEST_F(Transactions, OnlyEtcdLimitsTheLengthOfAListAndRefusesTtls) {
   const bool is_etcd = std::getenv("KEEL_SERVER_IS_ETCD") != nullptr;
   for (int half = 0; half < 2; ++half) {
     const Status filled = Transact(kv_, [&](Transaction& txn) {
-      for (int i = 0; i < 70; ++i) people_.Put(txn, 1 + 70 * half + i, {});
+      for (int i = 0; i < 70; ++i) txn.Put("k/" + std::to_string(70 * half + i), i);
     });
     ASSERT_EQ(filled, Status());
   }
   const Status listed =
-      Transact(kv_, [&](Transaction& txn) { txn.Put("count", people_.List(txn).value().size()); });
+      Transact(kv_, [&](Transaction& txn) { txn.Put("count", txn.List("k/").value().size()); });
   EXPECT_TRUE(is_etcd ? IsTooLarge(listed) : listed.ok()) << listed;
-  EXPECT_EQ(Save("a", {}, {.ttl = kFarTtl}).code(), is_etcd ? Code::kUnimplemented : Code::kOk);
+  const Status put = Transact(kv_, [](Transaction& txn) { txn.Put("a", 1, {.ttl = kFarTtl}); });
+  EXPECT_EQ(put.code(), is_etcd ? Code::kUnimplemented : Code::kOk);
 }
 
 // The suite passes members that require a certificate, and their CA.

@@ -23,7 +23,7 @@ import pytest
 from examples.shop.launcher import drills
 from examples.shop.launcher.books import Books
 from examples.shop.launcher.customers import Customers
-from examples.shop.launcher.processes import ShopError, wait_for
+from examples.shop.launcher.processes import wait_for
 from examples.shop.launcher.shop import SHOP
 from tests.support.browser import browser_command
 from tests.system.shop.shops import PATIENT, TemporaryShop, call_instance, check_pages, new_key
@@ -125,19 +125,18 @@ def test_a_customer_buys_in_a_browser_while_the_leader_is_killed(shop):
 @pytest.mark.usefixtures("prometheus")
 def test_a_task_that_keeps_failing_waits_for_the_operator(shop):
     api, clerk = new_customer(shop), shop.clerk()
-    task = {"id": "broken", "payload": {"order": "none", "status": "news"}}
-    shop.home.keelctl("put", f"queue/mail/ready/{int(time.time() * 1000)}-broken", json.dumps(task))
+    shop.home.keelctl("queue", "enqueue", "queue/mail", json.dumps({"order": "none", "status": "news"}))
     letters = wait_for("the task is dead", lambda: clerk.expect("GET", "/api/operator/status")["dead_letters"])
     assert "user" in letters[0]["error"], letters
-    dead = shop.home.read("queue/mail/dead/")["queue/mail/dead/broken"]
+    (key, dead), = [(key, task) for key, task in shop.home.read("queue/mail/").items() if task.get("dead_ms")]
     assert dead["attempts"] == 4
     wait_for("the alert arrives", lambda: any(alert["labels"]["alertname"] == "ShopDeadLetters" for alert in shop.alerts))
-    dead["payload"]["user"] = api.name
-    shop.home.keelctl("put", "queue/mail/dead/broken", json.dumps(dead))
+    dead["body"]["user"] = api.name
+    shop.home.keelctl("put", key, json.dumps(dead))
     for _ in range(2):
-        clerk.expect("POST", "/api/operator/dead-letters/broken")
+        clerk.expect("POST", f"/api/operator/dead-letters/{letters[0]['id']}")
     wait_for("the queue is empty", lambda: not shop.home.read("queue/mail/"))
-    assert api.expect("GET", "/api/users/mails")["items"] == [dead["payload"]]
+    assert api.expect("GET", "/api/users/mails")["items"] == [dead["body"]]
 
 
 @pytest.mark.usefixtures("prometheus")
@@ -350,20 +349,28 @@ def test_the_history_comes_in_pages_newest_first(shop):
     assert "next" not in second
 
 
+def test_mails_come_in_pages(shop):
+    api = new_customer(shop)
+    for number in range(22):
+        shop.home.keelctl("put", f"user/mails/old-{number:02}", json.dumps({"user": api.name, "order": number, "status": "news"}))
+    first = api.expect("GET", "/api/users/mails")
+    second = api.expect("GET", f"/api/users/mails?after={first['next']}")
+    assert [mail["order"] for mail in first["items"] + second["items"]] == list(range(21, -1, -1))
+    assert "next" not in second
+    assert api.call("GET", "/api/users/mails?after=xyz").status == 400
+    shop.home.keelctl("del", "user/mails/old-", "--prefix")
+
+
 def test_the_task_of_a_frozen_worker_goes_to_another_and_takes_effect_once(shop):
     api = new_customer(shop)
     order = place(api, new_item(shop, 1)).body
     banks, workers = list(shop.instances["bank"]), list(shop.instances["payment"])
     freeze(*banks)
     paying = api.call("POST", f"/api/payments/{order['id']}", {"card": "good"}, new_key())
-    wait_for("a worker has the task", lambda: shop.home.read("queue/payment/claims/"))
+    wait_for("a worker has the task", lambda: any(task.get("attempts") for task in shop.home.read("queue/payment/").values()))
     freeze(*workers)
     thaw(*banks)
-    # chaos_test.py waits until the leases of frozen instances expire. Here that would take ten seconds.
-    for prefix in ("services/payment/", "queue/payment/claims/"):
-        for entry in json.loads(shop.home.keelctl("get", prefix, "--prefix", "--write-out=json")).get("kvs", []):
-            with contextlib.suppress(ShopError):  # on a slow machine it has expired meanwhile
-                shop.home.keelctl("lease", "revoke", f"{entry['lease']:x}")
+    # The substitute gets the task when the claim of the frozen worker has ended.
     substitute = shop.add_instance("payment")
     wait_for("the substitute runs the task", lambda: paying.headers["X-Request-Id"] in substitute.log_path.read_text())
     await_status(api, order, "paid")
@@ -409,8 +416,7 @@ def test_the_books_notice_every_kind_of_error(shop):
             ("sum to zero", lambda wrong: of_paid(wrong.ledger)["accounts"].update(fees=-1)),
             ("has the mails", lambda wrong: wrong.mails.append(of_paid(wrong.mails))),
             ("are sold", lambda wrong: wrong.items["tea"].update(sold=wrong.items["tea"]["sold"] + 1)),
-            ("the numbers from 1", lambda wrong: wrong.orders[paid].update(number="0")),
-            ("the index", lambda wrong: wrong.mail_index.pop()),
+            ("the numbers from 1", lambda wrong: wrong.orders[paid].update(number=0)),
             ("no request", lambda wrong: wrong.requests.clear())):
         wrong = copy.deepcopy(books)
         damage(wrong)

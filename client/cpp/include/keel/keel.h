@@ -1,6 +1,6 @@
-// Includes the headers of libkeel's typed interface, which docs/reference/sdk.md explains. Three
-// that take long to compile are left out: keel/json.h, keel/live_config.h and
-// keel/async_transact.h.
+// Includes the headers of libkeel's typed interface, which docs/reference/sdk.md explains. Those
+// that take long to compile are left out: keel/json.h, keel/table.h, keel/queue.h,
+// keel/live_config.h and keel/async_transact.h.
 #pragma once
 
 #include "keel/acquire_options.h"  // IWYU pragma: export
@@ -21,7 +21,6 @@
 #include "keel/pipeline.h"         // IWYU pragma: export
 #include "keel/services.h"         // IWYU pragma: export
 #include "keel/sharded_kv.h"       // IWYU pragma: export
-#include "keel/table.h"            // IWYU pragma: export
 #include "keel/transaction.h"      // IWYU pragma: export
 #include "keel/txn.h"              // IWYU pragma: export
 #include "keel/typed.h"            // IWYU pragma: export

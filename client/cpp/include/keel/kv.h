@@ -14,10 +14,12 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "keel/async.h"
 #include "keel/client.h"
 #include "keel/requests.h"
+#include "keel/table_requests.h"
 #include "keel/txn.h"
 #include "keel/types.h"
 
@@ -31,6 +33,9 @@ class Kv {
 
   // The key, or nothing if it does not exist.
   KEEL_CLIENT_OPERATION(Result<std::optional<KeyValue>>, Get, std::string);
+  // The same for each of the keys, in their order and at one revision.
+  KEEL_CLIENT_OPERATION(Result<std::vector<std::optional<KeyValue>>>, GetMany,
+                        std::vector<std::string>);
   KEEL_CLIENT_OPERATION(Result<DeleteResult>, Delete, std::string);
   Result<PutResult> Put(std::string key, std::string value) const {
     return Put(PutRequest{.key = std::move(key), .value = std::move(value)});
@@ -52,6 +57,11 @@ class Kv {
   KEEL_CLIENT_OPERATION(Result<SwapResult>, Swap, SwapRequest);
   KEEL_CLIENT_OPERATION(Result<TxnResult>, Commit, Txn);
   KEEL_CLIENT_OPERATION(Result<CompactResult>, Compact, CompactRequest);
+
+  // keel/table.h and keel/queue.h have the typed forms of these two. The timeout limits each call
+  // to the cluster, but not the wait for the indexes or for a task.
+  Status CreateTable(const TableDefinition& table) const;
+  KEEL_CLIENT_OPERATION(Result<std::optional<StoredTask>>, Claim, ClaimRequest);
 
   // Returns the range as an input range (keel/pages.h), which fetches its pages when they are
   // needed, all at the same revision. The order of the keys can be ascending or descending.

@@ -1,153 +1,255 @@
-// A table stores rows of one C++ type by their ids, and keeps indexes of them.
+// A table of the server (docs/reference/tables.md), whose rows are JSON objects of one C++ type.
 //
-//   const Table<User> users("users", {{"email", &User::email, kUnique}});
-//   const Table<Order> orders("orders", {{"user", &Order::user}});
+//   const Table<Order> orders("orders", {IndexOn("user"), UniqueIndexOn("request")});
+//   Status created = orders.Create(kv);
 //
-//   Result<Number> placed = Transact(kv, [&](Transaction& txn) {
-//     txn.Add("stock/teapot", -1, {.min = 0});
-//     return orders.Append(txn, {.user = "ann", .item = "teapot"});
-//   });
+//   Result<int64_t> number = orders.Insert(kv, {.user = "ann", .item = "teapot"});
+//   Result<RowPage<Order>> page = orders.Query(kv, {.equal = {{"user", "ann"}}, .limit = 20});
 //
-// Rows and index entries are ordinary keys, which one transaction writes together:
+// The first argument of each call is a Kv or a Transaction. With a Kv the call takes effect at
+// once; it waits, or takes a completion token after all other arguments. With a Transaction a write
+// waits in memory, and the commit reports its error. There, read a row or query its table before
+// you update the row or insert into the table.
 //
-//   users/ID               a row
-//   users.email/VALUE      an entry of a unique index; its value is the id
-//   orders.user/VALUE/ID   an entry of another index; its value is the id
-//   orders.counter         the last id that Append() has used
-//
-// The server knows nothing of tables, so all programs that write a table must declare the same
-// indexes. A Table is an immutable description, which any thread may use. Its reads wait or take a
-// completion token, as those of a Transaction do.
+// A Table is an immutable description, which any thread may use.
 #pragma once
 
 #include <cstdint>
-#include <functional>
-#include <memory>
+#include <exception>
+#include <map>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
-#include "keel/codec.h"
+#include "keel/json.h"
 #include "keel/transaction.h"
 
 namespace keel::client {
 
-enum class Uniqueness : uint8_t { kNotUnique, kUnique };
-// If two rows would have the same value in a unique index, the commit fails with ALREADY_EXISTS.
-inline constexpr Uniqueness kUnique = Uniqueness::kUnique;
+// Top-level fields with their values: {{"status", "paid"}, {"cents", 3200}}.
+using Fields = std::map<std::string, nlohmann::json>;
+
+struct InsertOptions {
+  std::optional<Milliseconds> ttl;  // the cluster deletes the row after this time
+  References references;
+};
+
+// The row keeps all other fields, and its TTL.
+struct RowUpdate {
+  Fields expected;  // otherwise the update fails as kNotAsExpected; null means a missing field
+  Fields set;
+  std::vector<std::string> remove;
+  std::vector<FieldAdd> add;
+  References references;
+};
+
+// Without `equal` and `order_by`, a query lists the rows by their ids.
+struct QueryOptions {
+  Fields equal;          // the first fields of an index
+  std::string order_by;  // the next field of that index
+  // Bounds for that field; null: none.
+  nlohmann::json at_least;
+  nlohmann::json above;
+  nlohmann::json at_most;
+  nlohmann::json below;
+  bool descending = false;
+  uint64_t limit = 0;  // 0: no limit
+  std::string cursor;  // of the previous page
+};
 
 template <class T>
-struct TableIndex {
-  std::string name;
-  // A field of T, or a function of the row, that gives a text or an integer. A row for which it
-  // gives an empty text is not in the index. It may run on the client's I/O thread.
-  std::function<KeyPart(const T&)> value;
-  Uniqueness uniqueness = Uniqueness::kNotUnique;
+struct RowPage {
+  std::vector<Row<T>> rows;
+  std::string cursor;  // empty on the last page
 };
 
 namespace internal {
 
-// Returns `name` without a slash at its end.
-[[nodiscard]] std::string TrimTableName(std::string name);
-// Returns the key of an entry in a unique index, or the prefix of the entries in another index.
-[[nodiscard]] std::string IndexKey(std::string_view table, std::string_view index,
-                                   const KeyPart& value, Uniqueness uniqueness);
+// Unlike a Codec, this keeps the quotes of a string.
+template <class T>
+Result<std::string> EncodeJson(const T& value) {
+  try {
+    const nlohmann::json json = WriteJson(value);
+    if (json.is_null()) return "null";
+    return Codec<nlohmann::json>::Encode(json);
+  } catch (const std::exception& error) {
+    return InvalidArgument(std::string("the value cannot be written as JSON: ") + error.what());
+  }
+}
+
+// Leaves `text` empty if there is no value.
+template <class T>
+Status EncodeIfGiven(const T& value, std::string* text) {
+  if (value.empty()) return {};
+  KEEL_ASSIGN_OR_RETURN(*text, EncodeJson(value));
+  return {};
+}
+
+template <class T>
+Result<RowPage<T>> DecodePage(Result<StoredRows> stored) {
+  KEEL_RETURN_IF_ERROR(stored.status());
+  std::string cursor = std::move(stored->cursor);
+  KEEL_ASSIGN_OR_RETURN(std::vector<Row<T>> rows, DecodeRows<T>(std::move(stored)));
+  return RowPage<T>{.rows = std::move(rows), .cursor = std::move(cursor)};
+}
 
 }  // namespace internal
 
 template <class T>
 class Table {
  public:
-  explicit Table(std::string name, std::vector<TableIndex<T>> indexes = {})
-      : name_(internal::TrimTableName(std::move(name))),
-        indexes_(std::make_shared<const std::vector<TableIndex<T>>>(std::move(indexes))) {}
+  explicit Table(std::string name, std::vector<TableIndex> indexes = {})
+      : name_(std::move(name)), indexes_(std::move(indexes)) {}
+
+  // Creates the table, or the indexes that it lacks, and waits until they are complete.
+  Status Create(const Kv& kv) const { return kv.CreateTable({.name = name_, .indexes = indexes_}); }
 
   // Returns a Result<std::optional<T>>, which holds nothing if there is no such row.
   template <class... Token>
   auto Get(Transaction& txn, const KeyPart& id, Token&&... token) const {
     return txn.Get<T>(KeyOf(id), std::forward<Token>(token)...);
   }
-  // Returns a Result<std::vector<Row<T>>>, in the order of the ids.
   template <class... Token>
-  auto List(Transaction& txn, ListOptions options = {}, Token&&... token) const {
-    return txn.List<T>(name_ + "/", std::move(options), std::forward<Token>(token)...);
+  auto Get(const Kv& kv, const KeyPart& id, Token&&... token) const {
+    Transaction txn(kv);
+    return Get(txn, id, std::forward<Token>(token)...);
   }
-  // Returns a Result<std::optional<Row<T>>> with the first row that has this value in the index.
+
+  // Returns a Result<std::vector<std::optional<T>>> in the order of the ids, read at one revision.
   template <class... Token>
-  auto FindBy(Transaction& txn, std::string_view index, const KeyPart& value,
+  auto GetMany(Transaction& txn, const std::vector<KeyPart>& ids, Token&&... token) const {
+    std::vector<std::string> keys;
+    keys.reserve(ids.size());
+    for (const KeyPart& id : ids) keys.push_back(KeyOf(id));
+    return txn.GetMany<T>(std::move(keys), std::forward<Token>(token)...);
+  }
+  template <class... Token>
+  auto GetMany(const Kv& kv, const std::vector<KeyPart>& ids, Token&&... token) const {
+    Transaction txn(kv);
+    return GetMany(txn, ids, std::forward<Token>(token)...);
+  }
+
+  // Returns a Result<RowPage<T>>. In a transaction, a change of that page is a conflict.
+  template <class... Token>
+  auto Query(Transaction& txn, const QueryOptions& options, Token&&... token) const {
+    return txn.Read(internal::ReadRequest{.query = MakeQuery(options)}, internal::DecodePage<T>,
+                    std::forward<Token>(token)...);
+  }
+  template <class... Token>
+  auto Query(const Kv& kv, const QueryOptions& options, Token&&... token) const {
+    Transaction txn(kv);
+    return Query(txn, options, std::forward<Token>(token)...);
+  }
+
+  // Gives the row the next number: 1, 2, 3 and so on, without gaps. This has no conflicts.
+  Reference Insert(Transaction& txn, const T& row, const InsertOptions& options = {}) const {
+    return Reference(txn.Log(MakeInsert("", row, options), options.references));
+  }
+  // Returns a Result<int64_t> with the number.
+  template <class... Token>
+  auto Insert(const Kv& kv, const T& row, const InsertOptions& options = {},
               Token&&... token) const {
-    return txn.Read(MakeQuery(index, value, {.limit = 1}), internal::DecodeFirstRow<T>,
-                    std::forward<Token>(token)...);
+    Transaction txn(kv);
+    return txn.CommitFor(Insert(txn, row, options).number_, std::forward<Token>(token)...);
   }
-  // Returns a Result<std::vector<Row<T>>> with the rows that have this value in the index, in the
-  // order of their ids.
+
+  // Fails as kAlreadyExists if a row has this id.
+  void InsertWithId(Transaction& txn, const KeyPart& id, const T& row,
+                    const InsertOptions& options = {}) const {
+    if (id.text().empty()) {
+      txn.Log(InvalidArgument("the id of a new row of '" + name_ + "' is empty"));
+    } else {
+      txn.Log(MakeInsert(id.text(), row, options), options.references);
+    }
+  }
   template <class... Token>
-  auto ListBy(Transaction& txn, std::string_view index, const KeyPart& value,
-              ListOptions options = {}, Token&&... token) const {
-    return txn.Read(MakeQuery(index, value, std::move(options)), internal::DecodeRows<T>,
-                    std::forward<Token>(token)...);
+  auto InsertWithId(const Kv& kv, const KeyPart& id, const T& row,
+                    const InsertOptions& options = {}, Token&&... token) const {
+    Transaction txn(kv);
+    InsertWithId(txn, id, row, options);
+    return txn.Commit(std::forward<Token>(token)...);
   }
 
-  // Creates or replaces a row. Its entries expire with it, so a Put() with a TTL renews them all.
-  void Put(Transaction& txn, const KeyPart& id, const T& row, Expiry expiry = {}) const {
-    txn.PutRow(KeyOf(id), Codec<T>::Encode(row), expiry, IndexesOf(id));
+  // Fails as kNotFound if there is no such row. This has no conflicts.
+  void Update(Transaction& txn, const KeyPart& id, const RowUpdate& update) const {
+    txn.Log(MakeUpdate(id, update), update.references);
   }
-  // Creates a row whose id is the next number: 1, 2, 3 and so on, without gaps. This reads nothing,
-  // except for unique indexes, so it has no conflicts. If a row already has that number, the commit
-  // fails with ALREADY_EXISTS.
-  Number Append(Transaction& txn, const T& row, Expiry expiry = {}) const {
-    Number number = txn.Add(name_ + ".counter", 1);
-    const KeyPart id = number.text();
-    txn.PutRow(KeyOf(id), Codec<T>::Encode(row), expiry, IndexesOf(id), /*is_appended=*/true);
-    return number;
-  }
-  void Delete(Transaction& txn, const KeyPart& id) const {
-    txn.DeleteRow(KeyOf(id), IndexesOf(id));
+  template <class... Token>
+  auto Update(const Kv& kv, const KeyPart& id, const RowUpdate& update, Token&&... token) const {
+    Transaction txn(kv);
+    Update(txn, id, update);
+    return txn.Commit(std::forward<Token>(token)...);
   }
 
-  // The key of a row, for watches and for Kv::TimeToLive().
+  // Reads the row, lets `change(T&)` change it, and writes only the differences. So the row keeps
+  // the fields that T lacks. `change` returns nothing or a Status. Returns the changed row.
+  template <class Change>
+  Result<T> Modify(Transaction& txn, const KeyPart& id, Change change) const {
+    KEEL_ASSIGN_OR_RETURN(std::optional<T> row, Get(txn, id));
+    if (!row.has_value()) return internal::NameKeyIn(NotFound("the row does not exist"), KeyOf(id));
+    UpdateRequest update{.table = name_, .id = id.text()};
+    KEEL_ASSIGN_OR_RETURN(update.base, Codec<T>::Encode(*row));
+    if constexpr (std::is_void_v<std::invoke_result_t<Change&, T&>>) {
+      change(*row);
+    } else {
+      KEEL_RETURN_IF_ERROR(change(*row));
+    }
+    KEEL_ASSIGN_OR_RETURN(update.set, Codec<T>::Encode(*row));
+    txn.Log(std::move(update));
+    return Result<T>(std::move(*row));
+  }
+  // This is a Transact(), so `change` runs again after a conflict.
+  template <class Change>
+  Result<T> Modify(const Kv& kv, const KeyPart& id, Change change) const {
+    return Transact(kv, [&](Transaction& txn) { return Modify(txn, id, change); });
+  }
+
+  // Does nothing if there is no such row.
+  void Delete(Transaction& txn, const KeyPart& id) const { txn.Delete(KeyOf(id)); }
+  template <class... Token>
+  auto Delete(const Kv& kv, const KeyPart& id, Token&&... token) const {
+    Transaction txn(kv);
+    Delete(txn, id);
+    return txn.Commit(std::forward<Token>(token)...);
+  }
+
+  // The key of a row, for watches, Kv::Renew() and Kv::TimeToLive().
   [[nodiscard]] std::string KeyOf(const KeyPart& id) const { return name_ + "/" + id.text(); }
 
  private:
-  [[nodiscard]] internal::Query MakeQuery(std::string_view index_name, const KeyPart& value,
-                                          ListOptions options) const {
-    for (const TableIndex<T>& index : *indexes_) {
-      if (index.name != index_name) continue;
-      return {.key = internal::IndexKey(name_, index.name, value, index.uniqueness),
-              .is_prefix = index.uniqueness != kUnique,
-              .options = std::move(options),
-              .rows_prefix = name_ + "/"};
-    }
-    return {.error = InvalidArgument("the table '" + name_ + "' has no index '" +
-                                     std::string(index_name) + "': declare it in the Table")};
+  [[nodiscard]] Result<Txn::Step> MakeInsert(std::string id, const T& row,
+                                             const InsertOptions& options) const {
+    InsertRequest insert{.table = name_, .id = std::move(id), .ttl = options.ttl};
+    KEEL_ASSIGN_OR_RETURN(insert.value, Codec<T>::Encode(row));
+    return Txn::Step(std::move(insert));
   }
 
-  [[nodiscard]] internal::RowIndexes IndexesOf(const KeyPart& id) const {
-    if (indexes_->empty()) return {};
-    return {.id = id.text(), .find_entries = [table = *this, id](std::string_view stored) {
-              return table.FindEntries(id, stored);
-            }};
+  [[nodiscard]] Result<Txn::Step> MakeUpdate(const KeyPart& id, const RowUpdate& from) const {
+    UpdateRequest update{.table = name_, .id = id.text(), .remove = from.remove, .add = from.add};
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.expected, &update.expected));
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.set, &update.set));
+    return Txn::Step(std::move(update));
   }
 
-  [[nodiscard]] Result<std::vector<internal::IndexEntry>> FindEntries(
-      const KeyPart& id, std::string_view stored) const {
-    KEEL_ASSIGN_OR_RETURN(const T row, Codec<T>::Decode(stored));
-    std::vector<internal::IndexEntry> entries;
-    for (const TableIndex<T>& index : *indexes_) {
-      if (!index.value) return InvalidArgument("the index '" + index.name + "' needs a field");
-      const KeyPart value = index.value(row);
-      if (value.text().empty()) continue;
-      const bool is_unique = index.uniqueness == kUnique;
-      std::string key = internal::IndexKey(name_, index.name, value, index.uniqueness);
-      if (!is_unique) key += id.text();
-      entries.push_back({.key = std::move(key), .is_unique = is_unique});
-    }
-    return entries;
+  [[nodiscard]] Result<QueryRequest> MakeQuery(const QueryOptions& from) const {
+    QueryRequest query{.table = name_,
+                       .order_by = from.order_by,
+                       .descending = from.descending,
+                       .limit = from.limit,
+                       .cursor = from.cursor};
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.equal, &query.equal));
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.at_least, &query.at_least));
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.above, &query.above));
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.at_most, &query.at_most));
+    KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.below, &query.below));
+    return query;
   }
 
   std::string name_;
-  std::shared_ptr<const std::vector<TableIndex<T>>> indexes_;
+  std::vector<TableIndex> indexes_;
 };
 
 }  // namespace keel::client

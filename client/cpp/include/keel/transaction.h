@@ -11,14 +11,15 @@
 // All reads see the store at one revision, together with the transaction's own writes. The writes
 // wait in memory. The commit sends them in one call, on condition that nothing that was read has
 // changed, so transactions are serializable. After such a conflict, Transact() runs the function
-// again. keel/table.h adds tables with indexes, and keel/async_transact.h is for coroutines.
+// again. keel/table.h and keel/queue.h add tables and queues; keel/async_transact.h is for
+// coroutines.
 //
 // One thread at a time may use a Transaction, for one operation at a time.
 #pragma once
 
 #include <concepts>
 #include <cstdint>
-#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -36,7 +37,7 @@
 
 namespace keel::client {
 
-// An id, or a value in an index: a text, or an integer, which is padded so that keys sort by it.
+// An id: a text, or an integer, which is padded so that keys sort by it.
 class KeyPart {
  public:
   KeyPart() = default;
@@ -95,76 +96,95 @@ struct Bounds {
 namespace internal {
 
 struct NumberState {
-  std::string placeholder;  // empty until somebody asks for it
   std::optional<int64_t> value;
   bool was_read_early = false;
 };
 
-// The requests that the templates pass to the compiled code.
-struct Query {
-  std::string key;
-  bool is_prefix = false;
+// The request that the templates pass to the compiled code: keys, a prefix, or a query.
+struct ReadRequest {
+  std::vector<std::string> keys;
+  std::optional<std::string> prefix;
   ListOptions options;
-  // If set, the values that are found are ids, and the result has the rows with this prefix.
-  std::optional<std::string> rows_prefix;
-  Status error;  // if the caller's arguments are wrong
+  std::optional<Result<QueryRequest>> query;  // an error if the caller's arguments are wrong
 };
-struct StoredRow {
-  std::string key;
-  Row<std::string> row;
-};
-using StoredRows = Result<std::vector<StoredRow>>;
-struct IndexEntry {
-  std::string key;
-  bool is_unique = false;
-};
-struct RowIndexes {
-  std::string id;
-  // Returns the entries of the row, given its stored value. Empty if the table has no indexes.
-  std::function<Result<std::vector<IndexEntry>>(std::string_view value)> find_entries;
+struct StoredRows {
+  std::vector<std::optional<KeyValue>> kvs;  // only one of `keys` can be missing
+  size_t id_offset = 0;                      // the ids begin at this byte of the keys
+  std::string cursor;
 };
 
 template <class T>
-Result<std::vector<Row<T>>> DecodeRows(StoredRows stored) {
+Result<std::vector<Row<T>>> DecodeRows(Result<StoredRows> stored) {
   KEEL_RETURN_IF_ERROR(stored.status());
   std::vector<Row<T>> rows;
-  rows.reserve(stored->size());
-  for (StoredRow& each : *stored) {
-    KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(each.key, each.row.value));
-    rows.push_back(Row<T>{std::move(each.row.id), std::move(value)});
+  rows.reserve(stored->kvs.size());
+  for (const std::optional<KeyValue>& kv : stored->kvs) {
+    KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(kv->key, kv->value));
+    rows.push_back(Row<T>{kv->key.substr(stored->id_offset), std::move(value)});
   }
   return rows;
 }
 template <class T>
-Result<std::optional<Row<T>>> DecodeFirstRow(StoredRows stored) {
-  KEEL_ASSIGN_OR_RETURN(std::vector<Row<T>> rows, DecodeRows<T>(std::move(stored)));
-  if (rows.empty()) return std::optional<Row<T>>();
-  return std::optional<Row<T>>(std::move(rows.front()));
+Result<std::vector<std::optional<T>>> DecodeValues(Result<StoredRows> stored) {
+  KEEL_RETURN_IF_ERROR(stored.status());
+  std::vector<std::optional<T>> values;
+  values.reserve(stored->kvs.size());
+  for (const std::optional<KeyValue>& kv : stored->kvs) {
+    values.emplace_back();
+    if (!kv.has_value()) continue;
+    KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(kv->key, kv->value));
+    values.back().emplace(std::move(value));
+  }
+  return values;
 }
 template <class T>
-Result<std::optional<T>> DecodeFirstValue(StoredRows stored) {
-  KEEL_ASSIGN_OR_RETURN(std::vector<Row<T>> rows, DecodeRows<T>(std::move(stored)));
-  if (rows.empty()) return std::optional<T>();
-  return std::optional<T>(std::in_place, std::move(rows.front().value));
+Result<std::optional<T>> DecodeFirstValue(Result<StoredRows> stored) {
+  KEEL_ASSIGN_OR_RETURN(std::vector<std::optional<T>> values, DecodeValues<T>(std::move(stored)));
+  return std::move(values.front());
 }
 
 }  // namespace internal
 
-// The new value of a counter, which the cluster computes during the commit. Copies share it.
+template <class T>
+class Table;
+template <class T>
+class Queue;
+
+// A number that the cluster computes during the commit, such as the new value of a counter. Copies
+// share it.
 class Number {
  public:
   // The value after the commit. Before it, this returns 0 and makes the commit fail, so that the
   // wrong number is never stored.
   [[nodiscard]] int64_t value() const;
-  // The number for use in keys and values of the same transaction. Until the commit this is a
-  // placeholder, which then becomes the padded digits. A transaction can use 8 numbers in this way.
-  [[nodiscard]] std::string text() const;
 
  private:
   friend class Transaction;
 
   std::shared_ptr<internal::NumberState> state_ = std::make_shared<internal::NumberState>();
 };
+
+// Stands for the number of a row that a transaction inserts. Later writes of the same run of that
+// transaction can store the number through their References.
+class Reference {
+ public:
+  Reference() = default;
+
+  // Like Number::value(), this is valid only after the commit.
+  [[nodiscard]] int64_t number() const { return number_.value(); }
+
+ private:
+  friend class Transaction;
+  template <class T>
+  friend class Table;
+
+  explicit Reference(Number pending) : number_(std::move(pending)) {}
+
+  Number number_;
+};
+
+// Top-level fields that get the numbers of new rows, as integers: {{"order", order}}.
+using References = std::map<std::string, Reference>;
 
 // The keys on which a transaction works. With a ShardedKv, they must all be in one group.
 using AnyKv = std::variant<Kv, ShardedKv>;
@@ -182,25 +202,32 @@ class Transaction {
   // Returns a Result<std::optional<T>>, which holds nothing if the key does not exist.
   template <class T = std::string, class... Token>
   auto Get(std::string key, Token&&... token) {
-    return Read({.key = std::move(key)}, internal::DecodeFirstValue<T>,
+    return Read({.keys = {std::move(key)}}, internal::DecodeFirstValue<T>,
+                std::forward<Token>(token)...);
+  }
+  // Returns a Result<std::vector<std::optional<T>>> in the order of the keys. One call reads up to
+  // 128 of them.
+  template <class T = std::string, class... Token>
+  auto GetMany(std::vector<std::string> keys, Token&&... token) {
+    return Read({.keys = std::move(keys)}, internal::DecodeValues<T>,
                 std::forward<Token>(token)...);
   }
   // Returns a Result<std::vector<Row<T>>> with the keys below the prefix, in their order. A key
   // that another client adds to the listed part of the range, or deletes from it, is a conflict.
   template <class T = std::string, class... Token>
   auto List(std::string prefix, ListOptions options = {}, Token&&... token) {
-    return Read({.key = std::move(prefix), .is_prefix = true, .options = std::move(options)},
+    return Read({.prefix = std::move(prefix), .options = std::move(options)},
                 internal::DecodeRows<T>, std::forward<Token>(token)...);
   }
 
   template <class T>
   void Put(std::string key, const T& value, Expiry expiry = {}) {
-    PutRow(std::move(key), Codec<std::decay_t<const T>>::Encode(value), expiry, {});
+    PutEncoded(std::move(key), Codec<std::decay_t<const T>>::Encode(value), expiry);
   }
-  void Delete(std::string key) { DeleteRow(std::move(key), {}); }
+  void Delete(std::string key);
   // Adds to a counter without reading it, so that many clients can do so without conflicts. Outside
   // the bounds the commit fails, and IsOutOfBounds() is true for its error. Conflicts are possible
-  // again if the transaction changes the counter twice, or reads it or keys that it has numbered.
+  // again if the transaction also reads, puts or deletes the counter.
   Number Add(std::string key, int64_t delta, Bounds bounds = {});
 
   // Writes everything or nothing, and ends the transaction; ABORTED after a conflict. Transact()
@@ -209,7 +236,7 @@ class Transaction {
   template <class Token>
   auto Commit(Token&& token) {
     return internal::Initiate<Status>(
-        [this](Done<Status> done) { return StartCommit(std::move(done)); },
+        [state = state_](Done<Status> done) { return StartCommit(state, std::move(done)); },
         std::forward<Token>(token));
   }
 
@@ -222,32 +249,53 @@ class Transaction {
   [[nodiscard]] Result<Milliseconds> Restart();
 
  private:
+  friend class Kv;
+  friend class QueueWorker;
+  template <class T>
+  friend class Queue;
   template <class T>
   friend class Table;
   struct State;
   class AsyncRun;
+  using Rows = Result<internal::StoredRows>;
 
+  // The asynchronous forms share the state, so they may outlive the Transaction.
   template <class Answer>
-  Answer Read(internal::Query query, Answer (*decode)(internal::StoredRows)) {
-    return decode(ReadStored(query));
+  Answer Read(const internal::ReadRequest& request, Answer (*decode)(Rows)) {
+    return decode(ReadStored(request));
   }
   template <class Answer, class Token>
-  auto Read(internal::Query query, Answer (*decode)(internal::StoredRows), Token&& token) {
+  auto Read(internal::ReadRequest request, Answer (*decode)(Rows), Token&& token) {
     return internal::Initiate<Answer>(
-        [this, decode, query = std::move(query)](Done<Answer> done) mutable {
-          return StartRead(std::move(query),
-                           [decode, done = std::move(done)](internal::StoredRows rows) mutable {
+        [state = state_, decode, request = std::move(request)](Done<Answer> done) mutable {
+          return StartRead(state, std::move(request),
+                           [decode, done = std::move(done)](Rows rows) mutable {
                              done(decode(std::move(rows)));
                            });
         },
         std::forward<Token>(token));
   }
-  internal::StoredRows ReadStored(const internal::Query& query);
-  Operation StartRead(internal::Query query, Done<internal::StoredRows> done);
-  Operation StartCommit(Done<Status> done);
-  void PutRow(std::string key, Result<std::string> value, Expiry expiry,
-              internal::RowIndexes indexes, bool is_appended = false);
-  void DeleteRow(std::string key, internal::RowIndexes indexes);
+  // Commits, and returns the value of a number of this transaction.
+  Result<int64_t> CommitFor(const Number& number);
+  template <class Token>
+  auto CommitFor(const Number& number, Token&& token) {
+    return internal::Initiate<Result<int64_t>>(
+        [state = state_, number](Done<Result<int64_t>> done) {
+          return StartCommit(state, [number, done = std::move(done)](Status status) mutable {
+            status.ok() ? done(number.value()) : done(std::move(status));
+          });
+        },
+        std::forward<Token>(token));
+  }
+  Rows ReadStored(const internal::ReadRequest& request);
+  static Operation StartRead(std::shared_ptr<State> state, internal::ReadRequest request,
+                             Done<Rows> done);
+  static Operation StartCommit(std::shared_ptr<State> state, Done<Status> done);
+  void PutEncoded(std::string key, Result<std::string> value, Expiry expiry);
+  // Adds a write whose result only the server knows. An error fails the transaction.
+  Number Log(Result<Txn::Step> step, const References& references = {});
+  // Lets the function run for any time. A fixed number of conflicts then ends the transaction.
+  void ApplyTimeoutToEachCall();
 
   const std::shared_ptr<State> state_;
 };

@@ -21,12 +21,14 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "keel/requests.h"
+#include "keel/table_requests.h"
 #include "keel/types.h"
 
 namespace keel::client {
@@ -39,7 +41,8 @@ struct Compare {
     kValue,
     kLease,
     kNumber,
-    kCount
+    kCount,
+    kQuery
   };
   enum class Relation : uint8_t { kEqual, kGreater, kLess, kNotEqual };
 
@@ -50,6 +53,7 @@ struct Compare {
   Relation relation = Relation::kEqual;
   uint64_t number = 0;  // for all subjects but kValue; for kNumber, the bits of an int64_t
   std::string value;    // for kValue
+  std::shared_ptr<const QueryRequest> query;  // for kQuery; `number` is the digest
 };
 
 // The left side of a comparison: VersionOf("k") == 3, ValueOf("k") != "x".
@@ -99,10 +103,13 @@ struct Compared {
 [[nodiscard]] Compared<uint64_t> CountOf(KeyRange range);
 [[nodiscard]] Compare Exists(std::string key);
 [[nodiscard]] Compare Missing(std::string key);
+// Holds while the query has the result with this digest.
+[[nodiscard]] Compare ResultIsUnchanged(QueryRequest query, uint64_t digest);
 
 class Txn {
  public:
-  using Step = std::variant<GetRequest, PutRequest, DeleteRequest, AddRequest, Txn>;
+  using Step = std::variant<GetRequest, PutRequest, DeleteRequest, AddRequest, Txn, InsertRequest,
+                            UpdateRequest, QueryRequest, EnqueueRequest, SettleRequest>;
 
   template <class... Compares>
   Txn& If(Compares... compares) & {
@@ -143,7 +150,8 @@ class Txn {
 };
 
 struct TxnResult {
-  using Answer = std::variant<GetResult, PutResult, DeleteResult, AddResult, TxnResult>;
+  using Answer = std::variant<GetResult, PutResult, DeleteResult, AddResult, TxnResult,
+                              InsertResult, UpdateResult, QueryResult, SettleResult>;
 
   Header header;
   // True if the Then list ran, false if the Else list ran.
@@ -156,6 +164,8 @@ struct TxnResult {
   [[nodiscard]] const PutResult& Put(size_t step) const;
   [[nodiscard]] const DeleteResult& Delete(size_t step) const;
   [[nodiscard]] const AddResult& Add(size_t step) const;
+  [[nodiscard]] const InsertResult& Insert(size_t step) const;
+  [[nodiscard]] const QueryResult& Query(size_t step) const;
 };
 
 }  // namespace keel::client

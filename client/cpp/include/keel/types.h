@@ -68,8 +68,11 @@ enum class ErrorKind : uint8_t {
   kDenied,  // a permission is missing, or the login has failed
   kTls,
   kCompacted,
-  kOutOfRange,  // of a counter
+  kOutOfRange,  // of a counter, or of a sum in a row
   kAlreadyExists,
+  kNotFound,       // a table, a queue or a row
+  kNotAsExpected,  // a row lacks the value that an update expects
+  kClaimLost,
   kLeaseNotFound,
   kUnsupported,     // the server is etcd
   kConflict,        // of a transaction, until its timeout

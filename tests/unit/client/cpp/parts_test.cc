@@ -43,6 +43,10 @@ TEST(Outcome, DependsOnTheErrorOfTheServer) {
   EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: too many requests: a reason"), {}),
             Outcome::kNotDone);
   EXPECT_EQ(OutcomeOf(ResourceExhausted("etcdserver: too many requests"), {}), Outcome::kNotDone);
+  EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: this restored cluster takes no writes until a "
+                                  "second member has its data"),
+                      {}),
+            Outcome::kNotDone);
   EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: request timed out"), {}), Outcome::kUnknown);
   EXPECT_EQ(OutcomeOf(Unavailable("etcdserver: server stopped"), {}), Outcome::kUnknown);
   EXPECT_EQ(OutcomeOf(Unavailable("reset by peer"), {}), Outcome::kUnknown);

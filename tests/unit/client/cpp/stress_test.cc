@@ -64,7 +64,7 @@ class EndlessWatch final : public net::CallHandler {
 };
 
 // Gives the lock to every client at once.
-FakeMembers::Answer Queue(const ReceivedRequest& received) {
+FakeMembers::Answer ServeLockQueue(const ReceivedRequest& received) {
   etcdserverpb::TxnRequest request;
   EXPECT_TRUE(request.ParseFromString(received.message));
   etcdserverpb::TxnResponse response;
@@ -104,7 +104,7 @@ void ServeAll(FakeMembers* members) {
   });
   members->Serve("/v3lockpb.Lock/Unlock",
                  [](const ReceivedRequest& /*received*/) { return FakeMembers::Answer(); });
-  members->Serve("/etcdserverpb.KV/Txn", Queue);
+  members->Serve("/etcdserverpb.KV/Txn", ServeLockQueue);
   members->Serve("/etcdserverpb.KV/Put", [](const ReceivedRequest& /*received*/) {
     return Say(etcdserverpb::PutResponse());
   });

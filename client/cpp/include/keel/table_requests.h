@@ -1,0 +1,153 @@
+// The requests for tables and queues as the API has them (api/keel/tables.proto), with JSON as
+// text. Most programs use keel/table.h and keel/queue.h instead.
+//
+// Plain values without Protobuf; any thread may use them.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "keel/types.h"
+
+namespace keel::client {
+
+// ---- definitions ----
+
+struct TableIndex {
+  std::vector<std::string> fields;  // one to three
+  bool unique = false;
+};
+template <class... Names>
+[[nodiscard]] TableIndex IndexOn(const Names&... fields) {
+  return {.fields = {std::string(fields)...}};
+}
+template <class... Names>
+[[nodiscard]] TableIndex UniqueIndexOn(const Names&... fields) {
+  return {.fields = {std::string(fields)...}, .unique = true};
+}
+
+// 0 keeps the queue's present value, or else its default.
+struct QueueSettings {
+  int64_t max_attempts = 0;              // then a task becomes a dead letter; 10
+  std::chrono::milliseconds backoff{0};  // after the first failure; it doubles up to an hour; 1 s
+};
+
+struct TableDefinition {
+  std::string name;
+  std::vector<TableIndex> indexes;
+  std::optional<QueueSettings> queue;  // if set, this is a queue
+};
+
+// ---- steps of a Txn ----
+
+// Sets a field to the number that an earlier insert of the same Txn has given its row.
+struct FieldReference {
+  std::string field;
+  uint32_t insert = 0;  // counts the inserts that have run, from 0
+};
+
+struct InsertRequest {
+  std::string table;
+  std::string value;
+  std::string id;  // empty: the row gets the next number
+  std::vector<FieldReference> references;
+  std::optional<std::chrono::milliseconds> ttl;
+};
+// Also the result of an EnqueueRequest.
+struct InsertResult {
+  Header header;
+  int64_t number = 0;
+};
+
+// A missing field counts as 0. The transaction fails unless the sum is within the bounds.
+struct FieldAdd {
+  std::string field;
+  int64_t delta = 1;
+  std::optional<int64_t> min;
+  std::optional<int64_t> max;
+};
+struct UpdateRequest {
+  std::string table;
+  std::string id;
+  std::string expected;
+  std::string set;
+  std::string base;  // if not empty, only the differences between it and `set` are written
+  std::vector<std::string> remove;
+  std::vector<FieldAdd> add;
+  std::vector<FieldReference> references;
+};
+struct UpdateResult {
+  Header header;
+};
+
+struct QueryRequest {
+  std::string table;
+  std::string equal;
+  std::string order_by;
+  std::string at_least;
+  std::string above;
+  std::string at_most;
+  std::string below;
+  bool descending = false;
+  uint64_t limit = 0;
+  std::string cursor;
+  Revision revision;  // none: the newest
+
+  friend bool operator==(const QueryRequest&, const QueryRequest&) = default;
+};
+struct QueryResult {
+  Header header;
+  std::vector<KeyValue> rows;
+  std::string cursor;   // empty on the last page
+  uint64_t digest = 0;  // for ResultIsUnchanged()
+};
+
+struct EnqueueRequest {
+  std::string queue;
+  std::string body;
+  std::vector<FieldReference> references;
+  std::chrono::milliseconds delay{0};
+};
+
+struct SettleRequest {
+  enum class Action : uint8_t { kFinish, kExtend, kFail, kRetry };
+
+  std::string queue;
+  int64_t number = 0;
+  int64_t claim = 0;
+  Action action = Action::kFinish;
+  std::chrono::milliseconds duration{0};  // for kExtend; 0: 30 s
+  std::string error;                      // for kFail
+};
+struct SettleResult {
+  Header header;
+  bool is_dead = false;  // the task has become a dead letter
+};
+
+// ---- claims ----
+
+struct ClaimOptions {
+  // The claim ends after this time, unless it is extended.
+  std::chrono::milliseconds duration{30'000};
+  // How long to wait for a task if none is due.
+  std::chrono::milliseconds timeout{0};
+};
+struct ClaimRequest {
+  std::string queue;
+  ClaimOptions options;
+};
+
+template <class Body>
+struct ClaimedTask {
+  int64_t number = 0;
+  Body body;
+  int64_t attempts = 0;  // including this one
+  int64_t claim = 0;     // identifies this claim
+  std::string error;     // of the last attempt that has failed
+};
+using StoredTask = ClaimedTask<std::string>;
+
+}  // namespace keel::client

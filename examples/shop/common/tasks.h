@@ -1,0 +1,36 @@
+// The shop's queues. Each task takes effect once, because the transaction that makes its changes
+// also finishes it. A worker may still run a task several times, so anything that the task does
+// outside that transaction must be idempotent.
+#pragma once
+
+#include <keel/queue.h>
+
+#include <functional>
+#include <string>
+
+#include "examples/shop/common/connection.h"
+
+namespace shop {
+
+using Queue = client::Queue<Json>;
+
+// The queues are named after the services that work on them.
+inline const Queue kOrderQueue("queue/order");
+inline const Queue kPaymentQueue("queue/payment");
+inline const Queue kMailQueue("queue/mail");
+
+// Returns a name such as "order", for logs and metrics.
+[[nodiscard]] std::string LabelOf(const Queue& queue);
+
+// Enqueues the task with the id of its request. It exists if and only if the transaction commits.
+void Push(const Context& context, Transaction& txn, const Queue& queue, Json task,
+          const client::EnqueueOptions& options = {});
+
+// If the handler throws, the task is tried again later, with growing delays.
+using TaskHandler = std::function<Async<>(const Context&, const Json& task, Transaction&)>;
+
+// Creates the queue, and runs its tasks on the service's thread, several at a time.
+[[nodiscard]] client::QueueWorker StartWorker(const Queue& queue, TaskHandler handler,
+                                              Duration claim);
+
+}  // namespace shop

@@ -2,6 +2,7 @@ package keel
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,16 @@ type method struct {
 	effect effect
 	// A long request is not hedged, and its time says nothing about other requests.
 	isLong bool
+	// A member may hold a claim until this time, while no task is due.
+	waitsUntil time.Time
+}
+
+// waitAfter returns how long a member may hold an attempt that is sent at this time.
+func (m method) waitAfter(sentAt time.Time) time.Duration {
+	if m.waitsUntil.IsZero() {
+		return 0
+	}
+	return max(0, m.waitsUntil.Sub(sentAt))
 }
 
 var (
@@ -52,6 +63,11 @@ var (
 	// A repetition leaves an unused session behind. That is harmless, but too much for a hedge.
 	methodOpenSession  = method{path: "/keel.api.Session/Open", isLong: true}
 	methodCloseSession = method{path: "/keel.api.Session/Close", effect: writes}
+	// A repetition finds the table, and changes nothing.
+	methodCreateTable = method{path: "/keel.api.Tables/Create", isLong: true}
+	methodListTables  = method{path: "/keel.api.Tables/List", isLong: true}
+	// A repetition may leave a task claimed, until that claim ends.
+	methodClaim = method{path: "/keel.api.Tables/Claim", isLong: true}
 )
 
 // An attempt is the result of sending a request to one member.
@@ -82,6 +98,9 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	}
 	if pairs := t.appendTo(appendToken(make([]string, 0, 10), a.token)); len(pairs) > 0 {
 		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
+	}
+	if wait := m.waitAfter(time.Now()); wait > 0 {
+		request = fields(slices.Clip(request)).withInt(fieldClaimWait, roundUp(wait, time.Millisecond))
 	}
 	// gRPC names the peer only if the request has got a stream on a connection.
 	var server peer.Peer

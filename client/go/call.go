@@ -49,6 +49,16 @@ func (c *Client) call(ctx context.Context, m method, request, reply message) err
 	return nil
 }
 
+// callFields calls a method that etcd does not have, and returns the reply without its header.
+func (c *Client) callFields(ctx context.Context, m method, request fields) (fields, error) {
+	// Any types will do that leave all but the header among their unknown fields.
+	var carrier pb.StatusRequest
+	var reply pb.CompactionResponse
+	request.attachTo(&carrier)
+	err := c.call(ctx, m, &carrier, &reply)
+	return extensionsOf(&reply), err
+}
+
 func invalidReplyError(m method) error {
 	kind := ErrOutcomeUnknown
 	if m.effect == reads {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -13,39 +12,47 @@ import (
 
 const (
 	// This is a server's default limit of operations, less one for a nested transaction.
-	operationsMax   = 127
-	placeholdersMax = 8
+	operationsMax = 127
 	// Up to this size of all values, a commit may contain each value twice.
 	repeatedBytesMax = 64 << 10
 )
 
-// A write is an entry in the log of a Tx. It is a delete if it has neither a put nor a number.
+// A write is an entry in the log of a Tx. It is a delete if it has no put, add or op.
 //
 // Each read and the commit replay the log, because a later step may need a sum that an earlier one
 // has left to the server.
 type write struct {
-	key    string
-	put    *put
-	number *Number
+	key string
+	put *put
+	add *addition
+	// op is an operation on a table or queue. Only the server knows what it does to opKeys.
+	op     *Op
+	opKeys Range
+	number *Number // the result of an add or an insert
 }
 
-// A change is the state of one key after all writes.
+type addition struct {
+	delta int64
+	addSettings
+}
+
+// A change is the state of one key after all writes that the client computes.
 type change struct {
 	exists bool
 	value  string
 	expiry expiry
-	// add is an addition that is left to the server.
-	add *Number
-	// The key must not exist before the transaction, and only the server can check that.
-	mustBeNew bool
+	// The commit has the change in the place of its last write.
+	last *write
+	// A later operation on the row depends on this state.
+	isSealed bool
 }
-
-// errReplay says that an addition has become local, so that the replay must begin again.
-var errReplay = errors.New("replay the log")
 
 // fetch reads from the snapshot. If that fails, the transaction cannot commit.
 func (tx *Tx) fetch(ctx context.Context, reads ...read) error {
-	err := tx.snapshot.fetch(ctx, reads...)
+	return tx.noteRead(tx.snapshot.fetch(ctx, reads...))
+}
+
+func (tx *Tx) noteRead(err error) error {
 	if errors.Is(err, ErrCompacted) {
 		tx.hasConflict = true
 	}
@@ -55,204 +62,136 @@ func (tx *Tx) fetch(ctx context.Context, reads ...read) error {
 
 // stored returns the key as the snapshot has it, or nil.
 func (tx *Tx) stored(ctx context.Context, key string) (*KeyValue, error) {
-	// A key with a new number does not exist yet.
-	if tx.hasPlaceholder(key) {
-		return nil, nil
-	}
 	r := read{keys: Key(key)}
-	if err := tx.fetch(ctx, r); err != nil || len(tx.snapshot.fetched[r]) == 0 {
+	if err := tx.fetch(ctx, r); err != nil {
 		return nil, err
 	}
-	return &tx.snapshot.fetched[r][0], nil
+	return firstOf(tx.snapshot.fetched[r]), nil
 }
 
-// findPlaceholder returns the position of the first placeholder that only the server can replace,
-// or -1.
-func (tx *Tx) findPlaceholder(text string) int {
-	first := -1
-	for _, w := range tx.numbered {
-		if at := strings.Index(text, w.number.placeholder); !w.number.isLocal && at >= 0 && (first < 0 || at < first) {
-			first = at
-		}
+func (tx *Tx) makeLocal(key string) {
+	if tx.local == nil {
+		tx.local = map[string]bool{}
 	}
-	return first
+	tx.local[key] = true
 }
 
-func (tx *Tx) hasPlaceholder(text string) bool { return tx.findPlaceholder(text) >= 0 }
-
-func (tx *Tx) fillInSums(text string) string {
-	for _, w := range tx.numbered {
-		if w.number.isLocal {
-			text = strings.ReplaceAll(text, w.number.placeholder, Pad(w.number.sum))
-		}
-	}
-	return text
+func (tx *Tx) isLeftToServer(w *write) bool {
+	return w.op != nil || (w.add != nil && !tx.isEtcd && !tx.local[w.key])
 }
 
-// makeNumbersLocal makes the client replace all placeholders. It reports false if it already does.
-func (tx *Tx) makeNumbersLocal() (hasChanged bool) {
-	for _, w := range tx.numbered {
-		hasChanged = hasChanged || !w.number.isLocal
-		w.number.isLocal = true
-	}
-	return hasChanged
-}
-
-// replay returns the changes of all writes, by key.
+// replay returns the changes of the writes that the client computes, by key.
 func (tx *Tx) replay(ctx context.Context) (map[string]*change, error) {
-	tx.numbered = nil
 	changes := map[string]*change{}
 	for _, w := range tx.log {
-		err := tx.applyWrite(ctx, w, changes)
-		if err == errReplay {
-			return tx.replay(ctx)
-		}
-		if err != nil {
-			return nil, err
+		if !tx.isLeftToServer(w) {
+			if err := tx.applyWrite(ctx, w, changes); err != nil {
+				return nil, err
+			}
+		} else if c := changes[w.opKeys.start]; c != nil && w.op != nil && w.opKeys.isSingle() {
+			c.isSealed = true
 		}
 	}
 	return changes, nil
 }
 
 func (tx *Tx) applyWrite(ctx context.Context, w *write, changes map[string]*change) error {
-	key := tx.fillInSums(w.key)
-	c, isFirst := changes[key], changes[key] == nil
-	if isFirst {
+	c := changes[w.key]
+	if c == nil {
 		c = &change{}
-		changes[key] = c
-	}
-	// The server changes a key only once in a transaction.
-	if c.add != nil {
-		c.add.isLocal = true
-		return errReplay
-	}
-	switch {
-	case w.number != nil:
-		return tx.applyAdd(ctx, key, w, c, isFirst)
-	case w.put == nil:
-		c.exists, c.value, c.expiry = false, "", expiry{isSet: true}
-		return nil
-	}
-	if w.put.isCreateOnly {
-		if isFirst {
-			stored, err := tx.stored(ctx, key)
+		changes[w.key] = c
+		if w.add != nil || (w.put != nil && w.put.isCreateOnly) {
+			stored, err := tx.stored(ctx, w.key)
 			if err != nil {
 				return err
 			}
-			c.exists, c.mustBeNew = stored != nil, tx.hasPlaceholder(key)
-		}
-		if c.exists {
-			return existsError(key)
+			if stored != nil {
+				c.exists, c.value = true, string(stored.Value)
+			}
 		}
 	}
-	c.exists, c.value = true, tx.fillInSums(string(w.put.value))
+	c.last = w
+	switch {
+	case c.isSealed:
+		return errorf(ErrInvalidArgument, "the transaction writes %q before and after an insert or update of it: write it once", w.key)
+	case w.add != nil:
+		return c.applyAdd(w)
+	case w.put == nil:
+		c.exists, c.value, c.expiry = false, "", expiry{isSet: true}
+		return nil
+	case w.put.isCreateOnly && c.exists:
+		return existsError(w.key)
+	}
+	c.exists, c.value = true, string(w.put.value)
 	if w.put.expiry.isSet {
 		c.expiry = w.put.expiry
 	}
 	return nil
 }
 
-func (tx *Tx) applyAdd(ctx context.Context, key string, w *write, c *change, isFirst bool) error {
-	n := w.number
-	isNumbered := n.placeholder != ""
-	n.isLocal = n.isLocal || tx.isEtcd || !isFirst || (isNumbered && len(tx.numbered) >= placeholdersMax)
-	// The server takes no placeholder from a counter whose own key is numbered.
-	if isNumbered && tx.hasPlaceholder(key) || n.isLocal && tx.hasPlaceholder(key+"\x00"+c.value) {
-		tx.makeNumbersLocal()
-		return errReplay
-	}
-	if isNumbered {
-		tx.numbered = append(tx.numbered, w)
-	}
-	if !n.isLocal {
-		c.add = n
-		return nil
-	}
-	if isFirst {
-		stored, err := tx.stored(ctx, key)
-		if err != nil {
-			return err
-		}
-		if stored != nil {
-			c.exists, c.value = true, string(stored.Value)
-		}
-	}
+// applyAdd follows the server's rules, and uses its words.
+func (c *change) applyAdd(w *write) error {
 	if !c.exists {
 		c.exists, c.value = true, "0"
 	}
-	err := n.addTo(c.value)
-	c.value = strconv.FormatInt(n.sum, 10)
-	return err
-}
-
-// addTo follows the server's rules, and uses its words.
-func (n *Number) addTo(text string) error {
-	old, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || text[0] == '+' || len(text) > numberDigits {
-		return errorf(ErrInvalidArgument, "the value is not a decimal 64-bit number: key %q", n.key)
+	old, err := strconv.ParseInt(c.value, 10, 64)
+	if err != nil || c.value[0] == '+' || len(c.value) > numberDigits {
+		return errorf(ErrInvalidArgument, "the value is not a decimal 64-bit number: key %q", w.key)
 	}
-	n.sum = old + n.delta
+	sum := old + w.add.delta
 	switch {
-	case (n.sum > old) != (n.delta > 0):
-		return errorf(ErrOutOfRange, "the counter would overflow 64 bits: key %q", n.key)
-	case n.sum < n.min || n.sum > n.max:
-		return errorf(ErrOutOfRange, "the counter would be outside its bounds: key %q", n.key)
-	case n.sum < 0 && n.placeholder != "":
-		return errorf(ErrOutOfRange, "a negative number cannot replace a placeholder: key %q", n.key)
+	case (sum > old) != (w.add.delta > 0):
+		return errorf(ErrOutOfRange, "the counter would overflow 64 bits: key %q", w.key)
+	case sum < w.add.min || sum > w.add.max:
+		return errorf(ErrOutOfRange, "the counter would be outside its bounds: key %q", w.key)
 	}
+	w.number.value, c.value = sum, strconv.FormatInt(sum, 10)
 	return nil
 }
 
-// read returns a key, or with list settings the keys below a prefix, after the pending changes.
-func (tx *Tx) read(ctx context.Context, key string, list *listSettings) ([]KeyValue, error) {
-	if tx.hasEnded {
-		return nil, errTxEnded
+// read returns the result of a read after the writes so far.
+func (tx *Tx) read(ctx context.Context, r read) ([]KeyValue, error) {
+	changes, err := tx.prepareReads(ctx, r)
+	if err != nil {
+		return nil, err
 	}
-	if tx.failure != nil {
-		return nil, tx.failure
-	}
-	for {
-		changes, err := tx.replay(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if (tx.hasPlaceholder(key) || list != nil && tx.hasPlaceholder(list.after)) && tx.makeNumbersLocal() {
-			continue
-		}
-		r, canHaveKeys := read{keys: Key(tx.fillInSums(key))}, true
-		if list != nil {
-			settings := *list
-			settings.after = tx.fillInSums(list.after)
-			if r.keys, canHaveKeys, err = settings.rangeOf(r.keys.start); err != nil {
-				return nil, err
-			}
-			r.limit, r.isDescending = list.limit, list.isDescending
-		}
-		if !canHaveKeys {
-			return nil, nil
-		}
-		if !tx.makeVisibleNumbersLocal(changes, r.keys) {
-			return tx.merge(ctx, changes, r)
-		}
-	}
+	return tx.merge(ctx, changes, r)
 }
 
-// makeVisibleNumbersLocal makes the client compute the sums that would show in a range. It reports
-// false if there are none left.
-func (tx *Tx) makeVisibleNumbersLocal(changes map[string]*change, keys Range) bool {
-	for key, c := range changes {
-		if at := tx.findPlaceholder(key); at >= 0 {
-			if keys.overlaps(Prefix(key[:at])) {
-				return tx.makeNumbersLocal()
+// prepareReads returns the changes, with all sums that the reads would show.
+func (tx *Tx) prepareReads(ctx context.Context, reads ...read) (map[string]*change, error) {
+	if err := tx.checkUsable(); err != nil {
+		return nil, err
+	}
+	for _, r := range reads {
+		for _, w := range tx.log {
+			if w.op != nil && r.keys.overlaps(w.opKeys) {
+				return nil, tx.refuseLateRead(r.keys)
 			}
-		} else if keys.contains(key) && c.add != nil {
-			c.add.isLocal = true
-			return true
-		} else if keys.contains(key) && tx.hasPlaceholder(c.value) {
-			return tx.makeNumbersLocal()
+			if w.add != nil && r.keys.contains(w.key) {
+				tx.makeLocal(w.key)
+			}
 		}
 	}
-	return false
+	return tx.replay(ctx)
+}
+
+func (tx *Tx) refuseLateRead(keys Range) error {
+	return tx.noteRead(errorf(ErrInvalidArgument,
+		"the transaction cannot read %q after it has written to that row or table: read first", keys.start))
+}
+
+func (tx *Tx) query(ctx context.Context, rows Range, request fields) (fields, error) {
+	if err := tx.checkUsable(); err != nil {
+		return nil, err
+	}
+	for _, w := range tx.log {
+		if rows.contains(w.key) || (w.op != nil && rows.overlaps(w.opKeys)) {
+			return nil, tx.refuseLateRead(rows)
+		}
+	}
+	reply, err := tx.snapshot.query(ctx, request)
+	return reply, tx.noteRead(err)
 }
 
 // merge returns the result of a read after the changes.
@@ -291,42 +230,48 @@ func (tx *Tx) merge(ctx context.Context, changes map[string]*change, r read) ([]
 	return found, nil
 }
 
-func (tx *Tx) planCommit(ctx context.Context) (Txn, error) {
+// planCommit also returns the write that each operation stands for.
+func (tx *Tx) planCommit(ctx context.Context) (txn Txn, sent []*write, err error) {
 	changes, err := tx.replay(ctx)
-	if err == nil {
-		err = tx.fetchExpiries(ctx, changes)
-	}
 	if err != nil {
-		return Txn{}, err
+		return Txn{}, nil, err
 	}
-	txn := Txn{If: tx.snapshot.conditions(tx.isEtcd)}
-	// The additions come first, because their placeholders are valid only after them.
 	for _, w := range tx.log {
-		if n := w.number; n != nil && !n.isLocal {
-			txn.Then = append(txn.Then, opAdd(tx.fillInSums(w.key), n.delta, n.addSettings))
+		if tx.isLeftToServer(w) {
+			sent = append(sent, w)
+		} else if changes[w.key].last == w {
+			sent = append(sent, &write{key: w.key})
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(changes)) {
-		// A numbered key that was created and deleted again must not delete an older key.
-		if c := changes[key]; c.add == nil && (c.exists || !c.mustBeNew) {
-			txn.Then = append(txn.Then, tx.planWrite(key, c))
+	if err := tx.fetchExpiries(ctx, changes, len(sent)); err != nil {
+		return Txn{}, nil, err
+	}
+	txn.If = tx.snapshot.conditions(tx.isEtcd)
+	for _, w := range sent {
+		switch {
+		case w.op != nil:
+			txn.Then = append(txn.Then, *w.op)
+		case w.add != nil:
+			txn.Then = append(txn.Then, opAdd(w.key, w.add.delta, w.add.addSettings))
+		default:
+			txn.Then = append(txn.Then, tx.planWrite(w.key, changes[w.key]))
 		}
 	}
-	return txn, nil
+	return txn, sent, nil
 }
 
 // fetchExpiries reads the keys that keep their expiry, if the commit is too large to leave that to
 // the server.
-func (tx *Tx) fetchExpiries(ctx context.Context, changes map[string]*change) error {
+func (tx *Tx) fetchExpiries(ctx context.Context, changes map[string]*change, operations int) error {
 	var reads []read
 	size := 0
 	for key, c := range changes {
 		size += len(c.value)
-		if c.exists && !c.expiry.isSet && !tx.hasPlaceholder(key) {
+		if c.exists && !c.expiry.isSet {
 			reads = append(reads, read{keys: Key(key)})
 		}
 	}
-	if size <= repeatedBytesMax && max(len(changes), len(tx.snapshot.conditions(tx.isEtcd))) < operationsMax {
+	if size <= repeatedBytesMax && max(operations, len(tx.snapshot.conditions(tx.isEtcd))) < operationsMax {
 		return nil
 	}
 	return tx.fetch(ctx, reads...)
@@ -336,8 +281,8 @@ func (tx *Tx) planWrite(key string, c *change) Op {
 	if !c.exists {
 		return OpDelete(Key(key))
 	}
-	p := put{key: key, value: []byte(c.value), putSettings: putSettings{expiry: c.expiry, isCreateOnly: c.mustBeNew}}
-	if c.expiry.isSet || tx.hasPlaceholder(key) {
+	p := put{key: key, value: []byte(c.value), putSettings: putSettings{expiry: c.expiry}}
+	if c.expiry.isSet {
 		return p.op()
 	}
 	keeping := p

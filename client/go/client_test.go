@@ -2,7 +2,6 @@ package keel
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -88,16 +87,6 @@ func TestATimeWithoutAUnitIsRefused(t *testing.T) {
 	}
 	_, err := client.Put(background, t.Name(), "", TTL(time.Millisecond))
 	succeeds(t, err)
-}
-
-func TestANumberIsFormattedAsItsText(t *testing.T) {
-	client := newClient(t, Config{})
-	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
-		number := tx.Add(t.Name(), 7)
-		tx.Put(fmt.Sprintf("%s/%d", t.Name(), number), fmt.Sprintf("%v %[1]s %020[1]d %[1]q", number))
-		return nil
-	}))
-	equal(t, listAll(t, client, t.Name()+"/"), []string{t.Name() + strings.ReplaceAll(`/#=# # # "#"`, "#", Pad(7))})
 }
 
 func TestACheckedTransactionCommitsOnlyWhileTheLockIsHeld(t *testing.T) {
@@ -220,9 +209,9 @@ func TestTheProgramOfTheReadmeStoresAnOrder(t *testing.T) {
 	run.Stderr = os.Stderr
 	output, err := run.Output()
 	succeeds(t, err)
-	equal(t, string(output), "orders/ann/00000000000000000001 teapot\n")
+	equal(t, string(output), "1 teapot\n")
 	// The programs in the READMEs of the other languages store the same.
-	equal(t, listAll(t, newClient(t, Config{}), "orders/ann/"), []string{"orders/ann/" + Pad(1) + `={"user":"ann","item":"teapot"}`})
+	equal(t, listAll(t, newClient(t, Config{}), "orders/"), []string{"orders/" + Pad(1) + `={"user":"ann","item":"teapot"}`})
 	// The examples use the same keys.
 	_, err = newClient(t, Config{}).Commit(background, Txn{Then: []Op{OpDelete(Prefix(""))}})
 	succeeds(t, err)

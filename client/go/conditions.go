@@ -41,6 +41,14 @@ func modRevisionsOf(keys Range) Property[int64] { return Property[int64]{keys, p
 
 func countOf(keys Range) Property[int64] { return Property[int64]{keys, targetCount} }
 
+// queryHas is true while the result of a query has this digest.
+func queryHas(request fields, digest uint64) Condition {
+	compare := &pb.Compare{Target: targetQuery, Result: pb.Compare_EQUAL}
+	operand := fields{}.withBytes(fieldConditionQuery, request).withFixed(fieldConditionDigest, digest)
+	fields{}.withBytes(fieldCompareQuery, operand).attachTo(compare)
+	return Condition{compare: compare}
+}
+
 // Equal is true if the property equals the operand.
 func (p Property[T]) Equal(operand T) Condition { return p.compare(pb.Compare_EQUAL, operand) }
 

@@ -16,11 +16,18 @@
 // refused, such as a struct with data in an unexported field. Tag a field that need not be stored
 // with `keel:"transient"`, or choose another format with a [Codec].
 //
+// # Tables and queues
+//
+// A [Table] stores rows of your type, with indexes that the server keeps, and a [Queue] hands tasks
+// to workers. Their reads take a [*Client] or a [*Tx]. Each write has a second form for
+// [Client.Transact], whose name ends with Tx. Keel's page docs/reference/tables.md has their rules.
+//
 // # Timeouts
 //
 // A call is repeated until its context ends. If the context has no deadline, [Config.Timeout]
-// applies. Watches, and the waits of [Client.Lock] and [Client.Campaign], end only with their
-// context. A Timeout or TTL below a millisecond is refused, because it probably lacks its unit.
+// applies. Watches, [Queue.Work], and the waits of [Client.Lock], [Client.Campaign] and [Table.Create]
+// end only with their context. A Timeout or TTL below a millisecond is refused, because it probably
+// lacks its unit.
 //
 // # Errors
 //
@@ -30,8 +37,9 @@
 //
 // # With etcd
 //
-// Counters outside [Client.Transact] and TTLs fail with [ErrUnsupported], and everything else works.
-// etcd has no sessions, so a write whose reply is lost fails with [ErrOutcomeUnknown].
+// Counters outside [Client.Transact], TTLs, tables and queues fail with [ErrUnsupported], and
+// everything else works. etcd has no sessions, so a write whose reply is lost fails with
+// [ErrOutcomeUnknown].
 //
 // A program that is written for etcd's clientv3 gets safe retries from [SafeRetries].
 package keel

@@ -21,17 +21,22 @@ var (
 	ErrPermissionDenied = errors.New("keel: permission denied")
 	// ErrTLS means that a TLS file is unusable, or that client and members refuse each other.
 	ErrTLS = errors.New("keel: TLS failed")
-	// ErrNotFound means that the key does not exist, or that an election has no leader.
+	// ErrNotFound means that the key, row, table or queue does not exist, or that an election has no leader.
 	ErrNotFound = errors.New("keel: not found")
 	// ErrCompacted means that the cluster no longer has the revision of a read or watch.
 	ErrCompacted = errors.New("keel: compacted")
 	// ErrClusterChanged means that another cluster has answered, as after a restore. That ends a
 	// watch, and a lease with any lock or leadership. Other calls go on with the new cluster.
 	ErrClusterChanged = errors.New("keel: cluster changed")
-	// ErrOutOfRange means that a counter would have passed its [Min] or [Max], or 64 bits.
+	// ErrOutOfRange means that a counter or field would have passed its [Min] or [Max], or 64 bits.
 	ErrOutOfRange = errors.New("keel: counter out of range")
-	// ErrAlreadyExists means that a put with [CreateOnly] has found its key.
+	// ErrAlreadyExists means that a put with [CreateOnly] or an insert has found its key, or that
+	// another row has the same value in a unique index.
 	ErrAlreadyExists = errors.New("keel: already exists")
+	// ErrNotAsExpected means that a row lacks the value that an update has named with [Expect].
+	ErrNotAsExpected = errors.New("keel: not as expected")
+	// ErrClaimLost means that the claim of a task has ended, so that another worker may have the task.
+	ErrClaimLost = errors.New("keel: claim lost")
 	// ErrLeaseNotFound means that a lease has ended, and with it any lock or leadership.
 	ErrLeaseNotFound = errors.New("keel: lease not found")
 	// ErrUnsupported means that the call needs Keel, but the server is etcd.
@@ -56,6 +61,11 @@ var refusals = []struct {
 	kind   error
 	advice string
 }{
+	// These come first, because their details may contain the words of others.
+	{"etcdserver: no such table or queue", ErrNotFound, ""},
+	{"etcdserver: the row does not exist", ErrNotFound, ""},
+	{"etcdserver: the row does not have the expected value", ErrNotAsExpected, ""},
+	{"etcdserver: the claim of the task has ended", ErrClaimLost, ""},
 	{"has been compacted", ErrCompacted, "read a newer revision"},
 	{"requested lease not found", ErrLeaseNotFound, "it has expired or was revoked"},
 	{"authentication failed", ErrPermissionDenied, "check the user and the password"},

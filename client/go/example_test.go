@@ -52,65 +52,67 @@ func ExampleGet() {
 	// Output: ann@example.com true
 }
 
-// A second key keeps each e-mail unique, and finds its user.
-func ExampleClient_Transact_index() {
+// A unique index refuses a second user with the same e-mail, and finds the first one.
+func ExampleTable() {
 	ctx, client := connect()
 	defer client.Close()
 
-	save := func(user User) error {
-		return client.Transact(ctx, func(ctx context.Context, tx *keel.Tx) error {
-			old, err := keel.Get[User](ctx, tx, "users/"+user.Name)
-			if err == nil {
-				tx.Delete("users.email/" + old.Email)
-			} else if !errors.Is(err, keel.ErrNotFound) {
-				return err
-			}
-			tx.Put("users.email/"+user.Email, user.Name, keel.CreateOnly())
-			tx.Put("users/"+user.Name, user)
-			return nil
-		})
-	}
-	check(save(User{Name: "ann", Email: "a@example.com"}))
-	fmt.Println(errors.Is(save(User{Name: "bob", Email: "a@example.com"}), keel.ErrAlreadyExists))
-	check(save(User{Name: "ann", Email: "ann@example.com"}))
-	fmt.Println(save(User{Name: "bob", Email: "a@example.com"}))
+	users := keel.NewTable[User]("users", keel.UniqueOn("email"))
+	check(users.Create(ctx, client))
+	check(users.InsertWithID(ctx, client, "ann", User{Name: "Ann", Email: "a@example.com"}))
+	err := users.InsertWithID(ctx, client, "bob", User{Name: "Bob", Email: "a@example.com"})
+	fmt.Println(errors.Is(err, keel.ErrAlreadyExists))
+
+	check(users.Update(ctx, client, "ann", keel.Set("email", "ann@example.com")))
+	page, err := users.Query(ctx, client, keel.Query{Equal: keel.Fields{"email": "ann@example.com"}})
+	check(err)
+	fmt.Println(page.Rows[0].ID, page.Rows[0].Value.Name)
 	// Output:
 	// true
-	// <nil>
+	// ann Ann
 }
 
-// Buyers of the same product have no conflicts, and the order numbers have no gaps.
-func ExampleTx_Add() {
+// An order that is not paid in time is cancelled, and its item returns to the stock.
+func ExampleQueue_Work() {
 	ctx, client := connect()
 	defer client.Close()
 
-	_, err := client.Add(ctx, "stock/tea", 2)
+	type Order struct {
+		Item   string `json:"item"`
+		Status string `json:"status"`
+	}
+	type Reminder struct {
+		Order keel.Ref `json:"order"`
+	}
+	orders, unpaid := keel.NewTable[Order]("cafe/orders"), keel.NewQueue[Reminder]("cafe/unpaid")
+	check(errors.Join(orders.Create(ctx, client), unpaid.Create(ctx, client)))
+	_, err := client.Add(ctx, "stock/tea", 5)
 	check(err)
-	for _, buyer := range []string{"ann", "bob", "eve"} {
-		var number *keel.Number
-		err := client.Transact(ctx, func(ctx context.Context, tx *keel.Tx) error {
-			tx.Add("stock/tea", -1, keel.Min(0))
-			number = tx.Add("orders.counter", 1)
-			tx.Put("orders/"+number.Text(), buyer)
+
+	check(client.Transact(ctx, func(ctx context.Context, tx *keel.Tx) error {
+		tx.Add("stock/tea", -1, keel.Min(0))
+		order := orders.InsertTx(tx, Order{Item: "tea", Status: "new"})
+		unpaid.EnqueueTx(tx, Reminder{order}, keel.Delay(10*time.Millisecond))
+		return nil
+	}))
+
+	working, stop := context.WithCancel(ctx)
+	defer stop()
+	check(unpaid.Work(working, client, keel.WorkOptions{}, func(ctx context.Context, tx *keel.Tx, task *keel.Task[Reminder]) error {
+		stop() // A real worker goes on.
+		return orders.ModifyTx(ctx, tx, task.Body.Order, func(order *Order) error {
+			if order.Status == "new" {
+				order.Status = "cancelled"
+				tx.Add("stock/"+order.Item, 1)
+			}
 			return nil
 		})
-		if errors.Is(err, keel.ErrOutOfRange) {
-			fmt.Println("sold out")
-			continue
-		}
-		check(err)
-		fmt.Println("order", number.Value())
-	}
-	for order, err := range keel.List[string](ctx, client, "orders/", keel.Descending()) {
-		check(err)
-		fmt.Println(order.Key, order.Value)
-	}
+	}))
+	fmt.Println(orders.Get(ctx, client, 1))
+	fmt.Println(keel.Get[int](ctx, client, "stock/tea"))
 	// Output:
-	// order 1
-	// order 2
-	// sold out
-	// orders/00000000000000000002 bob
-	// orders/00000000000000000001 ann
+	// {tea cancelled} <nil>
+	// 5 <nil>
 }
 
 func ExampleTTL() {

@@ -29,6 +29,35 @@ func (c *Client) GetAt(ctx context.Context, key string, revision int64) (KeyValu
 	return keyValueOf(reply.Kvs[0]), nil
 }
 
+// GetMany reads keys at one revision, with one call for every 128 of them. The result has their
+// order, with nil for a missing key. The function [GetMany] also decodes them.
+func (c *Client) GetMany(ctx context.Context, keys ...string) ([]*KeyValue, error) {
+	s, reads := snapshot{client: c}, readsOf(keys)
+	if err := s.fetch(ctx, reads...); err != nil {
+		return nil, err
+	}
+	all := make([]*KeyValue, len(keys))
+	for i, r := range reads {
+		all[i] = firstOf(s.fetched[r])
+	}
+	return all, nil
+}
+
+func readsOf(keys []string) []read {
+	reads := make([]read, len(keys))
+	for i, key := range keys {
+		reads[i].keys = Key(key)
+	}
+	return reads
+}
+
+func firstOf(found []KeyValue) *KeyValue {
+	if len(found) == 0 {
+		return nil
+	}
+	return &found[0]
+}
+
 func notFoundError(key string) error { return errorf(ErrNotFound, "there is no key %q", key) }
 
 func existsError(key string) error { return errorf(ErrAlreadyExists, "there is a key %q", key) }
@@ -166,11 +195,8 @@ func (r read) request(revision int64) *pb.RangeRequest {
 // Add adds to a counter, and returns its new value. A missing key counts as 0, and the key keeps
 // its TTL or lease. Concurrent additions have no conflicts.
 func (c *Client) Add(ctx context.Context, key string, delta int64, options ...AddOption) (int64, error) {
-	result, err := c.Commit(ctx, Txn{Then: []Op{OpAdd(key, delta, options...)}})
-	if err != nil {
-		return 0, err
-	}
-	return result.Results[0].Counter, nil
+	result, err := c.commitOne(ctx, OpAdd(key, delta, options...))
+	return result.Counter, err
 }
 
 // Renew gives a key a new TTL and keeps its value. It returns [ErrNotFound] if the key is gone.

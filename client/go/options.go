@@ -123,7 +123,7 @@ func Min(limit int64) AddOption { return func(s *addSettings) { s.min = limit } 
 func Max(limit int64) AddOption { return func(s *addSettings) { s.max = limit } }
 
 // Placeholder makes the cluster replace a text from [NewPlaceholder] by the counter's new value, in
-// the keys and values of the operations after this [OpAdd]. In a [Tx], use [Number.Text] instead.
+// the keys and values of the operations after this [OpAdd]. A [Tx] does not take it.
 func Placeholder(text string) AddOption { return func(s *addSettings) { s.placeholder = text } }
 
 // A ListOption changes a listing.

@@ -34,6 +34,7 @@ var outcomes = []struct {
 	{"etcdserver: too many unacknowledged answers in the session", sessionFull},
 	{learnerRefusal, notDone},
 	{"etcdserver: this member is new or has crashed", notDone},
+	{"etcdserver: this restored cluster takes no writes until a second member", notDone},
 	{"etcdserver: invalid auth token", tokenRefused},
 	{"etcdserver: revision of auth store is old", tokenRefused},
 	{"etcdserver: user name is empty", tokenRefused},

@@ -157,7 +157,8 @@ func (r *race) onTick() *attempt {
 	if !r.isRepeatable() {
 		return nil
 	}
-	if limit := attemptTimeout << min(r.timeouts, attemptDoublingsMax); time.Since(r.running[newest].sentAt) >= limit {
+	sentAt := r.running[newest].sentAt
+	if limit := attemptTimeout<<min(r.timeouts, attemptDoublingsMax) + r.method.waitAfter(sentAt); time.Since(sentAt) >= limit {
 		return r.timeOut(newest, limit)
 	}
 	if r.deferred == nil {

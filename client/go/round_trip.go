@@ -76,13 +76,13 @@ func findUntypedChange(value, copied reflect.Value, in scope) string {
 	switch {
 	case t == copied.Type():
 		return findChange(value, copied, in)
-	case t == reflect.TypeFor[Number](), t == reflect.TypeFor[json.RawMessage]():
+	case t == reflect.TypeFor[Ref](), t == reflect.TypeFor[json.RawMessage]():
 		return ""
 	case t == reflect.TypeFor[json.Number]() && isNumber(copied):
 		return changedUnless(strings.ContainsAny(value.String(), ".eE") || haveSameJSON(value, copied))
 	case !in.isField:
 		// The reader of a plain slice or map can name the type of its elements.
-		if _, err := encodeJSON(value); err != nil {
+		if _, err := encodeJSON(value, isDocument(t)); err != nil {
 			return ": " + err.Error()
 		}
 		return ""
@@ -146,7 +146,7 @@ func findFieldChange(value, copied reflect.Value, in scope) string {
 	switch timeType := reflect.TypeFor[time.Time](); {
 	case t.ConvertibleTo(timeType):
 		return changedUnless(value.Convert(timeType).Interface().(time.Time).Equal(copied.Convert(timeType).Interface().(time.Time)))
-	case t == reflect.TypeFor[Number](), in.visited[addressOf(value)]:
+	case t == reflect.TypeFor[Ref](), in.visited[addressOf(value)]:
 		return ""
 	case t.PkgPath() == "math/big":
 		return changedUnless(haveSameJSON(value, copied))

@@ -1,13 +1,14 @@
 package keel
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 )
 
-// This is below a server's default limit of 128 operations.
-const readsPerCallMax = 100
+// This is a server's default limit of operations.
+const readsPerCallMax = 128
 
 // A snapshot reads the store at one revision, and knows the conditions under which all that it has
 // read is still true.
@@ -16,6 +17,8 @@ type snapshot struct {
 	revision int64
 	fetched  map[read][]KeyValue
 	used     map[read]bool
+	// digests has the digest of the result of each query, by its encoded request.
+	digests map[string]uint64
 	// expected has the reads of the previous run, which the first call fetches together.
 	expected []read
 }
@@ -26,9 +29,10 @@ func (s *snapshot) fetch(ctx context.Context, wanted ...read) error {
 		s.fetched, s.used = map[read][]KeyValue{}, map[read]bool{}
 	}
 	var missing []read
+	isMissing := map[read]bool{}
 	for _, r := range slices.Concat(wanted, s.expected) {
-		if _, isFetched := s.fetched[r]; !isFetched && !slices.Contains(missing, r) {
-			missing = append(missing, r)
+		if _, isFetched := s.fetched[r]; !isFetched && !isMissing[r] {
+			missing, isMissing[r] = append(missing, r), true
 		}
 	}
 	s.expected = nil
@@ -54,10 +58,26 @@ func (s *snapshot) fetch(ctx context.Context, wanted ...read) error {
 	return nil
 }
 
+// query returns the reply to a query, and makes the commit depend on it.
+func (s *snapshot) query(ctx context.Context, request fields) (fields, error) {
+	reply, revision, err := s.client.queryAt(ctx, request, s.revision)
+	if err != nil {
+		return nil, err
+	}
+	if s.digests == nil {
+		s.digests = map[string]uint64{}
+	}
+	s.revision, s.digests[string(request)] = cmp.Or(s.revision, revision), reply.fixed(fieldPageDigest)
+	return reply, nil
+}
+
 func (s *snapshot) usedReads() []read { return slices.Collect(maps.Keys(s.used)) }
 
 func (s *snapshot) conditions(isEtcd bool) []Condition {
 	var conditions []Condition
+	for request, digest := range s.digests {
+		conditions = append(conditions, queryHas(fields(request), digest))
+	}
 	for r := range s.used {
 		found, keys := s.fetched[r], r.keys
 		if keys.isSingle() {

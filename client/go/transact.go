@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 )
 
@@ -24,17 +23,22 @@ const conflictDoublingsMax = 7
 // effect at once, and again in each run.
 //
 // If the function returns an error, nothing is written, and Transact returns that error. With a
-// server's defaults, a transaction can write 128 keys and depend on 128 reads, of which a listing
+// server's defaults, a transaction can have 128 writes and depend on 128 reads, of which a listing
 // counts as two. With etcd, each listed key counts.
 func (c *Client) Transact(ctx context.Context, run func(ctx context.Context, tx *Tx) error) error {
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	deadline, _ := ctx.Deadline()
+	return c.transact(ctx, run)
+}
+
+// transact lets a run take any time if the context has no deadline. Then the client's timeout begins
+// at the first conflict.
+func (c *Client) transact(ctx context.Context, run func(context.Context, *Tx) error) error {
+	deadline, hasDeadline := ctx.Deadline()
 	// A commit that the deadline interrupts has an unknown outcome, so the last run starts earlier.
-	reserve := min(time.Until(deadline)/5, time.Second)
-	var expected []read
+	reserve := max(0, min(time.Until(deadline)/5, time.Second))
+	tx := &Tx{snapshot: snapshot{client: c}}
 	for conflicts := 0; ; conflicts++ {
-		tx := &Tx{snapshot: snapshot{client: c, expected: expected}}
 		err := tx.run(ctx, run)
 		if conflicts > 0 && errors.Is(err, ErrUnavailable) && time.Until(deadline) <= 0 {
 			return fmt.Errorf("%w (the last run: %v)", conflictError(conflicts), err)
@@ -42,12 +46,16 @@ func (c *Client) Transact(ctx context.Context, run func(ctx context.Context, tx 
 		if !tx.hasConflict {
 			return err
 		}
-		expected = tx.snapshot.usedReads()
+		if conflicts == 0 && !hasDeadline {
+			deadline = time.Now().Add(c.config.Timeout)
+		}
 		pause := rand.N(time.Millisecond << min(conflicts, conflictDoublingsMax))
 		if time.Until(deadline) < pause+reserve {
 			return conflictError(conflicts + 1)
 		}
 		c.tasks.sleep(ctx, pause)
+		tx.next = &Tx{snapshot: snapshot{client: c, expected: tx.snapshot.usedReads()}}
+		tx = tx.next
 	}
 }
 
@@ -61,14 +69,17 @@ func conflictError(conflicts int) error {
 type Tx struct {
 	snapshot snapshot
 	log      []*write
-	// numbered has the additions with a placeholder, as of the last replay of the log.
-	numbered []*write
-	isEtcd   bool
+	// local has the keys whose additions the client computes, because it also reads, puts or deletes them.
+	local   map[string]bool
+	inserts int64
+	isEtcd  bool
 
 	// failure keeps the transaction from committing, even if the function ignores an error.
 	failure     error
 	hasConflict bool
 	hasEnded    bool
+	// next is the run that has followed a conflict.
+	next *Tx
 }
 
 var errTxEnded = errorf(ErrClosed, "the transaction has ended; use a Tx only inside the function of Transact")
@@ -76,7 +87,7 @@ var errTxEnded = errorf(ErrClosed, "the transaction has ended; use a Tx only ins
 // Get returns a key, or [ErrNotFound]. A key that the transaction has written has only Key and
 // Value. The function [Get] also decodes it.
 func (tx *Tx) Get(ctx context.Context, key string) (KeyValue, error) {
-	found, err := tx.read(ctx, key, nil)
+	found, err := tx.read(ctx, read{keys: Key(key)})
 	if err != nil {
 		return KeyValue{}, err
 	}
@@ -84,6 +95,27 @@ func (tx *Tx) Get(ctx context.Context, key string) (KeyValue, error) {
 		return KeyValue{}, notFoundError(key)
 	}
 	return found[0], nil
+}
+
+// GetMany is like [Client.GetMany], at the revision of the transaction and after its writes.
+func (tx *Tx) GetMany(ctx context.Context, keys ...string) ([]*KeyValue, error) {
+	reads := readsOf(keys)
+	changes, err := tx.prepareReads(ctx, reads...)
+	if err == nil {
+		err = tx.fetch(ctx, slices.DeleteFunc(slices.Clone(reads), func(r read) bool { return changes[r.keys.start] != nil })...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	all := make([]*KeyValue, len(keys))
+	for i, r := range reads {
+		found, err := tx.merge(ctx, changes, r)
+		if err != nil {
+			return nil, err
+		}
+		all[i] = firstOf(found)
+	}
+	return all, nil
 }
 
 // List iterates over the keys with a prefix. A put or delete of another client in the listed part of
@@ -96,7 +128,7 @@ func (tx *Tx) List(ctx context.Context, prefix string, options ...ListOption) it
 			err = errorf(ErrInvalidArgument, "a transaction reads at its own revision: use the client to read at another one")
 		}
 		if err == nil {
-			found, err = tx.read(ctx, prefix, &settings)
+			found, err = tx.list(ctx, prefix, settings)
 			*settings.revision = tx.snapshot.revision
 		}
 		if err != nil {
@@ -111,25 +143,44 @@ func (tx *Tx) List(ctx context.Context, prefix string, options ...ListOption) it
 	}
 }
 
+func (tx *Tx) list(ctx context.Context, prefix string, settings listSettings) ([]KeyValue, error) {
+	keys, canHaveKeys, err := settings.rangeOf(prefix)
+	if !canHaveKeys {
+		return nil, cmp.Or(err, tx.checkUsable())
+	}
+	return tx.read(ctx, read{keys: keys, limit: settings.limit, isDescending: settings.isDescending})
+}
+
 // Put stores a value according to its type. Without an option, the key keeps its TTL or lease.
 func (tx *Tx) Put(key string, value any, options ...PutOption) {
 	p, err := newPut(key, value, options)
 	tx.fail(err)
 	tx.record(&write{key: key, put: &p})
+	tx.makeLocal(key)
 }
 
 // Delete deletes a key, if it exists.
-func (tx *Tx) Delete(key string) { tx.record(&write{key: key}) }
+func (tx *Tx) Delete(key string) {
+	tx.record(&write{key: key})
+	tx.makeLocal(key)
+}
 
-// Add adds to a counter without reading it, so it has no conflicts. They are possible again if the
-// function changes the counter twice, or reads it or the keys that it has numbered.
+// Add adds to a counter without reading it, so it has no conflicts, even if it is repeated. They are
+// possible again if the function also puts or deletes the counter, or reads it.
 func (tx *Tx) Add(key string, delta int64, options ...AddOption) *Number {
-	number := &Number{tx: tx, key: key, delta: delta, addSettings: apply(unbounded, options)}
-	if number.placeholder != "" {
-		tx.fail(errorf(ErrInvalidArgument, "Tx.Add takes no Placeholder: use the Text of its Number"))
+	add := &addition{delta, apply(unbounded, options)}
+	if add.placeholder != "" {
+		tx.fail(errorf(ErrInvalidArgument, "Tx.Add takes no Placeholder: insert into a Table to number rows"))
 	}
-	tx.record(&write{key: key, number: number})
+	number := &Number{tx: tx, name: key}
+	tx.record(&write{key: key, add: add, number: number})
 	return number
+}
+
+// recordOp appends an operation on a table or queue, which changes some of these keys.
+func (tx *Tx) recordOp(op Op, keys Range, number *Number) {
+	tx.fail(op.err)
+	tx.record(&write{op: &op, opKeys: keys, number: number})
 }
 
 func (tx *Tx) record(w *write) {
@@ -141,6 +192,13 @@ func (tx *Tx) record(w *write) {
 }
 
 func (tx *Tx) fail(err error) { tx.failure = cmp.Or(tx.failure, err) }
+
+func (tx *Tx) checkUsable() error {
+	if tx.hasEnded {
+		return errTxEnded
+	}
+	return tx.failure
+}
 
 func (tx *Tx) run(ctx context.Context, run func(context.Context, *Tx) error) error {
 	err := run(ctx, tx)
@@ -157,7 +215,7 @@ func (tx *Tx) run(ctx context.Context, run func(context.Context, *Tx) error) err
 
 func (tx *Tx) commit(ctx context.Context) error {
 	for {
-		txn, err := tx.planCommit(ctx)
+		txn, sent, err := tx.planCommit(ctx)
 		if err != nil {
 			return err
 		}
@@ -165,88 +223,29 @@ func (tx *Tx) commit(ctx context.Context) error {
 		switch {
 		case errors.Is(err, ErrUnsupported) && !tx.isEtcd:
 			tx.isEtcd = true
-		case errors.Is(err, ErrInvalidArgument) && strings.Contains(err.Error(), "duplicate key given") && tx.makeNumbersLocal():
-			// A numbered key has turned out to be one that the transaction also names itself.
 		case err != nil:
 			return err
 		case !result.Succeeded:
 			tx.hasConflict = true
 			return ErrConflict
 		default:
-			tx.resolveNumbers(result.Results)
+			tx.resolveNumbers(sent, result.Results)
 			return nil
 		}
 	}
 }
 
-func (tx *Tx) resolveNumbers(results []OpResult) {
+func (tx *Tx) resolveNumbers(sent []*write, results []OpResult) {
+	for i, w := range sent {
+		if w.add != nil {
+			w.number.value = results[i].Counter
+		} else if w.number != nil {
+			w.number.value = results[i].insertedNumber()
+		}
+	}
 	for _, w := range tx.log {
-		if w.number == nil {
-			continue
+		if w.number != nil {
+			w.number.isCommitted = true
 		}
-		if !w.number.isLocal {
-			w.number.sum, results = results[0].Counter, results[1:]
-		}
-		w.number.isCommitted = true
 	}
-}
-
-// A Number is the new value of a counter in a [Tx], which only the commit will tell.
-type Number struct {
-	tx    *Tx
-	key   string
-	delta int64
-	addSettings
-	// The client reads the counter and adds to it, because it needs the sum before the commit.
-	isLocal     bool
-	isCommitted bool
-	sum         int64
-}
-
-// Text returns a text for the keys and string values of later writes in the same transaction. The
-// commit replaces it by the number as [Pad] writes it, and after the commit Text returns that.
-func (n *Number) Text() string {
-	if n.isCommitted {
-		return Pad(n.sum)
-	}
-	if n.placeholder == "" {
-		n.placeholder = NewPlaceholder()
-	}
-	return n.placeholder
-}
-
-// String returns [Number.Text].
-func (n *Number) String() string { return n.Text() }
-
-// Format makes every verb of package fmt print [Number.Text], also %d.
-func (n *Number) Format(state fmt.State, verb rune) {
-	if verb != 'q' {
-		verb = 's'
-	}
-	fmt.Fprintf(state, fmt.FormatString(state, verb), n.Text())
-}
-
-// MarshalText makes a Number in a JSON value stand for its [Number.Text]. It is stored as a padded
-// string, such as "00000000000000000042", so an integer field cannot read it.
-func (n *Number) MarshalText() ([]byte, error) { return []byte(n.Text()), nil }
-
-// UnmarshalText accepts what MarshalText has written, so that a struct with a Number can be read.
-func (n *Number) UnmarshalText(text []byte) error {
-	sum, err := strconv.ParseInt(string(text), 10, 64)
-	if err != nil && len(text) != len(Pad(0)) {
-		return err
-	}
-	*n = Number{tx: &Tx{}, sum: sum, isCommitted: err == nil}
-	n.placeholder = string(text)
-	return nil
-}
-
-// Value returns the number after [Client.Transact] has succeeded. An earlier call returns 0, and
-// makes the transaction fail.
-func (n *Number) Value() int64 {
-	if !n.isCommitted {
-		n.tx.fail(errorf(ErrInvalidArgument, "the Value of %q is not known before the commit: use the Number's Text", n.key))
-		return 0
-	}
-	return n.sum
 }

@@ -1,6 +1,7 @@
 package keel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,53 +49,45 @@ type trial struct {
 	prefix  string
 	model   model
 	numbers map[*Number]int64
-	last    *Number
 }
 
-// pick returns a number as the transaction and as the model write it.
-func (r *trial) pick() (forTx, forModel string) {
-	if r.last != nil && r.random.IntN(3) == 0 {
-		return r.last.Text(), Pad(r.numbers[r.last])
-	}
-	number := Pad(r.random.Int64N(4))
-	return number, number
-}
-
-func (r *trial) pickKey() (forTx, forModel string) {
-	folder := r.prefix + []string{"a/", "b/"}[r.random.IntN(2)]
-	forTx, forModel = r.pick()
-	return folder + forTx, folder + forModel
+func (r *trial) pickKey() string {
+	return r.prefix + []string{"a/", "b/"}[r.random.IntN(2)] + strconv.Itoa(r.random.IntN(4))
 }
 
 func (r *trial) step(tx *Tx) {
-	key, modelKey := r.pickKey()
-	switch r.random.IntN(7) {
+	key := r.pickKey()
+	switch r.random.IntN(8) {
 	case 0, 1:
-		value, modelValue := r.pick()
-		tx.Put(key, value)
-		r.model[modelKey] = modelValue
+		r.model[key] = strconv.Itoa(r.random.IntN(100))
+		tx.Put(key, r.model[key])
 	case 2:
 		tx.Delete(key)
-		delete(r.model, modelKey)
+		delete(r.model, key)
 	case 3, 4:
-		counter := r.prefix + "counter" + strconv.Itoa(r.random.IntN(3))
-		sum, _ := strconv.ParseInt(r.model[counter], 10, 64)
-		r.last = tx.Add(counter, 1)
-		r.numbers[r.last], r.model[counter] = sum+1, strconv.FormatInt(sum+1, 10)
+		sum, _ := strconv.ParseInt(r.model[key], 10, 64)
+		r.numbers[tx.Add(key, 1)], r.model[key] = sum+1, strconv.FormatInt(sum+1, 10)
+	case 7:
+		keys := []string{key, r.pickKey(), r.pickKey()}
+		values, err := GetMany[string](background, tx, keys...)
+		succeeds(r.T, err)
+		for i, value := range values {
+			equal(r.T, *cmp.Or(value, new(string)), r.model[keys[i]])
+		}
 	case 5:
 		kv, err := tx.Get(background, key)
-		equal(r.T, errors.Is(err, ErrNotFound), r.model[modelKey] == "")
-		equal(r.T, string(kv.Value), r.model[modelKey])
+		equal(r.T, errors.Is(err, ErrNotFound), r.model[key] == "")
+		equal(r.T, string(kv.Value), r.model[key])
 	case 6:
 		prefix, limit, isDescending := r.prefix+[]string{"", "a/"}[r.random.IntN(2)], r.random.IntN(3), r.random.IntN(2) == 0
 		if r.random.IntN(2) == 0 || !strings.HasPrefix(key, prefix) {
-			key, modelKey = "", ""
+			key = ""
 		}
 		options := []ListOption{After(key), Limit(limit)}
 		if isDescending {
 			options = append(options, Descending())
 		}
-		equal(r.T, listAll(r.T, tx, prefix, options...), r.model.list(prefix, modelKey, isDescending, limit))
+		equal(r.T, listAll(r.T, tx, prefix, options...), r.model.list(prefix, key, isDescending, limit))
 	}
 }
 
@@ -104,7 +97,7 @@ func TestRandomTransactionsAgreeWithAModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := trial{T: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), prefix: t.Name() + "/", model: model{}}
 			for range 4 {
-				r.numbers, r.last = map[*Number]int64{}, nil
+				r.numbers = map[*Number]int64{}
 				succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error {
 					tx.isEtcd = seed%4 == 0
 					for range r.random.IntN(10) {
@@ -159,6 +152,7 @@ func TestAPutInATransactionKeepsTheTTL(t *testing.T) {
 		"large":    {func(tx *Tx, key string) { tx.Put(key, make([]byte, 1<<20)) }, true},
 		"read":     {func(tx *Tx, key string) { tx.Get(background, key); tx.Put(key, "2") }, true},
 		"added":    {func(tx *Tx, key string) { tx.Add(key, 1); tx.Add(key, 1) }, true},
+		"counted":  {func(tx *Tx, key string) { tx.Add(key, 1); tx.Get(background, key) }, true},
 		"deleted":  {func(tx *Tx, key string) { tx.Delete(key); tx.Put(key, "2") }, false},
 		"explicit": {func(tx *Tx, key string) { tx.Put(key, "2", NoExpiry()) }, false},
 	} {
@@ -170,6 +164,31 @@ func TestAPutInATransactionKeepsTheTTL(t *testing.T) {
 		succeeds(t, err)
 		equal(t, []any{name, kv.Version, !kv.ExpiresAt.IsZero()}, []any{name, int64(2), c.keeps})
 	}
+}
+
+func TestRepeatedAdditionsReadNothing(t *testing.T) {
+	client := newClient(t, Config{})
+	var first, second *Number
+	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		equal(t, first, nil) // There is no second run.
+		first, second = tx.Add(t.Name(), 1), tx.Add(t.Name(), 2, Max(13))
+		_, err := client.Add(ctx, t.Name(), 10)
+		return err
+	}))
+	equal(t, []int64{first.Value(), second.Value()}, []int64{11, 13})
+}
+
+func TestGetManyReadsMoreKeysThanOneCallTakes(t *testing.T) {
+	client := newClient(t, Config{})
+	keys := make([]string, 300)
+	for i := range keys {
+		keys[i] = fmt.Sprint(t.Name(), i)
+	}
+	_, err := client.Commit(background, Txn{Then: []Op{OpPut(keys[1], 1), OpPut(keys[299], 299)}})
+	succeeds(t, err)
+	values, err := GetMany[int](background, client, keys...)
+	succeeds(t, err)
+	equal(t, []any{len(values), values[0] == nil, *values[1], *values[299]}, []any{300, true, 1, 299})
 }
 
 func TestATransactionCanWrite128Keys(t *testing.T) {
@@ -225,6 +244,8 @@ func TestAMisusedTransactionWritesNothing(t *testing.T) {
 	client := newClient(t, Config{})
 	for _, misuse := range []func(*Tx){
 		func(tx *Tx) { tx.Add("counter", 1).Value() },
+		func(tx *Tx) { tx.Put("key", fmt.Sprint("INV-", tx.Add("counter", 1))) },
+		func(tx *Tx) { tx.Put("key", tx.Add("counter", 1)) },
 		func(tx *Tx) { tx.Put("key", nil) },
 		func(tx *Tx) { tx.Put("key", "", TTL(0)) },
 		func(tx *Tx) { tx.Put("key", "", TTL(time.Hour), WithLease(1)) },

@@ -7,11 +7,13 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // A Txn is one atomic step: if all conditions are true, the cluster executes the operations of
 // Then, and otherwise those of Else. If an operation fails, nothing is written. A key may be
-// changed only once. To decide in Go what to write, use [Client.Transact].
+// changed only once, except by several additions. To decide in Go what to write, use
+// [Client.Transact].
 type Txn struct {
 	If         []Condition
 	Then, Else []Op
@@ -37,6 +39,12 @@ type OpResult struct {
 	KeyValues []KeyValue // the keys that [OpGet] has found
 	Deleted   int64      // the number of keys that [OpDelete] has deleted
 	Counter   int64      // the new value after [OpAdd]
+
+	extensions fields
+}
+
+func (r OpResult) insertedNumber() int64 {
+	return r.extensions.nested(fieldResponseInsert).int(fieldInsertedNumber)
 }
 
 // An Op is an operation of a [Txn].
@@ -109,9 +117,14 @@ func opAdd(key string, delta int64, settings addSettings) Op {
 	if settings.placeholder != "" {
 		add = add.withBytes(fieldAddPlaceholder, []byte(settings.placeholder))
 	}
+	return keelOp(fieldRequestAdd, add, nil)
+}
+
+// keelOp returns a write that etcd does not have. With an error, its transaction is not sent.
+func keelOp(kind protowire.Number, encoded fields, err error) Op {
 	request := &pb.RequestOp{}
-	fields{}.withBytes(fieldRequestAdd, add).attachTo(request)
-	return Op{request, traits{writes: true, needsKeel: true}}
+	fields{}.withBytes(kind, encoded).attachTo(request)
+	return Op{request, traits{writes: true, needsKeel: true, err: err}}
 }
 
 func (t Txn) op() Op {
@@ -127,7 +140,7 @@ func (t Txn) request() (*pb.TxnRequest, traits) {
 			all.err = errorf(ErrInvalidArgument, "the transaction has an empty Condition")
 			continue
 		}
-		all.add(traits{needsKeel: condition.compare.Target == targetCount, err: condition.err})
+		all.add(traits{needsKeel: condition.compare.Target >= targetCount, err: condition.err})
 		request.Compare = append(request.Compare, condition.compare)
 	}
 	requestsOf := func(ops []Op) (requests []*pb.RequestOp) {
@@ -149,6 +162,14 @@ func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
 	return c.commit(ctx, txn, writes)
 }
 
+func (c *Client) commitOne(ctx context.Context, op Op) (OpResult, error) {
+	result, err := c.Commit(ctx, Txn{Then: []Op{op}})
+	if err != nil {
+		return OpResult{}, err
+	}
+	return result.Results[0], nil
+}
+
 // commit sends a transaction that has the given effect if it writes at all.
 func (c *Client) commit(ctx context.Context, txn Txn, effectOfWrites effect) (TxnResult, error) {
 	request, traits := txn.request()
@@ -166,7 +187,7 @@ func (c *Client) commit(ctx context.Context, txn Txn, effectOfWrites effect) (Tx
 	var reply pb.TxnResponse
 	err := c.call(ctx, m, request, &reply)
 	if traits.needsKeel && errors.Is(err, ErrUnsupported) {
-		err = fmt.Errorf("%w: counters and TTLs need Keel, and this server seems to be etcd", err)
+		err = fmt.Errorf("%w: counters, TTLs and tables need Keel, and this server seems to be etcd", err)
 	}
 	if err != nil {
 		return TxnResult{}, err
@@ -197,7 +218,8 @@ func txnResultOf(reply *pb.TxnResponse) TxnResult {
 		case *pb.ResponseOp_ResponseDeleteRange:
 			result.Results[i].Deleted = each.ResponseDeleteRange.GetDeleted()
 		case nil:
-			result.Results[i].Counter = extensionsOf(response).nested(fieldResponseAdd).int(fieldAddValue)
+			extensions := extensionsOf(response)
+			result.Results[i] = OpResult{Counter: extensions.nested(fieldResponseAdd).int(fieldAddValue), extensions: extensions}
 		}
 	}
 	return result

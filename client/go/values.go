@@ -21,7 +21,9 @@ import (
 // A Reader is a [*Client] or a [*Tx].
 type Reader interface {
 	Get(ctx context.Context, key string) (KeyValue, error)
+	GetMany(ctx context.Context, keys ...string) ([]*KeyValue, error)
 	List(ctx context.Context, prefix string, options ...ListOption) iter.Seq2[KeyValue, error]
+	query(ctx context.Context, rows Range, request fields) (fields, error)
 }
 
 // Get returns the value of a key as a T, or [ErrNotFound].
@@ -32,6 +34,31 @@ func Get[T any](ctx context.Context, from Reader, key string) (T, error) {
 		return zero, err
 	}
 	return Decode[T](kv)
+}
+
+// GetMany returns the values of keys as Ts, at one revision. The result has the order of the keys,
+// with nil for a missing one.
+func GetMany[T any](ctx context.Context, from Reader, keys ...string) ([]*T, error) {
+	return getMany(ctx, from, keys, Decode[T])
+}
+
+func getMany[T any](ctx context.Context, from Reader, keys []string, decode func(KeyValue) (T, error)) ([]*T, error) {
+	found, err := from.GetMany(ctx, keys...)
+	if err != nil {
+		return nil, err
+	}
+	values := make([]*T, len(found))
+	for i, kv := range found {
+		if kv == nil {
+			continue
+		}
+		value, err := decode(*kv)
+		if err != nil {
+			return nil, err
+		}
+		values[i] = &value
+	}
+	return values, nil
 }
 
 // An Entry is a key with its decoded value.
@@ -60,9 +87,13 @@ func Decode[T any](kv KeyValue) (T, error) {
 	var value T
 	if err := decodeInto(reflect.ValueOf(&value).Elem(), kv.Value); err != nil {
 		var zero T
-		return zero, errorf(ErrInvalidArgument, "the value of %q is not a valid %v: %w", kv.Key, reflect.TypeFor[T](), err)
+		return zero, decodingError[T](kv.Key, err)
 	}
 	return value, nil
+}
+
+func decodingError[T any](key string, err error) error {
+	return errorf(ErrInvalidArgument, "the value of %q is not a valid %v: %w", key, reflect.TypeFor[T](), err)
 }
 
 // A Codec is a type that chooses its own bytes when it is the whole value of a key. The client
@@ -138,8 +169,6 @@ func encode(key string, value any) ([]byte, error) {
 		return []byte(value), nil
 	case []byte:
 		return bytes.Clone(value), nil
-	case *Number:
-		return []byte(value.Text()), nil
 	}
 	encoded, err := encodeValue(reflect.ValueOf(value))
 	if err != nil {
@@ -169,7 +198,7 @@ func encodeValue(value reflect.Value) ([]byte, error) {
 	case asPointer:
 		return encodeValue(value.Elem())
 	}
-	data, err := encodeJSON(value)
+	data, err := encodeJSON(value, isDocument(value.Type()))
 	if string(data) != "null" {
 		return data, err
 	}
@@ -180,7 +209,7 @@ func encodeValue(value reflect.Value) ([]byte, error) {
 }
 
 // encodeJSON reads its result back, because package json drops or replaces what it cannot write.
-func encodeJSON(value reflect.Value) (_ []byte, err error) {
+func encodeJSON(value reflect.Value, keepsQuotes bool) (_ []byte, err error) {
 	defer func() {
 		// For example, package json calls the methods of an embedded pointer that is still nil.
 		if cause := recover(); cause != nil {
@@ -194,8 +223,11 @@ func encodeJSON(value reflect.Value) (_ []byte, err error) {
 		return nil, err
 	}
 	data := bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
+	if all, ok := value.Interface().(Fields); ok && hasOnlyScalars(all) {
+		return data, nil
+	}
 	var text string
-	if data[0] == '"' && !isDocument(value.Type()) && json.Unmarshal(data, &text) == nil {
+	if data[0] == '"' && !keepsQuotes && json.Unmarshal(data, &text) == nil {
 		data = []byte(text)
 	}
 	copied := reflect.New(value.Type()).Elem()
@@ -206,6 +238,20 @@ func encodeJSON(value reflect.Value) (_ []byte, err error) {
 		return nil, fmt.Errorf("value%s; for another format, implement keel.Codec", change)
 	}
 	return data, nil
+}
+
+// hasOnlyScalars finds the usual Fields of queries and updates, which certainly read back.
+func hasOnlyScalars(all Fields) bool {
+	for name, item := range all {
+		switch item.(type) {
+		case string, int, int64, bool:
+			if text, _ := item.(string); utf8.ValidString(name) && utf8.ValidString(text) {
+				continue
+			}
+		}
+		return false
+	}
+	return true
 }
 
 // isDocument reports whether a type holds any JSON. Only then does a string keep its quotes.

@@ -188,8 +188,7 @@ func TestOrdinaryValuesPassTheCheck(t *testing.T) {
 	roundTrip(t, net.IP{10, 0, 0, 1}, "10.0.0.1")
 	roundTrip(t, json.RawMessage(` "1"`), `"1"`)
 	roundTrip(t, []*durationpb.Duration{{Seconds: 5}}, `[{"seconds":5}]`)
-	number := &Number{}
-	roundTrip(t, struct{ N *Number }{number}, `{"N":"`+number.Text()+`"}`)
+	roundTrip(t, struct{ Row Ref }{RefTo(math.MaxInt64)}, `{"Row":9223372036854775807}`)
 }
 
 type ownFormat struct{ text string }

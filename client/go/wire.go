@@ -1,6 +1,8 @@
 package keel
 
 import (
+	"iter"
+
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/protoadapt"
@@ -88,6 +90,34 @@ func (f fields) withBytes(number protowire.Number, value []byte) fields {
 	return protowire.AppendBytes(protowire.AppendTag(f, number, protowire.BytesType), value)
 }
 
+func (f fields) withFixed(number protowire.Number, value uint64) fields {
+	return protowire.AppendFixed64(protowire.AppendTag(f, number, protowire.Fixed64Type), value)
+}
+
+func (f fields) withText(number protowire.Number, value string) fields {
+	return protowire.AppendString(protowire.AppendTag(f, number, protowire.BytesType), value)
+}
+
+func (f fields) withFlag(number protowire.Number, isSet bool) fields {
+	if !isSet {
+		return f
+	}
+	return f.withInt(number, 1)
+}
+
+// each iterates over the elements of a repeated field of messages or strings.
+func (f fields) each(wanted protowire.Number) iter.Seq[fields] {
+	return func(yield func(fields) bool) {
+		for rest := f; len(rest) > 0; {
+			number, _, length := protowire.ConsumeField(rest)
+			if length < 0 || (number == wanted && !yield(rest.nested(wanted))) {
+				return
+			}
+			rest = rest[length:]
+		}
+	}
+}
+
 // find returns the encoded value of a field, or nil.
 func (f fields) find(wanted protowire.Number) []byte {
 	for len(f) > 0 {
@@ -107,6 +137,11 @@ func (f fields) find(wanted protowire.Number) []byte {
 func (f fields) int(number protowire.Number) int64 {
 	value, _ := protowire.ConsumeVarint(f.find(number))
 	return int64(value)
+}
+
+func (f fields) fixed(number protowire.Number) uint64 {
+	value, _ := protowire.ConsumeFixed64(f.find(number))
+	return value
 }
 
 func (f fields) nested(number protowire.Number) fields {

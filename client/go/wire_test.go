@@ -46,3 +46,17 @@ func TestTheFieldsAreThoseOfTheProtoFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFieldsOfTablesAreThoseOfTheProtoFiles(t *testing.T) {
+	source, err := os.ReadFile("table_wire.go")
+	succeeds(t, err)
+	protos := readProto(t, "keel/kv.proto") + readProto(t, "keel/tables.proto") + readProto(t, "mvccpb/kv.proto")
+	constants := regexp.MustCompile(`= (\d+) +// (\w+)\.(\w+)`).FindAllStringSubmatch(string(source), -1)
+	equal(t, len(constants), strings.Count(string(source), "="))
+	for _, constant := range constants {
+		body := regexp.MustCompile(`(?ms)^message ` + constant[2] + ` \{.*?^\}`).FindString(protos)
+		if want := " " + constant[3] + " = " + constant[1] + ";"; !strings.Contains(body, want) {
+			t.Errorf("the message %s lacks%s update table_wire.go", constant[2], want)
+		}
+	}
+}

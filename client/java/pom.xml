@@ -90,7 +90,7 @@
               <target>
                 <copy todir="${project.build.directory}/proto/api" encoding="UTF-8">
                   <fileset dir="${keel.root}/api"
-                           includes="authpb/* etcdserverpb/* mvccpb/* keel/http.proto keel/kv.proto keel/session.proto"
+                           includes="authpb/* etcdserverpb/* mvccpb/* keel/http.proto keel/kv.proto keel/session.proto keel/tables.proto"
                            excludes="etcdserverpb/files.proto"/>
                   <filterchain>
                     <tokenfilter>

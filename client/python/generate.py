@@ -18,7 +18,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 # Keel's puts and transactions extend etcd's, so the library sends them to both services.
 USED = {
-    "keel.api": "TxnRequest TxnResponse OpenRequest OpenResponse",
+    "keel.api": """TxnRequest TxnResponse OpenRequest OpenResponse CreateTableRequest
+        ListTablesRequest TablesResponse""",
     "etcdserverpb": """WatchRequest WatchResponse LeaseGrantRequest LeaseGrantResponse
         LeaseRevokeRequest LeaseRevokeResponse LeaseKeepAliveRequest LeaseKeepAliveResponse
         AuthenticateRequest AuthenticateResponse MemberListRequest MemberListResponse
@@ -67,7 +68,9 @@ def read_messages():
         command = ["protoc", f"-I{ROOT}", "--include_imports", f"-o{output}", *map(str, paths)]
         subprocess.run(command, check=True)
         files = FileDescriptorSet.FromString(output.read_bytes()).file
-    return {f".{file.package}.{each.name}": each for file in files for each in file.message_type}
+    outer = {f".{file.package}.{each.name}": each for file in files for each in file.message_type}
+    inner = {f"{name}.{each.name}": each for name in outer for each in outer[name].nested_type}
+    return outer | inner
 
 
 def select(messages):
@@ -82,6 +85,7 @@ def select(messages):
         message = file.message_type.add()
         message.CopyFrom(messages[name])
         message.ClearField("enum_type")
+        message.ClearField("nested_type")
         for field in message.field:
             field.ClearField("json_name")
             if field.type == Field.TYPE_ENUM:

@@ -7,8 +7,8 @@
         print(client.get("greeting"))
 
 `Client` blocks, and `AsyncClient` has the same methods for asyncio. All errors are subclasses of
-`KeelError`. The logger "keel" reports trouble with live config and services at WARNING, silent
-members at INFO, and failed attempts at DEBUG.
+`KeelError`. The logger "keel" reports trouble with live config, services and tasks at WARNING,
+silent members at INFO, and failed attempts at DEBUG.
 """
 
 from ._async_client import AsyncClient, Pending
@@ -29,6 +29,7 @@ from ._conditions import (
 from ._entries import Entry, Event
 from ._errors import (
     AlreadyExistsError,
+    ClaimLostError,
     ClosedError,
     ClusterChangedError,
     CompactedError,
@@ -41,6 +42,8 @@ from ._errors import (
     LeaseNotFoundError,
     LoginError,
     NoInstanceError,
+    NotAsExpectedError,
+    NotFoundError,
     OutcomeUnknownError,
     PermissionDeniedError,
     TlsError,
@@ -55,12 +58,14 @@ from ._live.instances import Instance
 from ._live.registration import AsyncRegistration, Registration
 from ._live.resolver import AsyncResolver, Resolver
 from ._locks import AsyncLeadership, AsyncLock, AsyncObserver, Leadership, Lock, Observer
-from ._number import Number
+from ._number import Number, Reference
 from ._operations import Add, Delete, Get, Operation, Put, TxnResult
 from ._scan import AsyncScan, Scan
 from ._settings import Tls
+from ._tables import Page, Query, Queue, Row, Table, Task
 from ._transact import AsyncTransaction, Transaction
 from ._watch import AsyncWatch, Watch
+from ._worker import AsyncWorkers, Workers
 
 __version__ = "0.1.0"
 
@@ -78,6 +83,8 @@ __all__ = [
     "AsyncScan",
     "AsyncTransaction",
     "AsyncWatch",
+    "AsyncWorkers",
+    "ClaimLostError",
     "Client",
     "ClosedError",
     "ClusterChangedError",
@@ -102,19 +109,28 @@ __all__ = [
     "Lock",
     "LoginError",
     "NoInstanceError",
+    "NotAsExpectedError",
+    "NotFoundError",
     "Number",
     "Observer",
     "Operand",
     "Operation",
     "OutcomeUnknownError",
+    "Page",
     "Pending",
     "PermissionDeniedError",
     "Put",
+    "Query",
+    "Queue",
     "Range",
+    "Reference",
     "Registration",
     "Rejection",
     "Resolver",
+    "Row",
     "Scan",
+    "Table",
+    "Task",
     "Tls",
     "TlsError",
     "Transaction",
@@ -123,6 +139,7 @@ __all__ = [
     "UnsupportedError",
     "WaitTimeoutError",
     "Watch",
+    "Workers",
     "count",
     "create_revision",
     "exists",

@@ -19,7 +19,8 @@ from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
 from ._scan import AsyncScan
 from ._settings import Duration, Path, Tls, make_settings
 from ._store import Store
-from ._transact import AsyncTransaction, transact
+from ._table_calls import AsyncTableCalls
+from ._transact import AsyncTransaction, get_many, transact
 from ._watch import AsyncWatch
 
 T = TypeVar("T")
@@ -57,7 +58,7 @@ class Pending(Coroutine[Any, Any, L]):
         await self._held.__aexit__(kind, error, traceback)
 
 
-class AsyncClient:
+class AsyncClient(AsyncTableCalls):
     """The `Client` for asyncio, with the same arguments and behaviour.
 
     It belongs to no event loop, so it may be made before the loop starts. A call whose task is
@@ -88,6 +89,20 @@ class AsyncClient:
     async def get(self, key: Key, type: type[Any] = str, *, timeout: Duration | None = None) -> Any:
         """Returns the value of a key as the given type, or None if the key does not exist."""
         return await self._store.get(key, type, timeout)
+
+    @overload
+    async def get_many(
+        self, keys: Iterable[Key], *, timeout: Duration | None = ...
+    ) -> list[str | None]: ...
+    @overload
+    async def get_many(
+        self, keys: Iterable[Key], type: type[T], *, timeout: Duration | None = ...
+    ) -> list[T | None]: ...
+    async def get_many(
+        self, keys: Iterable[Key], type: type[Any] = str, *, timeout: Duration | None = None
+    ) -> list[Any]:
+        """Returns the value or None for each key, all at one revision."""
+        return await get_many(self._store, keys, type, timeout)
 
     @overload
     async def entry(

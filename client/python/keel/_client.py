@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Iterable, Mapping
 from typing import Any, Callable, TypeVar, overload
 
 from ._conditions import Condition
 from ._core.waiting import BLOCKING, run_blocking
 from ._entries import Entry
-from ._errors import InvalidArgumentError
 from ._keys import Key, Range, narrow, warn_if_like_prefix
 from ._lease import Lease, grant
 from ._live.config import ConfigJob, ConfigVersion, LiveConfig
@@ -21,14 +19,15 @@ from ._operations import Add, LeaseOrId, Operation, Txn, TxnResult
 from ._scan import Scan
 from ._settings import Duration, Path, Tls, make_settings
 from ._store import Store
-from ._transact import Transaction, transact
+from ._table_calls import TableCalls
+from ._transact import Transaction, get_many, refuse_coroutine, transact
 from ._watch import Watch
 from ._workspace import Workspace
 
 T = TypeVar("T")
 
 
-class Client:
+class Client(TableCalls):
     """A client of one cluster. Make one, and share it among all threads.
 
     It connects when it is first used. It finds all members from any one, sends calls to the leader,
@@ -76,6 +75,20 @@ class Client:
     def get(self, key: Key, type: type[Any] = str, *, timeout: Duration | None = None) -> Any:
         """Returns the value of a key as the given type, or None if the key does not exist."""
         return run_blocking(self._store.get(key, type, timeout))
+
+    @overload
+    def get_many(
+        self, keys: Iterable[Key], *, timeout: Duration | None = ...
+    ) -> list[str | None]: ...
+    @overload
+    def get_many(
+        self, keys: Iterable[Key], type: type[T], *, timeout: Duration | None = ...
+    ) -> list[T | None]: ...
+    def get_many(
+        self, keys: Iterable[Key], type: type[Any] = str, *, timeout: Duration | None = None
+    ) -> list[Any]:
+        """Returns the value or None for each key, all at one revision."""
+        return run_blocking(get_many(self._store, keys, type, timeout))
 
     @overload
     def entry(
@@ -212,11 +225,7 @@ class Client:
         """
 
         async def run(workspace: Workspace) -> T:
-            result = function(Transaction(workspace))
-            if inspect.iscoroutine(result):
-                result.close()
-                raise InvalidArgumentError("the function is async: use keel.AsyncClient")
-            return result
+            return refuse_coroutine(function(Transaction(workspace)))
 
         return run_blocking(transact(self._store, run, timeout))
 

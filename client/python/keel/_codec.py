@@ -34,13 +34,12 @@ from ._hints import (
     infer_hint,
     is_model,
     is_subclass,
-    list_options,
     unwrap,
 )
 from ._keys import decode_key
 from ._number import Number
 from ._pydantic import MICROSECOND, ModelError, call_hiding_input, dump_model, load_model
-from ._round_trip import ADVICE, check_copy, find_field_hint, is_record, list_fields
+from ._round_trip import ADVICE, check_copy, is_record, list_fields
 
 T = TypeVar("T")
 S = TypeVar("S")
@@ -78,15 +77,26 @@ def register_codec(
 
 
 def encode(value: Any) -> bytes:
+    return _store_as(_encode, value)
+
+
+def encode_json(value: Any) -> str:
+    """Unlike `encode`, this gives text its quotes."""
+    return _store_as(
+        lambda each: _ENCODER.encode(_to_json(each, check=True)).encode(), value
+    ).decode()
+
+
+def _store_as(convert: Callable[[Any], bytes], value: Any) -> bytes:
     try:
-        return _encode(value)
+        return convert(value)
     except Exception as error:  # Serializers, constructors and codecs raise errors of their own.
         raise InvalidArgumentError(f"cannot store this {type(value).__name__}: {error}") from error
 
 
 def _encode(value: Any) -> bytes:
     kind = type(value)
-    if kind in (str, int, Number):
+    if kind in (str, int) or isinstance(value, Number):
         return str(value).encode()
     if value is None:
         raise TypeError("delete the key instead")
@@ -111,8 +121,8 @@ def _to_json(value: Any, check: bool = False) -> Any:
     kind = type(value)
     if kind in PLAIN:
         return value
-    if kind is Number:
-        return str(value)
+    if isinstance(value, Number):
+        return value.value
     if check and kind in (list, set, frozenset, dict, collections.defaultdict):
         _check_distinct(value.values() if isinstance(value, dict) else value)
     if kind in (dict, collections.defaultdict):
@@ -158,16 +168,7 @@ def _object_to_json(value: Any) -> Any:
     if is_model(type(value)):
         return dump_model(value)
     if dataclasses.is_dataclass(value):
-        fields = list_fields(value)
-        for name, each in fields.items():
-            if type(each) is Number:
-                options = list_options(find_field_hint(type(value), name))
-                if int in options and str not in options:
-                    raise TypeError(
-                        f"{name}: want int, but the result of add is stored as padded text; "
-                        "declare the field as str"
-                    )
-        return {name: _to_json(each) for name, each in fields.items()}
+        return {name: _to_json(each) for name, each in list_fields(value).items()}
     if isinstance(value, TIMES):
         return value.isoformat().replace("+00:00", "Z")
     if isinstance(value, datetime.timedelta):
@@ -195,8 +196,21 @@ def decode(key: bytes, data: bytes, kind: type[T]) -> T:
         value: T = _decode(data, kind)
         return value
     except Exception as error:  # Constructors and validators raise errors of their own.
-        name = getattr(kind, "__name__", kind)
-        raise DecodeError(f"cannot read the key {decode_key(key)!r} as {name}: {error}") from error
+        raise _decode_error(key, kind, error) from error
+
+
+def decode_json(key: bytes, text: str, kind: type[T]) -> T:
+    """Reads what `encode_json` has written."""
+    try:
+        value: T = from_json(_DECODER.decode(text), kind)
+        return value
+    except Exception as error:
+        raise _decode_error(key, kind, error) from error
+
+
+def _decode_error(key: bytes, kind: object, error: Exception) -> DecodeError:
+    name = getattr(kind, "__name__", kind)
+    return DecodeError(f"cannot read the key {decode_key(key)!r} as {name}: {error}")
 
 
 def _decode(data: bytes, hint: Any) -> Any:

@@ -57,18 +57,30 @@ class CounterOutOfRangeError(KeelError):
 
 
 class AlreadyExistsError(KeelError):
-    """A put with `create_only` has found its key.
+    """The key of an insert or a `create_only` put exists, or a unique index has a duplicate.
 
     Attributes:
-        key: That key. The cluster may shorten one of more than 255 bytes.
+        key: The key that the cluster names. It may shorten one of more than 255 bytes.
     """
 
-    def __init__(self, key: str) -> None:
-        super().__init__(key)
+    def __init__(self, key: str, message: str = "") -> None:
+        super().__init__(key, message)
         self.key = key
 
     def __str__(self) -> str:
-        return f"the key {self.key!r} already exists"
+        return self.args[1] or f"the key {self.key!r} already exists"
+
+
+class NotFoundError(KeelError):
+    """The table or the queue does not exist, or the row that was to be changed."""
+
+
+class NotAsExpectedError(KeelError):
+    """A row does not have the values that an update has expected."""
+
+
+class ClaimLostError(KeelError):
+    """The claim of a task has ended, so another worker may have the task."""
 
 
 class LeaseNotFoundError(KeelError):
@@ -76,7 +88,7 @@ class LeaseNotFoundError(KeelError):
 
 
 class UnsupportedError(KeelError):
-    """The server lacks this feature. etcd has no counters, numbered keys or TTLs."""
+    """The server lacks this feature. etcd has no tables, queues, counters or TTLs."""
 
 
 class ConflictError(KeelError):
@@ -84,7 +96,7 @@ class ConflictError(KeelError):
 
 
 class WaitTimeoutError(KeelError, TimeoutError):
-    """A lock or an election was not won within the time that the caller wanted to wait."""
+    """A lock, an election or an index took longer than the caller wanted to wait."""
 
 
 class ClosedError(KeelError):

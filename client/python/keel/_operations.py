@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import secrets
+import string
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, Union
@@ -13,8 +15,7 @@ from ._conditions import Condition
 from ._core.methods import ETCD_TXN, KEEL_TXN, Method
 from ._entries import Entry
 from ._errors import InvalidArgumentError
-from ._keys import Key, Range, check_integer, encode_key, to_bounds
-from ._number import Number
+from ._keys import NUMBER_DIGITS, Key, Range, check_integer, encode_key, to_bounds
 from ._settings import Duration, to_seconds
 
 _TTL_S_MAX = 9e9
@@ -130,7 +131,10 @@ class Add(Operation):
     def placeholder(self) -> str:
         """A text for later operations, which the cluster replaces by the number with 20 digits."""
         add = self._request.request_add
-        add.placeholder = add.placeholder or str(Number()).encode()
+        if not add.placeholder:
+            # It is random, so that no text from the application's users can contain it.
+            letters = string.ascii_letters.encode()
+            add.placeholder = bytes(secrets.choice(letters) for _ in range(NUMBER_DIGITS))
         return add.placeholder.decode()
 
     def _read_result(self, response: pb.ResponseOp) -> object:

@@ -161,6 +161,15 @@ class AddRequest(Message):
 class AddResponse(Message):
     value: int
 
+class ClaimRequest(Message):
+    queue: str
+    duration_ms: int
+    wait_ms: int
+
+class ClaimResponse(Message):
+    header: ResponseHeader
+    task: Task
+
 class Compare(Message):
     result: int
     target: int
@@ -172,7 +181,39 @@ class Compare(Message):
     lease: int
     number: int
     count: int
+    query: QueryCondition
     range_end: bytes
+
+class CreateTableRequest(Message):
+    name: str
+    indexes: Sequence[Index]
+    queue: QueueSettings
+
+class EnqueueRequest(Message):
+    queue: str
+    body: str
+    references: Sequence[Reference]
+    delay_ms: int
+
+class Index(Message):
+    fields: Sequence[str]
+    unique: bool
+    state: int
+    rows_done: int
+    failure: str
+
+class InsertRequest(Message):
+    table: str
+    value: str
+    id: bytes
+    references: Sequence[Reference]
+    ttl_ms: int
+
+class InsertResponse(Message):
+    number: int
+
+class ListTablesRequest(Message):
+    name: str
 
 class OpenRequest(Message): ...
 
@@ -191,12 +232,55 @@ class PutRequest(Message):
     expires_at_ms: int
     create_only: bool
 
+class QueryCondition(Message):
+    query: QueryRequest
+    digest: int
+
+class QueryRequest(Message):
+    table: str
+    equal: str
+    order_by: str
+    at_least: str
+    above: str
+    at_most: str
+    below: str
+    reverse: bool
+    limit: int
+    cursor: bytes
+    revision: int
+
+class QueryResponse(Message):
+    rows: Sequence[KeyValue]
+    cursor: bytes
+    digest: int
+
+class Queue(Message):
+    settings: QueueSettings
+    ready: int
+    later: int
+    dead: int
+    oldest_ms: int
+
+class QueueSettings(Message):
+    max_attempts: int
+    backoff_ms: int
+
+class Reference(Message):
+    field: str
+    insert: int
+
 class RequestOp(Message):
     request_range: RangeRequest
     request_put: PutRequest
     request_delete_range: DeleteRangeRequest
     request_txn: TxnRequest
     request_add: AddRequest
+    request_insert: InsertRequest
+    request_update: UpdateRequest
+    request_query: QueryRequest
+    request_enqueue: EnqueueRequest
+    request_claim: ClaimRequest
+    request_settle: SettleRequest
 
 class ResponseOp(Message):
     response_range: RangeResponse
@@ -204,6 +288,39 @@ class ResponseOp(Message):
     response_delete_range: DeleteRangeResponse
     response_txn: TxnResponse
     response_add: AddResponse
+    response_insert: InsertResponse
+    response_update: UpdateResponse
+    response_query: QueryResponse
+    response_claim: ClaimResponse
+    response_settle: SettleResponse
+
+class SettleRequest(Message):
+    queue: str
+    number: int
+    claim: int
+    action: int
+    duration_ms: int
+    error: str
+
+class SettleResponse(Message):
+    is_dead: bool
+
+class Table(Message):
+    name: str
+    indexes: Sequence[Index]
+    rows: int
+    queue: Queue
+
+class TablesResponse(Message):
+    header: ResponseHeader
+    tables: Sequence[Table]
+
+class Task(Message):
+    number: int
+    body: str
+    attempts: int
+    claim: int
+    error: str
 
 class TxnRequest(Message):
     compare: Sequence[Compare]
@@ -215,6 +332,26 @@ class TxnResponse(Message):
     succeeded: bool
     responses: Sequence[ResponseOp]
     time_ms: int
+
+class UpdateRequest(Message):
+    table: str
+    id: bytes
+    expected: str
+    set: str
+    base: str
+    remove: Sequence[str]
+    add: Sequence[Add]
+    references: Sequence[Reference]
+    returns_row: bool
+
+class Add(Message):
+    field: str
+    delta: int
+    min: int
+    max: int
+
+class UpdateResponse(Message):
+    value: str
 
 class Event(Message):
     type: int

@@ -56,8 +56,8 @@ def _find_change(value: Any, copy: Any, hint: Any, in_model: bool, decimals: lis
     Adds to `decimals` each plain number that has come back as a Decimal.
     """
     kind = type(value)
-    if kind is Number:
-        value, kind = str(value), str
+    if isinstance(value, Number):
+        value, kind = value.value, int
     if type(copy) in PLAIN and value == copy and not isinstance(value, decimal.Decimal):
         return ""
     if kind is tuple and type(copy) is list and collections.abc.Sequence in list_options(hint):

@@ -15,7 +15,7 @@ from ._core.methods import Method, Reply
 from ._core.tls import TlsFiles
 from ._core.waiting import Waiter
 from ._entries import Entry
-from ._errors import AlreadyExistsError, ClosedError
+from ._errors import AlreadyExistsError, ClosedError, InvalidArgumentError
 from ._keys import Key, Range, check_integer, decode_key, encode_key, to_bounds
 from ._operations import (
     Add,
@@ -28,6 +28,7 @@ from ._operations import (
     txn_method,
 )
 from ._settings import Duration, Settings, to_timeout
+from ._tables import TableWrite
 
 T = TypeVar("T")
 
@@ -142,3 +143,15 @@ class Store:
         )
         reply = await self.call(txn_method(needs_keel=True, writes=True), request, timeout)
         return not reply.succeeded
+
+    async def write_table(self, write: TableWrite, timeout: Duration | None) -> pb.ResponseOp:
+        if write.references:
+            raise InvalidArgumentError("the reference belongs to a transaction: call its method")
+        method = txn_method(needs_keel=True, writes=True)
+        reply = await self.call(method, pb.TxnRequest(success=[write.operation]), timeout)
+        return reply.responses[0]
+
+    async def query(self, query: pb.QueryRequest, timeout: Duration | None) -> pb.QueryResponse:
+        method = txn_method(needs_keel=True, writes=False, is_long=True)
+        request = pb.TxnRequest(success=[pb.RequestOp(request_query=query)])
+        return (await self.call(method, request, timeout)).responses[0].response_query

@@ -2,20 +2,39 @@
 
 from __future__ import annotations
 
+import inspect
 import random
 import time
-from collections.abc import Awaitable
-from typing import Any, Callable, TypeVar, cast, overload
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
+from typing import Any, Callable, TypeVar, overload
 
 from ._codec import check_value_type, decode
 from ._core.waiting import run_blocking
 from ._entries import Entry
-from ._errors import ConflictError, UnavailableError
-from ._keys import Key, Range, check_integer, encode_key, narrow, prefix, to_bytes
-from ._number import Number, fill_in
+from ._errors import ConflictError, InvalidArgumentError, UnavailableError
+from ._keys import Key, Range, check_integer, encode_key, narrow
+from ._number import Number, Reference
 from ._operations import LeaseOrId, make_add, make_put
 from ._settings import Duration
 from ._store import Store
+from ._tables import (
+    EXTEND,
+    FAIL,
+    FINISH,
+    Fields,
+    Id,
+    Page,
+    Query,
+    Queue,
+    Table,
+    Task,
+    make_enqueue,
+    make_insert,
+    make_modify,
+    make_query,
+    make_settle,
+    make_update,
+)
 from ._workspace import Addition, Change, Workspace
 
 T = TypeVar("T")
@@ -34,10 +53,8 @@ async def transact(
         workspace = Workspace(store, timeout_s, deadline)
         try:
             result = await function(workspace)
-            numbers = workspace.numbers_with_placeholders()
-            fill_in(result, numbers)  # If this fails, it must do so before the commit.
             if not workspace.has_conflict and await workspace.commit():
-                return cast(T, fill_in(result, numbers))
+                return result
         except Exception as error:
             if conflicts and isinstance(error, UnavailableError) and time.monotonic() >= deadline:
                 raise _conflict_error(timeout_s, conflicts) from error
@@ -57,6 +74,42 @@ def _conflict_error(timeout_s: float, conflicts: int) -> ConflictError:
         f"the transaction did not finish within {timeout_s:g} s, after {conflicts} "
         "conflicts with other clients: read fewer keys, or use add() for counters"
     )
+
+
+def refuse_coroutine(result: T) -> T:
+    """Checks the result of a function that the blocking client has called."""
+    if inspect.iscoroutine(result):
+        result.close()
+        raise InvalidArgumentError("the function is async: use keel.AsyncClient")
+    return result
+
+
+def _encode_keys(keys: Iterable[Key]) -> list[bytes]:
+    if isinstance(keys, (str, bytes)):
+        raise InvalidArgumentError(f"invalid keys {keys!r}: want a list of keys")
+    return list(map(encode_key, keys))
+
+
+async def _read(workspace: Workspace, keys: list[bytes], type: type[T]) -> list[T | None]:
+    check_value_type(type)
+    found = zip(keys, await workspace.get(keys))
+    return [None if data is None else decode(key, data, type) for key, data in found]
+
+
+async def get_many(
+    store: Store, keys: Iterable[Key], type: type[T], timeout: Duration | None
+) -> list[T | None]:
+    encoded = _encode_keys(keys)
+    return await transact(store, lambda workspace: _read(workspace, encoded, type), timeout)
+
+
+async def modify(
+    workspace: Workspace, table: Table[T], id: Id, change: Callable[[T], T | None]
+) -> T:
+    (stored,) = await _read(workspace, [encode_key(table.key(id))], table.type)
+    row, write = make_modify(table, id, stored, change)
+    workspace.write_table(write)
+    return row
 
 
 class _Transaction:
@@ -98,35 +151,75 @@ class _Transaction:
         self._workspace.write(addition)
         return addition.number
 
+    def insert(
+        self,
+        table: Table[T],
+        row: T | dict[str, Any],
+        *,
+        id: Id | None = None,
+        ttl: Duration | None = None,
+    ) -> Reference:
+        """Inserts a row at the commit, as `Client.insert` does. Returns its future number."""
+        return self._workspace.insert(make_insert(table, row, id, ttl))
+
+    def update(
+        self,
+        table: Table[Any],
+        id: Id,
+        *,
+        expect: Fields | None = None,
+        set: Fields | None = None,
+        remove: Sequence[str] = (),
+        add: Mapping[str, int] | None = None,
+        min: Mapping[str, int] | None = None,
+        max: Mapping[str, int] | None = None,
+    ) -> None:
+        """Updates a row at the commit. This does not read it, so it causes no conflict.
+
+        `transact` raises the errors that `Client.update` has.
+        """
+        self._workspace.write_table(make_update(table, id, expect, set, remove, add, min, max))
+
+    def delete_row(self, table: Table[Any], id: Id) -> None:
+        """Deletes a row at the commit."""
+        self.delete(table.key(id))
+
+    def enqueue(
+        self, queue: Queue[T], body: T | dict[str, Any], *, delay: Duration | None = None
+    ) -> None:
+        """Adds a task at the commit, which is due then or after `delay`."""
+        self._workspace.write_table(make_enqueue(queue, body, delay))
+
+    def extend(self, task: Task[Any], duration: Duration = 30) -> None:
+        """Extends a claim at the commit. If it has ended, `transact` raises `ClaimLostError`."""
+        self._workspace.write_table(make_settle(task, EXTEND, duration))
+
+    def finish(self, task: Task[Any]) -> None:
+        """Deletes a task at the commit, or writes nothing if its claim has ended."""
+        self._workspace.write_table(make_settle(task, FINISH))
+
+    def fail(self, task: Task[Any], error: object) -> None:
+        """Fails a task at the commit, or writes nothing if its claim has ended."""
+        self._workspace.write_table(make_settle(task, FAIL, error=error))
+
     async def _get(self, key: Key, type: type[T]) -> T | None:
-        check_value_type(type)
-        encoded = encode_key(key)
-        data = await self._workspace.get(encoded)
-        return None if data is None else decode(encoded, data, type)
+        return (await _read(self._workspace, [encode_key(key)], type))[0]
 
     async def _scan(
         self, keys: Key | Range, type: type[T], reverse: bool, limit: int | None, after: Key | None
     ) -> list[Entry[T]]:
-        workspace = self._workspace
-        workspace.check_open()
         check_value_type(type)
         if limit is not None:
             check_integer(limit, "limit", 0)
-        if not isinstance(keys, Range):
-            keys = await workspace.resolve(to_bytes(keys))
-        elif keys.end == prefix(keys.begin).end:
-            # The end of a prefix may have a placeholder with a changed last letter.
-            keys = prefix(await workspace.resolve(keys.begin))
-        else:
-            keys = Range(await workspace.resolve(keys.begin), await workspace.resolve(keys.end))
-        if after is not None:
-            after = await workspace.resolve(to_bytes(after))
-        kvs = await workspace.scan(narrow(keys, after, reverse), reverse, limit)
+        kvs = await self._workspace.scan(narrow(keys, after, reverse), reverse, limit)
         return [Entry(kv, type) for kv in kvs]
 
 
 class Transaction(_Transaction):
-    """The argument of the function in `Client.transact`. Its reads see its own writes."""
+    """The argument of the function in `Client.transact`.
+
+    Its reads see its own puts, deletes and additions, but cannot follow its inserts and updates.
+    """
 
     @overload
     def get(self, key: Key) -> str | None: ...
@@ -166,6 +259,41 @@ class Transaction(_Transaction):
     ) -> list[Entry[Any]]:
         """Returns entries as `Client.scan` does. A put or delete among them is a conflict."""
         return run_blocking(self._scan(prefix, type, reverse, limit, after))
+
+    @overload
+    def get_many(self, keys: Iterable[Key]) -> list[str | None]: ...
+    @overload
+    def get_many(self, keys: Iterable[Key], type: type[T]) -> list[T | None]: ...
+    def get_many(self, keys: Iterable[Key], type: type[Any] = str) -> list[Any]:
+        """Returns the value or None for each key, as `get` does, but in one call."""
+        return run_blocking(_read(self._workspace, _encode_keys(keys), type))
+
+    def get_row(self, table: Table[T], id: Id) -> T | None:
+        """Returns a row, or None. Read a row before you update it."""
+        return run_blocking(self._get(table.key(id), table.type))
+
+    def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
+        """Returns the row or None for each id, in one call."""
+        return run_blocking(_read(self._workspace, _encode_keys(map(table.key, ids)), table.type))
+
+    def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
+        """Reads a row, and updates it at the commit, as `Client.modify` does."""
+        return run_blocking(modify(self._workspace, table, id, change))
+
+    def query(
+        self,
+        rows: Table[T] | Query[T],
+        *,
+        reverse: bool = False,
+        limit: int | None = None,
+        cursor: bytes | None = None,
+    ) -> Page[T]:
+        """Returns rows as `Client.query` does. Another result at the commit is a conflict.
+
+        Query a table before you write to it.
+        """
+        table, request = make_query(rows, reverse, limit, cursor)
+        return Page(table, run_blocking(self._workspace.query(table._prefix, request)))
 
 
 class AsyncTransaction(_Transaction):
@@ -209,3 +337,38 @@ class AsyncTransaction(_Transaction):
     ) -> list[Entry[Any]]:
         """Returns entries as `Client.scan` does. A put or delete among them is a conflict."""
         return await self._scan(prefix, type, reverse, limit, after)
+
+    @overload
+    async def get_many(self, keys: Iterable[Key]) -> list[str | None]: ...
+    @overload
+    async def get_many(self, keys: Iterable[Key], type: type[T]) -> list[T | None]: ...
+    async def get_many(self, keys: Iterable[Key], type: type[Any] = str) -> list[Any]:
+        """Returns the value or None for each key, as `get` does, but in one call."""
+        return await _read(self._workspace, _encode_keys(keys), type)
+
+    async def get_row(self, table: Table[T], id: Id) -> T | None:
+        """Returns a row, or None. Read a row before you update it."""
+        return await self._get(table.key(id), table.type)
+
+    async def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
+        """Returns the row or None for each id, in one call."""
+        return await _read(self._workspace, _encode_keys(map(table.key, ids)), table.type)
+
+    async def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
+        """Reads a row, and updates it at the commit, as `Client.modify` does."""
+        return await modify(self._workspace, table, id, change)
+
+    async def query(
+        self,
+        rows: Table[T] | Query[T],
+        *,
+        reverse: bool = False,
+        limit: int | None = None,
+        cursor: bytes | None = None,
+    ) -> Page[T]:
+        """Returns rows as `Client.query` does. Another result at the commit is a conflict.
+
+        Query a table before you write to it.
+        """
+        table, request = make_query(rows, reverse, limit, cursor)
+        return Page(table, await self._workspace.query(table._prefix, request))

@@ -174,17 +174,15 @@ def test_create_only_in_a_transaction_overwrites_nothing(client):
     client.put(first, "old")
     for function in (
         lambda txn: create(txn, first),
-        lambda txn: create(txn, f"rows/{txn.add('n')}"),
-        lambda txn: (create(txn, key := f"rows/{txn.add('n')}"), txn.put(key, "newer")),
-        lambda txn: (create(txn, f"rows/{txn.add('n')}"), txn.get("n")),
+        lambda txn: (create(txn, first), txn.put(first, "newer")),
+        lambda txn: (create(txn, first), txn.delete(first)),
         lambda txn: (txn.put("a", ""), create(txn, "a")),
     ):
         with pytest.raises(keel.AlreadyExistsError):
             client.transact(function)
-    client.transact(lambda txn: (create(txn, k := f"rows/{txn.add('n')}"), txn.delete(k)))
     assert client.get(first) == "old"
     client.transact(lambda txn: (txn.delete(first), create(txn, first)))
-    client.transact(lambda txn: create(txn, f"rows/{txn.add('n')}"))
+    client.transact(lambda txn: create(txn, "rows/next"))
     assert [row.value for row in client.scan("rows/")] == ["new", "new"]
 
 
@@ -232,11 +230,7 @@ def test_a_fork_leaves_no_epoll_object_to_share(run_python):
     assert "eventpoll" not in files
 
 
-def test_the_readme_stores_a_user_and_an_order(member, run_python):
+def test_the_readme_stores_and_pays_an_order(member, run_python):
     program = re.search(r"```python\n(.*?)```", (LIBRARY / "README.md").read_text(), re.S)[1]
     output = run_python("-c", program.replace("127.0.0.1:2379", member.endpoint))
-    assert output.splitlines() == [
-        "User(name='Ann', email='ann@example.com')",
-        "order 1",
-        f"orders/ann/{keel.pad(1)} {{'item': 'teapot', 'user': 'ann'}}",
-    ]
+    assert output == "ann\n1 teapot paid\n"

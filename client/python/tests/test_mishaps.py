@@ -2,7 +2,6 @@
 
 import asyncio
 import concurrent.futures
-import functools
 import threading
 from unittest import mock
 
@@ -256,17 +255,3 @@ def test_a_waiter_that_loses_its_lease_queues_again(member, client):
         with waiting.result() as lock:
             assert keys() == {lock.key}
             assert lock.key != old
-
-
-def test_a_range_in_a_transaction_may_contain_a_number(client):
-    def scan(make_range, tx):
-        number = tx.add("n")
-        tx.put(f"o/{number}/a", "own")
-        return [entry.value for entry in tx.scan(make_range(number))]
-
-    for make_range in (
-        lambda number: keel.prefix(f"o/{number}/"),
-        lambda number: keel.prefix(f"o/{number}"),
-        lambda number: keel.Range(f"o/{number}/a", f"o/{number}/z"),
-    ):
-        assert client.transact(functools.partial(scan, make_range)) == ["own"]

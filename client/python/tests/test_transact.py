@@ -1,9 +1,7 @@
 """Compares `transact` with a model, and tests the corners of counters and TTLs in it."""
 
 import asyncio
-import dataclasses
 import functools
-import pathlib
 import random
 
 import pytest
@@ -28,7 +26,7 @@ class Model:
 
     def add(self, key, delta):
         self.data[key] = str(int(self.data.get(key, 0)) + delta)
-        return keel.pad(int(self.data[key]))
+        return int(self.data[key])
 
     def scan(self, prefix, reverse, limit):
         found = sorted(item for item in self.data.items() if item[0].startswith(prefix))
@@ -39,9 +37,7 @@ def play(txn, seed):
     """Runs random steps, and returns all that they have read."""
     choices, numbers, seen = random.Random(seed), [], []
     for _ in range(choices.randint(1, 9)):
-        number = choices.choice(numbers) if numbers and choices.random() < 0.5 else None
-        name = choices.choice(["a", "b", *map(keel.pad, (1, 2, 3))]) if number is None else number
-        key, step = f"{choices.choice('xy')}/{name}", choices.randrange(8)
+        key, step = f"{choices.choice('xy')}/{choices.choice('abc')}", choices.randrange(8)
         if step == 0:
             seen.append(txn.get(key))
         elif step == 1:
@@ -52,7 +48,7 @@ def play(txn, seed):
         elif step == 2:
             txn.delete(key)
         elif step < 5:
-            txn.put(key, str(choices.choice([*numbers, 1, 2])))
+            txn.put(key, str(choices.choice([1, 2])))
         else:
             numbers.append(txn.add(key, choices.randint(0, 2)))
     return seen, numbers
@@ -62,7 +58,7 @@ def test_random_transactions_agree_with_a_model(client):
     data = {}
     for seed in range(300):
         seen, numbers = client.transact(lambda txn, seed=seed: play(txn, seed))
-        assert (seen, list(map(str, numbers))) == play(Model(data), seed), seed
+        assert (seen, list(map(int, numbers))) == play(Model(data), seed), seed
         assert {each.key: each.value for each in client.scan("")} == data, seed
 
 
@@ -85,14 +81,37 @@ def test_a_put_keeps_the_ttl_unless_it_says_otherwise(client):
 def test_a_transaction_may_have_many_numbers_and_128_writes(client):
     def write(txn):
         for each in range(64):
-            txn.put(f"rows/{each}/{txn.add(f'counters/{each}')}", each)
+            txn.put(f"rows/{each}", each)
+            txn.add(f"counters/{each}")
 
     client.transact(write)
-    assert client.get(f"rows/63/{keel.pad(1)}", int) == 63
+    assert client.get_many(["rows/63", "counters/63"], int) == [63, 1]
+
+
+def test_repeated_additions_to_a_counter_cause_no_conflict(client):
+    def add_twice(txn):
+        numbers = txn.add("n"), txn.get("other"), txn.add("n", 2)
+        client.add("n", 10)
+        return numbers
+
+    assert client.transact(add_twice) == (11, None, 13)
+
+
+def test_many_keys_are_read_in_calls_of_128_at_one_revision(client, monkeypatch):
+    def call_and_interfere(*arguments):
+        monkeypatch.undo()
+        calls.append(client.put("299", len(calls)))
+        monkeypatch.setattr(client._store, "call", call_and_interfere)
+        return call(*arguments)
+
+    calls, call = [], client._store.call
+    monkeypatch.setattr(client._store, "call", call_and_interfere)
+    assert client.get_many(map(str, range(300))) == [None] * 299 + ["0"]
+    assert len(calls) == 3
 
 
 def test_a_number_has_no_value_before_the_commit(client):
-    for use in int, hash, lambda n: n < 0, lambda n: n == 1, lambda n: f"{n:06d}":
+    for use in int, str, hash, lambda n: n < 0, lambda n: n == 1, lambda n: f"{n:06d}":
         with pytest.raises(keel.InvalidArgumentError, match="before the commit"):
             client.transact(lambda txn, use=use: use(txn.add("n")))
     assert client.get("n") is None
@@ -107,25 +126,8 @@ def test_a_number_is_true_or_false_only_after_the_commit(client):
 
 def test_a_committed_number_compares_and_formats_like_an_integer(client):
     one, two = client.transact(lambda txn: (txn.add("a"), txn.add("b", 2)))
-    assert (one, {two}, f"{one:03d}", f"{one}") == (1, {2}, "001", keel.pad(1))
+    assert (one, {two}, f"{one:03d}", f"{one}") == (1, {2}, "001", "1")
     assert 0 < one < two <= 2 and one != two and one != "1"
-
-
-def test_the_result_gets_the_numbers_for_its_placeholders(client):
-    order = dataclasses.make_dataclass("Order", ["key", "rest"], frozen=True)
-    opaque = object()
-
-    def describe(number):
-        return [f"o/{number}", {str(number): (f"{number}".encode(),)}, order(str(number), opaque)]
-
-    result = client.transact(lambda txn: describe(txn.add("n")))
-    assert result == describe(keel.pad(1))
-
-
-def test_a_result_that_would_keep_a_placeholder_fails_before_the_commit(client):
-    with pytest.raises(keel.InvalidArgumentError, match="return the number itself"):
-        client.transact(lambda txn: pathlib.Path(f"o/{txn.add('n')}"))
-    assert client.get("n") is None
 
 
 def test_the_blocking_client_refuses_a_function_that_returns_a_coroutine(client):

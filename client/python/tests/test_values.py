@@ -175,7 +175,6 @@ def test_an_equal_value_of_a_related_type_is_accepted():
     for hint, value in (float, 1), (Decimal, 0), (dict, collections.defaultdict(int, a=1)):
         boxed = box(hint, value)
         assert decode(b"k", encode(boxed), type(boxed)) == boxed
-    encode(box(str, keel.Number()))
 
 
 def test_a_field_is_stored_as_its_declared_type():
@@ -239,7 +238,7 @@ def test_a_value_that_would_change_is_refused():
         (box(Any, Charge(5)), "as dict, not Charge"),
         (box(dict, {1: "a"}), "another value"),
         (box(float, 2**53 + 1), "as float, not int"),
-        (box(int, keel.Number()), "value: want int.* declare the field as str"),
+        (box(int, keel.Number()), "not known before the commit"),
         ({"a": Charge(5), "b": Refund(5)}, "fits both"),
         (box(Sequence[Any], [(1,)]), "as list, not tuple"),
         (box(list[int], None), "as list"),

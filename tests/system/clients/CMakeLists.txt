@@ -1,7 +1,7 @@
 # The suite of all client libraries (README.md), and its driver for libkeel.
 find_program(KEEL_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 
-keel_library(client_driver_parts DEPS keel_client SOURCES cpp/keys.cc cpp/live.cc cpp/main.cc cpp/samples.cc cpp/wire.cc)
+keel_library(client_driver_parts DEPS keel_client SOURCES cpp/keys.cc cpp/live.cc cpp/main.cc cpp/samples.cc cpp/tables.cc cpp/wire.cc)
 # Optimising nlohmann's templates would take longer than all runs of the driver.
 target_compile_options(client_driver_parts PRIVATE -O0)
 set_target_properties(client_driver_parts PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)

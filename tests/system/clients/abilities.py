@@ -170,8 +170,11 @@ def transact_adds_to_counters(client, at, _):
     with fails("out_of_range"):
         client.transact(steps=[step("put", at + "a", "v"), step("add", at + "n", delta=-6, min=0)])
     assert (client.read(at + "n"), client.read(at + "a")) == ("5", None)
-    client.transact(steps=[step("add", at + "n", delta=1, numbered=True), step("put", at + "orders/{n}", "order {n}")])
-    assert client.read(f"{at}orders/{6:020}") == f"order {6:020}"
+    take = step("add", at + "n", delta=-2, min=0)
+    assert values_of(client.transact(steps=[take, take])) == [3, 1]
+    with fails("out_of_range"):  # each addition has its own bounds
+        client.transact(steps=[take, step("add", at + "n", delta=10)])
+    assert values_of(client.transact(steps=[step("add", at + "n", delta=1), step("get", at + "n"), take])) == [2, "2", 0]
 
 
 @scenario(COMMON)

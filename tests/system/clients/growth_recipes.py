@@ -35,7 +35,7 @@ def load_recipes():
 
 
 def make_calls(recipes, client):
-    order, claimed, run = recipes.Order("ann", "cup"), [], uuid.uuid4().hex
+    order, stored, run = recipes.Order("ann", "cup"), [], uuid.uuid4().hex
     requests = (f"z{run}{number}" for number in range(sys.maxsize))
     return {
         "save_user": lambda: recipes.save_user(client, recipes.User("ann", "ann@example.com")),
@@ -43,13 +43,12 @@ def make_calls(recipes, client):
         "list_orders": lambda: recipes.list_orders(client, "ann"),
         "log_in": lambda: recipes.log_in(client, "f3a9", "ann"),
         "user_of": lambda: recipes.user_of(client, "f3a9"),
-        "add_task": lambda: recipes.add_task(client, "pack"),
-        "claim_task": lambda: claimed.append(recipes.claim_task(client)),
-        "finish_task": lambda: recipes.finish_task(client, claimed.pop(0)),
         "write_report_alone": lambda: recipes.write_report_alone(client, "all is well"),
         "restock": lambda: recipes.restock(client, "cup", 2),
-        "append_order": lambda: client.transact(lambda txn: recipes.append_order(txn, order)),
-        "store_order": lambda: recipes.store_order(client, order),
+        "store_order": lambda: stored.append(recipes.store_order(client, order)),
+        "pay": lambda: recipes.pay(client, stored.pop()),
+        "order_and_ship": lambda: recipes.order_and_ship(client, order),
+        "ship_next": lambda: recipes.ship_next(client),
         "sell": lambda: recipes.sell(client, order),
         "sell_once": lambda: recipes.sell_once(client, next(requests), order),
     }
@@ -58,12 +57,12 @@ def make_calls(recipes, client):
 def main():
     recipes, names = load_recipes()
     with recipes.keel.Client(timeout=120) as client:
+        for table in recipes.users, recipes.orders, recipes.shipping:
+            client.create(table)
         calls = make_calls(recipes, client)
         assert set(calls) == names, f"every recipe needs a row in make_calls: {names ^ set(calls)}"
         endpoint, repetitions = os.environ["KEELCTL_ENDPOINTS"], int(sys.argv[1])
         print(json.dumps({name: count_visits(endpoint, call, repetitions) for name, call in calls.items()}))
-        # These would expire during a later measurement.
-        client.delete(recipes.keel.prefix("claims/"))
 
 
 if __name__ == "__main__":

@@ -38,9 +38,9 @@ PAGE_KEYS = 20
 TXN_OPERATIONS = 128
 
 ORDER = '{"user":"ann","item":"cup"}'
+TASK = '{"body":{"order":1000000},"due_ms":1}'
 # The number of rows in the small store, which fills every page, and their value.
-TABLES = {"users/": (50, "{}"), "users.email/": (50, "ann"), "logins/": (50, "ann"), "requests/": (50, "1"), "stock/": (50, "1"),
-          "tasks/": (100, "pack"), "orders.user/ann/": (250, None), "orders/": (250, ORDER)}
+TABLES = {"users/": (50, "{}"), "logins/": (50, "ann"), "stock/": (50, "1"), "shipping/": (100, TASK), "orders/": (250, ORDER)}
 # The console shows all of these keys, so their number does not grow.
 SETTINGS = {"shop/mode": "1", "__keel/drafts/shop/": "{}", "__keel/instances/shop/@a": "{}", "__keel/schemas/values/app/": "{}",
             "services/web/a": '{"Addr":"10.0.0.1:80"}'}
@@ -48,7 +48,7 @@ SETTINGS = {"shop/mode": "1", "__keel/drafts/shop/": "{}", "__keel/instances/sho
 SHORT_LIVED = ("__keel/locks/report/", "mutex/", "lock/", "election/", "services/web/", "__keel/instances/shop/@", "shop/")
 FIRST_ROW = 1_000_000
 # These come in addition to the pages of the navigation, each of which opens its first item.
-CONSOLE_ROUTES = ("keys?folder=orders/", "keys?folder=orders.user/", "keys?folder=orders/&find=0", "keys?key=orders.counter")
+CONSOLE_ROUTES = ("keys?folder=orders/", "keys?folder=orders/&find=0", "keys?key=__keel/counters/orders")
 
 
 def write(member, changes):
@@ -62,18 +62,21 @@ def write(member, changes):
 
 def fill(member, scale, deleted):
     """Writes the tables. The deleted keys lie at both ends of each table, and under the prefixes of short-lived keys."""
-    choices, live, dead = random.Random(1), dict(SETTINGS), []
-    run = -(-deleted // (2 * len(TABLES) + len(SHORT_LIVED) + 1))
+    choices, live, dead = random.Random(1), dict(SETTINGS), {}
+    run = -(-deleted // (2 * len(TABLES) + len(SHORT_LIVED)))
     for prefix, (rows, value) in TABLES.items():
         end = FIRST_ROW + rows * scale
-        live.update((f"{prefix}{number:020}", value or f"{number:020}") for number in range(FIRST_ROW, end))
-        dead += [f"{prefix}{number:020}" for number in (*range(run), *range(3 * FIRST_ROW, 3 * FIRST_ROW + run))]
-    live["orders.counter"] = live["tasks.counter"] = str(2 * FIRST_ROW)
-    dead += [f"claims/{number:020}" for number in range(run)]
-    dead += [f"{prefix}{choices.getrandbits(63):x}" for prefix in SHORT_LIVED for _ in range(run)]
-    write(member, [*live.items(), *((key, "{}") for key in dead)])
-    write(member, [(key, None) for key in dead])
+        live.update((f"{prefix}{number:020}", value) for number in range(FIRST_ROW, end))
+        dead.update((f"{prefix}{number:020}", value) for number in (*range(1, run + 1), *range(3 * FIRST_ROW, 3 * FIRST_ROW + run)))
+    live["__keel/counters/orders"] = live["__keel/counters/shipping"] = str(2 * FIRST_ROW)
+    dead.update((f"{prefix}{choices.getrandbits(63):x}", "{}") for prefix in SHORT_LIVED for _ in range(run))
     gateway = Gateway(member.endpoint)
+    # These are the recipes' tables, so that the deleted rows leave deleted entries in their indexes.
+    gateway.post("keel/tables/create", name="users", indexes=[{"fields": ["email"], "unique": True}])
+    gateway.post("keel/tables/create", name="orders", indexes=[{"fields": ["user"]}, {"fields": ["request"], "unique": True}])
+    gateway.post("keel/tables/create", name="shipping", queue={})
+    write(member, [*live.items(), *dead.items()])
+    write(member, [(key, None) for key in dead])
     # The last batches would otherwise reach LevelDB during some measurement, whose older view then steps over their
     # records. That cost depends on the burst of writes, and not on the store. The deleted keys are history, and stay.
     gateway.post("maintenance/defragment")
@@ -206,3 +209,53 @@ def test_no_call_costs_more_than_three_times_as_much_as_on_a_small_store(keeld, 
     print("", *lines.values(), sep="\n")
     too_costly = [lines[case] for case, count in grown.items() if count > GROWTH_MAX * max(small[case], noise_of(case))]
     assert not too_costly, "\n".join(["visits on the small store and on this one:", *too_costly])
+
+
+def run_operations(member, name, requests):
+    """Sends operations of one kind in one transaction, and returns their replies."""
+    reply = Gateway(member.endpoint).post("keel/txn", success=[{f"request_{name}": request} for request in requests])
+    return [next(iter(response.values())) for response in reply["responses"]]
+
+
+def finish_tasks(member, count):
+    run_operations(member, "enqueue", [{"queue": "tasks", "body": "{}"}] * count)
+    tasks = [reply["task"] for reply in run_operations(member, "claim", [{"queue": "tasks", "duration_ms": 3_600_000}] * count)]
+    run_operations(member, "settle", [{"queue": "tasks", "number": task["number"], "claim": task["claim"]} for task in tasks])
+
+
+def raise_prices(member, count):
+    """Moves the first rows to the end of the index, and so leaves deleted entries before them."""
+    run_operations(member, "update", [{"table": "items", "id": encode(f"{number + 1:020}"), "add": [{"field": "price", "delta": 1}]}
+                                      for number in range(count)])
+
+
+def measure_tables(member):
+    def read_page(reverse):
+        page, = run_operations(member, "query", [{"table": "items", "order_by": "price", "limit": PAGE_KEYS, "reverse": reverse}])
+        assert len(page["rows"]) == PAGE_KEYS
+    calls = {"first page": lambda: read_page(False), "last page": lambda: read_page(True),
+             "update": lambda: raise_prices(member, 1), "task": lambda: finish_tasks(member, 1)}
+    Gateway(member.endpoint).post("maintenance/defragment")  # for the same reason as in `fill`
+    return {name: count_visits(member.endpoint, call, REPETITIONS) for name, call in calls.items()}
+
+
+def test_pages_updates_and_claims_cost_the_same_after_many_finished_tasks_and_changed_rows(keeld):
+    with Cluster(keeld, nodes=1, extra=FLAGS) as cluster:
+        member, = cluster.members
+        gateway = Gateway(member.endpoint)
+        gateway.post("keel/tables/create", name="items", indexes=[{"fields": ["price"]}])
+        gateway.post("keel/tables/create", name="tasks", queue={})
+        run_operations(member, "insert", [{"table": "items", "value": "{}"}] * TXN_OPERATIONS)
+        raise_prices(member, TXN_OPERATIONS)
+        young, aged = measure_tables(member), {}
+        for _ in range(20_000 // TXN_OPERATIONS):
+            finish_tasks(member, TXN_OPERATIONS)
+            raise_prices(member, TXN_OPERATIONS)
+        aged["at once"] = measure_tables(member)
+        assert member.stop() == 0
+        cluster.start()
+        aged["restarted"] = measure_tables(member)
+        gateway.post("kv/compaction", revision=read_revision(member), physical=True)
+        aged["compacted"] = measure_tables(member)
+    print("", young, *aged.items(), sep="\n")
+    assert all(count <= GROWTH_MAX * max(young[call], VISITS_MIN) for visits in aged.values() for call, count in visits.items()), (young, aged)

@@ -1,4 +1,6 @@
-"""Stores users and their orders with each library, as an application does, and kills the leader meanwhile."""
+"""Stores users and their orders with each library, as an application does, and kills the leader meanwhile.
+
+It uses plain keys and a counter; tables_test.py does the same with a table."""
 
 import contextlib
 
@@ -20,8 +22,8 @@ def test_users_and_orders_survive_a_killed_leader(cluster, drivers):
     def send_orders():
         for client in clients * ORDERS_AT_ONCE:
             text = f"item {len(orders)} for {client.driver.name}"
-            orders[text] = client.send("transact", steps=[step("add", "last-order", delta=1, numbered=True),
-                                                          step("get", f"users/{client.driver.name}"), step("put", "orders/{n}", text)])
+            orders[text] = client.send("transact", steps=[step("add", "sold", delta=1), step("get", f"users/{client.driver.name}"),
+                                                          step("put", f"orders/{text}", text)])
 
     def await_orders():
         return sorted((await_reply(future)["results"][0]["value"], text) for text, future in orders.items())
@@ -44,5 +46,5 @@ def test_users_and_orders_survive_a_killed_leader(cluster, drivers):
         assert [number for number, _ in acknowledged] == list(range(1, len(orders) + 1))
         for client in clients:
             assert {key: client.get_typed(key=key, type="json")["value"] for key in users} == users
-            stored = client.list(prefix="orders/")["kvs"]
-            assert [(int(kv["key"].removeprefix("orders/")), kv["value"]) for kv in stored] == acknowledged
+            assert [(kv["value"], kv["version"]) for kv in client.list(prefix="orders/")["kvs"]] == [(text, 1) for text in sorted(orders)]
+            assert client.read("sold") == str(len(orders))

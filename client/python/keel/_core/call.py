@@ -97,7 +97,7 @@ class Retrier:
         """Times out, hedges or replaces the attempts that are late."""
         call, engine = self._call, self._engine
         delay_s = engine.hedging.latency_of(call.method).delay_s
-        timeout_s = _ATTEMPT_TIMEOUT_S * (1 << min(self._timeouts, 4))
+        timeout_s = _ATTEMPT_TIMEOUT_S * (1 << min(self._timeouts, 4)) + call.method.wait_s
         for attempt, member in list(self._running.items()):
             age_s = now - attempt.sent_at
             if call.is_repeatable and age_s >= timeout_s:

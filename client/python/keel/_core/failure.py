@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 
 from .. import _errors as errors
 from .._keys import decode_key
@@ -27,6 +28,7 @@ _OUTCOME_BY_BEGINNING = {
     "etcdserver: too many unacknowledged answers": Outcome.SESSION_FULL,
     "etcdserver: rpc not supported for learner": Outcome.NOT_DONE,
     "etcdserver: this member is new or has crashed": Outcome.NOT_DONE,
+    "etcdserver: this restored cluster takes no writes until a second member": Outcome.NOT_DONE,
     "etcdserver: invalid auth token": Outcome.NEEDS_LOGIN,
     "etcdserver: revision of auth store is old": Outcome.NEEDS_LOGIN,
     "etcdserver: user name is empty": Outcome.NEEDS_LOGIN,
@@ -47,6 +49,11 @@ _TOO_LARGE = ": write less at once, or raise the server's --max-request-bytes (1
 _TOO_MANY = ": split the transaction, or raise the server's --max-txn-ops (128 by default)"
 _ERROR_BY_WORDS: dict[str, tuple[type[errors.KeelError], str]] = {
     "the counter would": (errors.CounterOutOfRangeError, ""),
+    "no such table or queue": (errors.NotFoundError, ""),
+    "the row does not exist": (errors.NotFoundError, ""),
+    "the row does not have the expected value": (errors.NotAsExpectedError, ""),
+    "the claim of the task has ended": (errors.ClaimLostError, ""),
+    "no complete index fits": (errors.InvalidArgumentError, ""),
     "has been compacted": (errors.CompactedError, ""),
     "future revision": (errors.InvalidArgumentError, ""),
     "lease not found": (errors.LeaseNotFoundError, ""),
@@ -105,13 +112,15 @@ class Failure:
     def to_error(self) -> errors.KeelError:
         if self.code == "UNIMPLEMENTED":
             return errors.UnsupportedError(
-                f"the server lacks this feature; counters and TTLs need Keel, not etcd ({self})"
+                "the server lacks this feature; tables, counters and TTLs need Keel, not etcd "
+                f"({self})"
             )
-        # The server's own words come before any key that the message quotes.
-        words, _, quoted = self.message.partition('"')
+        # The server's own words come before any details, and before the key.
+        words = re.split(r' \(|"', self.message)[0]
         if self.code == "ALREADY_EXISTS":
-            key = quoted[:-1].encode().decode("unicode_escape").encode("latin-1")
-            return errors.AlreadyExistsError(decode_key(key))
+            quoted = self.message.rpartition(': key "')[2][:-1]
+            key = decode_key(quoted.encode().decode("unicode_escape").encode("latin-1"))
+            return errors.AlreadyExistsError(key, self.message if "unique index" in words else "")
         for part, (kind, advice) in _ERROR_BY_WORDS.items():
             if part in words:
                 return kind(self.message + advice)

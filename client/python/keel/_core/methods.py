@@ -20,6 +20,8 @@ class Method(Generic[Reply]):
     is_idempotent: bool = False
     # A long call is not hedged, and its latency says nothing about its member.
     is_long: bool = False
+    # The member may hold the request for this time, so each attempt gets that much longer.
+    wait_s: float = 0
 
 
 RANGE = Method("/etcdserverpb.KV/Range", pb.RangeResponse)
@@ -28,6 +30,11 @@ PUT = Method("/etcdserverpb.KV/Put", pb.PutResponse, writes=True)
 DELETE = Method("/etcdserverpb.KV/DeleteRange", pb.DeleteRangeResponse, writes=True)
 ETCD_TXN = "/etcdserverpb.KV/Txn"
 KEEL_TXN = "/keel.api.KV/Txn"
+
+CREATE_TABLE = Method("/keel.api.Tables/Create", pb.TablesResponse, True, is_idempotent=True)
+LIST_TABLES = Method("/keel.api.Tables/List", pb.TablesResponse, is_long=True)
+# A claim has no session. A repetition may leave a task claimed until that claim ends.
+CLAIM = Method("/keel.api.Tables/Claim", pb.ClaimResponse, is_long=True)
 
 # A repetition without a session leaves an unused lease behind, which expires.
 GRANT = Method("/etcdserverpb.Lease/LeaseGrant", pb.LeaseGrantResponse, True, is_idempotent=True)

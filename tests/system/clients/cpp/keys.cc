@@ -46,7 +46,6 @@ std::vector<Txn::Step> StepsOf(const Json& steps) {
 struct TransactRun {
   Json results = Json::array();
   std::map<size_t, Number> numbers;  // by the position of their step
-  std::string placeholder;
 
   void RunStep(Transaction* txn, const std::string& op, const Json& step) {
     const std::string key = RangeOf(step).begin;
@@ -62,7 +61,7 @@ struct TransactRun {
         result["values"].push_back(ToJson(row.value));
       }
     } else if (op == "put") {
-      const PutRequest put = NumberedPutOf(step, placeholder);
+      const PutRequest put = PutOf(step);
       txn->Put(put.key, put.value, {.ttl = put.ttl});
     } else if (op == "append") {
       txn->Put(key, Unwrap(txn->Get(key)).value_or("") + BytesOf(step.at("value")));
@@ -71,7 +70,6 @@ struct TransactRun {
     } else if (op == "add") {
       const AddRequest add = AddOf(step);
       const Number number = txn->Add(key, add.delta, {.min = add.min, .max = add.max});
-      if (step.value("numbered", false)) placeholder = number.text();
       numbers.emplace(results.size() - 1, number);
     }
   }

@@ -26,6 +26,7 @@ struct Object {
   std::optional<Lock> lock;
   std::optional<Election> election;
   std::optional<LiveObject> live;
+  std::optional<QueueWorker> worker;
   std::atomic<bool> is_closed = false;
 };
 
@@ -98,6 +99,8 @@ Json Create(const std::shared_ptr<Object>& object, const std::string& op, const 
     object->election = Unwrap(Election::Campaign(client, request.at("election").get<std::string>(),
                                                  BytesOf(request.at("value")), acquire));
     return {{"key", object->election->key()}};
+  } else if (op == "work") {
+    object->worker = StartWork(Kv(client), request);
   } else if (op == "observe") {
     std::thread(Observe, object, request).detach();
   } else if (op == "load_config" || op == "register" || op == "resolve") {
@@ -144,6 +147,7 @@ class Driver {
       return {{"value", leader ? ToJson(leader->value) : Json()}};
     }
     if (std::optional<Json> reply = RunOnKeys(kv, op, request)) return *reply;
+    if (std::optional<Json> reply = RunOnTable(kv, op, request)) return *reply;
     Json reply = Create(object, op, request);
     const std::lock_guard lock(mutex_);
     objects_[request.at("name").get<std::string>()] = object;
@@ -169,6 +173,7 @@ class Driver {
       const std::lock_guard lock(mutex_);
       objects_.erase(request.at("name").get<std::string>());
     }
+    if (object->worker) object->worker->Stop();
     if (object->lease) Unwrap(object->lease->Revoke());
     if (object->lock) Unwrap(object->lock->Unlock());
     if (object->election) Unwrap(object->election->Resign());

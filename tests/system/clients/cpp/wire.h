@@ -7,6 +7,7 @@
 
 #include <keel/json.h>
 #include <keel/keel.h>
+#include <keel/queue_worker.h>
 
 #include <optional>
 #include <string>
@@ -50,6 +51,10 @@ void Print(const Json& line);
 // Runs one of the requests on keys; returns nothing if `op` is another request.
 [[nodiscard]] std::optional<Json> RunOnKeys(const Kv& kv, const std::string& op,
                                             const Json& request);
+// The same for the requests on tables.
+[[nodiscard]] std::optional<Json> RunOnTable(const Kv& kv, const std::string& op,
+                                             const Json& request);
+[[nodiscard]] QueueWorker StartWork(const Kv& kv, const Json& request);
 [[nodiscard]] Json RunOnSample(const Kv& kv, const std::string& key, const Json& request);
 // `txn` already has the conditions.
 [[nodiscard]] Json RunTxn(const Kv& kv, Txn txn, const Json& request);

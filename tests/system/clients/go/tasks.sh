@@ -4,6 +4,7 @@ set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 library=$(cd "$here/../../../../client/go" && pwd)
+benchmark=$(cd "$here/../../../bench/shop" && pwd)
 task=$1
 out=$2
 shift 2
@@ -60,12 +61,12 @@ case $task in
     go -C "$library" test -race -count=1 ./...
     ;;
   lint)
-    unformatted=$(gofmt -l "$library" "$here")
+    unformatted=$(gofmt -l "$library" "$here" "$benchmark")
     if [[ -n $unformatted ]]; then
       echo "run gofmt -w on these files: $unformatted" >&2
       exit 1
     fi
-    for module in "$library" "$here"; do
+    for module in "$library" "$here" "$benchmark"; do
       go -C "$module" mod tidy -diff
       go -C "$module" vet ./...
     done

@@ -6,19 +6,19 @@ to wait for, so a thread can run that coroutine to its end without an event loop
 
 import asyncio
 import dataclasses
-import inspect
 import json
 import operator
 import os
 import sys
 import threading
 
+import tables
 from google.protobuf.duration_pb2 import Duration
+from running import IS_ASYNC, iterate, objects, run_to_end, start, wait
 from samples import SAMPLES
 
 import keel
 
-IS_ASYNC = sys.argv[1:] == ["asyncio"]
 KINDS = {
     keel.UnavailableError: "unavailable",
     keel.OutcomeUnknownError: "outcome_unknown",
@@ -61,45 +61,14 @@ class Settings:
 
 TYPES = {"text": str, "int": int, "bytes": bytes, "json": Person, "proto": Duration}
 
-objects = {}
 streams = {}  # the names of the streams that may still print, each with a token of its own
 output_lock = threading.RLock()
-tasks = set()
 
 
 def emit(message):
     with output_lock:
         sys.stdout.write(json.dumps(message) + "\n")
         sys.stdout.flush()
-
-
-async def wait(result):
-    return await result if inspect.isawaitable(result) else result
-
-
-async def iterate(items):
-    if IS_ASYNC:
-        async for item in items:
-            yield item
-    else:
-        for item in items:
-            yield item
-
-
-def run_to_end(coroutine):
-    try:
-        coroutine.send(None)
-    except StopIteration as stop:
-        return stop.value
-
-
-def start(coroutine):
-    if IS_ASYNC:
-        task = asyncio.ensure_future(coroutine)
-        tasks.add(task)
-        task.add_done_callback(tasks.discard)
-    else:
-        threading.Thread(target=run_to_end, args=[coroutine], daemon=True).start()
 
 
 def read(text):
@@ -285,18 +254,17 @@ async def op_txn(client, request):
 
 
 async def run_steps(client, txn, steps, run):
-    results, placeholder = [], None
+    results = []
     for step in steps:
         kind, key, result = step["op"], read(step.get("key")), {}
         if kind == "get":
             result["value"] = show(await wait(txn.get(key, bytes)))
         elif kind == "put":
-            txn.put(*read_put(step, placeholder), ttl=seconds(step, "ttl_ms"))
+            txn.put(key, read(step["value"]), ttl=seconds(step, "ttl_ms"))
         elif kind == "delete":
             txn.delete(key)
         elif kind == "add":
             result["value"] = txn.add(key, step["delta"], **choose(step, "min", "max"))
-            placeholder = str(result["value"]) if step.get("numbered") else placeholder
         elif kind == "list":
             options = {"reverse": step.get("descending", False), **choose(step, "limit")}
             entries = await wait(txn.scan(read(step["prefix"]), **options))
@@ -468,7 +436,10 @@ async def op_census(_, request):
 
 async def serve(request):
     try:
-        reply = await globals()["op_" + request["op"]](objects.get(request.get("client")), request)
+        name = "op_" + request["op"]
+        reply = await (globals().get(name) or getattr(tables, name))(
+            objects.get(request.get("client")), request
+        )
     except Exception as error:
         reply = show_error(error)
     emit({"id": request["id"], **(reply or {})})

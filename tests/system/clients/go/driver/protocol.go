@@ -43,6 +43,13 @@ type request struct {
 	Then, Else, Steps []*request
 	Runs              int
 
+	Table, Queue, Item string
+	Row                int64
+	Most               *int
+	City               *string
+	Workers            int
+	ClaimMs            int64 `json:"claim_ms"`
+
 	Start    int64
 	Previous bool
 

@@ -87,7 +87,6 @@ func commit(client *keel.Client, r *request) (object, error) {
 
 // A run is one execution of the function of a transaction.
 type run struct {
-	numbering
 	client *keel.Client
 	tx     *keel.Tx
 	count  int
@@ -123,15 +122,11 @@ func (r *run) execute(ctx context.Context, step *request) (object, error) {
 		value, err := keel.Get[string](ctx, r.tx, step.key())
 		return optional("value", text(value), err)
 	case "put":
-		r.tx.Put(r.fill(step.key()), r.fill(step.value()), step.putOptions()...)
+		r.tx.Put(step.key(), step.value(), step.putOptions()...)
 	case "delete":
 		r.tx.Delete(step.key())
 	case "add":
-		number := r.tx.Add(step.key(), step.Delta, step.addOptions()...)
-		if step.Numbered {
-			r.placeholder = number.Text()
-		}
-		return object{"value": number}, nil
+		return object{"value": r.tx.Add(step.key(), step.Delta, step.addOptions()...)}, nil
 	case "list":
 		values := []text{}
 		for entry, err := range keel.List[string](ctx, r.tx, string(*step.Prefix), step.listOptions()...) {

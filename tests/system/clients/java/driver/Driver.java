@@ -150,6 +150,9 @@ public final class Driver {
           Wire.object("is_equal", Samples.isStored(client, key, request.get("sample").asText()));
       case "txn" -> Transactions.txn(client, request, name -> (Lock) objects.get(name));
       case "transact" -> Transactions.transact(client, request);
+      case "insert" -> Tables.insert(client, request);
+      case "order" -> Tables.order(client, request);
+      case "modify" -> Tables.modify(client, request);
       case "leader" -> Wire.showValue(client.leader(Wire.key(request.get("election"))));
       default -> hold(client, request);
     };
@@ -210,6 +213,10 @@ public final class Driver {
       }
       case "load_config" -> Live.show(keep(name, Live.loadConfig(client, request)));
       case "resolve" -> Live.show(keep(name, Live.resolve(client, request)));
+      case "work" -> {
+        keep(name, Tables.work(client, request));
+        yield Wire.object();
+      }
       case "register" -> {
         keep(name, Live.register(client, request));
         yield Wire.object();

@@ -16,7 +16,7 @@ import keel.client.Transaction;
 import keel.client.Txn;
 import keel.client.TxnResult;
 
-/** Runs the requests `txn` and `transact`. An instance builds one list of steps. */
+/** Runs the requests `txn` and `transact`. An instance builds one list of a `txn`. */
 final class Transactions {
   private String placeholder = "{n}";
 
@@ -51,9 +51,8 @@ final class Transactions {
         client.transact(
             txn -> {
               int run = runs.incrementAndGet();
-              var steps = new Transactions();
               List<Supplier<ObjectNode>> found = new ArrayList<>();
-              request.get("steps").forEach(step -> found.add(steps.run(client, txn, step, run)));
+              request.get("steps").forEach(step -> found.add(run(client, txn, step, run)));
               return found;
             });
     return Wire.object("results", results.stream().map(Supplier::get).toList())
@@ -112,24 +111,22 @@ final class Transactions {
   }
 
   /** Runs a step. Its result can be read only after the commit. */
-  private Supplier<ObjectNode> run(KeelClient client, Transaction txn, JsonNode step, int run) {
-    Key key = step.has("key") ? Key.of(fill(step.get("key"))) : null;
+  private static Supplier<ObjectNode> run(
+      KeelClient client, Transaction txn, JsonNode step, int run) {
+    CharSequence key = step.has("key") ? Wire.key(step.get("key")) : null;
     ObjectNode result = Wire.object();
     switch (step.get("op").asText()) {
       case "get" -> result.setAll(Wire.showValue(txn.get(key)));
       case "put" -> {
         if (step.has("ttl_ms")) {
-          txn.put(key, fill(step.get("value")), Wire.expiry(step));
+          txn.put(key, Wire.bytes(step.get("value")), Wire.expiry(step));
         } else {
-          txn.put(key, fill(step.get("value")));
+          txn.put(key, Wire.bytes(step.get("value")));
         }
       }
       case "delete" -> txn.delete(key);
       case "add" -> {
         PendingNumber number = txn.add(key, step.get("delta").asLong(), Wire.bounds(step));
-        if (step.path("numbered").asBoolean()) {
-          placeholder = number.text();
-        }
         return () -> result.put("value", number.value());
       }
       case "list" ->

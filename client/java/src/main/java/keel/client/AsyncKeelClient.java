@@ -1,9 +1,12 @@
 package keel.client;
 
 import java.time.Duration;
+import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
+import java.util.function.UnaryOperator;
 
 /**
  * The calls of a {@link KeelClient}, with futures instead of waiting. A future fails with the
@@ -35,6 +38,11 @@ public final class AsyncKeelClient {
   /** Reads a key, as {@link KeelClient#get(CharSequence, Class)} does. */
   public <T> CompletableFuture<Optional<T>> get(CharSequence key, Class<T> type) {
     return caller.start(() -> Operation.get(values, key, type));
+  }
+
+  /** Reads many keys, as {@link KeelClient#getAll(List)} does. */
+  public CompletableFuture<List<Optional<KeyValue>>> getAll(List<? extends CharSequence> keys) {
+    return caller.startBlocking(() -> client.getAll(keys), unused -> {});
   }
 
   /** Reads the first page of a range, as {@link KeelClient#page(Range)} does. */
@@ -103,6 +111,89 @@ public final class AsyncKeelClient {
    */
   public <T> CompletableFuture<T> transact(Function<? super Transaction, T> function) {
     return caller.startBlocking(() -> client.transact(function), unused -> {});
+  }
+
+  /** Reads a row, as {@link KeelClient#get(Table, Object)} does. */
+  public <T> CompletableFuture<Optional<T>> get(Table<T> table, Object id) {
+    return caller.start(() -> Operation.get(values, table, id));
+  }
+
+  /** Reads many rows, as {@link KeelClient#getAll(Table, List)} does. */
+  public <T> CompletableFuture<List<Optional<T>>> getAll(Table<T> table, List<?> ids) {
+    return caller.startBlocking(() -> client.getAll(table, ids), unused -> {});
+  }
+
+  /** Reads a page of rows, as {@link KeelClient#query} does. */
+  public <T> CompletableFuture<RowPage<T>> query(Table<T> table, Query query) {
+    return caller.start(() -> Operation.query(values, table, query));
+  }
+
+  /** Inserts a row, as {@link KeelClient#insert(Table, Object)} does. */
+  public <T> CompletableFuture<Long> insert(Table<T> table, T row) {
+    return caller.start(() -> Operation.insert(values, table, null, row, null));
+  }
+
+  /** Inserts a row, as {@link KeelClient#insert(Table, Object, Duration)} does. */
+  public <T> CompletableFuture<Long> insert(Table<T> table, T row, Duration ttl) {
+    return caller.start(() -> Operation.insert(values, table, null, row, ttl));
+  }
+
+  /** Inserts a row, as {@link KeelClient#insert(Table, Object, Object)} does. */
+  public <T> CompletableFuture<Void> insert(Table<T> table, Object id, T row) {
+    return insert(table, id, row, null);
+  }
+
+  /** Inserts a row, as {@link KeelClient#insert(Table, Object, Object, Duration)} does. */
+  public <T> CompletableFuture<Void> insert(Table<T> table, Object id, T row, Duration ttl) {
+    return caller.start(
+        () ->
+            Operation.insert(values, table, Objects.requireNonNull(id), row, ttl)
+                .map(unused -> null));
+  }
+
+  /** Changes some fields of a row, as {@link KeelClient#update} does. */
+  public CompletableFuture<Void> update(Table<?> table, Object id, Update update) {
+    return caller.start(() -> Operation.update(values, table, id, update));
+  }
+
+  /** Reads and changes a row, as {@link KeelClient#modify} does. */
+  public <T> CompletableFuture<T> modify(Table<T> table, Object id, UnaryOperator<T> change) {
+    return caller.startBlocking(() -> client.modify(table, id, change), unused -> {});
+  }
+
+  /** Deletes a row, as {@link KeelClient#delete(Table, Object)} does. */
+  public CompletableFuture<Boolean> delete(Table<?> table, Object id) {
+    return caller.start(() -> Operation.delete(Range.key(table.keyOf(id))).map(count -> count > 0));
+  }
+
+  /** Adds a task, as {@link KeelClient#enqueue(TaskQueue, Object)} does. */
+  public <T> CompletableFuture<Long> enqueue(TaskQueue<T> queue, T body) {
+    return enqueue(queue, body, Duration.ZERO);
+  }
+
+  /** Adds a task, as {@link KeelClient#enqueue(TaskQueue, Object, Duration)} does. */
+  public <T> CompletableFuture<Long> enqueue(TaskQueue<T> queue, T body, Duration delay) {
+    return caller.start(() -> Operation.enqueue(values, queue, body, delay));
+  }
+
+  /** Waits for a task, as {@link KeelClient#claim} does. */
+  public <T> CompletableFuture<Optional<Task<T>>> claim(TaskQueue<T> queue, Duration wait) {
+    return caller.startBlocking(() -> client.claim(queue, wait), unused -> {});
+  }
+
+  /** Deletes a task, as {@link KeelClient#finish} does. */
+  public CompletableFuture<Void> finish(Task<?> task) {
+    return caller.start(() -> Operation.settle(task.toFinish()).map(unused -> null));
+  }
+
+  /** Extends a claim, as {@link KeelClient#extend} does. */
+  public CompletableFuture<Void> extend(Task<?> task, Duration duration) {
+    return caller.start(() -> Operation.settle(task.toExtend(duration)).map(unused -> null));
+  }
+
+  /** Fails a task, as {@link KeelClient#fail} does. */
+  public CompletableFuture<Boolean> fail(Task<?> task, String error) {
+    return caller.start(() -> Operation.settle(task.toFail(error)));
   }
 
   /** Watches a range, as {@link KeelClient#watch(Range)} does. */

@@ -103,6 +103,14 @@ record Caller(
     }
   }
 
+  static void sleep(long timeMs) {
+    try {
+      Thread.sleep(timeMs);
+    } catch (InterruptedException e) {
+      throw interrupted();
+    }
+  }
+
   static KeelException interrupted() {
     Thread.currentThread().interrupt();
     return new KeelException.Interrupted("the thread was interrupted");

@@ -16,6 +16,9 @@ import java.io.IOException;
  *   <li>Protobuf messages, in their binary format
  * </ul>
  *
+ * <p>The rows of tables and the bodies of tasks are always JSON. They use the mapper of {@link
+ * #json}, and the default with any other codec.
+ *
  * <p>A codec must be thread-safe.
  */
 public interface Codec {

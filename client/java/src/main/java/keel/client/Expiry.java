@@ -29,7 +29,7 @@ public final class Expiry {
 
   /** The key is deleted this long after the write, by the cluster's clock. */
   public static Expiry after(Duration ttl) {
-    return new Expiry(Math.max(1, Time.toUs(checkPositive("TTL", ttl)) / 1000), 0, 0);
+    return new Expiry(toPositiveMs("TTL", ttl), 0, 0);
   }
 
   /** The key is deleted at this time, or at once if it has passed. */
@@ -53,6 +53,10 @@ public final class Expiry {
           "invalid " + name + " " + duration + ": want a positive duration");
     }
     return duration;
+  }
+
+  static long toPositiveMs(String name, Duration duration) {
+    return Math.max(1, Time.toUs(checkPositive(name, duration)) / 1000);
   }
 
   boolean needsKeel() {

@@ -83,6 +83,17 @@ record JsonCodec(ObjectMapper mapper, boolean readsBack) implements Codec {
     return bytes;
   }
 
+  /** Unlike {@link #encode}, it keeps the quotes of a string, and collects the references. */
+  String toJson(Object value, Reference.Fields references) throws IOException {
+    String text =
+        mapper.writer().withAttribute(Reference.Fields.class, references).writeValueAsString(value);
+    byte[] bytes = Key.bytesOf(text).toByteArray();
+    if (readsBack) {
+      check(value, bytes);
+    }
+    return text;
+  }
+
   private void check(Object value, byte[] bytes) throws IOException {
     try {
       if (value instanceof Map || value instanceof Collection) {

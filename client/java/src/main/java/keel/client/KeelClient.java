@@ -1,9 +1,13 @@
 package keel.client;
 
 import java.time.Duration;
+import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.UnaryOperator;
 import keel.client.config.ConfigOptions;
 import keel.client.config.LiveConfig;
 import keel.client.internal.Time;
@@ -72,6 +76,11 @@ public final class KeelClient implements AutoCloseable {
   /** Reads the value of a key as this type. {@link Codec} describes the types. */
   public <T> Optional<T> get(CharSequence key, Class<T> type) {
     return caller.call(Operation.get(values, key, type));
+  }
+
+  /** Reads many keys at one revision. The results have the order of the keys. */
+  public List<Optional<KeyValue>> getAll(List<? extends CharSequence> keys) {
+    return transact(txn -> txn.getAll(keys));
   }
 
   /** Reads all keys of a range at one revision, page by page as you iterate. */
@@ -158,11 +167,9 @@ public final class KeelClient implements AutoCloseable {
    * takes effect at once, and again in each run.
    *
    * <pre>{@code
-   * PendingNumber number = keel.transact(txn -> {
+   * Reference number = keel.transact(txn -> {
    *   txn.add("stock/tea", -1, Bounds.atLeast(0));
-   *   PendingNumber next = txn.add("orders.counter", 1);
-   *   txn.create("orders/" + next, order);
-   *   return next;
+   *   return txn.insert(orders, order);
    * });
    * }</pre>
    *
@@ -179,6 +186,141 @@ public final class KeelClient implements AutoCloseable {
           function.accept(txn);
           return null;
         });
+  }
+
+  /**
+   * Creates a table, or adds the indexes that it lacks, so a program can call this at each start.
+   * It waits until the indexes are complete, as long as that takes.
+   *
+   * @throws KeelException.InvalidArgument if existing rows do not fit an index
+   */
+  public void createTable(Table<?> table) {
+    TableCalls.create(caller, table.definition);
+  }
+
+  /** Reads a row. {@link Table} describes the ids. */
+  public <T> Optional<T> get(Table<T> table, Object id) {
+    return caller.call(Operation.get(values, table, id));
+  }
+
+  /** Reads many rows at one revision. The results have the order of the ids. */
+  public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids) {
+    return transact(txn -> txn.getAll(table, ids));
+  }
+
+  /** Reads a page of rows by an index. */
+  public <T> RowPage<T> query(Table<T> table, Query query) {
+    return caller.call(Operation.query(values, table, query));
+  }
+
+  /**
+   * Inserts a row with the table's next number, and returns that.
+   *
+   * @throws KeelException.AlreadyExists if another row has the same value in a unique index
+   */
+  public <T> long insert(Table<T> table, T row) {
+    return caller.call(Operation.insert(values, table, null, row, null));
+  }
+
+  /** Like {@link #insert(Table, Object)}, with a TTL. */
+  public <T> long insert(Table<T> table, T row, Duration ttl) {
+    return caller.call(Operation.insert(values, table, null, row, ttl));
+  }
+
+  /**
+   * Inserts a row with this id.
+   *
+   * @throws KeelException.AlreadyExists if the id or a value of a unique index is taken
+   */
+  public <T> void insert(Table<T> table, Object id, T row) {
+    caller.call(Operation.insert(values, table, Objects.requireNonNull(id), row, null));
+  }
+
+  /** Like {@link #insert(Table, Object, Object)}, with a TTL. */
+  public <T> void insert(Table<T> table, Object id, T row, Duration ttl) {
+    caller.call(Operation.insert(values, table, Objects.requireNonNull(id), row, ttl));
+  }
+
+  /**
+   * Changes some fields of a row, and keeps all others and the TTL.
+   *
+   * @throws KeelException.NotFound if the row is missing
+   */
+  public void update(Table<?> table, Object id, Update update) {
+    caller.call(Operation.update(values, table, id, update));
+  }
+
+  /**
+   * Reads a row, lets the function change it, and returns the result. It writes only the
+   * differences, so the row keeps the fields that the type lacks, except within a list that has
+   * changed. After a conflict the function runs again, as in {@link #transact}.
+   *
+   * @throws KeelException.NotFound if the row is missing
+   */
+  public <T> T modify(Table<T> table, Object id, UnaryOperator<T> change) {
+    return transact(txn -> txn.modify(table, id, change));
+  }
+
+  /** Deletes a row, and returns whether it existed. */
+  public boolean delete(Table<?> table, Object id) {
+    return delete(table.keyOf(id));
+  }
+
+  /** Creates a queue, or gives an existing one the settings that you have chosen. */
+  public void createQueue(TaskQueue<?> queue) {
+    TableCalls.create(caller, queue.toDefinition());
+  }
+
+  /** Adds a task that is due at once, and returns its number. */
+  public <T> long enqueue(TaskQueue<T> queue, T body) {
+    return enqueue(queue, body, Duration.ZERO);
+  }
+
+  /** Adds a task that is due after a delay, and returns its number. */
+  public <T> long enqueue(TaskQueue<T> queue, T body, Duration delay) {
+    return caller.call(Operation.enqueue(values, queue, body, delay));
+  }
+
+  /**
+   * Claims the task that has been due for the longest time, or returns nothing if none is due
+   * within {@code wait}. Unless you finish, fail or extend it, it is due again when the claim ends.
+   */
+  public <T> Optional<Task<T>> claim(TaskQueue<T> queue, Duration wait) {
+    return TableCalls.claim(caller, queue, wait);
+  }
+
+  /**
+   * Deletes a task. To write its results exactly once, use {@link Transaction#finish}.
+   *
+   * @throws KeelException.ClaimLost if the claim has ended
+   */
+  public void finish(Task<?> task) {
+    caller.call(Operation.settle(task.toFinish()));
+  }
+
+  /** Lets a claim end this long from now. It fails as {@link #finish} does. */
+  public void extend(Task<?> task, Duration duration) {
+    caller.call(Operation.settle(task.toExtend(duration)));
+  }
+
+  /**
+   * Makes a task due again after its backoff, or returns true if it has become a dead letter. It
+   * fails as {@link #finish} does.
+   */
+  public boolean fail(Task<?> task, String error) {
+    return caller.call(Operation.settle(task.toFail(error)));
+  }
+
+  /**
+   * Starts threads that claim tasks and run the function for each, until you close them. They
+   * extend the claim meanwhile, and finish the task in the function's transaction, so its writes
+   * happen exactly once. After a conflict the function runs again, as in {@link #transact}. If it
+   * throws an exception, the task fails with its message. The threads log errors, and survive
+   * outages.
+   */
+  public <T> Workers work(
+      TaskQueue<T> queue, int threads, BiConsumer<Task<T>, Transaction> function) {
+    return new Workers(this, queue, threads, Objects.requireNonNull(function));
   }
 
   /** Watches a range. The watch delivers every change after this call has returned. */
@@ -292,7 +434,7 @@ public final class KeelClient implements AutoCloseable {
   /**
    * Revokes the open leases, and so gives up the locks and leaderships. It waits at most a second
    * for that; a lease that it could not revoke expires by itself. Then it ends all calls, watches,
-   * configs and resolvers, and frees the connections and threads.
+   * workers, configs and resolvers, and frees the connections and threads.
    */
   @Override
   public void close() {

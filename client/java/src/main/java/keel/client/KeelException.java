@@ -1,5 +1,7 @@
 package keel.client;
 
+import java.util.Optional;
+
 /**
  * The error of a call. The nested classes are its kinds; a refusal of no such kind, such as a full
  * disk, has this class itself.
@@ -18,6 +20,16 @@ public class KeelException extends RuntimeException {
   /** Creates an error with a cause. */
   public KeelException(String message, Throwable cause) {
     super(message, cause);
+  }
+
+  /** Returns the key that has caused a refusal, if the message ends with one. */
+  public Optional<String> key() {
+    String marker = ": key \"";
+    String message = String.valueOf(getMessage());
+    int start = message.lastIndexOf(marker) + marker.length();
+    return start >= marker.length() && start < message.length() && message.endsWith("\"")
+        ? Optional.of(message.substring(start, message.length() - 1))
+        : Optional.empty();
   }
 
   /** No member has answered in time, or the client is overloaded. Nothing was written. */
@@ -116,12 +128,42 @@ public class KeelException extends RuntimeException {
     }
   }
 
-  /** A key that should be created exists. Nothing was written. */
+  /** A key that should be created exists, or a value of a unique index. Nothing was written. */
   public static final class AlreadyExists extends KeelException {
     private static final long serialVersionUID = 1;
 
     /** Creates the error. */
     public AlreadyExists(String message) {
+      super(message);
+    }
+  }
+
+  /** The table, the queue or the row is missing. Nothing was written. */
+  public static final class NotFound extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public NotFound(String message) {
+      super(message);
+    }
+  }
+
+  /** A field of a row does not have the value that an update expects. Nothing was written. */
+  public static final class NotAsExpected extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public NotAsExpected(String message) {
+      super(message);
+    }
+  }
+
+  /** The claim of a task has ended, so another worker may have it. Nothing was written. */
+  public static final class ClaimLost extends KeelException {
+    private static final long serialVersionUID = 1;
+
+    /** Creates the error. */
+    public ClaimLost(String message) {
       super(message);
     }
   }

@@ -9,8 +9,8 @@ import java.util.function.Predicate;
 import keel.client.internal.Request;
 import keel.client.internal.Request.Kind;
 import keel.client.internal.Rpc;
-import keel.client.internal.api.Compare;
 import keel.client.internal.api.RequestOp;
+import keel.client.internal.api.ResponseOp;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;
 import keel.client.internal.etcdserverpb.DeleteRangeResponse;
@@ -24,6 +24,9 @@ import keel.client.internal.etcdserverpb.RangeResponse;
  * these, so each operation is written once.
  */
 record Operation<T>(Request request, Function<byte[], T> decode) {
+  // The operations and conditions that etcd lacks have the numbers from this one on.
+  private static final int KEEL_NUMBERS_MIN = 1000;
+
   static <M> Operation<M> of(Request request, Parser<M> parser) {
     return new Operation<>(request, reply -> Rpc.parse(parser, reply));
   }
@@ -97,7 +100,8 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
         .map(
             result -> {
               if (!result.succeeded()) {
-                throw new KeelException.AlreadyExists("the key \"" + key + "\" already exists");
+                throw new KeelException.AlreadyExists(
+                    "the key already exists: key \"" + key + "\"");
               }
               return result.revision();
             });
@@ -133,6 +137,35 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
                                 Math.max(0, end.toEpochMilli() - reply.getTimeMs()))));
   }
 
+  static <T> Operation<Optional<T>> get(Values values, Table<T> table, Object id) {
+    return get(values, table.keyOf(id)).map(found -> found.map(table::decode));
+  }
+
+  /** The id and the TTL may be null. */
+  static <T> Operation<Long> insert(Values values, Table<T> table, Object id, T row, Duration ttl) {
+    return single(table.toInsert(id, values.toJson(row, null), ttl))
+        .map(reply -> reply.getResponseInsert().getNumber());
+  }
+
+  static Operation<Void> update(Values values, Table<?> table, Object id, Update update) {
+    return single(table.toUpdate(id, update.encode(values, null))).map(reply -> null);
+  }
+
+  static <T> Operation<RowPage<T>> query(Values values, Table<T> table, Query query) {
+    return single(RequestOp.newBuilder().setRequestQuery(query.encode(table, values)).build())
+        .map(reply -> table.decode(values, reply.getResponseQuery()));
+  }
+
+  static <T> Operation<Long> enqueue(Values values, TaskQueue<T> queue, T body, Duration delay) {
+    return single(queue.toEnqueue(values.toJson(body, null), delay))
+        .map(reply -> reply.getResponseInsert().getNumber());
+  }
+
+  /** The result says whether the task has become a dead letter. */
+  static Operation<Boolean> settle(RequestOp settle) {
+    return single(settle).map(reply -> reply.getResponseSettle().getIsDead());
+  }
+
   static Operation<Optional<KeyValue>> leader(Caller caller, CharSequence election) {
     Values values = caller.values();
     return range(LockQueue.firstOf(caller, election))
@@ -145,19 +178,28 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
 
   /** Keel's messages extend etcd's, so one type serves both methods. */
   static Operation<TxnResponse> txn(TxnRequest request) {
-    boolean writes = anyOperation(request, op -> !op.hasRequestRange() && !op.hasRequestTxn());
-    boolean isLong = anyOperation(request, op -> !op.getRequestRange().getRangeEnd().isEmpty());
+    boolean writes =
+        anyOperation(
+            request, op -> !op.hasRequestRange() && !op.hasRequestQuery() && !op.hasRequestTxn());
+    boolean isLong =
+        anyOperation(
+            request, op -> op.hasRequestQuery() || !op.getRequestRange().getRangeEnd().isEmpty());
     Kind kind = writes ? (isLong ? Kind.LONG_WRITE : Kind.WRITE) : (isLong ? Kind.SCAN : Kind.READ);
     boolean needsKeel =
         anyOperation(request, Operation::needsKeel)
             || request.getCompareList().stream()
-                .anyMatch(compare -> compare.getTarget() == Compare.CompareTarget.COUNT);
+                .anyMatch(compare -> compare.getTargetValue() >= KEEL_NUMBERS_MIN);
     return of(new Request(needsKeel ? Rpc.KEEL_TXN : Rpc.TXN, kind, request), TxnResponse.parser());
+  }
+
+  private static Operation<ResponseOp> single(RequestOp operation) {
+    return txn(TxnRequest.newBuilder().addSuccess(operation).build())
+        .map(reply -> reply.getResponses(0));
   }
 
   private static boolean needsKeel(RequestOp operation) {
     var put = operation.getRequestPut();
-    return operation.hasRequestAdd()
+    return operation.getRequestCase().getNumber() >= KEEL_NUMBERS_MIN
         || put.getTtlMs() != 0
         || put.getExpiresAtMs() != 0
         || put.getCreateOnly();

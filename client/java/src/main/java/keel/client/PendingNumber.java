@@ -1,50 +1,33 @@
 package keel.client;
 
+import com.fasterxml.jackson.annotation.JsonValue;
+
 /**
- * The value that a counter has after {@link Transaction#add}. The cluster computes it at the
- * commit. Until then, its text stands for it in the keys and values of the same transaction.
+ * A number that the cluster computes at the commit of a transaction, such as the value of a counter
+ * after {@link Transaction#add}. Until then it has neither a value nor a text.
  */
-public final class PendingNumber {
-  // This is null until somebody needs it, because a transaction can have only a few.
-  String placeholder;
-  private Long value;
+public sealed class PendingNumber permits Reference {
+  Long value;
 
   PendingNumber() {}
 
   /**
    * Returns the number.
    *
-   * @throws IllegalStateException before the transaction has been committed
+   * @throws KeelException.InvalidArgument before the transaction has been committed
    */
+  @JsonValue
   public long value() {
     if (value == null) {
-      throw new IllegalStateException(
-          "the number is not known before the commit: use its text(), or return it from transact");
+      throw new KeelException.InvalidArgument(
+          "the number is not known before the commit: return it from transact, and read it then");
     }
     return value;
   }
 
-  /**
-   * Returns a text that is stored as the number, padded to 20 digits. Inside a JSON value it stays
-   * a padded string, so the field must be a {@code String}.
-   */
-  public String text() {
-    if (value != null) {
-      return Key.pad(value);
-    }
-    if (placeholder == null) {
-      placeholder = Op.newPlaceholder();
-    }
-    return placeholder;
-  }
-
-  /** Returns {@link #text} before the commit, so {@code "orders/" + number} is a numbered key. */
+  /** Returns the {@link #value} as text, and so fails before the commit. */
   @Override
   public String toString() {
-    return value != null && value < 0 ? value.toString() : text();
-  }
-
-  void resolve(Long committed) {
-    value = committed;
+    return Long.toString(value());
   }
 }

@@ -2,8 +2,6 @@ package keel.client;
 
 import com.google.protobuf.ByteString;
 import java.util.Arrays;
-import java.util.function.Predicate;
-import java.util.function.UnaryOperator;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
 /**
@@ -93,20 +91,6 @@ public final class Range {
         + ")";
   }
 
-  /** Returns this range with the keys that define it replaced. A prefix stays a prefix. */
-  Range mapKeys(UnaryOperator<ByteString> replace) {
-    ByteString begin = replace.apply(request.getKey());
-    boolean isPrefix = request.getRangeEnd().equals(endOfPrefix(request.getKey()));
-    ByteString end = isPrefix ? endOfPrefix(begin) : replace.apply(request.getRangeEnd());
-    return new Range(
-        request.toBuilder().setKey(begin).setRangeEnd(end), replace.apply(after), pageSize);
-  }
-
-  /** Returns whether any of the keys that define this range passes the test. */
-  boolean mentions(Predicate<ByteString> test) {
-    return test.test(request.getKey()) || test.test(request.getRangeEnd()) || test.test(after);
-  }
-
   boolean hasRevision() {
     return request.getRevision() != 0;
   }
@@ -180,7 +164,7 @@ public final class Range {
     return new Range(successorOf(ZERO), successorOf(ZERO));
   }
 
-  private static long positive(String name, long number) {
+  static long positive(String name, long number) {
     if (number < 1) {
       throw new KeelException.InvalidArgument(
           "invalid " + name + " " + number + ": want 1 or more");

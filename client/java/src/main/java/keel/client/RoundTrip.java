@@ -72,7 +72,7 @@ final class RoundTrip {
       for (Object item : items) {
         checkItems(item, mapper);
       }
-    } else if (value != null && !(value instanceof String)) {
+    } else if (value != null && !(value instanceof String || value instanceof PendingNumber)) {
       check(value, mapper.readValue(mapper.writeValueAsString(value), classOf(value)));
     }
   }
@@ -99,6 +99,9 @@ final class RoundTrip {
 
   /** Returns the path and the kind of the first change, or null. */
   private String findChange(Object value, Object copy) throws IOException {
+    if (value instanceof Reference) {
+      return null;
+    }
     if (value instanceof JsonNode tree && copy instanceof JsonNode other) {
       return tree.equals((a, b) -> isSameLeaf(a, b) ? 0 : 1, other) ? null : CHANGED;
     }

@@ -7,9 +7,14 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
+import java.util.stream.Stream;
 import keel.client.internal.api.Compare;
 import keel.client.internal.api.Compare.CompareTarget;
+import keel.client.internal.api.QueryCondition;
+import keel.client.internal.api.QueryRequest;
+import keel.client.internal.api.QueryResponse;
 import keel.client.internal.api.RequestOp;
+import keel.client.internal.api.ResponseOp;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;
 import keel.client.internal.etcdserverpb.Compare.CompareResult;
@@ -18,13 +23,15 @@ import keel.client.internal.mvccpb.KeyValue;
 
 /** The reads of one run of a transaction. All see one revision, and become its conditions. */
 final class Snapshot {
-  // This is below a server's default limit of 128 operations.
+  /** A server's default limit for the operations, and for the conditions, of a transaction. */
+  static final int OPERATIONS_MAX = 128;
+
   private static final int PREFETCHES_MAX = 100;
 
   private final Function<TxnRequest, TxnResponse> send;
-  private final Map<RangeRequest, List<KeyValue>> fetched = new HashMap<>();
-  private final Map<RangeRequest, List<KeyValue>> used = new LinkedHashMap<>();
-  private List<RangeRequest> prefetches = List.of();
+  private final Map<RequestOp, ResponseOp> fetched = new HashMap<>();
+  private final Map<RequestOp, ResponseOp> used = new LinkedHashMap<>();
+  private List<RequestOp> prefetches = List.of();
   private long revision;
   private boolean isCompacted;
 
@@ -45,7 +52,7 @@ final class Snapshot {
   }
 
   boolean hasRead(ByteString key) {
-    return used.containsKey(requestFor(key));
+    return used.containsKey(toRead(requestFor(key)));
   }
 
   /** Returns the stored key, or null. */
@@ -55,18 +62,28 @@ final class Snapshot {
   }
 
   List<KeyValue> list(RangeRequest request) {
-    if (!fetched.containsKey(request)) {
-      fetch(request);
-    }
-    return used.computeIfAbsent(request, fetched::get);
+    return read(toRead(request)).getResponseRange().getKvsList();
+  }
+
+  QueryResponse query(QueryRequest request) {
+    return read(RequestOp.newBuilder().setRequestQuery(request).build()).getResponseQuery();
+  }
+
+  /** Fetches these keys with as few requests as possible, so that their reads need no more. */
+  void prefetch(List<ByteString> keys) {
+    fetch(keys.stream().map(key -> toRead(requestFor(key))).toList());
   }
 
   /** Returns conditions that hold if no read would return anything else now. */
   List<Compare> toConditions(boolean isEtcd) {
     List<Compare> conditions = new ArrayList<>();
     used.forEach(
-        (request, found) -> {
-          if (request.getRangeEnd().isEmpty()) {
+        (read, reply) -> {
+          RangeRequest request = read.getRequestRange();
+          List<KeyValue> found = reply.getResponseRange().getKvsList();
+          if (read.hasRequestQuery()) {
+            conditions.add(isUnchanged(read.getRequestQuery(), reply.getResponseQuery()));
+          } else if (request.getRangeEnd().isEmpty()) {
             long seen = found.isEmpty() ? 0 : found.get(0).getModRevision();
             conditions.add(isUnchanged(request.getKey(), seen));
           } else {
@@ -104,16 +121,33 @@ final class Snapshot {
     }
   }
 
-  private void fetch(RangeRequest request) {
-    List<RangeRequest> requests = new ArrayList<>(prefetches);
+  private ResponseOp read(RequestOp request) {
+    fetch(List.of(request));
+    return used.computeIfAbsent(request, fetched::get);
+  }
+
+  private void fetch(List<RequestOp> wanted) {
+    List<RequestOp> missing =
+        Stream.concat(prefetches.stream(), wanted.stream())
+            .filter(request -> !fetched.containsKey(request))
+            .distinct()
+            .toList();
     prefetches = List.of();
-    if (!requests.contains(request)) {
-      requests.add(request);
+    for (int i = 0; i < missing.size(); i += OPERATIONS_MAX) {
+      fetchTogether(missing.subList(i, Math.min(missing.size(), i + OPERATIONS_MAX)));
     }
+  }
+
+  private void fetchTogether(List<RequestOp> requests) {
     TxnRequest.Builder txn = TxnRequest.newBuilder();
-    for (RangeRequest each : requests) {
-      txn.addSuccess(
-          RequestOp.newBuilder().setRequestRange(each.toBuilder().setRevision(revision)));
+    for (RequestOp each : requests) {
+      RequestOp.Builder read = each.toBuilder();
+      if (read.hasRequestQuery()) {
+        read.getRequestQueryBuilder().setRevision(revision);
+      } else {
+        read.getRequestRangeBuilder().setRevision(revision);
+      }
+      txn.addSuccess(read);
     }
     TxnResponse reply;
     try {
@@ -126,7 +160,7 @@ final class Snapshot {
       revision = reply.getHeader().getRevision();
     }
     for (int i = 0; i < requests.size(); i++) {
-      fetched.put(requests.get(i), reply.getResponses(i).getResponseRange().getKvsList());
+      fetched.put(requests.get(i), reply.getResponses(i));
     }
   }
 
@@ -136,6 +170,17 @@ final class Snapshot {
         .setTarget(CompareTarget.MOD)
         .setModRevision(modRevision)
         .build();
+  }
+
+  private static Compare isUnchanged(QueryRequest query, QueryResponse seen) {
+    return Compare.newBuilder()
+        .setTarget(CompareTarget.QUERY)
+        .setQuery(QueryCondition.newBuilder().setQuery(query).setDigest(seen.getDigest()))
+        .build();
+  }
+
+  private static RequestOp toRead(RangeRequest request) {
+    return RequestOp.newBuilder().setRequestRange(request).build();
   }
 
   private static RangeRequest requestFor(ByteString key) {

@@ -1,20 +1,27 @@
 package keel.client;
 
+import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Function;
+import java.util.function.UnaryOperator;
 import keel.client.internal.Time;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;
+import keel.client.internal.api.UpdateRequest;
 
 /**
  * The store as the function of {@link KeelClient#transact} sees it. Reads see one revision and the
  * function's own writes, which have no revisions yet. Writes take effect together at the commit.
  *
- * <p>With a server's defaults, a transaction can write 128 keys and depend on 128 reads, of which a
- * list counts as two. It is valid only while the function runs, and is not thread-safe.
+ * <p>Inserts and updates of rows are different: the cluster runs them at the commit, and reports
+ * their errors then. So read a row before you update it, and query or list a table before you write
+ * to it. Otherwise the read fails with {@link KeelException.InvalidArgument}.
+ *
+ * <p>With a server's defaults, a transaction can make 128 writes and depend on 128 reads, of which
+ * a list counts as two. It is valid only while the function runs, and is not thread-safe.
  */
 public final class Transaction {
   // The pause after a conflict is random. Its limit doubles each time, up to 128 ms.
@@ -24,11 +31,13 @@ public final class Transaction {
   private static final long CALL_TIMEOUT_US_MIN = 2_000_000;
 
   private final Values values;
+  private final Snapshot snapshot;
   private final Workspace workspace;
   private boolean hasEnded;
 
   private Transaction(Values values, Snapshot snapshot) {
     this.values = values;
+    this.snapshot = snapshot;
     this.workspace = new Workspace(snapshot);
   }
 
@@ -42,13 +51,22 @@ public final class Transaction {
     return get(key).map(entry -> entry.value(type));
   }
 
+  /** Reads many keys with one request for each 128. The results have the order of the keys. */
+  public List<Optional<KeyValue>> getAll(List<? extends CharSequence> keys) {
+    checkOpen();
+    snapshot.prefetch(keys.stream().map(Key::encode).toList());
+    return keys.stream().map(this::get).toList();
+  }
+
   /** Reads a range. A put or a delete in the part that it returns is a conflict. */
   public List<KeyValue> list(Range range) {
     if (range.hasRevision()) {
       throw new KeelException.InvalidArgument(
           "a transaction reads at its own revision: use the client to read at another one");
     }
-    return workspace().read(range).stream().map(entry -> new KeyValue(entry, values)).toList();
+    return workspace().read(range.toRequest()).stream()
+        .map(entry -> new KeyValue(entry, values))
+        .toList();
   }
 
   /** Writes a key. Unlike the client's put, this keeps the key's TTL or lease. */
@@ -80,7 +98,7 @@ public final class Transaction {
 
   /**
    * Adds to a counter without reading it, so that it causes no conflict. Conflicts are possible
-   * again if the function changes the counter twice, or reads it or a key that it has numbered.
+   * again if the function also reads, puts or deletes the counter.
    */
   public PendingNumber add(CharSequence key, long delta) {
     return add(key, delta, Bounds.NONE);
@@ -92,6 +110,94 @@ public final class Transaction {
    */
   public PendingNumber add(CharSequence key, long delta, Bounds bounds) {
     return workspace().add(Key.encode(key), delta, Objects.requireNonNull(bounds));
+  }
+
+  /** Reads a row. */
+  public <T> Optional<T> get(Table<T> table, Object id) {
+    return get(table.keyOf(id)).map(table::decode);
+  }
+
+  /** Reads many rows, as {@link #getAll(List)} does. */
+  public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids) {
+    return getAll(ids.stream().map(table::keyOf).toList()).stream()
+        .map(found -> found.map(table::decode))
+        .toList();
+  }
+
+  /** Reads a page of rows. A row that enters, leaves or changes this page is a conflict. */
+  public <T> RowPage<T> query(Table<T> table, Query query) {
+    return table.decode(values, workspace().query(query.encode(table, values)));
+  }
+
+  /** Inserts a row with the table's next number. */
+  public <T> Reference insert(Table<T> table, T row) {
+    return workspace().insert(table.toInsert(null, toJson(row), null));
+  }
+
+  /** Inserts a row with the table's next number, and with a TTL. */
+  public <T> Reference insert(Table<T> table, T row, Duration ttl) {
+    return workspace().insert(table.toInsert(null, toJson(row), ttl));
+  }
+
+  /** Inserts a row with this id, which must be new. */
+  public <T> void insert(Table<T> table, Object id, T row) {
+    workspace().insert(table.toInsert(Objects.requireNonNull(id), toJson(row), null));
+  }
+
+  /** Inserts a row with this id, which must be new, and with a TTL. */
+  public <T> void insert(Table<T> table, Object id, T row, Duration ttl) {
+    workspace().insert(table.toInsert(Objects.requireNonNull(id), toJson(row), ttl));
+  }
+
+  /** Changes some fields of a row without reading it, so that it causes no conflict. */
+  public void update(Table<?> table, Object id, Update update) {
+    workspace().update(table.toUpdate(id, update.encode(values, workspace.owner)));
+  }
+
+  /** Reads a row and writes the function's changes, as {@link KeelClient#modify} does. */
+  public <T> T modify(Table<T> table, Object id, UnaryOperator<T> change) {
+    String missing = "the row does not exist: key \"" + table.keyOf(id) + "\"";
+    T before = get(table, id).orElseThrow(() -> new KeelException.NotFound(missing));
+    // This comes first, because the function may change the object itself.
+    UpdateRequest.Builder update = UpdateRequest.newBuilder().setBase(toJson(before).text());
+    T after = change.apply(before);
+    Values.Json json = toJson(after);
+    update.setSet(json.text()).addAllReferences(json.references());
+    workspace().update(table.toUpdate(id, update));
+    return after;
+  }
+
+  /** Deletes a row, if it exists. */
+  public void delete(Table<?> table, Object id) {
+    delete(table.keyOf(id));
+  }
+
+  /** Adds a task that is due at once, and returns its number. */
+  public <T> PendingNumber enqueue(TaskQueue<T> queue, T body) {
+    return enqueue(queue, body, Duration.ZERO);
+  }
+
+  /** Adds a task that is due after a delay, and returns its number. */
+  public <T> PendingNumber enqueue(TaskQueue<T> queue, T body, Duration delay) {
+    return workspace().enqueue(queue.toEnqueue(toJson(body), delay));
+  }
+
+  /**
+   * Deletes a task. If its claim has ended, the transaction fails with {@link
+   * KeelException.ClaimLost}, so its other writes happen only once.
+   */
+  public void finish(Task<?> task) {
+    workspace().settle(task.toFinish());
+  }
+
+  /** Lets a claim end this long after the commit. It fails as {@link #finish} does. */
+  public void extend(Task<?> task, Duration duration) {
+    workspace().settle(task.toExtend(duration));
+  }
+
+  /** Makes a task due after its backoff, or a dead letter. It fails as {@link #finish} does. */
+  public void fail(Task<?> task, String error) {
+    workspace().settle(task.toFail(error));
   }
 
   static <T> T run(Caller caller, Function<? super Transaction, T> function) {
@@ -107,9 +213,8 @@ public final class Transaction {
       var txn = new Transaction(caller.values(), snapshot);
       try {
         T result = function.apply(txn);
-        txn.workspace.checkResult(result);
         if (!snapshot.isCompacted() && txn.commit(send)) {
-          return txn.workspace.fillInResult(result);
+          return result;
         }
       } catch (RuntimeException e) {
         if (conflicts > 0 && e instanceof KeelException.Unavailable && Time.nowUs() >= deadlineUs) {
@@ -132,11 +237,7 @@ public final class Transaction {
     if (Time.nowUs() + pauseMs * 1000 >= deadlineUs) {
       throw conflictError(earlierConflicts + 1);
     }
-    try {
-      Thread.sleep(pauseMs);
-    } catch (InterruptedException e) {
-      throw Caller.interrupted();
-    }
+    Caller.sleep(pauseMs);
   }
 
   private static KeelException conflictError(int conflicts) {
@@ -160,20 +261,23 @@ public final class Transaction {
         if (!workspace.fallBackToEtcd()) {
           throw e;
         }
-      } catch (KeelException.InvalidArgument e) {
-        // A numbered key may turn out to be one that the transaction also names itself.
-        if (!e.getMessage().contains("duplicate key given") || !workspace.makeNumbersLocal()) {
-          throw e;
-        }
       }
     }
     return true;
   }
 
+  private Values.Json toJson(Object value) {
+    return values.toJson(value, workspace.owner);
+  }
+
   private Workspace workspace() {
+    checkOpen();
+    return workspace;
+  }
+
+  private void checkOpen() {
     if (hasEnded) {
       throw new IllegalStateException("the transaction has ended: use it only in its function");
     }
-    return workspace;
   }
 }

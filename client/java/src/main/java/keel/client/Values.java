@@ -4,6 +4,8 @@ import com.google.protobuf.ByteString;
 import com.google.protobuf.MessageLite;
 import java.io.IOException;
 import java.math.BigInteger;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.Function;
@@ -27,6 +29,9 @@ final class Values {
 
   private final Codec codec;
 
+  /** A JSON text, and its fields that the cluster sets to the numbers of new rows. */
+  record Json(String text, List<keel.client.internal.api.Reference> references) {}
+
   /** A null codec selects JSON. */
   Values(Codec codec) {
     this.codec = codec;
@@ -49,8 +54,29 @@ final class Values {
     try {
       return ByteString.copyFrom(codec().encode(value));
     } catch (IOException e) {
-      throw new KeelException.InvalidArgument(
-          "cannot encode a " + value.getClass().getName() + ": " + e.getMessage(), e);
+      throw encodeError(value, e);
+    }
+  }
+
+  /**
+   * Encodes a row, a task or a part of them. It accepts the pending references of the owner, which
+   * is the run of a transaction, or null.
+   */
+  Json toJson(Object value, Object owner) {
+    Objects.requireNonNull(value, "the value is null");
+    var fields = new Reference.Fields(owner, new ArrayList<>());
+    try {
+      return new Json(jsonCodec().toJson(value, fields), fields.found());
+    } catch (IOException e) {
+      throw encodeError(value, e);
+    }
+  }
+
+  <T> T fromJson(ByteString key, ByteString json, Class<T> type) {
+    try {
+      return jsonCodec().mapper().readValue(json.toByteArray(), type);
+    } catch (IOException e) {
+      throw decodeError(key, type, e);
     }
   }
 
@@ -59,10 +85,7 @@ final class Values {
     try {
       return (T) decode(value, type);
     } catch (IOException | NumberFormatException | ReflectiveOperationException e) {
-      throw new KeelException.InvalidArgument(
-          "cannot read the value of the key \"%s\" as %s: %s"
-              .formatted(key.toStringUtf8(), type.getSimpleName(), e.getMessage()),
-          e);
+      throw decodeError(key, type, e);
     }
   }
 
@@ -93,5 +116,21 @@ final class Values {
 
   private Codec codec() {
     return codec != null ? codec : JsonCodec.DEFAULT;
+  }
+
+  private JsonCodec jsonCodec() {
+    return (JsonCodec) (codec instanceof JsonCodec ? codec : JsonCodec.DEFAULT);
+  }
+
+  private static KeelException encodeError(Object value, IOException error) {
+    return new KeelException.InvalidArgument(
+        "cannot encode a " + value.getClass().getName() + ": " + error.getMessage(), error);
+  }
+
+  private static KeelException decodeError(ByteString key, Class<?> type, Exception error) {
+    return new KeelException.InvalidArgument(
+        "cannot read the value of the key \"%s\" as %s: %s"
+            .formatted(key.toStringUtf8(), type.getSimpleName(), error.getMessage()),
+        error);
   }
 }

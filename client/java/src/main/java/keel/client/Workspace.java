@@ -1,63 +1,72 @@
 package keel.client;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
-
 import com.google.protobuf.ByteString;
 import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
-import java.util.Objects;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.regex.Pattern;
 import keel.client.internal.api.Compare;
+import keel.client.internal.api.InsertRequest;
 import keel.client.internal.api.PutRequest;
+import keel.client.internal.api.QueryRequest;
+import keel.client.internal.api.QueryResponse;
 import keel.client.internal.api.RequestOp;
+import keel.client.internal.api.ResponseOp;
+import keel.client.internal.api.SettleRequest;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;
+import keel.client.internal.api.UpdateRequest;
 import keel.client.internal.etcdserverpb.RangeRequest;
 import keel.client.internal.mvccpb.KeyValue;
 
 /**
  * The writes of one run of a transaction, laid over its {@link Snapshot}.
  *
- * <p>The cluster normally computes an add, which then causes no conflict. If the function needs the
- * sum earlier, the add becomes <i>local</i>: the client reads the counter and puts the sum. That
- * can change which keys the later writes name, so each read replays the log of the writes.
+ * <p>The cluster normally computes an add, which then causes no conflict. If the function also
+ * reads, puts or deletes the counter, that becomes <i>local</i>: the client reads it and puts the
+ * sum. That changes the earlier adds too, so each read replays the log of the writes.
+ *
+ * <p>Only the cluster computes the operations on tables, so the function cannot read their effects.
  */
 final class Workspace {
-  // These are the limits of a server, by default.
-  private static final int OPERATIONS_MAX = 128;
-  private static final int PLACEHOLDERS_MAX = 8;
   // Up to this size of all values, a commit may contain each value twice.
   private static final int REPEATED_VALUES_BYTES_MAX = 64 << 10;
   private static final Pattern COUNTER = Pattern.compile("-?[0-9]{1,20}");
 
+  /** The references of this run have this owner. It is small, because they outlive the run. */
+  final Object owner = new Object();
+
   private final Snapshot snapshot;
   private final List<Write> log = new ArrayList<>();
-  private final List<Add> adds = new ArrayList<>();
+  private final Set<ByteString> localCounters = new HashSet<>();
+  // The numbers that the reply to the commit gives, by the positions of their operations.
+  private final Map<Integer, PendingNumber> numbers = new HashMap<>();
+  private int inserts;
   private boolean isEtcd;
 
-  private sealed interface Write {
-    ByteString key();
-  }
+  private sealed interface Write {}
 
   /** A put, or a delete if the value is null. A null expiry keeps the one that the key has. */
   private record Put(ByteString key, ByteString value, Expiry expiry, boolean mustBeNew)
       implements Write {}
 
-  private record Add(ByteString key, long delta, Bounds bounds, PendingNumber number, Sum sum)
+  private record Add(ByteString key, long delta, Bounds bounds, PendingNumber number)
       implements Write {}
 
-  private static final class Sum {
-    boolean isLocal;
-    // The value is known once a replay has reached a local add.
-    Long value;
-  }
+  /** An operation on a table or a queue. The id is empty if it gives the row a new number. */
+  private record RowWrite(String table, ByteString id, RequestOp operation, PendingNumber number)
+      implements Write {}
 
-  /** The effect of all writes to one key. It has either an add for the cluster, or the rest. */
+  /** The effect of all puts, deletes and local adds on one key. */
   private static final class Change {
-    Add add;
+    Write last;
+    final Map<PendingNumber, Long> sums = new IdentityHashMap<>();
     ByteString value;
     Expiry expiry;
     boolean mustBeNew;
@@ -68,18 +77,43 @@ final class Workspace {
   }
 
   void put(ByteString key, ByteString value, Expiry expiry, boolean mustBeNew) {
+    localCounters.add(key);
     log.add(new Put(key, value, expiry, mustBeNew));
   }
 
   void delete(ByteString key) {
-    log.add(new Put(key, null, Expiry.never(), false));
+    put(key, null, Expiry.never(), false);
   }
 
   PendingNumber add(ByteString key, long delta, Bounds bounds) {
-    var add = new Add(key, delta, bounds, new PendingNumber(), new Sum());
+    var add = new Add(key, delta, bounds, new PendingNumber());
     log.add(add);
-    adds.add(add);
     return add.number;
+  }
+
+  Reference insert(RequestOp operation) {
+    var number = new Reference(owner, inserts++);
+    InsertRequest insert = operation.getRequestInsert();
+    log.add(new RowWrite(insert.getTable(), insert.getId(), operation, number));
+    return number;
+  }
+
+  void update(RequestOp operation) {
+    UpdateRequest update = operation.getRequestUpdate();
+    log.add(new RowWrite(update.getTable(), update.getId(), operation, null));
+  }
+
+  PendingNumber enqueue(RequestOp operation) {
+    var number = new PendingNumber();
+    String queue = operation.getRequestEnqueue().getQueue();
+    log.add(new RowWrite(queue, ByteString.EMPTY, operation, number));
+    return number;
+  }
+
+  void settle(RequestOp operation) {
+    SettleRequest settle = operation.getRequestSettle();
+    ByteString id = Key.encode(Key.pad(settle.getNumber()));
+    log.add(new RowWrite(settle.getQueue(), id, operation, null));
   }
 
   boolean hasWrites() {
@@ -90,158 +124,123 @@ final class Workspace {
   boolean fallBackToEtcd() {
     boolean wasEtcd = isEtcd;
     isEtcd = true;
-    adds.forEach(add -> add.sum.isLocal = true);
     return !wasEtcd;
   }
 
-  /** Makes the adds with a placeholder local. Returns false if there was none to change. */
-  boolean makeNumbersLocal() {
-    List<Add> numbered = adds.stream().filter(Workspace::isNumberedByCluster).toList();
-    numbered.forEach(add -> add.sum.isLocal = true);
-    return !numbered.isEmpty();
-  }
-
   /** Reads a key or range as it would be after the writes so far. */
-  List<KeyValue> read(Range wanted) {
-    if (wanted.mentions(key -> findPlaceholder(key) >= 0)) {
-      makeNumbersLocal();
-    }
-    NavigableMap<ByteString, Change> changes = replay();
-    RangeRequest request = wanted.mapKeys(this::fillInSums).toRequest();
-    for (Map.Entry<ByteString, Change> entry : changes.entrySet()) {
-      if (makeReadable(entry.getKey(), entry.getValue(), request)) {
-        return read(wanted);
+  List<KeyValue> read(RangeRequest request) {
+    for (Write write : log) {
+      if (write instanceof Add add && contains(request, add.key)) {
+        localCounters.add(add.key);
+      } else if (write instanceof RowWrite row && affects(row, request)) {
+        throw readAfterWriteError(row.table);
       }
     }
+    NavigableMap<ByteString, Change> changes = replay();
     changes.keySet().removeIf(key -> !contains(request, key));
     return merge(request, changes);
   }
 
-  /** Returns the request that writes all changes unless a key that was read has changed. */
-  TxnRequest toCommit() {
-    if (adds.stream().filter(Workspace::isNumberedByCluster).count() > PLACEHOLDERS_MAX) {
-      makeNumbersLocal();
-    }
-    NavigableMap<ByteString, Change> changes = replay();
-    TxnRequest.Builder txn = TxnRequest.newBuilder();
-    // The adds come first, because their placeholders are valid only after them.
-    for (Add add : adds) {
-      if (!add.sum.isLocal) {
-        String placeholder = add.number.placeholder == null ? "" : add.number.placeholder;
-        var key = new Key(fillInSums(add.key));
-        txn.addSuccess(Op.add(key, add.delta, add.bounds, placeholder).encode(null));
+  QueryResponse query(QueryRequest request) {
+    ByteString prefix = Table.prefixOf(request.getTable());
+    for (Write write : log) {
+      if ((write instanceof Put put && put.key.startsWith(prefix))
+          || (write instanceof RowWrite row && row.table.equals(request.getTable()))) {
+        throw readAfterWriteError(request.getTable());
       }
     }
+    return snapshot.query(request);
+  }
+
+  /** Returns the request that writes all changes unless something that was read has changed. */
+  TxnRequest toCommit() {
+    NavigableMap<ByteString, Change> changes = replay();
     long valuesBytes = 0;
     for (Map.Entry<ByteString, Change> entry : changes.entrySet()) {
       Change change = entry.getValue();
       valuesBytes += change.value == null ? 0 : change.value.size();
-      if (change.mustBeNew && getStored(entry.getKey()) != null) {
+      if (change.mustBeNew && snapshot.get(entry.getKey()) != null) {
         throw existsError(entry.getKey());
       }
     }
+    long operations = changes.size() + log.stream().filter(write -> !isLocal(write)).count();
     boolean mayNest =
         valuesBytes <= REPEATED_VALUES_BYTES_MAX
-            && Math.max(changes.size(), snapshot.toConditions(isEtcd).size()) < OPERATIONS_MAX - 1;
-    changes.forEach(
-        (key, change) -> {
-          if (change.value != null) {
-            txn.addSuccess(toPut(key, change, mayNest));
-          } else if (change.add == null && !change.mustBeNew) {
-            // A key that was created and deleted again must not delete an older numbered key.
-            txn.addSuccess(Op.delete(new Key(key)).encode(null));
-          }
-        });
+            && Math.max(operations, snapshot.toConditions(isEtcd).size())
+                < Snapshot.OPERATIONS_MAX - 1;
+    TxnRequest.Builder txn = TxnRequest.newBuilder();
+    numbers.clear();
+    for (Write write : log) {
+      if (write instanceof RowWrite row) {
+        numbers.put(txn.getSuccessCount(), row.number);
+        txn.addSuccess(row.operation);
+      } else if (write instanceof Add add && !isLocal(add)) {
+        numbers.put(txn.getSuccessCount(), add.number);
+        txn.addSuccess(Op.add(new Key(add.key), add.delta, add.bounds).encode(null));
+      } else {
+        ByteString key = keyOf(write);
+        Change change = changes.get(key);
+        if (change.last == write && change.value != null) {
+          txn.addSuccess(toPut(key, change, mayNest));
+        } else if (change.last == write) {
+          txn.addSuccess(Op.delete(new Key(key)).encode(null));
+        }
+      }
+    }
     return txn.addAllCompare(snapshot.toConditions(isEtcd)).build();
   }
 
-  /** Refuses a result of the function that would still have a placeholder after the commit. */
-  void checkResult(Object result) {
-    List<String> placeholders =
-        adds.stream().map(add -> add.number.placeholder).filter(Objects::nonNull).toList();
-    if (placeholders.isEmpty() || result instanceof String) {
-      return;
-    }
-    // The result may contain the numbers themselves, so they must not show their placeholders.
-    adds.forEach(add -> add.number.resolve(0L));
-    try {
-      if (placeholders.stream().anyMatch(String.valueOf(result)::contains)) {
-        throw new KeelException.InvalidArgument(
-            "the function has returned an object with the placeholder of a number: return the"
-                + " number itself or a String");
-      }
-    } finally {
-      adds.forEach(add -> add.number.resolve(null));
-    }
-  }
-
-  /** Replaces the placeholders in a result that is a String. Call it after the commit. */
-  @SuppressWarnings("unchecked")
-  <T> T fillInResult(T result) {
-    for (Add add : adds) {
-      if (add.number.placeholder != null && result instanceof String text) {
-        result = (T) text.replace(add.number.placeholder, add.number.toString());
-      }
-    }
-    return result;
-  }
-
   void onCommitted(TxnResponse reply) {
-    int index = 0;
-    for (Add add : adds) {
-      add.number.resolve(
-          add.sum.isLocal
-              ? add.sum.value
-              : reply.getResponses(index++).getResponseAdd().getValue());
+    for (Change change : replay().values()) {
+      change.sums.forEach((number, sum) -> number.value = sum);
     }
+    numbers.forEach(
+        (position, number) -> {
+          ResponseOp result = reply.getResponses(position);
+          if (result.hasResponseAdd()) {
+            number.value = result.getResponseAdd().getValue();
+          } else if (result.hasResponseInsert()) {
+            number.value = result.getResponseInsert().getNumber();
+          }
+        });
+  }
+
+  private boolean isLocal(Write write) {
+    return write instanceof Put
+        || (write instanceof Add add && (isEtcd || localCounters.contains(add.key)));
   }
 
   private NavigableMap<ByteString, Change> replay() {
     NavigableMap<ByteString, Change> changes = new TreeMap<>(Range::compare);
-    adds.forEach(add -> add.sum.value = null);
     for (Write write : log) {
-      ByteString key = fillInSums(write.key());
-      boolean isFirst = !changes.containsKey(key);
-      Change change = changes.computeIfAbsent(key, unused -> new Change());
-      // The cluster changes a key only once in a transaction.
-      if (change.add != null) {
-        change.add.sum.isLocal = true;
-        return replay();
-      }
-      if (write instanceof Put put) {
-        applyPut(put, key, isFirst, change);
-      } else if (write instanceof Add add) {
-        add.sum.isLocal |= !isFirst;
-        // A counter under a numbered key can be neither read nor give a number itself.
-        boolean needsKey = add.sum.isLocal || add.number.placeholder != null;
-        boolean needsValue = change.value != null && findPlaceholder(change.value) >= 0;
-        if ((needsValue || (needsKey && findPlaceholder(key) >= 0)) && makeNumbersLocal()) {
-          return replay();
+      if (isLocal(write)) {
+        Change change = changes.computeIfAbsent(keyOf(write), unused -> new Change());
+        if (write instanceof Put put) {
+          applyPut(put, change);
+        } else {
+          applyAdd((Add) write, change);
         }
-        applyAdd(add, key, isFirst, change);
+        change.last = write;
       }
     }
     return changes;
   }
 
-  private void applyPut(Put put, ByteString key, boolean isFirst, Change change) {
+  private void applyPut(Put put, Change change) {
     if (put.mustBeNew && change.value != null) {
-      throw existsError(key);
+      throw existsError(put.key);
     }
-    change.mustBeNew |= put.mustBeNew && isFirst;
-    change.value = put.value == null ? null : fillInSums(put.value);
+    change.mustBeNew |= put.mustBeNew && change.last == null;
+    change.value = put.value;
     if (put.expiry != null) {
       change.expiry = put.expiry;
     }
   }
 
   // A local add follows the rules of the server, and uses its words.
-  private void applyAdd(Add add, ByteString key, boolean isFirst, Change change) {
-    if (!add.sum.isLocal) {
-      change.add = add;
-      return;
-    }
-    KeyValue stored = isFirst ? getStored(key) : null;
+  private void applyAdd(Add add, Change change) {
+    ByteString key = add.key;
+    KeyValue stored = change.last == null ? snapshot.get(key) : null;
     ByteString old = stored != null ? stored.getValue() : change.value;
     long sum;
     try {
@@ -252,31 +251,8 @@ final class Workspace {
     if (sum < add.bounds.min() || sum > add.bounds.max()) {
       throw new KeelException.OutOfRange("the counter would be outside its bounds: " + quote(key));
     }
-    if (sum < 0 && add.number.placeholder != null) {
-      throw new KeelException.OutOfRange(
-          "a negative number cannot replace a placeholder: " + quote(key));
-    }
-    add.sum.value = sum;
+    change.sums.put(add.number, sum);
     change.value = ByteString.copyFromUtf8(Long.toString(sum));
-  }
-
-  /** Makes the adds local whose sums a read needs to see this change. Returns whether any were. */
-  private boolean makeReadable(ByteString key, Change change, RangeRequest request) {
-    int placeholderAt = findPlaceholder(key);
-    if (placeholderAt >= 0) {
-      RangeRequest numbered = Range.prefix(new Key(key.substring(0, placeholderAt))).toRequest();
-      boolean overlaps =
-          contains(request, numbered.getKey()) || contains(numbered, request.getKey());
-      return overlaps && makeNumbersLocal();
-    }
-    if (!contains(request, key)) {
-      return false;
-    }
-    if (change.add != null) {
-      change.add.sum.isLocal = true;
-      return true;
-    }
-    return change.value != null && findPlaceholder(change.value) >= 0 && makeNumbersLocal();
   }
 
   private List<KeyValue> merge(RangeRequest request, Map<ByteString, Change> own) {
@@ -303,18 +279,16 @@ final class Workspace {
   }
 
   private RequestOp.Builder toPut(ByteString key, Change change, boolean mayNest) {
-    boolean isNumbered = findPlaceholder(key) >= 0;
-    boolean nests = change.expiry == null && mayNest && !isNumbered && !snapshot.hasRead(key);
+    boolean nests = change.expiry == null && mayNest && !snapshot.hasRead(key);
     Expiry expiry = change.expiry;
     if (expiry == null) {
-      KeyValue stored = nests ? null : getStored(key);
+      KeyValue stored = nests ? null : snapshot.get(key);
       expiry =
           stored == null
               ? Expiry.never()
               : new Expiry(0, stored.getExpiresAtMs(), stored.getLease());
     }
     PutRequest.Builder put = expiry.newPut().setKey(key).setValue(change.value);
-    put.setCreateOnly(change.mustBeNew && isNumbered);
     if (!nests) {
       return RequestOp.newBuilder().setRequestPut(put);
     }
@@ -326,32 +300,6 @@ final class Workspace {
                 .addCompare(exists)
                 .addSuccess(RequestOp.newBuilder().setRequestPut(put.clone().setIgnoreLease(true)))
                 .addFailure(RequestOp.newBuilder().setRequestPut(put)));
-  }
-
-  /** Returns the stored key, or null. A key with a new number does not exist yet. */
-  private KeyValue getStored(ByteString key) {
-    return findPlaceholder(key) >= 0 ? null : snapshot.get(key);
-  }
-
-  /** Returns the position of the first placeholder that only the cluster can replace, or -1. */
-  private int findPlaceholder(ByteString bytes) {
-    return adds.stream()
-        .filter(Workspace::isNumberedByCluster)
-        .mapToInt(add -> bytes.toString(ISO_8859_1).indexOf(add.number.placeholder))
-        .filter(position -> position >= 0)
-        .min()
-        .orElse(-1);
-  }
-
-  private ByteString fillInSums(ByteString bytes) {
-    for (Add add : adds) {
-      if (add.sum.value != null && add.number.placeholder != null) {
-        String text = bytes.toString(ISO_8859_1);
-        String filled = text.replace(add.number.placeholder, Key.pad(add.sum.value));
-        bytes = ByteString.copyFrom(filled, ISO_8859_1);
-      }
-    }
-    return bytes;
   }
 
   private static long parseCounter(ByteString value, ByteString key) {
@@ -367,8 +315,15 @@ final class Workspace {
         "the value is not a decimal 64-bit number: " + quote(key));
   }
 
-  private static boolean isNumberedByCluster(Add add) {
-    return !add.sum.isLocal && add.number.placeholder != null;
+  private static ByteString keyOf(Write write) {
+    return write instanceof Put put ? put.key : ((Add) write).key;
+  }
+
+  private static boolean affects(RowWrite row, RangeRequest read) {
+    ByteString prefix = Table.prefixOf(row.table);
+    return read.getRangeEnd().isEmpty()
+        ? read.getKey().equals(prefix.concat(row.id))
+        : read.getKey().startsWith(prefix) || contains(read, prefix);
   }
 
   private static boolean contains(RangeRequest range, ByteString key) {
@@ -380,7 +335,12 @@ final class Workspace {
   }
 
   private static KeelException existsError(ByteString key) {
-    return new KeelException.AlreadyExists("the " + quote(key) + " already exists");
+    return new KeelException.AlreadyExists("the key already exists: " + quote(key));
+  }
+
+  private static KeelException readAfterWriteError(String table) {
+    return new KeelException.InvalidArgument(
+        "a transaction cannot read what it has written to the table " + table + ": read first");
   }
 
   private static String quote(ByteString key) {

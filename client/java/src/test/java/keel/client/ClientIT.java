@@ -140,34 +140,30 @@ class ClientIT {
   }
 
   @Test
-  void aRangeMayEndInAPendingNumber() {
-    keel.put("o.counter", 8);
-    keel.put("o/" + Key.pad(8), "before");
-    keel.put("o/" + Key.pad(10), "after");
-    keel.transactWithoutResult(
-        txn -> {
-          String key = "o/" + txn.add("o.counter", 1);
-          txn.put(key + "/a", "own");
-          String own = "o/" + Key.pad(9) + "/a=own";
-          assertEquals("[" + own + "]", show(txn.list(Range.prefix(key))));
-          assertEquals("[" + own + "]", show(txn.list(Range.prefix("o/").after(key).limit(1))));
-        });
+  void aPendingNumberHasNoTextBeforeTheCommit() {
+    assertThrows(
+        KeelException.InvalidArgument.class,
+        () -> keel.transact(txn -> "r/" + txn.add("r.counter", 1)));
+    assertEquals("1", keel.transact(txn -> txn.add("r.counter", 1)).toString());
   }
 
   @Test
-  void noPlaceholderLeavesATransactionInItsResult() {
-    assertEquals("r/" + Key.pad(1), keel.transact(txn -> "r/" + txn.add("r.counter", 1)));
-    assertThrows(
-        KeelException.InvalidArgument.class,
-        () -> keel.transact(txn -> List.of("r/" + txn.add("r.counter", 1))));
+  void repeatedAddsCauseNoConflictAndKeepTheirBounds() {
     List<PendingNumber> numbers =
         keel.transact(
             txn -> {
-              PendingNumber number = txn.add("r.counter", 1);
-              txn.put("r/" + number, "v");
-              return List.of(number);
+              PendingNumber first = txn.add("twice", 1);
+              txn.get("unrelated");
+              keel.add("twice", 10);
+              return List.of(first, txn.add("twice", 1));
             });
-    assertEquals(2, numbers.get(0).value());
+    assertEquals("[11, 12]", numbers.toString());
+    Consumer<Transaction> overdraw =
+        txn -> {
+          txn.add("twice", -13, Bounds.atLeast(0));
+          txn.add("twice", 13);
+        };
+    assertThrows(KeelException.OutOfRange.class, () -> keel.transactWithoutResult(overdraw));
   }
 
   @Test
@@ -226,28 +222,21 @@ class ClientIT {
     }
   }
 
-  /** Each text has two forms: with the library's placeholder, and with the model's number. */
   private static void runRandomSteps(
       Transaction txn, TreeMap<String, String> model, Random random, List<Runnable> checks) {
-    List<List<String>> texts = new ArrayList<>();
-    for (String text : List.of("1", "2", Key.pad(1), Key.pad(2))) {
-      texts.add(List.of(text, text));
-    }
     for (int step = random.nextInt(8); step >= 0; step--) {
-      List<String> name = texts.get(random.nextInt(texts.size()));
-      List<String> value = texts.get(random.nextInt(texts.size()));
-      String key = "m/" + name.get(0);
-      String modelKey = "m/" + name.get(1);
+      String key = "m/" + random.nextInt(4);
+      String value = Integer.toString(random.nextInt(4));
       switch (random.nextInt(8)) {
         case 0, 1 -> {
-          txn.put(key, value.get(0));
-          model.put(modelKey, value.get(1));
+          txn.put(key, value);
+          model.put(key, value);
         }
         case 2 -> {
           txn.delete(key);
-          model.remove(modelKey);
+          model.remove(key);
         }
-        case 3 -> assertEquals(model.get(modelKey), txn.get(key, String.class).orElse(null));
+        case 3 -> assertEquals(model.get(key), txn.get(key, String.class).orElse(null));
         case 4 -> {
           var newest = new ArrayList<>(model.entrySet());
           Collections.reverse(newest);
@@ -257,12 +246,9 @@ class ClientIT {
         }
         default -> {
           PendingNumber number = txn.add(key, 1);
-          long sum = Long.parseLong(model.getOrDefault(modelKey, "0")) + 1;
-          model.put(modelKey, Long.toString(sum));
+          long sum = Long.parseLong(model.getOrDefault(key, "0")) + 1;
+          model.put(key, Long.toString(sum));
           checks.add(() -> assertEquals(sum, number.value()));
-          if (random.nextBoolean()) {
-            texts.add(List.of(number.text(), Key.pad(sum)));
-          }
         }
       }
     }

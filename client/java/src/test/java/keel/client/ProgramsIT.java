@@ -44,8 +44,7 @@ class ProgramsIT {
     assertEquals(
         """
         User[name=Ann, email=ann@example.com]
-        order 1
-        orders/ann/00000000000000000001 Order[user=ann, item=teapot]
+        1 Order[user=ann, item=teapot, status=paid]
         """,
         runExample("Shop.java"));
   }

@@ -17,6 +17,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import keel.client.config.ConfigOptions;
 import keel.client.config.RawConfig;
+import keel.client.internal.api.ClaimRequest;
+import keel.client.internal.api.ClaimResponse;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
 import keel.client.internal.etcdserverpb.LeaseGrantResponse;
 import keel.client.internal.etcdserverpb.LeaseRevokeRequest;
@@ -57,6 +59,8 @@ class RetriesTest {
   void aWriteMovesToANewSessionIfNoAttemptMayHaveBeenExecuted() throws Exception {
     var put = keel.async().put("k", "v");
     member.next("Put").fail(Status.UNAVAILABLE, "etcdserver: no leader");
+    String restored = "etcdserver: this restored cluster takes no writes until a second member";
+    member.next("Put").fail(Status.UNAVAILABLE, restored);
     var second = member.next("Put");
     assertEquals("1/1", second.ticket());
     second.fail(Status.NOT_FOUND, NO_SESSION);
@@ -64,6 +68,29 @@ class RetriesTest {
     assertEquals("2/1", third.ticket());
     third.reply(DONE);
     put.join();
+  }
+
+  @Test
+  void aClaimHasNoSessionAndWaitsInRounds() throws Exception {
+    var claim = keel.async().claim(TaskQueue.of("q", Long.class), Duration.ofHours(1));
+    var first = member.next("Claim");
+    assertEquals("null/null", first.ticket());
+    first.fail(Status.UNAVAILABLE, TIMED_OUT);
+    member.next("Claim").reply(ClaimResponse.getDefaultInstance());
+    var third = member.next("Claim");
+    assertTrue(ClaimRequest.parseFrom(third.bytes()).getWaitMs() <= 10_000);
+    var found = ClaimResponse.newBuilder();
+    found.getTaskBuilder().setBody("7");
+    third.reply(found.build());
+    assertEquals(7, claim.join().orElseThrow().body());
+  }
+
+  @Test
+  void workersOutlastAnError() throws Exception {
+    Workers workers = keel.work(TaskQueue.of("q", Long.class), 1, (task, txn) -> {});
+    member.next("Claim").fail(Status.NOT_FOUND, "etcdserver: no such table or queue");
+    member.next("Claim");
+    workers.close();
   }
 
   @Test

@@ -42,7 +42,9 @@ final class Call implements Dispatcher.Task {
   private final class Attempt {
     final Exchange exchange;
     final int login = dispatcher.login.generation();
-    final long timeoutUs = ATTEMPT_TIMEOUT_US << Math.min(attemptTimeouts, ATTEMPT_DOUBLINGS_MAX);
+    final long timeoutUs =
+        (ATTEMPT_TIMEOUT_US << Math.min(attemptTimeouts, ATTEMPT_DOUBLINGS_MAX))
+            + request.waitUs(Time.nowUs() - startedUs);
     // Its member is silent, and another attempt has taken over.
     boolean isReplaced;
 
@@ -157,7 +159,7 @@ final class Call implements Dispatcher.Task {
     var attempt = new Attempt(member);
     running.add(attempt);
     // The dispatcher's tick ends the attempt, which is cheaper than a timer for each one.
-    attempt.exchange.start(request.rpc(), request.bytes(), metadata, 0);
+    attempt.exchange.start(request.rpc(), request.bytesAt(Time.nowUs() - startedUs), metadata, 0);
   }
 
   // The earlier attempts go on, because their member may answer first, or have the only full reply.

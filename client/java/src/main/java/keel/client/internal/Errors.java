@@ -4,12 +4,26 @@ import io.grpc.Status;
 import io.grpc.netty.shaded.io.netty.handler.ssl.NotSslRecordException;
 import java.net.UnknownHostException;
 import java.security.cert.CertificateException;
+import java.util.Map;
 import java.util.Objects;
+import java.util.function.Function;
 import javax.net.ssl.SSLException;
 import keel.client.KeelException;
 
 /** Turns the statuses of gRPC into the exceptions of the API, and into words. */
 final class Errors {
+  // The details that follow these beginnings may contain any words.
+  private static final Map<String, Function<String, KeelException>> TABLE_ERRORS =
+      Map.of(
+          "etcdserver: no such table or queue", KeelException.NotFound::new,
+          "etcdserver: the row does not exist", KeelException.NotFound::new,
+          "etcdserver: another row has the same value", KeelException.AlreadyExists::new,
+          "etcdserver: the row does not have the expected value", KeelException.NotAsExpected::new,
+          "etcdserver: the claim of the task has ended", KeelException.ClaimLost::new,
+          "etcdserver: the value does not fit its table", KeelException.InvalidArgument::new,
+          "etcdserver: invalid request for a table", KeelException.InvalidArgument::new,
+          "etcdserver: no complete index fits the query", KeelException.InvalidArgument::new);
+
   private Errors() {}
 
   static String textOf(Status status) {
@@ -32,8 +46,13 @@ final class Errors {
   /** Returns the exception for an error that a member has sent. */
   static KeelException toException(Status status, Rpc rpc, Member member) {
     String text = textOf(status);
-    // Some messages end with a quoted key, which may contain any words.
-    String words = text.split("\"", 2)[0];
+    for (var error : TABLE_ERRORS.entrySet()) {
+      if (text.startsWith(error.getKey())) {
+        return error.getValue().apply(text);
+      }
+    }
+    // Some messages end with details or a quoted key, which may contain any words.
+    String words = text.split("[\"(]", 2)[0];
     if (words.contains("authentication failed") || words.contains("too many wrong passwords")) {
       return new KeelException.Denied("the login failed: check the user and password: " + text);
     }
@@ -70,8 +89,8 @@ final class Errors {
               : new KeelException.OutOfRange(text);
       case UNIMPLEMENTED ->
           new KeelException.Unsupported(
-              rpc == Rpc.KEEL_TXN
-                  ? "counters, numbered keys and TTLs need Keel, but this server seems to be etcd"
+              rpc.method.getFullMethodName().startsWith("keel.")
+                  ? "counters, TTLs, tables and queues need Keel, but this server seems to be etcd"
                   : "the endpoint " + member + " seems to be neither Keel nor etcd: " + text);
       default -> new KeelException(text);
     };

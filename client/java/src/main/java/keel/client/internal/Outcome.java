@@ -31,6 +31,7 @@ enum Outcome {
           "etcdserver: not leader",
           "etcdserver: too many requests",
           "etcdserver: this member is new or has crashed",
+          "etcdserver: this restored cluster takes no writes until a second member",
           LEARNER);
 
   static Outcome of(Status status, boolean wasSent) {

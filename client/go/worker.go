@@ -1,0 +1,142 @@
+package keel
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync"
+	"time"
+)
+
+const defaultClaimDuration = 30 * time.Second
+
+// WorkOptions are the settings of [Queue.Work].
+type WorkOptions struct {
+	// Workers is the number of tasks that run at once. The default is 1.
+	Workers int
+	// ClaimDuration is how long the task of a worker that has died stays claimed. The default is 30 seconds.
+	ClaimDuration time.Duration
+}
+
+// Work claims tasks, and runs a function for each, while it extends the claim. It finishes the task in
+// the function's transaction, so these writes happen exactly once. After a conflict the function runs
+// again, as in [Client.Transact]. If it returns an error or panics, the task fails with that text.
+// The function's context ends if the claim is lost. Warnings go to [log/slog]'s default logger.
+//
+// When ctx ends, Work waits for the running functions, and returns nil. It outlasts any outage, and
+// returns an error only if it cannot claim for another reason, such as a missing queue or permission.
+func (q Queue[T]) Work(ctx context.Context, c *Client, options WorkOptions,
+	handle func(ctx context.Context, tx *Tx, task *Task[T]) error) error {
+	if options.Workers < 0 {
+		return errorf(ErrInvalidArgument, "the number of workers is %d: want at least 1", options.Workers)
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	w := worker[T]{q, c, cmp.Or(options.ClaimDuration, defaultClaimDuration), handle}
+	failures := make([]error, max(1, options.Workers))
+	var running sync.WaitGroup
+	for i := range failures {
+		running.Add(1)
+		go func() {
+			defer running.Done()
+			defer stop()
+			failures[i] = w.loop(ctx)
+		}()
+	}
+	running.Wait()
+	return cmp.Or(failures...)
+}
+
+type worker[T any] struct {
+	queue    Queue[T]
+	client   *Client
+	duration time.Duration
+	handle   func(context.Context, *Tx, *Task[T]) error
+}
+
+func (w worker[T]) loop(ctx context.Context) error {
+	for failures, hasWorked := 0, false; ctx.Err() == nil; {
+		task, err := w.queue.Claim(ctx, w.client, ClaimOptions{Duration: w.duration, Wait: claimRoundMax})
+		switch {
+		case task != nil:
+			w.settle(context.WithoutCancel(ctx), task, err)
+		case err == nil || ctx.Err() != nil:
+		// A request that was valid before is refused while the cluster is read-only or fenced.
+		case errors.Is(err, ErrUnavailable), isUncheckedLogin(err), hasWorked && errors.Is(err, ErrInvalidArgument):
+			if failures == 0 {
+				slog.Warn("keel: cannot claim a task, and keeps trying", "queue", w.queue.name, "error", err)
+			}
+			w.client.tasks.sleep(ctx, backoffAfter(failures))
+			failures++
+			continue
+		default:
+			return err
+		}
+		failures, hasWorked = 0, true
+	}
+	return nil
+}
+
+// settle finishes or fails a task. The error is that of decoding its body.
+func (w worker[T]) settle(ctx context.Context, task *Task[T], err error) {
+	if err == nil {
+		err = w.run(ctx, task)
+	}
+	if err == nil {
+		return
+	}
+	// This is safe after an unknown outcome too, because a finished task has no claim.
+	isDead, failure := task.Fail(ctx, w.client, err)
+	log := slog.With("queue", task.queue, "task", task.Number, "error", err)
+	switch {
+	case errors.Is(failure, ErrClaimLost):
+		log.Warn("keel: the claim of a task was lost")
+	case failure != nil:
+		log.Warn("keel: a task has failed, and is due again when its claim ends", "reason", failure)
+	default:
+		log.Warn("keel: a task has failed", "attempts", task.Attempts, "is_dead", isDead)
+	}
+}
+
+func (w worker[T]) run(ctx context.Context, task *Task[T]) (err error) {
+	// The commit does not use this context, because an extension that comes just after it finds no claim.
+	claimed, end := context.WithCancelCause(ctx)
+	var extending sync.WaitGroup
+	defer extending.Wait()
+	defer end(nil)
+	extending.Add(1)
+	go func() {
+		defer extending.Done()
+		end(w.extend(claimed, task))
+	}()
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
+		}
+	}()
+	return w.client.transact(ctx, func(_ context.Context, tx *Tx) error {
+		// An earlier run may have changed its body.
+		fresh, err := w.queue.decodeTask(task.encoded)
+		if err == nil {
+			err = w.handle(claimed, tx, fresh)
+		}
+		if err != nil {
+			return err
+		}
+		task.FinishTx(tx)
+		return nil
+	})
+}
+
+// extend renews the claim three times within its duration, until it is lost or the context ends.
+func (w worker[T]) extend(ctx context.Context, task *Task[T]) error {
+	for w.client.tasks.sleep(ctx, w.duration/3) {
+		if err := task.Extend(ctx, w.client, w.duration); errors.Is(err, ErrClaimLost) {
+			return err
+		}
+	}
+	return nil
+}

@@ -14,6 +14,7 @@
 #include "tools/keelctl/cli/service_flags.h"
 #include "tools/keelctl/cli/setup_flags.h"
 #include "tools/keelctl/cli/standby_flags.h"
+#include "tools/keelctl/cli/table_flags.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
 
@@ -67,6 +68,33 @@ constexpr auto kKeyCommands = std::to_array<Command>({
      kTreeFlags, RunTree},
     {"stats", "[options] [prefix]", "Shows the number, size and write rate of keys by prefix", "",
      kStatsFlags, RunStats},
+});
+
+constexpr auto kTableCommands = std::to_array<Command>({
+    {"table create", "<name> [options]", "Creates a table, or adds indexes to it",
+     kTableCreateDetails, kTableCreateFlags, RunTableCreate},
+    {"table list", "[name]", "Lists the tables with their indexes", "", {}, RunTableList},
+    {"table query", "<name> [field=value]... [options]", "Finds rows by an index",
+     kTableQueryDetails, kTableQueryFlags, RunTableQuery},
+    {"table insert", "<name> <JSON object> [options]", "Adds a row, and prints its number", "",
+     kTableInsertFlags, RunTableInsert},
+    {"table update", "<name> <id> [field=value]... [options]",
+     "Changes some fields of a row, and prints it", kTableUpdateDetails, kTableUpdateFlags,
+     RunTableUpdate},
+    {"table verify", "<name>", "Compares the indexes with the rows", "", {}, RunTableVerify},
+    {"table drop", "<name> [options]", "Drops a table or one index; the rows stay as keys", "",
+     kTableDropFlags, RunTableDrop},
+    {"queue create", "<name> [options]", "Creates a queue, or changes its settings", "",
+     kQueueCreateFlags, RunQueueCreate},
+    {"queue list", "[name]", "Lists the queues with their depth and age", "", {}, RunQueueList},
+    {"queue enqueue", "<name> <JSON> [options]", "Adds a task, and prints its number", "",
+     kQueueEnqueueFlags, RunQueueEnqueue},
+    {"queue dead", "<name> [options]", "Lists the dead letters, the oldest first", "",
+     kQueueDeadFlags, RunQueueDead},
+    {"queue retry", "<name> <task>... | <name> --all", "Makes dead letters due again", "",
+     kQueueRetryFlags, RunQueueRetry},
+    {"queue drop", "<name> [options]", "Drops a queue; its tasks stay as keys", "", kQueueDropFlags,
+     RunQueueDrop},
 });
 
 constexpr auto kLeaseCommands = std::to_array<Command>({
@@ -373,6 +401,7 @@ constexpr auto kSections = std::to_array<Section>({
     {"Getting started", kStartCommands},
     {"Setting up a cluster", kSetupCommands},
     {"Keys", kKeyCommands},
+    {"Tables and queues", kTableCommands},
     {"Leases, locks and elections", kLeaseCommands},
     {"History", kHistoryCommands},
     {"Config and services", kConfigCommands},
@@ -384,6 +413,8 @@ constexpr auto kSections = std::to_array<Section>({
 });
 
 constexpr auto kGroups = std::to_array<Group>({
+    {"table", "Rows of JSON, with indexes"},
+    {"queue", "Tasks for workers, and dead letters"},
     {"rollout", "Staged releases of config"},
     {"schema", "JSON Schemas, which keep broken config out of a prefix"},
     {"lease", "Leases, which delete their keys when they expire"},

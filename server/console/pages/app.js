@@ -14,6 +14,7 @@ import { releasesPage } from './releases.js';
 import { schemasPage } from './schemas.js';
 import { servicesPage } from './services.js';
 import { slowPage } from './slow.js';
+import { tablesPage } from './tables.js';
 import { language, t } from './text.js';
 import { badge, button, closeDialogs, dialog, field, fill, h, icon, input, link, note, patch, renewable, sleep, toasts } from './ui.js';
 import { watchPage } from './watch.js';
@@ -21,6 +22,7 @@ import { watchPage } from './watch.js';
 const PAGES = [
   { name: 'overview', title: t('Overview'), symbol: 'overview', open: overviewPage },
   { name: 'keys', title: t('Keys'), symbol: 'key', open: keysPage },
+  { name: 'tables', title: t('Tables and queues'), symbol: 'table', open: tablesPage },
   { name: 'releases', title: t('Releases'), symbol: 'release', open: releasesPage },
   { name: 'services', title: t('Services'), symbol: 'service', open: servicesPage },
   { name: 'schemas', title: t('Schemas'), symbol: 'schema', open: schemasPage },

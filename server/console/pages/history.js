@@ -10,6 +10,8 @@ const REQUESTS_PER_PAGE = 20; // a request may find nothing, because its work is
 const SHOWN_BYTES_MAX = 16384;
 const KEYS_SHOWN_MAX = 3; // of one revision
 const UNDONE_KEYS_MAX = 128; // the default of --max-txn-ops
+const TABLES = '__keel/tables/';
+const COUNTERS = '__keel/counters/';
 
 const sideOf = (version) => version && { bytes: fromBase64(version.value), size: version.value_size && number(version.value_size) };
 
@@ -20,19 +22,21 @@ export function kindOf({ before, after }) {
 
 // ---- undo ----
 
-// Returns all changes of a revision in the range, with whole values.
+// Returns all changes of a revision in the range, with whole values. Only the server writes the keys of its indexes.
 async function readRevision(range, revision) {
   const changes = [];
+  let isFound = false;
   const request = { ...encodeRange(range), min_revision: revision, max_revision: revision, limit: UNDONE_KEYS_MAX + 1 };
   do {
     const page = await call('history/changes', request);
-    changes.push(...(page.changes ?? []));
+    isFound ||= Boolean(page.changes);
+    changes.push(...(page.changes ?? []).filter(({ key }) => !fromBase64(key).startsWith(TABLES)));
     request.page_token = page.next_page_token;
     if (changes.length > UNDONE_KEYS_MAX) {
       throw new Error(t('This revision changed more than {count} keys. Undo it with keelctl undo.', { count: UNDONE_KEYS_MAX }));
     }
   } while (request.page_token);
-  if (changes.length === 0) throw new Error(t('This revision was compacted. keelctl undo can read it from the archive.'));
+  if (!isFound) throw new Error(t('This revision was compacted. keelctl undo can read it from the archive.'));
   return changes;
 }
 
@@ -46,6 +50,9 @@ async function planUndo({ key, before, after }) {
   }
   if (expires_at_ms && number(expires_at_ms) <= number((await call('keel/txn')).time_ms)) return skip(t('Its old TTL has run out.'));
   const current = (await call('kv/range', { key })).kvs?.[0];
+  if (fromBase64(key).startsWith(COUNTERS) && number(fromBase64(before?.value)) < number(fromBase64(current?.value))) {
+    return skip(t('The counter of a table never goes back, so that no number is given twice.'));
+  }
   const isChangedSince = current?.mod_revision !== after?.mod_revision;
   const interferesWithLease = before ? lease && lease !== current?.lease : current?.lease;
   const preview = h('div.change', subject(kindOf({ before: current, after: before })),

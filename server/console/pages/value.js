@@ -37,6 +37,19 @@ export function indentJson(text) {
   }).join('');
 }
 
+// Returns the JSON text of each field of an object by its name, so that large numbers stay exact.
+export function fieldsOf(text) {
+  if (!/^\s*\{/.test(text) || !isJson(text)) return new Map();
+  const members = [];
+  let depth = 0;
+  for (const token of text.match(JSON_TOKEN).slice(0, -1)) {
+    if (depth === 0 || (depth === 1 && token === ',')) members.push([]);
+    else members.at(-1).push(token);
+    depth += { '{': 1, '[': 1, '}': -1, ']': -1 }[token] ?? 0;
+  }
+  return new Map(members.map(([name, , ...value]) => [JSON.parse(name), value.join('')]));
+}
+
 function highlightJson(line) {
   return line.split(/("(?:[^"\\]|\\.)*":?|[\w.+-]+)/).map((part, at) => {
     if (at % 2 === 0) return part;

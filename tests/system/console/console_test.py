@@ -1,5 +1,5 @@
-"""Tests the web console: its files, its part of the server, and its pages in Chromium (scenarios.mjs
-and config_scenarios.mjs).
+"""Tests the web console: its files, its part of the server, and its pages in Chromium (scenarios.mjs,
+config_scenarios.mjs and table_scenarios.mjs).
 
 With CONSOLE_SCENARIO=WORD the browser runs only the scenarios that have this word in their names.
 With CONSOLE_PAGES=$PWD/server/console/pages the browser takes the pages from there, so keeld needs no new build.
@@ -67,7 +67,7 @@ def test_green_and_amber_are_only_for_a_status():
 
 def test_the_pages_stay_small_and_readable():
     lines = [line for path in PAGES.iterdir() for line in path.read_text(encoding="utf-8").splitlines()]
-    assert len(lines) <= 4450, f"{len(lines)} lines are at most 4450"
+    assert len(lines) <= 4700, f"{len(lines)} lines are at most 4700"
     assert [line for line in lines if len(line) > 140] == [], "long lines"
 
 
@@ -161,6 +161,11 @@ def test_in_a_browser_with_tls_and_logins(cluster):
 def test_in_a_browser_with_releases_and_services(cluster):
     browse(cluster.members[0], "config_scenarios.mjs", "config", SCENARIO,
            actions={"keelctl": lambda *words: keelctl(cluster, *words)})
+
+
+@pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER])
+def test_in_a_browser_with_tables_and_queues(cluster):
+    browse(cluster.members[0], "table_scenarios.mjs", "tables", SCENARIO)
 
 
 @pytest.fixture

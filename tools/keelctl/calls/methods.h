@@ -13,6 +13,11 @@ inline constexpr std::string_view kKeelTxn = "/keel.api.KV/Txn";
 inline constexpr std::string_view kCompact = "/etcdserverpb.KV/Compact";
 inline constexpr std::string_view kWatch = "/etcdserverpb.Watch/Watch";
 
+inline constexpr std::string_view kCreateTable = "/keel.api.Tables/Create";
+inline constexpr std::string_view kDropTable = "/keel.api.Tables/Drop";
+inline constexpr std::string_view kListTables = "/keel.api.Tables/List";
+inline constexpr std::string_view kVerifyTable = "/keel.api.Tables/Verify";
+
 inline constexpr std::string_view kLeaseGrant = "/etcdserverpb.Lease/LeaseGrant";
 inline constexpr std::string_view kLeaseRevoke = "/etcdserverpb.Lease/LeaseRevoke";
 inline constexpr std::string_view kLeaseKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";

@@ -10,7 +10,8 @@ namespace keel::ctl {
 
 std::string_view TxnMethodFor(const api::TxnRequest& request) {
   const auto needs_keel = [](const api::RequestOp& op) {
-    return op.has_request_add() || op.request_put().ttl_ms() != 0 ||
+    // Keel's own operations have the highest numbers.
+    return op.request_case() >= api::RequestOp::kRequestAdd || op.request_put().ttl_ms() != 0 ||
            op.request_put().expires_at_ms() != 0;
   };
   return std::any_of(request.success().begin(), request.success().end(), needs_keel) ||

@@ -18,6 +18,20 @@ ExitCode RunDiff(Context& context);
 ExitCode RunUndo(Context& context);
 ExitCode RunCompaction(Context& context);
 
+ExitCode RunTableCreate(Context& context);
+ExitCode RunTableList(Context& context);
+ExitCode RunTableQuery(Context& context);
+ExitCode RunTableInsert(Context& context);
+ExitCode RunTableUpdate(Context& context);
+ExitCode RunTableVerify(Context& context);
+ExitCode RunTableDrop(Context& context);
+ExitCode RunQueueCreate(Context& context);
+ExitCode RunQueueList(Context& context);
+ExitCode RunQueueEnqueue(Context& context);
+ExitCode RunQueueDead(Context& context);
+ExitCode RunQueueRetry(Context& context);
+ExitCode RunQueueDrop(Context& context);
+
 ExitCode RunApply(Context& context);
 // Runs `get` with --tree.
 ExitCode RunGetTree(Context& context);

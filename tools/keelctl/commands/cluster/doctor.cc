@@ -86,6 +86,30 @@ void CheckOverriddenFlags(const Survey& survey, std::vector<Finding>* findings) 
   }
 }
 
+void CheckTables(const SurveyedMember& leader, std::vector<Finding>* findings) {
+  if (const double failed = leader.metrics.ValueOr("keel_table_indexes_failed", 0); failed > 0) {
+    findings->push_back(
+        {.severity = Finding::Severity::kWarning,
+         .name = "index-failed",
+         .what = Fixed(failed, 0) + " of the tables' indexes could not be built",
+         .meaning = "a failed index serves no queries, and does not keep values unique",
+         .advice = "`keelctl table list` names the rows; correct them and create the index again, "
+                   "or drop it"});
+  }
+  std::vector<std::string> queues;
+  for (const auto& [queue, dead] : leader.metrics.ByLabel("keel_queue_dead_letters", "queue")) {
+    if (dead > 0) queues.push_back(queue + " (" + Fixed(dead, 0) + ")");
+  }
+  if (queues.empty()) return;
+  findings->push_back(
+      {.severity = Finding::Severity::kWarning,
+       .name = "dead-letters",
+       .what = "these queues have dead letters: " + ListSomeNames(queues),
+       .meaning = "these tasks have used all their attempts, and no worker gets them again",
+       .advice = "see their errors with `keelctl queue dead NAME`, remove the cause, and run "
+                 "`keelctl queue retry NAME --all`"});
+}
+
 std::string AsJson(const std::vector<Finding>& findings) {
   JsonArray array;
   for (const Finding& each : findings) {
@@ -137,6 +161,7 @@ ExitCode RunDoctor(Context& context) {
   }
   DiagnoseMemberSetup(*after, &findings);
   CheckOverriddenFlags(*after, &findings);
+  if (const SurveyedMember* leader = after->leader()) CheckTables(*leader, &findings);
   if (after->read_ms.has_value()) CheckInstances(context.calls().client(), &findings);
   const auto printed = context.Print(
       Show(context.style(), {.simple = [&] { return AsText(context, findings, *after); },

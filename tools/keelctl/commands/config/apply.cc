@@ -1,5 +1,6 @@
 // apply and get --tree: config files as keys, and keys as a config file.
 #include <algorithm>
+#include <array>
 #include <map>
 #include <utility>
 
@@ -23,9 +24,12 @@
 namespace keel::ctl {
 namespace {
 
-// Schemas are not part of the config of a prefix that happens to include them.
-bool IsForeignSchema(const mvccpb::KeyValue& kv, const std::string& prefix) {
-  return kv.key().starts_with(kSchemaPrefix) && !prefix.starts_with(kSchemaPrefix);
+// Schemas, tables and their counters are not part of the config of a prefix that happens to include
+// them.
+bool IsKeelsOwnKey(const mvccpb::KeyValue& kv, const std::string& prefix) {
+  return std::ranges::any_of(
+      std::array{kSchemaPrefix, kTablesPrefix, kCountersPrefix},
+      [&](std::string_view own) { return kv.key().starts_with(own) && !prefix.starts_with(own); });
 }
 
 // A key with a lease or a TTL belongs to a running program, not to a config file.
@@ -97,7 +101,7 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
     progress.Update(++count);
     const auto found = wanted.find(kv.key());
     if (found == wanted.end()) {
-      if (!prunes || IsForeignSchema(kv, prefix)) return true;
+      if (!prunes || IsKeelsOwnKey(kv, prefix)) return true;
       if (HasLeaseOrTtl(kv)) {
         ++plan.temporary_kept;
         return true;
@@ -297,7 +301,7 @@ ExitCode RunGetTree(Context& context) {
         // A file has no leases, so applying it would turn a lock into a permanent key.
         if (HasLeaseOrTtl(kv)) {
           ++left_out;
-        } else if (!IsForeignSchema(kv, prefix)) {
+        } else if (!IsKeelsOwnKey(kv, prefix)) {
           keys.emplace(kv.key().substr(prefix.size()), kv.value());
         }
         progress.Update(keys.size() + left_out);

@@ -1,4 +1,5 @@
-// export: writes all keys under a prefix at one revision as JSON lines.
+// export: writes all keys under a prefix at one revision as JSON lines, except those in which the
+// server keeps its tables, because no client can write them.
 //
 // An export to a file can be continued: NAME.part contains what was written so far, and the next
 // run continues after its last complete line, at the same revision.
@@ -9,6 +10,7 @@
 #include <memory>
 
 #include "base/fs/posix_file_system.h"
+#include "base/schema_prefix.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/progress.h"
@@ -80,6 +82,7 @@ class Export {
       }
       if (position_.revision == 0) KEEL_RETURN_IF_ERROR(Begin(*page, &progress, write));
       for (const mvccpb::KeyValue& kv : page->kvs()) {
+        if (kv.key().starts_with(kTablesPrefix)) continue;
         KEEL_RETURN_IF_ERROR(write(WriteExportLine({.kv = kv})));
         ++position_.keys;
       }
@@ -87,6 +90,8 @@ class Export {
       if (!page->more() || page->kvs().empty()) break;
       request.set_revision(position_.revision);
       request.set_key(page->kvs().rbegin()->key() + std::string(1, '\0'));
+      if (request.key().starts_with(kTablesPrefix))
+        request.set_key(PrefixEnd(std::string(kTablesPrefix)));
       const size_t bytes = std::max<size_t>(page->ByteSizeLong(), 1);
       const size_t fitting = kPageBytes * static_cast<size_t>(page->kvs_size()) / bytes;
       request.set_limit(std::clamp<int64_t>(static_cast<int64_t>(fitting), 1, kPageKeysMax));
@@ -108,12 +113,24 @@ class Export {
   Status Begin(const pb::RangeResponse& page, Progress* progress,
                const std::function<Status(const std::string&)>& write) {
     position_.revision = page.header().revision();
-    position_.total = static_cast<uint64_t>(page.count());
+    KEEL_ASSIGN_OR_RETURN(const int64_t left_out, CountServerKeys());
+    position_.total = static_cast<uint64_t>(page.count() - left_out);
     progress->SetTotal(position_.total);
     return write(WriteExportLine({.kind = ExportLine::Kind::kHeader,
                                   .prefix = prefix_,
                                   .revision = position_.revision,
                                   .key_count = position_.total}));
+  }
+  Result<int64_t> CountServerKeys() {
+    if (!kTablesPrefix.starts_with(prefix_)) return int64_t{0};
+    pb::RangeRequest request;
+    request.set_key(std::string(kTablesPrefix));
+    request.set_range_end(PrefixEnd(request.key()));
+    request.set_revision(position_.revision);
+    request.set_count_only(true);
+    const auto reply = context_.calls().Any<pb::RangeResponse>(method::kRange, request);
+    if (!reply.ok()) return reply.status();
+    return reply->count();
   }
   [[nodiscard]] Status Explained(const Status& status) const {
     if (status.code() != Code::kOutOfRange || position_.revision == 0) return status;

@@ -8,7 +8,7 @@
 // first line.
 //
 // Schemas are written last, because they could refuse a part of a tree, or keys older than they
-// are.
+// are. The keys in which a server keeps its tables are left out.
 #include <unistd.h>
 
 #include <algorithm>
@@ -119,7 +119,8 @@ class Import {
       const bool is_key = line->kind == ExportLine::Kind::kKey;
       const bool is_schema = is_key && line->kv.key().starts_with(kSchemaPrefix);
       if (is_schema) schemas_.push_back(line->kv);
-      const bool is_new = is_key && !is_schema && read_.lines >= skipped_;
+      const bool is_new = is_key && !is_schema && read_.lines >= skipped_ &&
+                          !line->kv.key().starts_with(kTablesPrefix);
       if (is_new && !HasRoomFor(line->kv)) KEEL_RETURN_IF_ERROR(Commit());
       if (is_new) Add(line->kv);
       if (line->kind == ExportLine::Kind::kHeader) progress_.SetTotal(line->key_count);

@@ -7,6 +7,8 @@
 // Once both sides have answered, the mirror waits for members that restart. When the source has
 // compacted changes that were not copied yet, or was restored, it copies all keys again, and
 // removes the keys that it has copied before and that are gone.
+//
+// Each cluster keeps its own tables and indexes, so the mirror ignores their keys on both sides.
 #include <algorithm>
 #include <chrono>
 #include <optional>
@@ -15,6 +17,7 @@
 #include <utility>
 
 #include "api/keel/kv.pb.h"
+#include "base/schema_prefix.h"
 #include "keel/types.h"
 #include "keel/watch.h"
 #include "tools/keelctl/calls/bulk_writer.h"
@@ -87,6 +90,8 @@ class Side {
   std::chrono::milliseconds delay_{0};  // the wait before the last retry; 0 after a reply
 };
 
+bool IsServerKey(const mvccpb::KeyValue& kv) { return kv.key().starts_with(kTablesPrefix); }
+
 // Reads the keys under a prefix in order, without their values.
 class KeyCursor {
  public:
@@ -100,13 +105,15 @@ class KeyCursor {
 
   // Returns the current key, or null after the last one.
   Result<const std::string*> Peek() {
-    if (next_ == page_.kvs_size() && has_more_) {
+    while (next_ == page_.kvs_size() && has_more_) {
       auto page = side_.Call<pb::RangeResponse>(method::kRange, request_);
       if (!page.ok()) return page.status();
       page_ = std::move(*page);
       next_ = 0;
       has_more_ = page_.more() && !page_.kvs().empty();
       if (has_more_) request_.set_key(page_.kvs().rbegin()->key() + std::string(1, '\0'));
+      auto& kvs = *page_.mutable_kvs();
+      kvs.erase(std::remove_if(kvs.begin(), kvs.end(), IsServerKey), kvs.end());
     }
     return next_ == page_.kvs_size() ? nullptr : &page_.kvs(next_).key();
   }
@@ -160,9 +167,12 @@ class Mirror {
       surplus_ = 0;
       gone_.merge(copied_);
       Status status;
+      uint64_t keys = 0;
       const auto copied = WalkPrefix(
           context_.calls(), {.prefix = options_.prefix}, [this](uint64_t) { from_.OnAnswer(); },
           [&](const mvccpb::KeyValue& kv) {
+            if (IsServerKey(kv)) return true;
+            ++keys;
             const std::string key = Renamed(kv.key());
             status = PassUntil(&there, &key);
             if (status.ok() && batch_bytes_ + kv.value().size() > kCopyBytesMax) status = Commit();
@@ -172,7 +182,7 @@ class Mirror {
           });
       KEEL_RETURN_IF_ERROR(status);
       if (copied.ok()) {
-        KEEL_RETURN_IF_ERROR(FinishCopy(copied->keys, &there));
+        KEEL_RETURN_IF_ERROR(FinishCopy(keys, &there));
         return copied->revision;
       }
       if (!from_.WaitToRetry(copied.status())) return copied.status();
@@ -250,6 +260,7 @@ class Mirror {
   Status Apply(const client::WatchBatch& batch) {
     Revision last;
     for (const client::Event& event : batch.events) {
+      if (event.kv.key.starts_with(kTablesPrefix)) continue;
       if (!last.IsNone() && event.kv.mod_revision > last) KEEL_RETURN_IF_ERROR(Commit());
       last = event.kv.mod_revision;
       KEEL_RETURN_IF_ERROR(

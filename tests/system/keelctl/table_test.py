@@ -1,0 +1,218 @@
+"""Tests `keelctl table` and `keelctl queue`, and that the commands which copy or revert keys leave the indexes right."""
+
+import json
+import re
+
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import end_client
+from tests.support.steady_cluster import SteadyCluster
+from tests.system.console.calls import call
+from tests.system.keelctl.calls import CODES, KEELCTL, keelctl, run
+
+pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
+CREATE_ORDERS = ("table", "create", "orders", "--index", "user", "--index", "user,total", "--unique", "email")
+ORDERS = [{"user": "ann", "total": 9, "email": "a@x"}, {"user": "bob", "total": 5}, {"user": "ann", "total": 3},
+          {"user": "ann", "total": 5, "zip": "10115", "gift": True}]
+
+
+@pytest.fixture
+def destination(keeld):
+    with SteadyCluster(keeld, nodes=1) as running:
+        yield running
+
+
+def as_json(cluster, *arguments):
+    return json.loads(run(cluster, *arguments, "-w", "json"))
+
+
+def fails(cluster, code, *arguments, **options):
+    result = keelctl(cluster, *arguments, **options)
+    assert result.returncode == CODES[code], f"keelctl {' '.join(arguments)}: {result.stdout}{result.stderr}"
+    return result.stderr
+
+
+def insert(cluster, row):
+    return int(run(cluster, "table", "insert", "orders", json.dumps(row)))
+
+
+def create_orders(cluster):
+    run(cluster, *CREATE_ORDERS)
+    assert [insert(cluster, row) for row in ORDERS] == [1, 2, 3, 4]
+
+
+def ids(cluster, *arguments):
+    return [row["id"] for row in as_json(cluster, "table", "query", "orders", *arguments)["rows"]]
+
+
+def verify(cluster):
+    """Returns the number of rows, whose indexes must be right."""
+    return as_json(cluster, "table", "verify", "orders").get("rows", 0)
+
+
+def revision(cluster):
+    return str(as_json(cluster, "get", "x")["header"]["revision"])
+
+
+def findings(cluster):
+    output = keelctl(cluster, "doctor", "--watch-for=1ms", "-w", "json").stdout
+    return {each["name"]: each["what"] for each in json.loads(output)}
+
+
+def test_a_query_takes_values_bounds_and_a_cursor(cluster):
+    create_orders(cluster)
+    assert ids(cluster) == [1, 2, 3, 4]
+    assert ids(cluster, "user=ann") == [1, 3, 4]
+    assert ids(cluster, "user=ann", "--order-by", "total", "--reverse") == [1, 4, 3]
+    for bounds, found in ((["total>=5"], [4, 1]), (["total>5"], [1]), (["total<=5"], [3, 4]), (["total>3", "total<9"], [4])):
+        assert ids(cluster, "user=ann", *bounds) == found
+    assert ids(cluster, "user=ann", "total=5") == [4]
+    assert ids(cluster, "user=ann", 'total="5"') == []
+
+    first = keelctl(cluster, "table", "query", "orders", "user=ann", "--limit", "2")
+    assert first.stdout == "ID  email  total  user\n1   a@x    9      ann\n3          3      ann\n"
+    cursor = re.search(r"--cursor (\S+)", first.stderr)[1]
+    last = keelctl(cluster, "table", "query", "orders", "user=ann", "--cursor", cursor)
+    assert (last.stdout, last.stderr) == ('ID  gift  total  user  zip\n4   true  5      ann   "10115"\n', "")
+
+    assert "no complete index" in fails(cluster, "error", "table", "query", "orders", "zip=1")
+    assert "no such table" in fails(cluster, "error", "table", "query", "users")
+    assert "want field=value" in fails(cluster, "arguments", "table", "query", "orders", "total")
+    assert "only that field" in fails(cluster, "arguments", "table", "query", "orders", "user>a", "total<3")
+    assert "want keelctl table query <name>" in fails(cluster, "arguments", "table", "query")
+
+
+def test_an_update_changes_only_its_fields(cluster):
+    create_orders(cluster)
+    changes = ("paid=true", "code=007", 'zip="7"', f"big={2**63 - 1}", "--add", "total=-2", "--remove", "email", "--if", "total=9")
+    row = {"user": "ann", "total": 7, "paid": True, "code": "007", "zip": "7", "big": 2**63 - 1}
+    assert json.loads(run(cluster, "table", "update", "orders", "1", *changes)) == row
+    assert "expected value" in fails(cluster, "error", "table", "update", "orders", "1", *changes)
+    assert as_json(cluster, "table", "query", "orders", "--limit=1")["rows"] == [{"id": 1, "value": row}]
+    assert "name a change" in fails(cluster, "arguments", "table", "update", "orders", "1")
+    assert "does not exist" in fails(cluster, "error", "table", "update", "orders", '"1"', "total=1")
+
+    assert run(cluster, "table", "insert", "orders", '{"email": "e@x"}', "--id", "eve") == "OK\n"
+    assert as_json(cluster, "table", "update", "orders", "eve", "user=eve")["value"] == {"email": "e@x", "user": "eve"}
+    assert ids(cluster, "email=e@x") == ["eve"]
+    assert "unique index" in fails(cluster, "error", "table", "insert", "orders", '{"email": "e@x"}')
+
+
+def test_create_waits_for_an_index_and_names_the_rows_that_fail_it(cluster):
+    run(cluster, "table", "create", "orders")
+    for first in range(0, 1000, 100):
+        inserts = [{"request_insert": {"table": "orders", "value": f'{{"code": {n % 999}}}'}} for n in range(first, first + 100)]
+        call(cluster.members[0], "keel/txn", {"success": inserts})
+    assert run(cluster, "table", "create", "orders", "--index", "code,user").split()[4:] == ["orders", "1000", "code,user", "ready"]
+    assert ids(cluster, "code=0") == [1, 1000]
+
+    error = fails(cluster, "error", "table", "create", "orders", "--unique", "code")
+    assert f"{1:020}" in error and f"{1000:020}" in error
+    assert re.search("unique code +failed: ", run(cluster, "table", "list"))
+    wait_for("doctor reports the index", lambda: "index-failed" in findings(cluster))
+    run(cluster, "table", "update", "orders", "1000", "code=999")
+    run(cluster, "table", "create", "orders", "--unique", "code")
+    assert [index["state"] for index in as_json(cluster, "table", "list", "orders")[0]["indexes"]] == ["ready", "ready"]
+    assert verify(cluster) == 1000
+
+
+def test_drop_asks_first_and_keeps_the_rows(cluster):
+    create_orders(cluster)
+    assert "add --yes" in fails(cluster, "error", "table", "drop", "orders", stdin="")
+    assert "is no queue" in fails(cluster, "error", "queue", "drop", "orders", "--yes")
+    assert "one index" in fails(cluster, "arguments", "table", "drop", "orders", "--index=", "--yes")
+    run(cluster, "table", "drop", "orders", "--unique", "email", stdin="y\n")
+    assert [index["fields"] for index in as_json(cluster, "table", "list")[0]["indexes"]] == [["user"], ["user", "total"]]
+    assert "keelctl del --prefix orders/" in run(cluster, "table", "drop", "orders", "--yes")
+    assert as_json(cluster, "table", "list") == []
+    assert as_json(cluster, "get", "--prefix", "orders/")["count"] == 4
+
+
+def test_dead_letters_are_listed_and_retried(cluster):
+    member, = cluster.members
+
+    def depth():
+        queue, = as_json(cluster, "queue", "list")
+        return queue["ready"], queue["later"], queue["dead"]
+    run(cluster, "queue", "create", "mail", "--max-attempts", "1", "--backoff", "1m")
+    assert run(cluster, "queue", "enqueue", "mail", '{"to":"ann"}') == "1\n"
+    assert run(cluster, "queue", "enqueue", "mail", '"later"', "--delay", "24h") == "2\n"
+    call(member, "keel/txn", {"success": [{"request_enqueue": {"queue": "mail", "body": "0"}}] * 110})
+    assert re.search(r"^mail +111 +1 +0 +\S+ +1 +1m0s$", run(cluster, "queue", "list"), re.MULTILINE)
+    for _ in range(111):
+        task = call(member, "keel/tables/claim", {"queue": "mail", "duration_ms": 600_000, "wait_ms": 10_000})["task"]
+        settle = {"queue": "mail", "number": task["number"], "claim": task["claim"], "action": "FAIL", "error": "it bounced"}
+        call(member, "keel/txn", {"success": [{"request_settle": settle}]})
+    assert depth() == (0, 1, 111)
+    assert re.search(r'^1 +20\S+Z +1 +it bounced +\{"to":"ann"\}$', run(cluster, "queue", "dead", "mail"), re.MULTILINE)
+    wait_for("doctor reports the dead letters", lambda: "mail (111)" in findings(cluster).get("dead-letters", ""))
+
+    assert run(cluster, "queue", "retry", "mail", "1", "3") == "Retried 2 tasks.\n"
+    fails(cluster, "error", "queue", "retry", "mail", "2")
+    fails(cluster, "arguments", "queue", "retry", "mail")
+    assert as_json(cluster, "queue", "retry", "mail", "--all") == {"retried": 109}
+    assert depth() == (111, 1, 0)
+    run(cluster, "queue", "drop", "mail", "--yes")
+    assert run(cluster, "queue", "list") == "no queues\n"
+
+
+def test_an_undo_restores_rows_and_never_lowers_the_counter(cluster):
+    create_orders(cluster)
+    good = revision(cluster)
+    run(cluster, "table", "update", "orders", "1", "user=eve", "email=e@x")
+    assert insert(cluster, {"user": "ann", "email": "a@x"}) == 5
+    run(cluster, "table", "create", "orders", "--index", "zip")
+    assert "__keel/tables/" not in run(cluster, "diff", "", "--from", good)
+    assert "__keel/" not in run(cluster, "undo", "--prefix=", "--to", good, "--yes")
+    assert (ids(cluster, "user=ann"), ids(cluster, "email=a@x"), ids(cluster, 'zip="10115"')) == ([1, 3, 4], [1], [4])
+    assert verify(cluster) == 4
+    assert insert(cluster, {}) == 6
+
+
+def test_a_delete_of_all_keys_keeps_the_table_and_can_be_undone(cluster):
+    create_orders(cluster)
+    run(cluster, "del", f"orders/{4:020}")
+    good = revision(cluster)
+    run(cluster, "del", "--prefix", "")
+    assert (verify(cluster), ids(cluster, "user=ann")) == (0, [])
+    run(cluster, "undo", "--prefix=", "--to", good, "--yes")
+    assert (verify(cluster), ids(cluster, "user=ann")) == (3, [1, 3])
+    assert insert(cluster, {}) == 5
+
+
+def test_config_files_leave_out_definitions_indexes_and_counters(cluster):
+    create_orders(cluster)
+    assert "__keel" not in run(cluster, "get", "--tree", "")
+    path = cluster.directory / "all.json"
+    path.write_text('{"mode": "fast"}')
+    assert "__keel" not in run(cluster, "apply", "-f", str(path), "--prune", "--whole-store")
+    assert verify(cluster) == 0
+    assert insert(cluster, {}) == 5
+
+
+def test_an_export_has_the_rows_and_an_import_indexes_them(cluster, destination):
+    create_orders(cluster)
+    inserts = [{"request_insert": {"table": "orders", "value": '{"user": "eve"}'}}] * 20  # their entries fill several pages
+    call(cluster.members[0], "keel/txn", {"success": inserts})
+    path = cluster.directory / "keys.jsonl"
+    assert "Exported 25 keys" in run(cluster, "export", f"--output={path}")
+    assert json.loads(path.read_text().splitlines()[0])["keys"] == 25
+    run(destination, *CREATE_ORDERS)
+    run(destination, "import", str(path))
+    assert (verify(destination), ids(destination, "user=ann")) == (24, [1, 3, 4])
+    assert insert(destination, {}) == 25
+
+
+def test_a_mirror_leaves_the_tables_of_both_sides_alone(cluster, destination):
+    create_orders(cluster)
+    run(destination, "table", "create", "orders", "--index", "total")
+    run(destination, "table", "insert", "orders", '{"total": 5}', "--id", "surplus")
+    mirror = cluster.start_client(KEELCTL, "make-mirror", "--delete", destination.members[0].endpoint)
+    try:
+        wait_for("the first copy", lambda: ids(destination, "total=5") == [2, 4])
+        insert(cluster, {"user": "eve", "total": 5})
+        wait_for("the new row is copied", lambda: ids(destination, "total=5") == [2, 4, 5])
+    finally:
+        end_client(mirror)
+    assert verify(destination) == 5

@@ -1,0 +1,226 @@
+#include "tools/keelctl/commands/table/common.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "base/text.h"
+#include "keel/types.h"
+#include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/transactions.h"
+#include "tools/keelctl/cli/progress.h"
+#include "tools/keelctl/history/history_access.h"
+#include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/print_changes.h"
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+namespace {
+
+constexpr std::chrono::milliseconds kIndexPollInterval(200);
+constexpr size_t kCellBytesMax = 60;  // on a terminal
+
+// Lists the table again until none of its indexes is being built.
+Result<api::TablesResponse> AwaitIndexes(Context& context, const std::string& name) {
+  Progress progress(&context.terminal(), {.what = "indexed", .write = HumanCount});
+  while (true) {
+    KEEL_ASSIGN_OR_RETURN(api::TablesResponse reply, ListTables(context, name));
+    const api::Table& table = reply.tables(0);
+    const auto building =
+        std::ranges::find(table.indexes(), api::Index::BUILDING, &api::Index::state);
+    if (building == table.indexes().end()) return reply;
+    progress.SetTotal(static_cast<uint64_t>(table.rows()));
+    progress.Update(static_cast<uint64_t>(std::min(building->rows_done(), table.rows())));
+    interrupt::SleepUntil(std::chrono::steady_clock::now() + kIndexPollInterval);
+  }
+}
+
+TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv) {
+  const std::string id = kv.key().substr(table.size() + 1);
+  const Result<uint64_t> number = ParseUint(id, 10);
+  const bool is_number = id.size() == kRowNumberDigits && id[0] == '0' && number.ok();
+  return {
+      .id = is_number ? schema::Value::Number(std::to_string(*number)) : schema::Value::String(id),
+      .value = schema::ParseJson(kv.value(), {.values_max = kv.value().size()})
+                   .value_or(schema::Value::String(kv.value()))};
+}
+
+std::string RowPageJson(const RowPage& page) {
+  const auto to_json = [](const schema::Value& value) {
+    // Unlike ToJson(), JsonString() takes bytes that are not UTF-8.
+    return value.kind == schema::Value::Kind::kString ? JsonString(value.text)
+                                                      : schema::ToJson(value);
+  };
+  JsonArray rows;
+  for (const TableRow& row : page.rows) {
+    rows.Add(JsonObject().Raw("id", to_json(row.id)).Raw("value", to_json(row.value)).End());
+  }
+  return JsonObject().Raw("rows", rows.End()).Text("cursor", EncodeUrlBase64(page.cursor)).End();
+}
+
+}  // namespace
+
+std::optional<ExitCode> RefuseUsage(Context& context, WordCount count) {
+  const std::vector<std::string>& words = context.words();
+  if (words.size() < count.min || words.size() > count.max ||
+      (!words.empty() && words[0].empty())) {
+    return context.Fail(ExitCode::kBadArguments, "wrong arguments: want keelctl " +
+                                                     std::string(context.command().name) + " " +
+                                                     std::string(context.command().usage));
+  }
+  if (!std::ranges::all_of(words, IsUtf8)) {
+    return context.Fail(ExitCode::kBadArguments, "the arguments must be UTF-8 text");
+  }
+  const Printed format = CheckSimpleOrJson(context.style());
+  if (!format.ok()) return context.Print(format);
+  return std::nullopt;
+}
+
+std::string WordToJson(const std::string& word) {
+  const Result<int64_t> number = ParseInt(word, 10);
+  const bool is_integer = number.ok() && std::to_string(*number) == word;
+  const bool is_quoted = word.starts_with('"') && schema::ParseJson(word).ok();
+  if (is_integer || is_quoted || word == "true" || word == "false") return word;
+  return schema::ToJson(schema::Value::String(word));
+}
+
+std::string FormatCell(const Terminal& terminal, const schema::Value* value) {
+  if (value == nullptr) return "";
+  const std::string json = schema::ToJson(*value);
+  const bool is_bare = value->kind == schema::Value::Kind::kString && !value->text.empty() &&
+                       WordToJson(value->text) == json;
+  std::string cell = Printable(is_bare ? value->text : json);
+  if (!terminal.is_terminal() || cell.size() <= kCellBytesMax) return cell;
+  cell.resize(kCellBytesMax);
+  while (!IsUtf8(cell)) cell.pop_back();
+  return cell + "...";
+}
+
+Result<api::TablesResponse> ListTables(Context& context, const std::string& name) {
+  api::ListTablesRequest request;
+  request.set_name(name);
+  auto reply = context.calls().Any<api::TablesResponse>(method::kListTables, request,
+                                                        {.is_idempotent = true});
+  if (reply.ok() && !name.empty() && reply->tables().empty()) {
+    return Internal("the reply lacks the table");
+  }
+  return reply;
+}
+
+std::string DescribeIndex(const api::Index& index) {
+  return (index.unique() ? "unique " : "") + Printable(Join(index.fields(), ","));
+}
+
+ExitCode CreateAndWait(Context& context, const api::CreateTableRequest& request,
+                       TablesPrinter print) {
+  const auto created = context.calls().Any<api::TablesResponse>(method::kCreateTable, request,
+                                                                {.is_idempotent = true});
+  if (!created.ok()) return context.Fail(created.status());
+  const Result<api::TablesResponse> reply = AwaitIndexes(context, request.name());
+  if (!reply.ok()) {
+    const ExitCode code = context.Fail(reply.status());
+    context.terminal().Note("the cluster goes on building the indexes: see keelctl table list");
+    return code;
+  }
+  ExitCode code = ExitCode::kSuccess;
+  for (const api::Index& index : reply->tables(0).indexes()) {
+    const std::string name = DescribeIndex(index);
+    const bool is_wanted =
+        request.has_queue() || std::ranges::count(request.indexes(), name, DescribeIndex) > 0;
+    if (index.state() != api::Index::FAILED || !is_wanted) continue;
+    code = context.Fail(ExitCode::kError, "the index " + Quote(name) +
+                                              " has failed: " + Printable(index.failure()) +
+                                              "; correct the rows, and run this command again");
+  }
+  return code == ExitCode::kSuccess ? print(context, *reply) : code;
+}
+
+ExitCode ConfirmAndDrop(Context& context, const api::DropTableRequest& request,
+                        bool must_be_queue) {
+  const Result<api::TablesResponse> listed = ListTables(context, request.name());
+  if (!listed.ok()) return context.Fail(listed.status());
+  const api::Table& table = listed->tables(0);
+  if (must_be_queue && !table.has_queue()) {
+    return context.Fail(ExitCode::kError, table.name() + " is no queue: use keelctl table drop");
+  }
+  std::string what = (table.has_queue() ? "the queue " : "the table ") + table.name();
+  if (request.has_index())
+    what = "the index " + Quote(DescribeIndex(request.index())) + " of " + what;
+  if (!context.flags().Switch("yes")) {
+    const ExitCode answer = Confirm(context, "Drop " + what + "? Programs that need it will fail.");
+    if (answer != ExitCode::kSuccess) return answer;
+  }
+  const auto reply = context.calls().Any<api::TablesResponse>(method::kDropTable, request);
+  if (!reply.ok()) return context.Fail(reply.status());
+  std::string text = "Dropped " + what + ".\n";
+  if (!request.has_index() && table.rows() > 0) {
+    text += "Its keys stay. To delete them, run: keelctl del --prefix " + table.name() + "/\n";
+  }
+  return context.Print(Show(context.style(), {.simple = [&] { return text; },
+                                              .json = [&] { return JsonOf(*reply) + "\n"; }}));
+}
+
+Result<RowPage> QueryRows(Context& context, const api::QueryRequest& query) {
+  api::TxnRequest request;
+  *request.add_success()->mutable_request_query() = query;
+  const auto reply =
+      context.calls().Any<api::TxnResponse>(method::kKeelTxn, request, {.is_idempotent = true});
+  if (!reply.ok()) return reply.status();
+  if (reply->responses_size() != 1) return Internal("the reply to the query is empty");
+  const api::QueryResponse& found = reply->responses(0).response_query();
+  RowPage page{.cursor = found.cursor()};
+  for (const mvccpb::KeyValue& kv : found.rows())
+    page.rows.push_back(ParseTableRow(query.table(), kv));
+  return page;
+}
+
+ExitCode PrintQuery(Context& context, api::QueryRequest query,
+                    Table (*to_columns)(const Terminal&, const RowPage&)) {
+  const FlagValues& flags = context.flags();
+  const std::optional<std::string> cursor = DecodeUrlBase64(flags.Text("cursor"));
+  if (!cursor.has_value()) {
+    return context.Fail(ExitCode::kBadFeature, "invalid --cursor: use that of the previous page");
+  }
+  query.set_cursor(*cursor);
+  query.set_limit(flags.Integer("limit"));
+  const Result<RowPage> page = QueryRows(context, query);
+  if (!page.ok()) return context.Fail(page.status());
+  if (context.style().format == Format::kJson) return context.Print(RowPageJson(*page) + "\n");
+  if (page->rows.empty()) {
+    context.terminal().Note("Nothing was found.");
+    return ExitCode::kSuccess;
+  }
+  context.Out(to_columns(context.terminal(), *page).DrawPlain());
+  if (!page->cursor.empty()) {
+    context.terminal().Note("For the next page, add --cursor " + EncodeUrlBase64(page->cursor));
+  }
+  return ExitCode::kSuccess;
+}
+
+Result<api::TxnResponse> WriteRows(Context& context, const api::TxnRequest& request) {
+  Result<api::TxnResponse> reply = SendTxn(context.calls(), request);
+  if (client::IsOutcomeUnknown(reply.status())) {
+    return Unavailable(DescribeFailure(reply.status()) +
+                       "; the write may have taken effect, so check before you repeat it");
+  }
+  if (reply.ok() && reply->responses_size() != request.success_size()) {
+    return Internal("the reply to the write is incomplete");
+  }
+  return reply;
+}
+
+ExitCode InsertAndPrint(Context& context, const api::TxnRequest& request) {
+  const Result<api::TxnResponse> reply = WriteRows(context, request);
+  if (!reply.ok()) return context.Fail(reply.status());
+  const api::InsertResponse& inserted = reply->responses(0).response_insert();
+  const auto simple = [&] {
+    return (inserted.number() == 0 ? "OK" : std::to_string(inserted.number())) + "\n";
+  };
+  const auto json = [&] {
+    return JsonObject().Raw("header", JsonOf(reply->header())).Fields(inserted).End() + "\n";
+  };
+  return context.Print(Show(context.style(), {.simple = simple, .json = json}));
+}
+
+}  // namespace keel::ctl

@@ -1,0 +1,67 @@
+// The parts that `table` and `queue` share. The command's thread calls them.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "api/keel/kv.pb.h"
+#include "api/keel/tables.pb.h"
+#include "schema/value.h"
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/output/table.h"
+
+namespace keel::ctl {
+
+struct WordCount {
+  size_t min = 1;
+  size_t max = SIZE_MAX;
+};
+// Checks the arguments and the output format. After a mistake it prints the error, and returns the
+// exit code.
+[[nodiscard]] std::optional<ExitCode> RefuseUsage(Context& context, WordCount count);
+
+// Returns the JSON for a word of the command line: an integer, a boolean or a string.
+[[nodiscard]] std::string WordToJson(const std::string& word);
+// Formats a value for a column. A scalar looks like the word that stands for it.
+[[nodiscard]] std::string FormatCell(const Terminal& terminal, const schema::Value* value);
+
+// ---- definitions ----
+
+// Describes the table or queue with this name, or all of them if it is empty.
+[[nodiscard]] Result<api::TablesResponse> ListTables(Context& context, const std::string& name);
+// Returns "user,status" or "unique email".
+[[nodiscard]] std::string DescribeIndex(const api::Index& index);
+using TablesPrinter = ExitCode (*)(Context&, const api::TablesResponse&);
+// Creates a table or a queue, waits for its indexes, and prints it.
+[[nodiscard]] ExitCode CreateAndWait(Context& context, const api::CreateTableRequest& request,
+                                     TablesPrinter print);
+// Drops a table, a queue or an index, after the user has agreed.
+[[nodiscard]] ExitCode ConfirmAndDrop(Context& context, const api::DropTableRequest& request,
+                                      bool must_be_queue);
+
+// ---- rows ----
+
+inline constexpr size_t kRowNumberDigits = 20;  // of an id that is a number
+
+struct TableRow {
+  schema::Value id;     // a number or a string
+  schema::Value value;  // a string if the key is older than its table, and holds no JSON
+};
+struct RowPage {
+  std::vector<TableRow> rows;
+  std::string cursor;
+};
+[[nodiscard]] Result<RowPage> QueryRows(Context& context, const api::QueryRequest& query);
+// Prints the page that --limit and --cursor choose. `to_columns` lays it out for people.
+[[nodiscard]] ExitCode PrintQuery(Context& context, api::QueryRequest query,
+                                  Table (*to_columns)(const Terminal&, const RowPage&));
+
+// Runs the operations exactly once, in one transaction.
+[[nodiscard]] Result<api::TxnResponse> WriteRows(Context& context, const api::TxnRequest& request);
+// Runs an insert or an enqueue, and prints its number.
+[[nodiscard]] ExitCode InsertAndPrint(Context& context, const api::TxnRequest& request);
+
+}  // namespace keel::ctl

@@ -1,5 +1,6 @@
 #include "jepsen/chaos/attach.h"
 
+#include "base/schema_prefix.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {
@@ -19,11 +20,19 @@ Result<Response> SendToAny(FaultContext* arena, std::string_view path, const Req
   return answer;
 }
 
+std::vector<std::string> PrefixesOfRun(const ChaosArguments& arguments) {
+  std::vector<std::string> prefixes;
+  for (const std::string& name : arguments.workloads) {
+    prefixes.push_back(PrefixOf(name));
+    if (name == "tables") prefixes.push_back(std::string(kCountersPrefix) + PrefixOf(name));
+  }
+  return prefixes;
+}
+
 }  // namespace
 
 Status CheckNoKeys(const ChaosArguments& arguments, FaultContext* arena) {
-  for (const std::string& name : arguments.workloads) {
-    const std::string prefix = PrefixOf(name);
+  for (const std::string& prefix : PrefixesOfRun(arguments)) {
     etcdserverpb::RangeRequest request = RangeOfPrefix(prefix);
     request.set_count_only(true);
     KEEL_ASSIGN_OR_RETURN(const auto found, SendToAny<etcdserverpb::RangeResponse>(
@@ -38,8 +47,8 @@ Status CheckNoKeys(const ChaosArguments& arguments, FaultContext* arena) {
 }
 
 Status RemoveKeys(const ChaosArguments& arguments, FaultContext* arena) {
-  for (const std::string& name : arguments.workloads) {
-    const etcdserverpb::RangeRequest range = RangeOfPrefix(PrefixOf(name));
+  for (const std::string& prefix : PrefixesOfRun(arguments)) {
+    const etcdserverpb::RangeRequest range = RangeOfPrefix(prefix);
     etcdserverpb::DeleteRangeRequest request;
     request.set_key(range.key());
     request.set_range_end(range.range_end());

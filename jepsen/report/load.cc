@@ -14,8 +14,9 @@ constexpr int64_t kIntervalsOnScreen = 100;
 constexpr int64_t kTimeNsMax = 1'000'000'000'000'000'000;
 
 CallKind KindOf(const Operation& operation) {
-  constexpr std::array<std::string_view, 8> kReads = {"read",   "get",     "check", "version",
-                                                      "leader", "read-at", "renew", "keepalive"};
+  constexpr std::array<std::string_view, 10> kReads = {"read",   "get",     "check", "version",
+                                                       "leader", "read-at", "renew", "keepalive",
+                                                       "query",  "verify"};
   if (operation.f == "watch" || operation.f == "campaign") return CallKind::kWait;
   const auto reads = [](const Value& part) {
     return !part.items.empty() && part.items.front().IsKeyword("r");

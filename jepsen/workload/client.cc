@@ -28,6 +28,7 @@ bool CertainlyNotDone(const Status& status) {
   switch (status.code()) {
     case Code::kInvalidArgument:
     case Code::kNotFound:
+    case Code::kAlreadyExists:
     case Code::kFailedPrecondition:
     case Code::kOutOfRange:
     case Code::kUnimplemented:

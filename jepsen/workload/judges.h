@@ -44,6 +44,19 @@ Result<Report> JudgeRevisions(const PairedHistory& history);
 // and no refused one. An order is refused only if the stock was too small during the call.
 Result<Report> JudgeOrders(const PairedHistory& history);
 
+// Checks the table of orders and the queue of tasks of each shop, which is the :key.
+//   :insert    ID adds an order and a task that refers to it; returns the order's number
+//   :claim     returns [NUMBER CLAIM] for the task of an order, or nil
+//   :finish    [NUMBER CLAIM] deletes that task, and adds one to the order's count DONE
+//   :query     FIELD returns two lists of [VALUE NUMBER] from one revision: what the index has
+//              found, and the matching rows by number; the field "code" is unique
+//   :verify    returns a problem that the server has found in its indexes, or nil
+//   :read      returns {:last NUMBER, :orders [[NUMBER ID DONE] ...], :tasks [NUMBER ...]}
+// Other operations are ignored. Indexes match their rows, and the numbers have no gap. Each
+// acknowledged order is there once, and no refused one. Each order either has its task, or was
+// finished once, under its last claim.
+Result<Report> JudgeTables(const PairedHistory& history);
+
 // Checks keys with a TTL. One client calls these on a :key, and stops when it has overwritten the
 // key, when the key is gone, or when the outcome of a write is unknown:
 //   :put, :renew  give the key a TTL in milliseconds; :renew may return :gone

@@ -35,6 +35,11 @@ constexpr std::array kWorkloads = {
                   .weight = 8,
                   .make = &MakeExpiry,
                   .keel_only = true},
+    WorkloadEntry{.name = "tables",
+                  .help = "a table with indexes, and a queue with workers",
+                  .weight = 12,
+                  .make = &MakeTables,
+                  .keel_only = true},
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
 // Fuzzes the commands of the store. A command that decodes must encode to the same bytes, and after
 // it is applied the store must still answer, with a revision that has not decreased. Its keys with
-// a deadline, and only these, must expire.
+// a deadline, and only these, must expire. Its indexes must match their rows.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/schema_prefix.h"
+#include "kv/read/table_report.h"
 #include "kv/store/store.h"
 #include "tests/support/kv/memory_engine.h"
 
@@ -26,8 +28,8 @@ Status ApplyOne(Store* store, const std::string& payload, std::vector<Outcome>* 
   return store->Apply(std::span(&entry, 1), outcomes);
 }
 
-// Returns commands that create a few keys, a lease and a session, so that fuzzed commands find some
-// data.
+// Returns commands that create a few keys, a lease, a session, a table and a queue, so that fuzzed
+// commands find some data.
 std::vector<std::string> PreparedState() {
   std::vector<std::string> payloads;
   const auto add = [&payloads](Operation operation) {
@@ -37,6 +39,13 @@ std::vector<std::string> PreparedState() {
   add(SessionOpenOp{.id = SessionId(1)});
   for (const char* key : {"a", "b", "c"}) add(PutOp{.key = key, .value = key, .lease = LeaseId(1)});
   add(PutOp{.key = "n", .value = "41", .ttl_ms = 10});
+  add(TableOp{.name = "t", .indexes = {{{"a", "b"}}, {{"u"}, /*is_unique=*/true}}});
+  add(TableOp{.name = "q", .is_queue = true});
+  add(PutOp{.key = "t/a", .value = R"({"a":1,"b":"b","u":1})", .lease = LeaseId(1)});
+  add(PutOp{.key = "t/b", .value = R"({"a":1,"u":2,"o":{"a":1}})"});
+  const InsertOp task{.table = "q", .value = "{}", .is_task = true};
+  add(TxnOp{.success = {task, task}});
+  add(TxnOp{.success = {ClaimOp{.queue = "q"}}});
   add(CompactOp{.revision = Revision(2)});
   return payloads;
 }
@@ -71,6 +80,22 @@ void RunRubbish(const std::string& input) {
   KEEL_CHECK(store.state() == before);
 }
 
+void VerifyTables(const ReadView& view) {
+  const Result<std::vector<Table>> tables = ReadTables(view);
+  KEEL_CHECK(tables.ok());
+  for (const Table& table : *tables) {
+    TableVerifier verifier(view, table);
+    while (!verifier.done()) KEEL_CHECK(verifier.Step().ok());
+    KEEL_CHECK(verifier.findings().problems.empty()) << verifier.findings().problems.front();
+  }
+}
+
+// Index entries leave together with their rows.
+uint64_t CountOwnKeys(const Store& store) {
+  return store.state().live_keys -
+         store.view()->Range({.keys = PrefixRange(kTablesPrefix)}).value().count;
+}
+
 void Run(std::string_view input) {
   const auto command = DecodeCommand(input);
   if (!command.has_value()) return RunRubbish(std::string(input));
@@ -90,6 +115,8 @@ void Run(std::string_view input) {
   KEEL_CHECK(DecodeOutcome(EncodeOutcome(outcome)) == outcome);
   const auto all = store.view()->Range({.keys = PrefixRange("")});
   KEEL_CHECK(all.ok() && all->count == store.state().live_keys);
+  VerifyTables(*store.view());
+  const uint64_t own_keys = CountOwnKeys(store);
   constexpr uint64_t kEndOfTimeMs = INT64_MAX;
   const auto has_deadline = [](const KeyValue& kv) { return kv.expires_at_ms != 0; };
   const auto expiring = static_cast<uint64_t>(std::ranges::count_if(all->kvs, has_deadline));
@@ -99,7 +126,8 @@ void Run(std::string_view input) {
     const std::string expire = EncodeClusterCommand(ExpireKeysOp());
     KEEL_CHECK(ApplyOne(&store, expire, &outcomes, kEndOfTimeMs).ok());
   }
-  KEEL_CHECK(store.state().live_keys == all->count - expiring);
+  KEEL_CHECK(CountOwnKeys(store) == own_keys - expiring);
+  VerifyTables(*store.view());
 }
 
 }  // namespace

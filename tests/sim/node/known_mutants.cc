@@ -41,6 +41,7 @@ const std::vector<KnownMutant>& KnownMutants() {
         {Mutant::kRefusesOldestWrite, "kRefusesOldestWrite", "a full session blocks itself"},
         {Mutant::kAddRepeated132, "kAddRepeated132", "a retry in a session adds again"},
         {Mutant::kKeyExpiresEarly133, "kKeyExpiresEarly133", "keys expire two seconds early"},
+        {Mutant::kOldEntryStays, "kOldEntryStays", "a put leaves its row's old index entry"},
         KEEL_NODE_MUTANT_LIST(KEEL_MUTANT_ROW) KEEL_ARCHIVE_MUTANT_LIST(KEEL_MUTANT_ROW)
             KEEL_LINK_MUTANT_LIST(KEEL_MUTANT_ROW)
 #undef KEEL_MUTANT_ROW

@@ -204,6 +204,8 @@ bool LivenessPhase::Run() {
   if (!answered) return false;
   const auto not_expired = [this] { return simulation_->orders().WhyNotExpired(); };
   if (!Await(kKeysExpireUs + TimeoutsUs(kLeaderTimeouts), "keys-expire", not_expired)) return false;
+  const auto not_built = [this] { return simulation_->shipping().WhyNotBuilt(); };
+  if (!Await(kEndUs, "indexes-are-built", not_built)) return false;
   if (!Await(kEndUs, "replicas-equal", [this] { return WhyNotEqual(); })) return false;
   if (!AllMembersCanRead() || !StatesAreEqual() || !ArchiveIsWhole()) return false;
   // This wait comes last, because a lease may still expire during the others.
@@ -328,6 +330,7 @@ bool LivenessPhase::Judge() {
   simulation_->watch_clients().Check();
   simulation_->leases().Check();
   simulation_->orders().Check();
+  simulation_->shipping().Check();
   return simulation_->checker().IsClean();
 }
 

@@ -33,10 +33,11 @@ std::string RevisionHistory::Add(std::shared_ptr<const kv::RevisionEvents> publi
   std::string wrong;
   for (const kv::Event& event : published->events) {
     touched_[event.kv.key].push_back(published->revision);
-    // The value of a counter names no operation.
-    if (event.kind != kv::EventKind::kPut || event.kv.value.find(' ') == std::string::npos)
-      continue;
+    // Counters, rows and the definitions of tables name no operation.
     const OpNumber op = OpOfValue(event.kv.value);
+    if (event.kind != kv::EventKind::kPut || op == 0 ||
+        event.kv.value.find(' ') == std::string::npos)
+      continue;
     const auto [place, is_new] = places_.emplace(op, published->revision);
     if (!is_new && place->second != published->revision) {
       wrong = "operation " + std::to_string(op) + " took effect at revision " +

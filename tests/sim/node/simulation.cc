@@ -107,6 +107,7 @@ void Simulation::StartClients() {
   clients_.Start();
   bank_.Start();
   sessions_.Start();
+  shipping_.Start();
   leases_.Start();
   steady_lease_.Start();
   watch_clients_.StartClients();

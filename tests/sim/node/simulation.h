@@ -22,6 +22,7 @@
 #include "tests/sim/node/sessions.h"
 #include "tests/sim/node/settings_model.h"
 #include "tests/sim/node/shared_archive.h"
+#include "tests/sim/node/shipping.h"
 #include "tests/sim/node/steady_lease.h"
 #include "tests/sim/node/timeline.h"
 #include "tests/sim/node/upgrades.h"
@@ -96,6 +97,7 @@ class Simulation final : private sim::PhaseListener {
   [[nodiscard]] RequestTracker& tracker() { return tracker_; }
   [[nodiscard]] Leases& leases() { return leases_; }
   [[nodiscard]] const Orders& orders() const { return orders_; }
+  [[nodiscard]] const Shipping& shipping() const { return shipping_; }
   [[nodiscard]] Sessions& sessions() { return sessions_; }
   [[nodiscard]] WatchClients& watch_clients() { return watch_clients_; }
   [[nodiscard]] SharedArchive& shared_archive() { return shared_archive_; }
@@ -130,6 +132,7 @@ class Simulation final : private sim::PhaseListener {
   Bank bank_;
   Orders orders_;
   Sessions sessions_;
+  Shipping shipping_{&tracker_};
   Leases leases_;
   SteadyLease steady_lease_{&tracker_};
   WatchClients watch_clients_;

@@ -1,11 +1,12 @@
 """Sends random requests to every method of a cluster, between restarts and snapshots.
 
 The members describe their methods by reflection, so a new method needs no change here. No member may
-end by itself, each must start again, and in the end all must have the same keys. A failure names its
-seed for --seed, but only the requests are repeatable, not the timing."""
+end by itself, each must start again, and in the end all must have the same keys, and indexes that
+match their rows. A failure names its seed for --seed, but only the requests are repeatable, not the timing."""
 
 import collections
 import contextlib
+import itertools
 import random
 
 import grpc
@@ -28,7 +29,24 @@ NUMBERS = (0, 0, 0, 1, 1, 2, 3, 7, 100, -1, -7, 2**31 - 1, 2**63 - 1, -(2**63))
 NUMBER_BITS = {Field.CPPTYPE_INT32: -32, Field.CPPTYPE_INT64: -64, Field.CPPTYPE_UINT32: 32, Field.CPPTYPE_UINT64: 64}
 STANDBY = "/keel.api.Standby/"
 KEEL_TXN = "/keel.api.KV/Txn"
+TABLES = "/keel.api.Tables/"
+ROWS = ('{"a": 1}', '{"a": 2, "b": "x"}', '{"a": "x", "u": 1}', '{"b": true, "u": 2}', '{"u": null, "o": {"a": 1}}', '{"o": {"b": [1]}}')
+# The messages of tables mostly get these values, by the name of the field, so that many are valid.
+TABLE_VALUES = {
+    **dict.fromkeys(("name", "table"), ("rows",)), "queue": ("tasks",), "id": ("1", "1", "1", f"{1:020}"), "cursor": ("",), "revision": (0,),
+    **dict.fromkeys(("value", "body", "set", "base"), ROWS), **dict.fromkeys(("expected", "equal"), ("{}", '{"a": 1}')),
+    **dict.fromkeys(("field", "fields", "remove", "order_by"), ("a", "b", "u")), "insert": (0,),
+    **dict.fromkeys(("at_least", "above", "at_most", "below"), ("", "1", '"x"')),
+    **dict.fromkeys(("ttl_ms", "delay_ms", "duration_ms", "wait_ms", "backoff_ms", "max_attempts", "limit"), (0, 1, 50))}
+# How often some of their fields are left out.
+TABLE_GAPS = {**dict.fromkeys(("id", "value", "body", "number", "claim"), 0.05),
+              **dict.fromkeys(("references", "min", "max", "at_least", "above", "at_most", "below"), 0.9)}
+TABLE_OPERATIONS = ("request_insert", "request_update", "request_query", "request_enqueue", "request_claim", "request_settle")
 STATES = ("plain", "no_space", "corrupt", "fenced", "auth")
+
+
+def is_of_tables(kind):
+    return kind.containing_type.file.name.endswith("/tables.proto")
 
 
 class Fuzzer:
@@ -42,6 +60,7 @@ class Fuzzer:
         self.root = []  # the metadata of root, while auth is on
         self.session, self.sequence, self.revision = 0, 0, 1
         self.successes = collections.Counter()
+        self.table_values = dict(TABLE_VALUES)
 
     def call(self, path, at=0, **fields):
         """Makes a call that must succeed, but may first meet an election or the connection of a killed member."""
@@ -60,7 +79,20 @@ class Fuzzer:
         wait_for(f"{path} is answered", is_answered, TIMEOUT_S)
         return self.factory.GetPrototype(method.output_type).FromString(replies[0])
 
+    def prepare_tables(self):
+        """Creates what random calls have removed, and claims a task for them to settle."""
+        self.call(TABLES + "Create", name="tasks", queue={})
+        with contextlib.suppress(grpc.RpcError):  # random calls may have used up its indexes, or the values of a unique one
+            self.call(TABLES + "Create", name="rows", indexes=[{"fields": ["a", "b"]}, {"fields": ["u"], "unique": True}])
+            self.call("/etcdserverpb.KV/Put", key=b"rows/1", value=ROWS[0].encode())
+        self.call(KEEL_TXN, success=[{"request_enqueue": {"queue": "tasks", "body": "{}"}}])
+        task = self.call(TABLES + "Claim", queue="tasks").task
+        self.table_values.update(number=(task.number,), claim=(task.claim,))
+
     def pick(self, kind):
+        if is_of_tables(kind) and kind.name in self.table_values and self.random.random() < 0.95:
+            value = self.random.choice(self.table_values[kind.name])
+            return value.encode() if kind.type == Field.TYPE_BYTES else value
         if kind.cpp_type == Field.CPPTYPE_STRING:
             text = self.random.choice(TEXTS)
             return text if kind.type == Field.TYPE_STRING else text.encode()
@@ -75,7 +107,8 @@ class Fuzzer:
     def fill(self, message, depth=0):
         message.SetInParent()
         for kind in self.random.sample(list(message.DESCRIPTOR.fields), len(message.DESCRIPTOR.fields)):
-            if self.random.random() < (0.05 if kind.number <= 1 or kind.containing_oneof else 0.6) or depth > 5:
+            gap = 0.05 if kind.number <= 1 or kind.containing_oneof else 0.6
+            if self.random.random() < (TABLE_GAPS.get(kind.name, gap) if is_of_tables(kind) else gap) or depth > 5:
                 continue
             is_repeated = kind.label == Field.LABEL_REPEATED
             for _ in range(self.random.randrange(4) if is_repeated else 1):
@@ -90,8 +123,17 @@ class Fuzzer:
 
     def make_request(self, path):
         request = self.factory.GetPrototype(self.methods[path].input_type)()
-        if path != KEEL_TXN or self.random.random() < 0.5:
-            return self.fill(request)
+        if path != KEEL_TXN or self.random.random() < 0.25:
+            self.fill(request)
+            if path == TABLES + "Create" and request.name == "rows":
+                request.ClearField("queue")
+            return request
+        if self.random.random() < 0.6:
+            for name in self.random.choices(TABLE_OPERATIONS, k=self.random.choice((1, 1, 2, 3))):
+                operation = self.fill(getattr(request.success.add(), name))
+                if name == "request_insert" and self.random.random() < 0.7:
+                    operation.ClearField("id")
+            return request
         # Few random requests have valid placeholders and TTLs.
         key, value = (self.random.choice(TEXTS).encode() for _ in range(2))
         request.success.add(request_add={"key": b"next", "delta": self.random.choice((1, 1, -1, 99)), "placeholder": b"@@@@"})
@@ -118,7 +160,7 @@ class Fuzzer:
 
     def call_randomly(self, paths, times):
         """Calls each method so often, and those of keys more often."""
-        paths = [path for path in paths for _ in range(times * (8 if ".KV/" in path else 1))]
+        paths = [path for path in paths for _ in range(times * (20 if path == KEEL_TXN else 8 if ".KV/" in path else 1))]
         self.random.shuffle(paths)
         for first in range(0, len(paths), 20):
             for path, call in [(path, call) for path in paths[first:first + 20] for call in self.start(path)]:
@@ -196,6 +238,7 @@ def fuzz(cluster, rounds):
         fuzzer.call("/etcdserverpb.Auth/RoleAdd", name="root")
         fuzzer.call("/etcdserverpb.Auth/UserGrantRole", user="root", role="root")
         for number in range(rounds):
+            fuzzer.prepare_tables()
             fuzzer.enter(STATES[number % len(STATES)])
             run_round()
             late = cluster.members[1 + number % 2]
@@ -220,6 +263,9 @@ def fuzz(cluster, rounds):
         hashes = {fuzzer.call("/etcdserverpb.Maintenance/HashKV", at, revision=fuzzer.revision).hash
                   for at in range(3) if fuzzer.call("/etcdserverpb.KV/Range", at, key=b"a")}
         assert len(hashes) == 1, "the number of different hashes"
+        fuzzer.prepare_tables()
+        for at, name in itertools.product(range(3), ("rows", "tasks")):
+            assert not fuzzer.call(TABLES + "Verify", at, name=name).problems
 
 
 def test_members_survive_random_requests_in_every_state(cluster):

@@ -24,7 +24,7 @@ FRAME_BYTES = 16_384
 HTTP_PATH_OPTION = 50501  # of api/keel/http.proto
 JSON_MESSAGES_MAX = 1_000
 compress = functools.cache(gzip.compress)
-OK, DENIED, WAITS = "OK", "PERMISSION_DENIED", "DEADLINE_EXCEEDED"
+OK, DENIED, WAITS, TOO_MUCH = "OK", "PERMISSION_DENIED", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED"
 
 
 @dataclasses.dataclass
@@ -54,9 +54,9 @@ def txn(*operations, **fields):
                                    for each in operations], **fields)
 
 
-# etcd's messages keep Keel's fields as unknown ones. Field 1000 has the tag c0 3e as a number, and c2 3e as a message.
+# etcd's messages keep Keel's fields as unknown ones. Field 1000 has the tag c0 3e as a number.
 def add(key, placeholder=b""):
-    return rpc.RequestOp.FromString(b"\xc2\x3e" + field(1, field(1, key) + field(5, placeholder))[1:])
+    return rpc.RequestOp.FromString(long_field(1000, field(1, key) + field(5, placeholder)))
 
 
 def put_for_a_moment(key):
@@ -81,6 +81,29 @@ def puts_and_deletes(count):
                  for kind, name in ((rpc.DeleteRangeRequest, b"d"), (rpc.PutRequest, b"p")) for number in range(count)])
 
 
+def long_field(number, data):
+    """Encodes a field with a number from 16 to 2047."""
+    return bytes([(number << 3 | 2) & 127 | 128, number >> 4]) + field(1, data)[1:]
+
+
+def on_table(kind, name, rest=b""):
+    number = {"insert": 1001, "update": 1002, "query": 1003, "enqueue": 1004, "claim": 1005}[kind]
+    return rpc.RequestOp.FromString(long_field(number, table(name) + rest))
+
+
+def update(name, number, changes):
+    return on_table("update", name, field(2, b"%d" % number) + changes)
+
+
+def table(name, indexes=()):
+    """Each index is a sequence of field names. Every request on tables has the name in its first field."""
+    return field(1, b"data/" + name) + b"".join(field(2, b"".join(field(1, each.encode()) for each in index)) for index in indexes)
+
+
+def json_row(**fields):
+    return json.dumps(fields, separators=(",", ":")).encode()
+
+
 def watch(**fields):
     return rpc.WatchRequest(create_request=rpc.WatchCreateRequest(**fields))
 
@@ -98,6 +121,28 @@ NEAR_MISSES = [b"x" * 30 + bytes([letter]) + b"x" for letter in b"ABCDEFGH"]
 PUTS_OF_LONG_KEYS = [rpc.PutRequest(key=LONG_KEY + b"%d" % number) for number in range(88)]
 COUNT_MANY = rpc.Compare(**MANY, target=1001, result=rpc.Compare.NOT_EQUAL).SerializeToString() + b"\xc8\x3e\xff\xff\x7f"
 LEASE_ID = b"\x08\x01"
+TABLES = "/keel.api.Tables/"
+TABLE_ROWS = 4_000
+EIGHT_INDEXES = ("abc", "acb", "bac", "bca", "cab", "cba", "ab", "ba")
+SMALL_ROW, LONG_ROW = json_row(a=1, b=2, c=3), json_row(**dict.fromkeys("abc", "x" * 512))
+# An update parses each level of this row again.
+DEEP_ROW = b'{"a":1,"o":' * 8 + json_row(list=[0] * 300_000) + b"}" * 8
+QUERY_ROWS = table(b"rows") + field(3, b"a")
+QUERY_DIFFERS = rpc.Compare.FromString(rpc.Compare(target=1002, result=rpc.Compare.NOT_EQUAL).SerializeToString()
+                                       + long_field(1002, field(1, QUERY_ROWS)))
+TABLE_TXNS = [
+    Attack("many inserts into eight indexes", nest([on_table("insert", b"new", field(2, SMALL_ROW))] * 4_000), 1),
+    Attack("inserts with long index entries", nest([on_table("insert", b"new", field(2, LONG_ROW))] * 800), 1),
+    Attack("updates of long index entries", nest([update(b"long", number, field(7, field(1, b"c") + b"\x10\x01")) for number in range(500)]), 1),
+    Attack("updates of a large row", txn(*[update(b"deep", 0, field(4, b"{}"))] * 128), 2, result=TOO_MUCH),
+    Attack("an update of nested objects", txn(update(b"deep", 0, field(4, DEEP_ROW) + field(5, DEEP_ROW.replace(b"[0", b"[1")))), 1),
+    Attack("an update of many fields", txn(update(b"deep", 0, b"".join(field(7, field(1, b"%d" % number)) for number in range(100_000)))),
+           1, result="INVALID_ARGUMENT"),
+    Attack("queries of many rows", txn(*[on_table("query", b"rows", field(3, b"a"))] * 16), 1),
+    Attack("queries of large rows", txn(*[on_table("query", b"deep", field(3, b"a"))] * 128), 1, result=TOO_MUCH),
+    Attack("a write with queries as conditions", txn(PUT, compare=[QUERY_DIFFERS] * 128), 1),
+    Attack("many claims that pass each other", nest([on_table("claim", b"tasks", b"\x10\x01")] * TABLE_ROWS), 1, result=TOO_MUCH),
+    Attack("many tasks", nest([on_table("enqueue", b"unread", field(2, b"0"))] * 8_000), 1)]
 ROOT_ONLY = {
     "etcdserverpb.KV": "Compact",
     "etcdserverpb.Cluster": "MemberAdd MemberRemove MemberUpdate MemberPromote",
@@ -132,11 +177,12 @@ TABLE = {
     KV + "RangeStream": [Attack("large values", rpc.RangeRequest(**LARGE), 1_000)],
     KV + "Put": [Attack("a lease with many keys", rpc.PutRequest(key=b"data/written", lease=LEASE), 1_000),
                  Attack("copies a large value", rpc.PutRequest(key=b"data/large/1", ignore_value=True, prev_kv=True), 10)],
-    KV + "DeleteRange": [Attack("deleted keys", rpc.DeleteRangeRequest(**GONE), 3)],
+    KV + "DeleteRange": [Attack("deleted keys", rpc.DeleteRangeRequest(**GONE), 3),
+                         Attack("rows with eight indexes", rpc.DeleteRangeRequest(**prefix(b"deleted")), 3)],
     KV + "Txn": [Attack("gets of a large value", txn(*[GET_LARGE] * 4), 1_000),
-                 Attack("a huge reply", txn(*[rpc.RangeRequest(**LARGE)] * 128), 1, result="RESOURCE_EXHAUSTED"),
+                 Attack("a huge reply", txn(*[rpc.RangeRequest(**LARGE)] * 128), 1, result=TOO_MUCH),
                  Attack("counts in a session", txn(*[rpc.RangeRequest(**MANY, count_only=True)] * 128), 5, in_session=True),
-                 Attack("a write with a huge reply", txn(PUT, *[rpc.RangeRequest(**LARGE)] * 127), 2, result="RESOURCE_EXHAUSTED"),
+                 Attack("a write with a huge reply", txn(PUT, *[rpc.RangeRequest(**LARGE)] * 127), 2, result=TOO_MUCH),
                  Attack("many puts and deletes", puts_and_deletes(8_000), 1),
                  Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
                  Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
@@ -164,11 +210,37 @@ TABLE = {
                                        Attack("a long name", field(1, LONG), 10, result=WAITS)],
     "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
                          Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
-                         Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result="RESOURCE_EXHAUSTED"),
+                         Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result=TOO_MUCH),
                          Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, *PUTS_OF_LONG_KEYS), 1, leaves_long_key=True),
-                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3)],
+                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3),
+                         *TABLE_TXNS],
+    TABLES + "Create": [Attack("eight indexes over many rows", table(b"plain", EIGHT_INDEXES)),
+                        Attack("too many indexes", table(b"refused", [[str(number)] for number in range(100_000)]), 3, result="INVALID_ARGUMENT")],
+    TABLES + "Drop": [Attack("eight indexes over many rows", table(b"dropped"))],
+    TABLES + "List": [Attack("many long definitions", b"", 10)],
+    TABLES + "Verify": [Attack("many rows", table(b"rows"), 5), Attack("large rows", table(b"deep"), 1)],
+    TABLES + "Claim": [Attack("many workers that wait", table(b"idle") + b"\x18\xff\xff\x7f", 1_000, result=WAITS),
+                       Attack("a large task, for a moment", table(b"heavy") + b"\x10\x01", 10)],
 }
 ROWS = sorted(((path, attack) for path, attacks in TABLE.items() for attack in attacks), key=lambda row: row[1].leaves_long_key)
+
+
+def prepare_tables(member):
+    for name in (b"new", b"long", b"deep", b"deleted", b"dropped"):
+        call(member, TABLES + "Create", table(name, EIGHT_INDEXES))
+    call(member, TABLES + "Create", table(b"rows", ["a"]))
+    for name in (b"tasks", b"unread", b"idle", b"heavy"):
+        call(member, TABLES + "Create", table(name) + field(3, b"\x08\xff\x7f"))  # with many attempts
+    for number in range(900):
+        call(member, TABLES + "Create", table(b"empty/%d" % number, [[letter * 128 for letter in index] for index in EIGHT_INDEXES]))
+    contents = {**dict.fromkeys((b"plain", b"deleted", b"dropped"), (SMALL_ROW, 2_000, 125)), b"rows": (SMALL_ROW, TABLE_ROWS, 125),
+                b"long": (json_row(a="x" * 512, b="x" * 512), 500, 125), b"deep": (DEEP_ROW, 4, 1)}
+    for name, (value, count, batch) in contents.items():
+        for first in range(0, count, batch):
+            call(member, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/%s/%d" % (name, number), value=value)
+                                           for number in range(first, first + batch))))
+    call(member, "/keel.api.KV/Txn", nest([on_table("enqueue", b"tasks", field(2, b"0"))] * TABLE_ROWS))
+    call(member, "/keel.api.KV/Txn", txn(on_table("enqueue", b"heavy", field(2, DEEP_ROW))))
 
 
 def prepare(cluster):
@@ -182,6 +254,7 @@ def prepare(cluster):
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**GONE))
     for number in range(8):
         call(member, KV + "Put", rpc.PutRequest(key=b"data/large/%d" % number, value=LONG))
+    prepare_tables(member)
     commands = ["user add root:root", "user grant-role root root"]
     for user, permission in (("reader", "read data/"), ("writer", "readwrite data/"), ("other", "readwrite other/")):
         commands += [f"user add {user}:{user}", f"role add {user}", f"user grant-role {user} {user}",

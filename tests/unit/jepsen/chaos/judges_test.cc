@@ -183,6 +183,61 @@ TEST(JudgeOrders, TheVerdictIsUnknownIfEveryOrderFails) {
   EXPECT_EQ(FindingOf(JudgeOrders(Of(Order("[10 -5]", "fail") + Books(0, 0, "", "")))), "unknown");
 }
 
+std::string OnTables(const std::string& f, const std::string& input, const std::string& result) {
+  return Exchange(":f :" + f + ", :key 0", input, result);
+}
+
+std::string Rows(int last, const std::string& orders, const std::string& tasks) {
+  return OnTables(
+      "read", "nil",
+      "{:last " + std::to_string(last) + ", :orders [" + orders + "], :tasks [" + tasks + "]}");
+}
+
+// The order 10 has got the number 1 before these calls.
+std::string JudgeRows(const std::string& calls) {
+  return FindingOf(JudgeTables(Of(OnTables("insert", "10", "1") + calls)));
+}
+
+TEST(JudgeTables, EachAcknowledgedOrderIsThereOnceAndTheNumbersHaveNoGap) {
+  const std::string one = Rows(1, "[1 10 0]", "1");
+  const std::string two = Rows(2, "[1 10 0] [2 11 0]", "1 2");
+  EXPECT_EQ(JudgeRows(OnTables("insert", "11", "info") + one + two), "good");
+  EXPECT_EQ(JudgeRows(OnTables("insert", "11", "2") + one), "lost-order");
+  EXPECT_EQ(JudgeRows(OnTables("insert", "11", "1") + two), "lost-order");
+  EXPECT_EQ(JudgeRows(OnTables("insert", "11", "fail") + two), "refused-order-exists");
+  EXPECT_EQ(JudgeRows(two), "unknown-order");
+  EXPECT_EQ(JudgeRows(Rows(2, "[1 10 0] [2 10 0]", "1 2")), "order-twice");
+  EXPECT_EQ(JudgeRows(Rows(2, "[2 10 0]", "2")), "number-gap");
+  EXPECT_EQ(JudgeRows(Rows(2, "[1 10 0]", "1")), "number-gap");
+}
+
+TEST(JudgeTables, AnOrderHasItsTaskOrWasFinishedOnceUnderItsLastClaim) {
+  const std::string claims = OnTables("claim", "nil", "[1 5]") + OnTables("claim", "nil", "[1 7]");
+  const std::string first = OnTables("finish", "[1 5]", "[1 5]");
+  const std::string last = OnTables("finish", "[1 7]", "[1 7]");
+  EXPECT_EQ(JudgeRows(claims + last + Rows(1, "[1 10 1]", "")), "good");
+  EXPECT_EQ(JudgeRows(claims + first), "lost-claim-finishes");
+  EXPECT_EQ(JudgeRows(claims + last + last), "finished-twice");
+  EXPECT_EQ(JudgeRows(claims + last + Rows(1, "[1 10 0]", "1")), "lost-finish");
+  EXPECT_EQ(JudgeRows(Rows(1, "[1 10 2]", "")), "finished-twice");
+  EXPECT_EQ(JudgeRows(Rows(1, "[1 10 0]", "")), "lost-task");
+  EXPECT_EQ(JudgeRows(Rows(1, "[1 10 1]", "1")), "extra-task");
+  EXPECT_EQ(JudgeRows(Rows(1, "[1 10 0]", "1 2")), "extra-task");
+}
+
+TEST(JudgeTables, IndexesMatchTheirRows) {
+  const auto judge = [](const std::string& field, const std::string& found) {
+    return JudgeRows(OnTables("query", field, "[[" + found + "] [[8 1] [7 2] [8 3]]]"));
+  };
+  EXPECT_EQ(judge(R"("user")", "[7 2] [8 1] [8 3]"), "good");
+  EXPECT_EQ(judge(R"("code")", "[7 2] [8 1] [8 3]"), "not-unique");
+  for (const char* found : {"[7 2] [8 1]", "[7 2] [8 3] [8 1]", "[7 2] [8 1] [8 3] [9 4]"}) {
+    EXPECT_EQ(judge(R"("user")", found), "wrong-index") << found;
+  }
+  EXPECT_EQ(JudgeRows(OnTables("verify", "nil", "nil")), "good");
+  EXPECT_EQ(JudgeRows(OnTables("verify", "nil", R"("an entry has no row")")), "wrong-index");
+}
+
 std::string OnKey(int64_t ms, const std::string& f, const std::string& result,
                   const std::string& input = "nil") {
   return Exchange(":f :" + f + ", :key 1, :time " + std::to_string(ms * 1'000'000), input, result);

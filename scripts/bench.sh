@@ -14,6 +14,10 @@ These compare Keel with the current etcd, or with the programs after --peer, suc
   --partitions  Failover from a leader that is frozen or cut off, libkeel's longest wait, and
                 needless elections under load, jitter and slow syncs. It needs root.
 
+This compares Keel with PostgreSQL:
+  --shop        Orders, pages of orders and a task queue, through Keel's Go library, also in a store
+                that has aged. It needs Go, and micromamba or an installed PostgreSQL.
+
 These measure Keel alone:
   --costs       Another user's latency beside the most expensive request of each method.
   --backup      With SeaweedFS: puts beside the archive, writes lost in a disaster, requests, and
@@ -30,7 +34,7 @@ command_bench() {
   local -a programs=(keeld) packages=()
   case "${name}" in
     apps) programs+=(slow-syncs) ;;
-    aged | costs) ;;
+    aged | costs | shop) ;;
     restart | data | scenarios) programs+=(data-load) ;;
     partitions)
       programs+=(steady-client slow-syncs)

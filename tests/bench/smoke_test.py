@@ -106,6 +106,6 @@ def test_the_scenarios_have_all_their_figures(steady_leader):
     assert float(re.search(r"client busy, % +(\S+)", output)[1]) > 0, "the client measures its CPU time"
 
 
-@pytest.mark.parametrize("name", ["data", "backup"])
+@pytest.mark.parametrize("name", ["data", "backup", "shop"])
 def test_the_long_benchmarks_describe_their_flags(name):
     assert "--only" in bench(name, "--help")

@@ -1,0 +1,183 @@
+"""Compares tables and queues with PostgreSQL, in the everyday tasks of a shop. Keel is called through its Go library.
+
+Three members of Keel run beside a PostgreSQL with two standbys, one of which must have synced each commit. PostgreSQL does a little
+less than Keel: it reads at its primary without asking a majority, and its order numbers may have gaps. Both run on this machine with
+their default settings, and take turns. The table shows medians, and only the ratios mean something.
+
+An order has 300 bytes, and is indexed by its user and its status. The shop begins with 20 orders for each of 200 users.
+With --aged, a second cluster of Keel first gets that many further orders and finished tasks, and is compared with the young one.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+from tests.bench.data_side import describe_machine, require, run_main, show_progress
+from tests.bench.report import medians, print_heading, print_row
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import Cluster
+from tests.support.fetch import fetch
+from tests.support.ports import free_ports
+from tests.support.settings import TOOLS
+
+# For each load of the program in shop/: its label and its callers. Those that add orders come last, so that the others
+# see a store of a known size.
+LOADS = {
+    "page": ("a user's newest 20 orders", 32),
+    "status": ("change an order's status", 32),
+    "queue": ("enqueue, claim and finish", 32),
+    "orders": ("orders of 1,000 products", 64),
+    "hot": ("orders of one product", 64),
+}
+FILL_CALLERS = 32
+CONDA_PACKAGE = "postgresql=18"
+
+
+class Postgres:
+    """A primary with two standbys. `stack` stops them, and deletes their data."""
+
+    def __init__(self, stack, programs):
+        self.stack = stack
+        self.programs = programs
+        self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="keel-postgres-")))
+        # PostgreSQL refuses to run as root.
+        self.settings = {"cwd": self.folder, "user": "nobody" if os.geteuid() == 0 else None, "stdin": subprocess.DEVNULL, "text": True}
+        if self.settings["user"]:
+            shutil.chown(self.folder, self.settings["user"])
+        port, *standby_ports = free_ports(3)
+        self.url = f"postgres://shop@127.0.0.1:{port}/postgres?sslmode=disable"
+        self.run("initdb", f"--pgdata={port}", "--username=shop", "--auth=trust", "--no-locale")
+        self.start(port)
+        for standby in standby_ports:
+            self.run("pg_basebackup", f"--dbname={self.url}", f"--pgdata={standby}", "--write-recovery-conf", "--checkpoint=fast")
+            self.start(standby)
+        wait_for("both standbys of PostgreSQL count for commits",
+                 lambda: self.query("SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'") == "2")
+
+    def run(self, program, *arguments):
+        return subprocess.run([self.programs / program, *arguments], stdout=subprocess.PIPE, check=True, **self.settings).stdout.strip()
+
+    def query(self, statement):
+        return self.run("psql", "--no-psqlrc", "--tuples-only", f"--command={statement}", self.url)
+
+    def start(self, port):
+        """Starts the server whose data directory is named after its port."""
+        log_path = self.folder / f"{port}.log"
+        command = [self.programs / "postgres", "-D", str(port), f"--port={port}", "--listen_addresses=127.0.0.1",
+                   "--unix_socket_directories=", "--synchronous_standby_names=ANY 1 (*)"]
+        with open(log_path, "wb") as log:
+            server = self.stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log, **self.settings))
+        self.stack.callback(server.send_signal, signal.SIGQUIT)
+
+        def is_ready():
+            text = log_path.read_text(encoding="utf-8")
+            if server.poll() is not None:
+                sys.exit(f"bench: PostgreSQL has ended:\n{text}")
+            return "database system is ready to accept" in text
+        wait_for("PostgreSQL is ready", is_ready)
+
+
+class Side:
+    """A store that the constructor fills."""
+
+    def __init__(self, name, client, address, aged=0):
+        self.name = name
+        self.command = [client, f"-address={address}", f"-aged={aged}"]
+        show_progress(f"filling {name}")
+        self.call("-load=fill", f"-callers={FILL_CALLERS}")
+
+    def call(self, *flags):
+        result = subprocess.run([*self.command, *flags], stdout=subprocess.PIPE, check=False)
+        if result.returncode != 0:
+            raise RuntimeError(f"{flags[0]} has failed against {self.name}")
+        return result.stdout
+
+    def run(self, load, seconds):
+        return argparse.Namespace(**json.loads(self.call(f"-load={load}", f"-callers={LOADS[load][1]}", f"-duration={seconds}s")))
+
+
+def start_keel(stack, name, options, aged=0):
+    cluster = stack.enter_context(Cluster(options.server))
+    return Side(name, options.client, ",".join(member.client_url for member in cluster.members), aged)
+
+
+def build_client():
+    show_progress("building the loads")
+    require("go")
+    program = TOOLS / "shop-load"
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, "."], cwd=pathlib.Path(__file__).with_name("shop"), check=True,
+                   env=dict(os.environ, GOWORK="off"))
+    return program
+
+
+def fetch_postgres():
+    def command(folder):
+        if shutil.which("micromamba") is None:
+            sys.exit("bench: PostgreSQL is missing: install micromamba, which fetches it, or name its programs with --postgres")
+        return ["micromamba", "create", "--quiet", "--yes", f"--prefix={folder}", "--channel=conda-forge", CONDA_PACKAGE]
+    return fetch(CONDA_PACKAGE.replace("=", "-"), command) / "bin"
+
+
+def measure(sides, load, options):
+    """Returns a list of results for each side."""
+    show_progress(LOADS[load][0])
+    results = {side: [] for side in sides}
+    for number in range(options.rounds):
+        for side in sides[::-1] if number % 2 else sides:
+            results[side].append(side.run(load, options.seconds))
+    return results
+
+
+def print_table(title, sides, results):
+    print_heading(title, sides)
+    for load, by_side in results.items():
+        label, callers = LOADS[load]
+        columns = [by_side[side] for side in sides]
+        print_row(f"{label}, {callers} callers: a second", medians(columns, "rate"))
+        print_row("  median latency, ms", medians(columns, "p50_ms"))
+        print_row("  99th percentile, ms", medians(columns, "p99_ms"))
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--server", default="build/bin/keeld")
+    parser.add_argument("--client", help="the program of tests/bench/shop; the default is to build it as build/tools/shop-load")
+    parser.add_argument("--postgres", type=pathlib.Path, metavar="FOLDER",
+                        help=f"PostgreSQL's programs, such as /usr/lib/postgresql/15/bin; the default is conda-forge's {CONDA_PACKAGE}")
+    parser.add_argument("--only", nargs="+", choices=LOADS, default=LOADS, metavar="LOAD", help=" ".join(LOADS))
+    parser.add_argument("--aged", type=int, default=0, metavar="N", help="the number of old orders, and of finished tasks")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=2.5, help="length of each load in each round")
+    options = parser.parse_args()
+    if options.rounds < 1 or options.seconds <= 0 or options.aged < 0:
+        parser.error("--rounds and --seconds must be above 0, and --aged at least 0")
+    return options
+
+
+def main():
+    options = parse_options()
+    options.client = options.client or build_client()
+    programs = (options.postgres or fetch_postgres()).resolve()
+    require(options.server, options.client, programs / "postgres")
+    with contextlib.ExitStack() as stack:
+        aged = [start_keel(stack, "aged", options, options.aged)] if options.aged else []
+        young = start_keel(stack, "keeld", options)
+        postgres = Postgres(stack, programs)
+        rival = Side("postgres", options.client, postgres.url)
+        postgres.query("ANALYZE stock, orders")
+        print(f"{describe_machine()}; PostgreSQL {postgres.query('SHOW server_version')}")
+        results = {load: measure([young, rival, *aged], load, options) for load in options.only}
+    print_table("a young store", [young, rival], results)
+    if aged:
+        print_table(f"after {options.aged:,} orders and finished tasks", [*aged, young], results)
+
+
+if __name__ == "__main__":
+    run_main(main)

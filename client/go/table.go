@@ -6,12 +6,13 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 )
 
 // A Table names the keys under NAME/, whose values are JSON objects, and reads them as Ts. A T needs
-// only the fields that your program uses: no call here erases the others. A Table has no state, so it
-// can be a global variable.
+// only the fields that your program uses: no call here erases the others. Each field needs its name in
+// a json tag. A Table has no state, so it can be a global variable.
 //
 // The id of a row is an integer, a [Ref] that has its number, or a string. In a [Tx], read a row or
 // query its table before you insert into that table or update the row.
@@ -38,6 +39,9 @@ func UniqueOn(fields ...string) Index { return Index{fields: fields, isUnique: t
 // Create creates the table, or adds the indexes that it lacks, and waits until they are complete. A
 // program can call it at each start. If the rows do not fit an index, the error is [ErrInvalidArgument].
 func (t Table[T]) Create(ctx context.Context, c *Client) error {
+	if err := checkTags(reflect.TypeFor[T]()); err != nil {
+		return err
+	}
 	request := fields{}.withText(fieldCreateName, t.name)
 	for _, index := range t.indexes {
 		encoded := fields{}.withFlag(fieldIndexUnique, index.isUnique)
@@ -55,6 +59,25 @@ func (t Table[T]) Create(ctx context.Context, c *Client) error {
 		reply, err = c.callFields(ctx, methodListTables, fields{}.withText(fieldListName, t.name))
 	}
 	return err
+}
+
+// checkTags refuses a field such as Status without a tag. It would read the field "status" of other
+// programs, but write another one, which no index sees.
+func checkTags(row reflect.Type) error {
+	for row.Kind() == reflect.Pointer {
+		row = row.Elem()
+	}
+	if row.Kind() != reflect.Struct || decodesItself(row) {
+		return nil
+	}
+	for _, field := range reflect.VisibleFields(row) {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if name == "" && field.IsExported() && !field.Anonymous {
+			return errorf(ErrInvalidArgument, "the field %s of the row type %v needs its name in a tag, such as `json:%q`",
+				field.Name, row, strings.ToLower(field.Name))
+		}
+	}
+	return nil
 }
 
 // checkIndexes ignores the indexes that only other programs have asked for.
@@ -164,6 +187,7 @@ func (t Table[T]) InsertWithIDTx(tx *Tx, id any, row T, options ...PutOption) {
 
 func (t Table[T]) opInsert(tx *Tx, id string, row T, options []PutOption) Op {
 	value, err := newDocument(tx, t.name, row)
+	err = cmp.Or(err, checkTags(reflect.TypeFor[T]()))
 	request := value.appendTo(fields{}.withText(fieldInsertTable, t.name).withText(fieldInsertID, id), fieldInsertValue, fieldInsertReferences)
 	switch settings := apply(putSettings{}, options); {
 	case settings.expiries > 1 || settings.lease != 0:
@@ -246,8 +270,7 @@ func (t Table[T]) opUpdate(tx *Tx, id any, options []UpdateOption) (op Op, key s
 }
 
 // Modify reads a row, lets a function change it, and writes only the differences. So the row keeps
-// the fields that T lacks, except within a list that the function changes. After a conflict, the
-// function runs again, as in [Client.Transact].
+// the fields that T lacks. After a conflict, the function runs again, as in [Client.Transact].
 func (t Table[T]) Modify(ctx context.Context, c *Client, id any, change func(row *T) error) error {
 	return c.Transact(ctx, func(ctx context.Context, tx *Tx) error { return t.ModifyTx(ctx, tx, id, change) })
 }
@@ -255,7 +278,7 @@ func (t Table[T]) Modify(ctx context.Context, c *Client, id any, change func(row
 // ModifyTx is [Table.Modify] in a transaction.
 func (t Table[T]) ModifyTx(ctx context.Context, tx *Tx, id any, change func(row *T) error) error {
 	row, err := t.Get(ctx, tx, id)
-	if err != nil {
+	if err = cmp.Or(err, checkTags(reflect.TypeFor[T]())); err != nil {
 		return err
 	}
 	before, err := newDocument(nil, t.name, &row)

@@ -52,6 +52,11 @@ func TestTheRefusalsOfATableHaveTheirKinds(t *testing.T) {
 	failsWith(t, orders.InsertWithID(background, client, 1, order{}), ErrAlreadyExists)
 	failsWith(t, orders.InsertWithID(background, client, "", order{}), ErrInvalidArgument)
 	failsWith(t, errorOf(orders.Get(background, client, 2)), ErrNotFound)
+	type untagged struct{ Mail string }
+	others := NewTable[untagged](t.Name())
+	failsWith(t, others.Create(background, client), ErrInvalidArgument)
+	failsWith(t, errorOf(others.Insert(background, client, untagged{"a"})), ErrInvalidArgument)
+	failsWith(t, others.Modify(background, client, 1, func(*untagged) error { return nil }), ErrInvalidArgument)
 	failsWith(t, errorOf(orders.Query(background, client, Query{OrderBy: "user"})), ErrInvalidArgument)
 	failsWith(t, orders.Update(background, client, 2, Set("user", "")), ErrNotFound)
 	for _, c := range []struct {

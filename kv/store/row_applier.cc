@@ -47,6 +47,7 @@ Result<std::optional<KeyValue>> RowApplier::Read(const std::string& key) {
 }
 
 void RowApplier::Rewrite(const KeyValue& row, std::string value) {
+  if (plan_.FindComputed(row.key) == nullptr) old_values_.emplace(row.key, row.value);
   plan_.PutComputed({.key = row.key,
                      .value = std::move(value),
                      .lease = row.lease,
@@ -247,8 +248,11 @@ Status RowApplier::PlanEntriesOf(const Table& table, const PutOp& put) {
   KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(put.key));
   if (head.has_value()) plan_.Charge(kParseCostBytes * head->value_bytes);
   if (head.has_value() && !plan_.IsOverBudget()) {
-    KEEL_ASSIGN_OR_RETURN(const std::string old, parts_.pending->ValueAt(put.key, head->mod));
-    old_entries = table.EntriesOf({.key = put.key, .value = old});
+    const auto [old, is_unread] = old_values_.try_emplace(put.key);
+    if (is_unread) {
+      KEEL_ASSIGN_OR_RETURN(old->second, parts_.pending->ValueAt(put.key, head->mod));
+    }
+    old_entries = table.EntriesOf({.key = put.key, .value = old->second});
   }
   for (const TableIndex& index : table.indexes) {
     const bool is_skipped = KEEL_MUTANT(kNewIndexMissesWrites) ? index.state != IndexState::kReady

@@ -67,7 +67,8 @@ class RowApplier {
 
   const Parts parts_;
   WritePlan& plan_;
-  std::vector<uint64_t> numbers_;  // of the inserts so far
+  std::vector<uint64_t> numbers_;                  // of the inserts so far
+  std::map<std::string, std::string> old_values_;  // saves a second read of a row
   std::map<std::string, NewEntry> added_;
   std::set<std::string, std::less<>> removed_;
   uint64_t reply_bytes_ = 0;

@@ -85,6 +85,10 @@ class JsonScanner {
   [[nodiscard]] bool String(std::string* out) {
     if (!Take('"')) return false;
     for (size_t plain = at_;;) {
+      const auto special = std::ranges::find_if(text_.substr(at_), [](char c) {
+        return static_cast<signed char>(c) < 0x20 || c == '"' || c == '\\';
+      });
+      at_ = static_cast<size_t>(special - text_.begin());
       const auto byte = static_cast<uint8_t>(Peek());
       if (byte == '"' || byte == '\\') {
         if (out != nullptr) out->append(text_.substr(plain, at_ - plain));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/mutant.h"
 
@@ -17,6 +18,13 @@ bool FitsQuery(const TableIndex& index, const JsonFields& equal, const std::stri
   return count + (order_by.empty() ? 0 : 1) <= fields.size() &&
          std::ranges::all_of(fields.first(count), is_given) &&
          (order_by.empty() || fields[count] == order_by);
+}
+
+std::string NameWantedIndex(const JsonFields& equal, const std::string& order_by) {
+  std::string fields;
+  for (const auto& [name, field] : equal.all()) fields += "," + name;
+  if (!order_by.empty()) fields += "," + order_by;
+  return "\"" + ToPrintable(fields.substr(1), 256) + "\"";
 }
 
 RowRefusal RefuseQueryValue(std::string_view field) {
@@ -41,12 +49,11 @@ MaybeRefusal QueryReader::FindEntries(const JsonFields& equal, KeyRange* keys) {
       index_ = &index;
     }
   }
-  if (index_ == nullptr || index_->state != IndexState::kReady) {
-    return RowRefusal{
-        KvError::kNoIndex,
-        index_ == nullptr
-            ? "create one that begins with its equal fields, and then its order"
-            : "its index is still being built, or has failed: see keelctl table list"};
+  if (index_ == nullptr)
+    return RowRefusal{KvError::kNoIndex, "add one on " + NameWantedIndex(equal, query_.order_by)};
+  if (index_->state != IndexState::kReady) {
+    return RowRefusal{KvError::kNoIndex,
+                      "its index is still being built, or has failed: see keelctl table list"};
   }
   std::string prefix = EntriesPrefix(index_->id);
   for (size_t i = 0; i < equal.all().size(); ++i) {

@@ -4,50 +4,13 @@
 #include <utility>
 
 #include "base/mutant.h"
+#include "kv/table/difference.h"
 
 namespace keel::kv {
 
 namespace {
 
-// Each level is parsed again, so deeper objects are replaced as a whole.
-constexpr int kMergedLevelsMax = 8;
-
 constexpr uint64_t kBackoffMsMax = 3'600'000;
-
-struct RowDifference {
-  const JsonFields& before;
-  const JsonFields& after;
-  const ChargeCost& charge;
-};
-
-Result<JsonFields> ParseInner(std::string_view text, const ChargeCost& charge) {
-  if (!charge(kParseCostBytes * text.size())) return ResourceExhausted("over the budget");
-  Result<JsonFields> fields = JsonFields::Parse(text, SIZE_MAX);
-  if (fields.ok()) charge(kParseCostBytes * kKeyCostBytes * fields->all().size());
-  return fields;
-}
-
-void ApplyDifference(const RowDifference& difference, int level, JsonFields* row) {
-  const auto& before = difference.before.all();
-  for (const auto& [name, field] : before) {
-    if (!difference.after.all().contains(name)) row->Remove(name);
-  }
-  for (const auto& [name, field] : difference.after.all()) {
-    const auto old = before.find(name);
-    if (old != before.end() && old->second.value == field.value) continue;
-    if (old != before.end() && field.value.starts_with('{') && level < kMergedLevelsMax) {
-      const auto inner_before = ParseInner(old->second.value, difference.charge);
-      const auto inner_after = ParseInner(field.value, difference.charge);
-      auto inner = ParseInner(row->Get(name), difference.charge);
-      if (inner_before.ok() && inner_after.ok() && inner.ok()) {
-        ApplyDifference({*inner_before, *inner_after, difference.charge}, level + 1, &*inner);
-        row->Set(name, inner->ToJson());
-        continue;
-      }
-    }
-    row->Set(name, std::string(field.value));
-  }
-}
 
 MaybeRefusal CheckExpected(const JsonFields& expected, const JsonFields& row) {
   for (const auto& [name, field] : expected.all()) {
@@ -116,7 +79,11 @@ MaybeRefusal UpdateRow(const UpdateOp& op, const ChargeCost& charge, JsonFields*
     objects[i] = *std::move(parsed);
   }
   if (MaybeRefusal refusal = CheckExpected(objects[0], *row)) return refusal;
-  ApplyDifference({.before = objects[1], .after = objects[2], .charge = charge}, 1, row);
+  if (op.base.empty()) {
+    for (const auto& [name, field] : objects[2].all()) row->Set(name, std::string(field.value));
+  } else if (MaybeRefusal refusal = ApplyDifference({objects[1], objects[2]}, charge, row)) {
+    return refusal;
+  }
   for (const std::string& field : op.remove) row->Remove(field);
   for (const FieldAdd& add : op.add) {
     if (MaybeRefusal refusal = AddToField(add, row)) return refusal;

@@ -57,13 +57,16 @@ Status CheckTableName(const std::string& name) {
 Status CheckIndexShape(const IndexShape& shape) {
   const std::set<std::string_view> fields(shape.fields.begin(), shape.fields.end());
   const auto is_valid = [](const std::string& field) {
-    return !field.empty() && field.size() <= kFieldNameBytesMax;
+    return !field.empty() && field.size() <= kFieldNameBytesMax &&
+           field.find('.') == std::string::npos;
   };
   if (!fields.empty() && fields.size() == shape.fields.size() && fields.size() <= kIndexFieldsMax &&
       std::ranges::all_of(shape.fields, is_valid)) {
     return {};
   }
-  return InvalidArgument("an index has one to three different fields, of 1 to 128 bytes each");
+  return InvalidArgument(
+      "an index has one to three different top-level fields, whose names have 1 to 128 bytes and "
+      "no dot");
 }
 
 Status CheckDefinition(const Table& table) {

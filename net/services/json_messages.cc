@@ -48,8 +48,8 @@ std::unique_ptr<Message> NewMessage(const Descriptor* type) {
 Result<std::string> FromJson(const Descriptor* type, std::string_view text) {
   const std::unique_ptr<Message> message = NewMessage(type);
   json::JsonParseOptions options;
-  // etcd ignores unknown fields. Keel's own transactions must not lose a misspelled bound or TTL.
-  options.ignore_unknown_fields = type->full_name() != "keel.api.TxnRequest";
+  // etcd ignores unknown fields. Keel's own requests must not lose a misspelled bound or index.
+  options.ignore_unknown_fields = type->file()->package() != "keel.api";
   const auto parsed = json::JsonStringToMessage(std::string(text), message.get(), options);
   if (!parsed.ok()) {
     return InvalidArgument("the request is not a valid " + type->name() + ": " +

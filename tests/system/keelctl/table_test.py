@@ -85,8 +85,8 @@ def test_a_query_takes_values_bounds_and_a_cursor(cluster):
 
 def test_an_update_changes_only_its_fields(cluster):
     create_orders(cluster)
-    changes = ("paid=true", "code=007", 'zip="7"', f"big={2**63 - 1}", "--add", "total=-2", "--remove", "email", "--if", "total=9")
-    row = {"user": "ann", "total": 7, "paid": True, "code": "007", "zip": "7", "big": 2**63 - 1}
+    changes = ("paid=true", "code=007", "price=9.99", 'tags=["a"]', 'zip="7"', f"big={2**63 - 1}", "--add", "total=-2", "--remove", "email", "--if", "total=9")
+    row = {"user": "ann", "total": 7, "paid": True, "code": "007", "price": 9.99, "tags": ["a"], "zip": "7", "big": 2**63 - 1}
     assert json.loads(run(cluster, "table", "update", "orders", "1", *changes)) == row
     assert "expected value" in fails(cluster, "error", "table", "update", "orders", "1", *changes)
     assert as_json(cluster, "table", "query", "orders", "--limit=1")["rows"] == [{"id": 1, "value": row}]

@@ -117,6 +117,34 @@ TEST_F(TableTest, AnUpdateKeepsUnknownFieldsAndTheDeadline) {
   EXPECT_EQ(world_.store().view()->Get("t/a", last_.revision)->value().expires_at_ms, 1'500u);
 }
 
+TEST_F(TableTest, AChangedListKeepsUnknownFieldsOrIsRefused) {
+  const std::string a = R"({"id":"a,]\"","n":1.0})";
+  const std::string b = R"({"n":2, "id":"b"})";
+  const auto change = [&](const std::string& known, const std::string& list) {
+    world_.Apply(PutOp{.key = "t/x", .value = R"({"list":[ )" + a + " , " + b + "]}"});
+    const std::string said = Run({UpdateOp{.table = "t",
+                                           .id = "x",
+                                           .set = R"({"list":[)" + list + "]}",
+                                           .base = R"({"list":[)" + known + "]}",
+                                           .returns_row = true}});
+    if (said != "ok") return said;
+    const std::string row = Last<UpdateResult>().value;
+    return row.substr(9, row.size() - 11);
+  };
+  const std::string known_a = R"({"id":"a,]\""})";
+  const std::string known_b = R"({"id":"b"})";
+  const std::string known = known_a + "," + known_b;
+  EXPECT_EQ(change(known, known + ",7"), a + "," + b + ",7");
+  EXPECT_EQ(change(known, known_b + "," + known_a), b + "," + a);
+  EXPECT_EQ(change(known, known_b), b);
+  EXPECT_EQ(change(known, ""), "");
+  EXPECT_EQ(change(known, known_a + R"(,{"id":"c"})"), a + R"(,{"n":2,"id":"c"})");
+  EXPECT_THAT(change(known, R"({"id":"c"})"), Has("could lose them"));
+  EXPECT_THAT(change(known, R"({"id":"c"},{"id":"d"})"), Has("could lose them"));
+  // A program that knows all fields may do anything.
+  EXPECT_EQ(change(R"({"n":1,"id":"a,]\""},{"id":"b","n":2})", "8,9"), "8,9");
+}
+
 TEST_F(TableTest, ATransactionSwapsUniqueValuesButChangesNoKeyInTwoWays) {
   EXPECT_EQ(Run({Insert(R"({"mail":"a"})"), Insert(R"({"mail":"b"})")}), "ok");
   const UpdateOp first{.table = "t", .id = IdOfNumber(1), .set = R"({"mail":"b"})"};

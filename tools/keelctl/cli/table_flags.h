@@ -35,8 +35,8 @@ inline constexpr std::array<Flag, 4> kTableQueryFlags = {{
 inline constexpr std::string_view kTableQueryDetails =
     "Give values for the first fields of an index with =, and bounds for its next field with <,\n"
     "<=, > or >=. Without a condition, the command lists the rows by their ids.\n"
-    "A value is an integer or a boolean if it looks like one, and otherwise a string. Double\n"
-    "quotes make it a string: 'zip=\"10115\"'.\n"
+    "A value is JSON if it is valid as such, and otherwise a string. So double quotes make a\n"
+    "number a string: 'zip=\"10115\"'.\n"
     "\n"
     "Example:\n"
     "  keelctl table query orders user=ann 'total>=5' --reverse --limit 20\n";

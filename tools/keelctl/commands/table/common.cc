@@ -78,11 +78,7 @@ std::optional<ExitCode> RefuseUsage(Context& context, WordCount count) {
 }
 
 std::string WordToJson(const std::string& word) {
-  const Result<int64_t> number = ParseInt(word, 10);
-  const bool is_integer = number.ok() && std::to_string(*number) == word;
-  const bool is_quoted = word.starts_with('"') && schema::ParseJson(word).ok();
-  if (is_integer || is_quoted || word == "true" || word == "false") return word;
-  return schema::ToJson(schema::Value::String(word));
+  return schema::ParseJson(word).ok() ? word : schema::ToJson(schema::Value::String(word));
 }
 
 std::string FormatCell(const Terminal& terminal, const schema::Value* value) {

@@ -83,10 +83,12 @@ struct FieldTerm {
 
 Result<FieldTerm> ParseFieldTerm(const std::string& word, bool allows_bounds) {
   const size_t at = word.find_first_of(allows_bounds ? "=<>" : "=");
-  if (at == 0 || at == std::string::npos) {
+  if (at == 0 || at == std::string::npos || word[at - 1] == '!' || word.substr(at, 2) == "==") {
     return InvalidArgument("invalid " + Quote(word) + ": want field=value" +
                            (allows_bounds ? ", or a bound in quotes such as 'total>=5'" : ""));
   }
+  if (word.find('.') < at)
+    return InvalidArgument("invalid " + Quote(word) + ": want a top-level field, without a dot");
   const size_t length = word[at] != '=' && word[at + 1] == '=' ? 2 : 1;
   return FieldTerm{.field = word.substr(0, at),
                    .sign = word.substr(at, length),
@@ -104,11 +106,11 @@ Result<std::string> FieldsToJson(std::span<const std::string> words) {
 }
 
 std::string WordToRowId(const std::string& word) {
-  const auto value = schema::ParseJson(WordToJson(word));
-  if (!value.ok()) return word;
-  const std::string& id = value->text;
-  const bool is_number = value->kind == schema::Value::Kind::kNumber && !id.starts_with('-');
-  return is_number ? std::string(kRowNumberDigits - id.size(), '0') + id : id;
+  const Result<int64_t> number = ParseInt(word, 10);
+  if (number.ok() && *number >= 0 && std::to_string(*number) == word)
+    return std::string(kRowNumberDigits - word.size(), '0') + word;
+  const auto quoted = schema::ParseJson(word);
+  return word.starts_with('"') && quoted.ok() ? quoted->text : word;
 }
 
 Result<api::QueryRequest> QueryRequestOf(const Context& context) {
@@ -255,7 +257,7 @@ ExitCode RunTableVerify(Context& context) {
   if (is_sound) return code;
   return context.Fail(
       ExitCode::kError,
-      "the table has problems: drop the indexes that differ, and create them again");
+      "the table has problems: correct the rows that do not fit; if an index differs, drop it and create it again");
 }
 
 ExitCode RunTableDrop(Context& context) {

@@ -252,8 +252,8 @@ public final class KeelClient implements AutoCloseable {
 
   /**
    * Reads a row, lets the function change it, and returns the result. It writes only the
-   * differences, so the row keeps the fields that the type lacks, except within a list that has
-   * changed. After a conflict the function runs again, as in {@link #transact}.
+   * differences, so the row keeps the fields that the type lacks. After a conflict the function
+   * runs again, as in {@link #transact}.
    *
    * @throws KeelException.NotFound if the row is missing
    */

@@ -89,6 +89,12 @@ def pytest_runtest_makereport(item):
                 report.sections.append(("Logs", value.log_ends()))
 
 
+def pytest_runtest_logreport(report):
+    """Names a failed test at once, because the summary of a long run comes much later."""
+    if report.failed and "PYTEST_XDIST_WORKER" not in os.environ:
+        print(f"\nfailed: {report.nodeid}", flush=True)
+
+
 def pytest_terminal_summary(terminalreporter):
     """Prints the command that replays each failed test."""
     options = [f"--program={name}={path}" for name, path in OPTIONS.programs.items()]

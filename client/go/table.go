@@ -39,7 +39,7 @@ func UniqueOn(fields ...string) Index { return Index{fields: fields, isUnique: t
 // Create creates the table, or adds the indexes that it lacks, and waits until they are complete. A
 // program can call it at each start. If the rows do not fit an index, the error is [ErrInvalidArgument].
 func (t Table[T]) Create(ctx context.Context, c *Client) error {
-	if err := checkTags(reflect.TypeFor[T]()); err != nil {
+	if err := checkTags(reflect.TypeFor[T](), nil); err != nil {
 		return err
 	}
 	request := fields{}.withText(fieldCreateName, t.name)
@@ -62,22 +62,49 @@ func (t Table[T]) Create(ctx context.Context, c *Client) error {
 }
 
 // checkTags refuses a field such as Status without a tag. It would read the field "status" of other
-// programs, but write another one, which no index sees.
-func checkTags(row reflect.Type) error {
-	for row.Kind() == reflect.Pointer {
-		row = row.Elem()
-	}
-	if row.Kind() != reflect.Struct || decodesItself(row) {
+// programs, but write another one, which no index sees. With a set for the types that it has seen, it
+// checks nested types too, and refuses a struct that its tag would remove with all its unknown fields.
+func checkTags(t reflect.Type, seen map[reflect.Type]bool) error {
+	if seen[t] || decodesItself(t) {
 		return nil
 	}
-	for _, field := range reflect.VisibleFields(row) {
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if name == "" && field.IsExported() && !field.Anonymous {
-			return errorf(ErrInvalidArgument, "the field %s of the row type %v needs its name in a tag, such as `json:%q`",
-				field.Name, row, strings.ToLower(field.Name))
+	if seen != nil {
+		seen[t] = true
+	}
+	switch t.Kind() {
+	case reflect.Pointer:
+		return checkTags(t.Elem(), seen)
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if seen != nil {
+			return checkTags(t.Elem(), seen)
+		}
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if err := checkTag(t, t.Field(i), seen); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+func checkTag(owner reflect.Type, field reflect.StructField, seen map[reflect.Type]bool) error {
+	name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+	switch {
+	case name == "-" || !field.IsExported() && !field.Anonymous:
+		return nil
+	case name == "" && field.Anonymous:
+		return checkTags(field.Type, seen)
+	case name == "":
+		return errorf(ErrInvalidArgument, "the field %s of %v needs its name in a tag, such as `json:%q`",
+			field.Name, owner, strings.ToLower(field.Name))
+	case seen == nil:
+		return nil
+	case field.Type.Kind() == reflect.Struct && !decodesItself(field.Type) && strings.Contains(options, "omitzero"):
+		return errorf(ErrInvalidArgument, "omitzero could erase fields of other programs in the field %s of %v: use a pointer",
+			field.Name, owner)
+	}
+	return checkTags(field.Type, seen)
 }
 
 // checkIndexes ignores the indexes that only other programs have asked for.
@@ -187,7 +214,7 @@ func (t Table[T]) InsertWithIDTx(tx *Tx, id any, row T, options ...PutOption) {
 
 func (t Table[T]) opInsert(tx *Tx, id string, row T, options []PutOption) Op {
 	value, err := newDocument(tx, t.name, row)
-	err = cmp.Or(err, checkTags(reflect.TypeFor[T]()))
+	err = cmp.Or(err, checkTags(reflect.TypeFor[T](), nil))
 	request := value.appendTo(fields{}.withText(fieldInsertTable, t.name).withText(fieldInsertID, id), fieldInsertValue, fieldInsertReferences)
 	switch settings := apply(putSettings{}, options); {
 	case settings.expiries > 1 || settings.lease != 0:
@@ -278,7 +305,7 @@ func (t Table[T]) Modify(ctx context.Context, c *Client, id any, change func(row
 // ModifyTx is [Table.Modify] in a transaction.
 func (t Table[T]) ModifyTx(ctx context.Context, tx *Tx, id any, change func(row *T) error) error {
 	row, err := t.Get(ctx, tx, id)
-	if err = cmp.Or(err, checkTags(reflect.TypeFor[T]())); err != nil {
+	if err = cmp.Or(err, checkTags(reflect.TypeFor[T](), map[reflect.Type]bool{})); err != nil {
 		return err
 	}
 	before, err := newDocument(nil, t.name, &row)

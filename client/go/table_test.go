@@ -57,6 +57,14 @@ func TestTheRefusalsOfATableHaveTheirKinds(t *testing.T) {
 	failsWith(t, others.Create(background, client), ErrInvalidArgument)
 	failsWith(t, errorOf(others.Insert(background, client, untagged{"a"})), ErrInvalidArgument)
 	failsWith(t, others.Modify(background, client, 1, func(*untagged) error { return nil }), ErrInvalidArgument)
+	type nested struct {
+		List []untagged `json:"list"`
+	}
+	type vanishing struct {
+		Order order `json:"order,omitzero"`
+	}
+	failsWith(t, NewTable[nested](t.Name()).Modify(background, client, 1, nil), ErrInvalidArgument)
+	failsWith(t, NewTable[vanishing](t.Name()).Modify(background, client, 1, nil), ErrInvalidArgument)
 	failsWith(t, errorOf(orders.Query(background, client, Query{OrderBy: "user"})), ErrInvalidArgument)
 	failsWith(t, orders.Update(background, client, 2, Set("user", "")), ErrNotFound)
 	for _, c := range []struct {

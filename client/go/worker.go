@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 )
@@ -58,14 +59,13 @@ type worker[T any] struct {
 }
 
 func (w worker[T]) loop(ctx context.Context) error {
-	for failures, hasWorked := 0, false; ctx.Err() == nil; {
+	for failures := 0; ctx.Err() == nil; {
 		task, err := w.queue.Claim(ctx, w.client, ClaimOptions{Duration: w.duration, Wait: claimRoundMax})
 		switch {
 		case task != nil:
 			w.settle(context.WithoutCancel(ctx), task, err)
 		case err == nil || ctx.Err() != nil:
-		// A request that was valid before is refused while the cluster is read-only or fenced.
-		case errors.Is(err, ErrUnavailable), isUncheckedLogin(err), hasWorked && errors.Is(err, ErrInvalidArgument):
+		case errors.Is(err, ErrUnavailable), isUncheckedLogin(err), refusesWrites(err):
 			if failures == 0 {
 				slog.Warn("keel: cannot claim a task, and keeps trying", "queue", w.queue.name, "error", err)
 			}
@@ -75,9 +75,14 @@ func (w worker[T]) loop(ctx context.Context) error {
 		default:
 			return err
 		}
-		failures, hasWorked = 0, true
+		failures = 0
 	}
 	return nil
+}
+
+// refusesWrites reports whether the cluster is in a state that an operator will end.
+func refusesWrites(err error) bool {
+	return strings.Contains(err.Error(), "this cluster is read-only") || strings.Contains(err.Error(), "this cluster is fenced")
 }
 
 // settle finishes or fails a task. The error is that of decoding its body.

@@ -1,8 +1,8 @@
 #include "kv/table/difference.h"
 
 #include <algorithm>
-#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -32,6 +32,13 @@ JsonList SplitJsonList(std::string_view text) {
     depth += (c == '[' || c == '{' ? 1 : 0) - (c == ']' || c == '}' ? 1 : 0);
   }
   return elements;
+}
+
+std::string JoinJsonList(const JsonList& elements) {
+  std::string text = "[";
+  for (const std::string_view element : elements)
+    text.append(text.size() > 1 ? "," : "").append(element);
+  return text + ']';
 }
 
 // One value as it is stored, as the program has read it, and as the program has left it.
@@ -95,66 +102,105 @@ class RowMerger {
     } else if (auto list = ParseList(value.before)) {
       auto after = ParseList(value.after);
       auto stored = ParseList(value.stored);
-      if (after.has_value() && stored.has_value() && stored->size() == list->size())
+      if (after.has_value() && stored.has_value())
         return MergeLists({*std::move(stored), *std::move(list), *std::move(after)});
     }
     return std::string(value.after);
   }
 
-  // An unchanged element keeps its stored form wherever it has moved. If only one element differs,
-  // and in its old place, the program has changed that one.
+  // Elements have no names, so their unknown fields follow them only through three simple changes:
+  // elements are added, elements are removed, or one is changed in its place.
   std::optional<std::string> MergeLists(const ValueVersions<JsonList>& list) {
-    const size_t size = list.before.size();
-    std::vector<bool> is_kept(list.after.size());
-    std::multimap<std::string_view, size_t> gone;
+    const size_t size = list.stored.size();
+    if (list.after.empty() || !HaveUnknownFields(list.stored, list.before))
+      return JoinJsonList(list.after);
+    // A program that reads the list as a set has changed its order.
     for (size_t i = 0; i < size; ++i) {
-      if (size == list.after.size() && list.before[i] == list.after[i]) {
-        is_kept[i] = true;
-      } else {
-        gone.emplace(list.before[i], i);
-      }
+      if (size != list.before.size() || CompareFields(list.stored[i], list.before[i]).changed > 0)
+        return std::nullopt;
     }
-    const bool has_one_change = size == list.after.size() && gone.size() == 1;
-    bool has_new = false;
-    std::string text = "[";
-    for (size_t i = 0; i < list.after.size(); ++i) {
-      if (i > 0) text += ',';
-      const auto moved = gone.lower_bound(list.after[i]);
-      if (is_kept[i]) {
-        text += list.stored[i];
-      } else if (has_one_change) {
-        const auto changed = Merge({list.stored[i], list.before[i], list.after[i]});
-        if (!changed.has_value()) return std::nullopt;
-        text += *changed;
-      } else if (moved != gone.end() && moved->first == list.after[i]) {
-        text += list.stored[moved->second];
-        gone.erase(moved);
-      } else {
-        has_new = true;
-        text += list.after[i];
-      }
+    return list.after.size() > size   ? AddElements(list)
+           : list.after.size() < size ? RemoveElements(list)
+                                      : ChangeElement(list);
+  }
+
+  static std::optional<std::string> AddElements(const ValueVersions<JsonList>& list) {
+    JsonList merged = list.after;
+    size_t old = 0;
+    for (std::string_view& element : merged) {
+      if (old < list.before.size() && element == list.before[old]) element = list.stored[old++];
     }
-    const auto loses_fields = [&](const auto& old) {
-      return HasUnknownFields(list.stored[old.second], old.first);
-    };
-    if (has_new && std::ranges::any_of(gone, loses_fields)) return std::nullopt;
-    return text + ']';
+    return old == list.before.size() ? std::optional(JoinJsonList(merged)) : std::nullopt;
+  }
+
+  static std::optional<std::string> RemoveElements(const ValueVersions<JsonList>& list) {
+    const std::set<std::string_view> kept(list.after.begin(), list.after.end());
+    JsonList merged;
+    for (size_t i = 0; i < list.before.size(); ++i) {
+      if (!kept.contains(list.before[i])) continue;
+      // This also fails if the program has removed one of two elements that look the same to it.
+      if (merged.size() == list.after.size() || list.after[merged.size()] != list.before[i])
+        return std::nullopt;
+      merged.push_back(list.stored[i]);
+    }
+    return merged.size() == list.after.size() ? std::optional(JoinJsonList(merged)) : std::nullopt;
+  }
+
+  std::optional<std::string> ChangeElement(const ValueVersions<JsonList>& list) {
+    JsonList merged = list.stored;
+    std::optional<std::string> changed;
+    for (size_t i = 0; i < merged.size(); ++i) {
+      if (list.before[i] == list.after[i]) continue;
+      // An element without an unchanged field may be a new one.
+      if (changed.has_value() || CompareFields(list.before[i], list.after[i]).same == 0)
+        return std::nullopt;
+      changed = Merge({list.stored[i], list.before[i], list.after[i]});
+      if (!changed.has_value()) return std::nullopt;
+      merged[i] = *changed;
+    }
+    return JoinJsonList(merged);
+  }
+
+  struct FieldCounts {
+    size_t same = 0;
+    size_t changed = 0;
+  };
+  // Counts the strings, integers and booleans that both objects have, at any level.
+  FieldCounts CompareFields(std::string_view one, std::string_view other) {
+    std::string left;
+    std::string right;
+    if (one != "null" && other != "null" && AppendSortable(one, &left) &&
+        AppendSortable(other, &right))
+      return left == right ? FieldCounts{.same = 1} : FieldCounts{.changed = 1};
+    FieldCounts counts;
+    const std::optional<JsonFields> fields = ParseObject(one);
+    const std::optional<JsonFields> others = ParseObject(other);
+    if (!fields.has_value() || !others.has_value()) return counts;
+    for (const auto& [name, field] : fields->all()) {
+      const FieldCounts inner = CompareFields(field.value, others->Get(name));
+      counts = {counts.same + inner.same, counts.changed + inner.changed};
+    }
+    return counts;
   }
 
   bool HasUnknownFields(std::string_view stored, std::string_view known) {
     if (stored == known) return false;
     if (const auto object = ParseObject(stored)) {
-      const std::optional<JsonFields> fields = ParseObject(known);
-      return fields.has_value() && std::ranges::any_of(object->all(), [&](const auto& field) {
-               return fields->all().contains(field.first)
-                          ? HasUnknownFields(field.second.value, fields->Get(field.first))
-                          : field.second.value != "null";
-             });
+      const JsonFields fields = ParseObject(known).value_or(JsonFields());
+      return std::ranges::any_of(object->all(), [&](const auto& field) {
+        return fields.all().contains(field.first)
+                   ? HasUnknownFields(field.second.value, fields.Get(field.first))
+                   : field.second.value != "null";
+      });
     }
-    const JsonList elements = ParseList(stored).value_or(JsonList());
-    const JsonList others = ParseList(known).value_or(JsonList());
-    for (size_t i = 0; i < std::min(elements.size(), others.size()); ++i) {
-      if (HasUnknownFields(elements[i], others[i])) return true;
+    const std::optional<JsonList> elements = ParseList(stored);
+    return elements.has_value() &&
+           HaveUnknownFields(*elements, ParseList(known).value_or(JsonList()));
+  }
+
+  bool HaveUnknownFields(const JsonList& stored, const JsonList& known) {
+    for (size_t i = 0; i < stored.size(); ++i) {
+      if (HasUnknownFields(stored[i], i < known.size() ? known[i] : "null")) return true;
     }
     return false;
   }
@@ -171,7 +217,7 @@ MaybeRefusal ApplyDifference(const RowDifference& difference, const ChargeCost& 
   return RowRefusal{KvError::kBadTableRequest,
                     "a list in the " + NameField(*field) +
                         " has fields that your type lacks, and this change could lose them: add "
-                        "them to the type, or change one element at a time"};
+                        "them to the type, or only add, only remove, or change one element"};
 }
 
 }  // namespace keel::kv

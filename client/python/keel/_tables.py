@@ -308,10 +308,11 @@ def make_modify(
     result = change(row)
     if result is not None and result is not row:
         # The result of a function such as `lambda row: row.pop("a")` must not replace the row.
-        if type(result) is not type(row) or _encode_fields(row)[0] != base:
+        lacks_fields = isinstance(row, dict) and isinstance(result, dict) and row.keys() - result
+        if type(result) is not type(row) or lacks_fields or _encode_fields(row)[0] != base:
             raise InvalidArgumentError(
                 f"the function has returned a {type(result).__name__}: either change the row and "
-                "return None, or return a changed copy"
+                "return None, or return a changed copy with all its fields"
             )
         row = result
     values, messages, references = _encode_fields(row)

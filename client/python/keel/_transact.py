@@ -44,13 +44,17 @@ _PAUSE_DOUBLINGS_MAX = 7
 
 
 async def transact(
-    store: Store, function: Callable[[Workspace], Awaitable[T]], timeout: Duration | None
+    store: Store,
+    function: Callable[[Workspace], Awaitable[T]],
+    timeout: Duration | None,
+    is_task: bool = False,
 ) -> T:
+    """A task may run for long, so its timeout limits each call, and the time after a conflict."""
     timeout_s = store.timeout_s(timeout)
     deadline = time.monotonic() + timeout_s
     conflicts = 0
     while True:
-        workspace = Workspace(store, timeout_s, deadline)
+        workspace = Workspace(store, timeout_s, None if is_task else deadline)
         try:
             result = await function(workspace)
             if not workspace.has_conflict and await workspace.commit():
@@ -63,6 +67,8 @@ async def transact(
         finally:
             workspace.has_ended = True
         pause_s = random.uniform(0, 0.001 * (1 << min(conflicts, _PAUSE_DOUBLINGS_MAX)))
+        if is_task and not conflicts:
+            deadline = time.monotonic() + timeout_s
         conflicts += 1
         if time.monotonic() + pause_s >= deadline:
             raise _conflict_error(timeout_s, conflicts)

@@ -172,14 +172,31 @@ class WorkLoop(Generic[T]):
             with contextlib.suppress(errors.UnavailableError, errors.OutcomeUnknownError):
                 await self._engine.call(ASYNCIO, method, request, duration_s)
 
+    async def _call_function(self, workspace: Workspace, task: Task[T]) -> None:
+        """Makes the function's `sys.exit` or cancelled subtask a failure of this task alone."""
+        if self._store.waiter.blocks:
+            try:
+                await self._function(workspace, task)
+            except SystemExit as error:
+                raise RuntimeError(f"the function has called exit({error})") from error
+            return
+        running = asyncio.ensure_future(self._function(workspace, task))
+        try:
+            await asyncio.wait([running])
+        finally:
+            running.cancel()  # This has an effect only if the worker itself is cancelled.
+        if running.cancelled():
+            raise RuntimeError("the function was cancelled")
+        running.result()
+
     async def _run(self, task: Task[T]) -> None:
         async def run_and_finish(workspace: Workspace) -> None:
-            await self._function(workspace, task)
+            await self._call_function(workspace, task)
             workspace.write_table(make_settle(task, FINISH))
 
         keeper = _Background(self._engine, lambda: self._keep_claim(task))
         try:
-            await transact(self._store, run_and_finish, self._timeout_s)
+            await transact(self._store, run_and_finish, self._timeout_s, is_task=True)
         except Exception as error:
             await self._fail(task, error)
         finally:

@@ -66,7 +66,7 @@ def _read_first(what: str, name: bytes) -> InvalidArgumentError:
 
 
 class Workspace:
-    def __init__(self, store: Store, timeout_s: float, deadline: float) -> None:
+    def __init__(self, store: Store, timeout_s: float, deadline: float | None) -> None:
         self.has_conflict = False
         self.has_ended = False
         self._store = store
@@ -108,6 +108,8 @@ class Workspace:
     # ---- stored keys ----
 
     def _left_s(self) -> float:
+        if self._deadline is None:
+            return self._timeout_s
         # The last run gets a fair chance, since a commit that is cut short has no known outcome.
         return max(self._deadline - time.monotonic(), min(1, self._timeout_s))
 

@@ -3,7 +3,9 @@
 import asyncio
 import dataclasses
 import json
+import sys
 import threading
+import time
 import uuid
 from typing import Optional, Union
 
@@ -151,6 +153,8 @@ def test_modify_keeps_the_fields_that_its_type_lacks(client, orders):
     client.modify(orders, 1, lambda order: dataclasses.replace(order, user="bob"))
     with pytest.raises(keel.InvalidArgumentError, match="return None"):
         client.modify(keel.Table(orders.name), 1, lambda order: order.pop("address"))
+    with pytest.raises(keel.InvalidArgumentError):
+        client.modify(keel.Table(orders.name), 1, lambda order: order.pop("draft", {}))
     changes = {"user": "bob", "address": {"city": "Oslo", "zip": "00100"}}
     assert client.get(orders.key(1), dict) == {**row, **changes}
 
@@ -235,6 +239,41 @@ def test_a_lost_claim_writes_nothing_and_the_worker_goes_on(client, queue, count
     client.enqueue(queue, "next")
     workers.join()
     assert (client.get_many(["lost", "next"]), count_warnings()) == ([None, "done"], 1)
+
+
+def test_a_task_that_outlasts_the_timeout_runs_again_after_a_conflict(client, queue):
+    attempts = []
+
+    def run(txn, task):
+        attempts.append(task.attempts)
+        txn.put("seen", txn.get("contested") or "nothing")
+        if len(attempts) == 1:
+            client.put("contested", "changed")
+            time.sleep(15.1)
+        workers.stop()
+
+    workers = client.work(queue, run, timeout=15)
+    client.enqueue(queue, 0)
+    workers.join()
+    assert (attempts, client.get("seen")) == ([1, 1], "changed")
+
+
+def test_an_exit_or_a_cancelled_subtask_fails_only_its_task(member, client, queue):
+    def count_dead():
+        return len(client.query(keel.Table(queue.name).where().order_by("dead_ms")))
+
+    async def cancelled(txn, task):
+        raise asyncio.CancelledError
+
+    async def main():
+        async with keel.AsyncClient(member.endpoint) as other, other.work(queue, cancelled):
+            await other.enqueue(queue, 2)
+            await asyncio.to_thread(wait_for, "it is a dead letter", lambda: count_dead() == 2)
+
+    with client.work(queue, lambda txn, task: sys.exit(1)):
+        client.enqueue(queue, 1)
+        wait_for("it is a dead letter", lambda: count_dead() == 1)
+    asyncio.run(main())
 
 
 def test_workers_end_without_their_queue_or_their_client(client, queue):

@@ -305,7 +305,7 @@ def test_a_lost_segment_is_followed_by_a_new_base(cluster):
     cluster.start()
     wait_for("there is a new base", lambda: " 2 bases" in succeeds("archive", "status", cluster.archive), 120)
     assert member.metric("keel_archive_lost") == 1, "losses"
-    assert "LOST: segments between" in succeeds("archive", "status", cluster.archive)
+    assert "LOST: one or more of the segments between" in succeeds("archive", "status", cluster.archive)
     assert "Restored revision 4 " in succeeds(*restore)
 
 

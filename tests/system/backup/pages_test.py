@@ -45,7 +45,7 @@ def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path)
             shutil.rmtree(member.data_dir)
 
     def start():
-        cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-fire")
+        cluster.start(f"--archive={archives[1]}", f"--archive-key-file={key_file}", initial_cluster_token="after-the-fire")
 
     def mistake():
         start()
@@ -59,7 +59,7 @@ def test_the_commands_of_the_pages_save_and_restore_a_cluster(cluster, tmp_path)
     run_blocks(shell_blocks("docs/reference/recovery.md", __file__),
                ["verify", "restore", "check", "survivor", "reports", "save", "archive", "point"],
                environment, tmp_path, {"verify": lose_all_data, "check": start, "survivor": stop, "archive": mistake})
-    cluster.start(f"--archive={archives[1]}", initial_cluster_token="after-the-mistake")
+    cluster.start(f"--archive={archives[1]}", f"--archive-key-file={key_file}", initial_cluster_token="after-the-mistake")
     wait_until_voters(cluster)
     for number in range(100):
         assert cluster.members[number % 3].has(f"k{number}", f"v{number}"), f"k{number} does not have its old value"

@@ -9,11 +9,12 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
 from tests.support.settings import ROOT
+from tests.system.keelctl.calls import KEELCTL
 
 pytestmark = pytest.mark.xdist_group("metrics_page")
 # Words of PromQL, and names that Prometheus itself adds.
 NOT_OURS = {"up", "by", "on", "and", "sum", "min", "max", "rate", "increase", "group_right",
-            "histogram_quantile", "job", "instance", "le", "alarm", "for", "time"}
+            "histogram_quantile", "job", "instance", "le", "alarm", "queue", "for", "time"}
 
 
 def rows(page):
@@ -50,6 +51,8 @@ def page(keeld):
         # Only the leader exports the clocks of all members.
         member = cluster.leader()
         wait_for("a put succeeds", lambda: member.put("a", "b"))
+        wait_for("a queue exists", lambda: subprocess.run([KEELCTL, f"--endpoints={member.endpoint}", "queue", "create", "mails"],
+                                                          capture_output=True, check=False).returncode == 0)
         wait_for("the state has a size while all of it is in the write buffer",
                  lambda: member.metric("etcd_mvcc_db_total_size_in_bytes"))
         # Some metrics appear with their first sample. If one never does, a test names it.

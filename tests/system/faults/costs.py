@@ -135,7 +135,8 @@ TABLE_TXNS = [
     Attack("inserts with long index entries", nest([on_table("insert", b"new", field(2, LONG_ROW))] * 800), 1),
     Attack("updates of long index entries", nest([update(b"long", number, field(7, field(1, b"c") + b"\x10\x01")) for number in range(500)]), 1),
     Attack("updates of a large row", txn(*[update(b"deep", 0, field(4, b"{}"))] * 128), 2, result=TOO_MUCH),
-    Attack("an update of nested objects", txn(update(b"deep", 0, field(4, DEEP_ROW) + field(5, DEEP_ROW.replace(b"[0", b"[1")))), 1),
+    Attack("an update of nested objects", txn(update(b"deep", 0, field(4, DEEP_ROW) + field(5, DEEP_ROW.replace(b"[0", b"[1")))), 1,
+           result=TOO_MUCH),
     Attack("an update of many fields", txn(update(b"deep", 0, b"".join(field(7, field(1, b"%d" % number)) for number in range(100_000)))),
            1, result="INVALID_ARGUMENT"),
     Attack("queries of many rows", txn(*[on_table("query", b"rows", field(3, b"a"))] * 16), 1),
@@ -231,7 +232,7 @@ def prepare_tables(member):
     call(member, TABLES + "Create", table(b"rows", ["a"]))
     for name in (b"tasks", b"unread", b"idle", b"heavy"):
         call(member, TABLES + "Create", table(name) + field(3, b"\x08\xff\x7f"))  # with many attempts
-    for number in range(900):
+    for number in range(880):
         call(member, TABLES + "Create", table(b"empty/%d" % number, [[letter * 128 for letter in index] for index in EIGHT_INDEXES]))
     contents = {**dict.fromkeys((b"plain", b"deleted", b"dropped"), (SMALL_ROW, 2_000, 125)), b"rows": (SMALL_ROW, TABLE_ROWS, 125),
                 b"long": (json_row(a="x" * 512, b="x" * 512), 500, 125), b"deep": (DEEP_ROW, 4, 1)}

@@ -68,7 +68,7 @@ def test_an_old_flag_restores_nothing_after_the_setting_has_moved_the_archive(cl
     if is_noted:
         for text in (refusal(member), cluster.fails("restore", cluster.archive, "--dry-run")):
             assert re.search(r"has left this archive for .*/moved, so restore from there", text), text
-    assert re.search(r"/moved/\w+ has later writes", refusal(member, f"--archive={moved}"))
+    assert re.search("has left this archive" if is_noted else r"/moved/\w+ has later writes", refusal(member, f"--archive={moved}"))
     cluster.start(f"--restore-from={moved}", f"--archive={moved}")
     assert cluster.check_restored() == 40, "restored writes"
 

@@ -155,7 +155,7 @@ TEST_F(CatalogueTest, TheLossOfTheNewestManifestsIsNoticed) {
   archive_.BeginTimeline(5);
   archive_.WriteManifest();
   WriteBytes(&files_, archive_.FileOf(archive_.NewestManifest()), "damage");
-  EXPECT_THAT(archive_.Open()->why_outdated, HasSubstr("a newer manifest cannot be read"));
+  EXPECT_THAT(archive_.Open()->why_outdated, HasSubstr("may be newer cannot be read"));
   archive_.Remove(archive_.NewestManifest());
   EXPECT_THAT(archive_.Open()->warnings, ElementsAre(HasSubstr("no manifest names the folder")));
 }

@@ -118,31 +118,45 @@ TEST_F(TableTest, AnUpdateKeepsUnknownFieldsAndTheDeadline) {
 }
 
 TEST_F(TableTest, AChangedListKeepsUnknownFieldsOrIsRefused) {
-  const std::string a = R"({"id":"a,]\"","n":1.0})";
-  const std::string b = R"({"n":2, "id":"b"})";
-  const auto change = [&](const std::string& known, const std::string& list) {
-    world_.Apply(PutOp{.key = "t/x", .value = R"({"list":[ )" + a + " , " + b + "]}"});
+  // The program does not know the field "x". Single quotes stand for double ones.
+  struct Case {
+    std::string stored, before, after, wanted;
+  };
+  const std::string stored = R"( {'id':'a,]\'','x':1.0} , {'x':2, 'id':'b'})";
+  const std::string a = R"({'id':'a,]\''})";
+  const std::string known = a + ",{'id':'b'}";
+  const std::string refused = "refused";
+  for (const Case& one : std::vector<Case>{
+           {stored, known, "7," + known + ",8", R"(7,{'id':'a,]\'','x':1.0},{'x':2, 'id':'b'},8)"},
+           {stored, known, "{'id':'b'}", "{'x':2, 'id':'b'}"},
+           {stored, known, "", ""},
+           {stored, known, a + ",{'id':'b','n':1}",
+            R"({'id':'a,]\'','x':1.0},{'x':2,'id':'b','n':1})"},
+           {stored, known, a + ",{'id':'c'}", refused},
+           {stored, known, "{'id':'c'}", refused},
+           {stored, known, "{'id':'b'}," + a, refused},
+           {stored, known, "{'id':'b'},7," + a, refused},
+           {stored, "{'id':'b'}," + a, a, refused},
+           {"{'id':1,'x':1},{'id':1,'x':2}", "{'id':1},{'id':1}", "{'id':1}", refused},
+           {"{'id':1,'n':1},{'n':2,'id':2}", "{'n':2,'id':2},{'n':1,'id':1}", "8,9", "8,9"},
+           {"'user','admin'", "'admin','user'", "'user'", "'user'"}}) {
+    const auto row = [](std::string list) {
+      std::ranges::replace(list, '\'', '"');
+      return R"({"list":[)" + list + "]}";
+    };
+    world_.Apply(PutOp{.key = "t/x", .value = row(one.stored)});
     const std::string said = Run({UpdateOp{.table = "t",
                                            .id = "x",
-                                           .set = R"({"list":[)" + list + "]}",
-                                           .base = R"({"list":[)" + known + "]}",
+                                           .set = row(one.after),
+                                           .base = row(one.before),
                                            .returns_row = true}});
-    if (said != "ok") return said;
-    const std::string row = Last<UpdateResult>().value;
-    return row.substr(9, row.size() - 11);
-  };
-  const std::string known_a = R"({"id":"a,]\""})";
-  const std::string known_b = R"({"id":"b"})";
-  const std::string known = known_a + "," + known_b;
-  EXPECT_EQ(change(known, known + ",7"), a + "," + b + ",7");
-  EXPECT_EQ(change(known, known_b + "," + known_a), b + "," + a);
-  EXPECT_EQ(change(known, known_b), b);
-  EXPECT_EQ(change(known, ""), "");
-  EXPECT_EQ(change(known, known_a + R"(,{"id":"c"})"), a + R"(,{"n":2,"id":"c"})");
-  EXPECT_THAT(change(known, R"({"id":"c"})"), Has("could lose them"));
-  EXPECT_THAT(change(known, R"({"id":"c"},{"id":"d"})"), Has("could lose them"));
-  // A program that knows all fields may do anything.
-  EXPECT_EQ(change(R"({"n":1,"id":"a,]\""},{"id":"b","n":2})", "8,9"), "8,9");
+    if (one.wanted == refused) {
+      EXPECT_THAT(said, Has("could lose them")) << one.after;
+    } else {
+      ASSERT_EQ(said, "ok") << one.after;
+      EXPECT_EQ(Last<UpdateResult>().value, row(one.wanted));
+    }
+  }
 }
 
 TEST_F(TableTest, ATransactionSwapsUniqueValuesButChangesNoKeyInTwoWays) {

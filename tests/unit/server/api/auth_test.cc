@@ -16,6 +16,7 @@
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/http.pb.h"
 #include "api/keel/session.pb.h"
+#include "api/keel/tables.pb.h"
 #include "api/v3electionpb/v3election.pb.h"
 #include "api/v3lockpb/v3lock.pb.h"
 #include "tests/unit/server/api/auth_fixture.h"
@@ -80,6 +81,10 @@ std::map<std::string, MethodRow> KeyMethods() {
 // Methods that are not in the table are only for root.
 std::map<std::string, MethodRow> AllMethods() {
   std::map<std::string, MethodRow> methods = KeyMethods();
+  api::VerifyTableRequest table;
+  table.set_name("a3");  // the same field has the name in all these requests
+  for (const std::string name : {"Create", "Drop", "Verify", "Claim"})
+    methods["/keel.api.Tables/" + name] = {Who::kAnn, Encode(table)};
   pb::AlarmRequest alarm;
   alarm.set_action(pb::AlarmRequest::DEACTIVATE);
   alarm.set_alarm(pb::NOSPACE);
@@ -92,7 +97,7 @@ std::map<std::string, MethodRow> AllMethods() {
         "/etcdserverpb.Lease/LeaseTimeToLive", "/etcdserverpb.Lease/LeaseLeases",
         "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Cluster/MemberList",
         "/etcdserverpb.Maintenance/Status", "/keel.api.Session/Open", "/keel.api.Session/Close",
-        "/keel.api.History/RevisionAt", "/keel.api.History/ListKept"}) {
+        "/keel.api.History/RevisionAt", "/keel.api.History/ListKept", "/keel.api.Tables/List"}) {
     methods[path] = {Who::kEveryUser, {}};
   }
   for (const char* path :

@@ -77,12 +77,12 @@ TEST(KeelTxn, RefusesWhatItDoesNotUnderstand) {
   for (const std::string& text :
        {PutText("a", "ttl_ms: -1"), PutText("a", "expires_at_ms: -1"),
         PutText("a", "ttl_ms: 5 lease: 1"), AddText("", ""), AddText("a", "placeholder: '1'"),
-        PutText("a") + "compare { key: 'a' target: 1002 }"}) {
+        PutText("a") + "compare { key: 'a' target: 1999 }"}) {
     EXPECT_EQ(CallTxn(&cluster, text).status.code(), Code::kInvalidArgument) << text;
   }
   // An operation of a later release must not be skipped.
   api::TxnRequest newer = ParseTxn(PutText("a"));
-  ASSERT_TRUE(newer.add_success()->ParseFromString(std::string("\xca\x3e\x00", 3)));  // field 1001
+  ASSERT_TRUE(newer.add_success()->ParseFromString(std::string("\xfa\x7c\x00", 3)));  // field 1999
   EXPECT_FALSE(cluster.Call<api::TxnResponse>(kKeelTxn, newer).status.ok());
   EXPECT_EQ(StoredValue(&cluster, "a"), "(none)");
 }

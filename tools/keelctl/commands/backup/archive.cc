@@ -72,8 +72,8 @@ std::string DescribeLosses(const backup::Catalogue& catalogue) {
   }
   for (const backup::Run& run : catalogue.runs) {
     if (!run.is_lost) continue;
-    text += "  LOST: one or more of the segments between " + FormatTimestamp(run.begin.time_ms) + " and " +
-            FormatTimestamp(run.end.time_ms) + "\n";
+    text += "  LOST: one or more of the segments between " + FormatTimestamp(run.begin.time_ms) +
+            " and " + FormatTimestamp(run.end.time_ms) + "\n";
   }
   return text;
 }

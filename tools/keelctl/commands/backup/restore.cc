@@ -60,10 +60,10 @@ std::string DescribeRestored(const restore::RestoreOptions& options,
          ".\nThe new cluster has the id " + Hex(member.cluster_id, 1) +
          ", and starts at revision " + std::to_string(member.revision.value()) + ".\nStart " +
          options.name + " with its usual flags" +
-         (others.empty()
-              ? ""
-              : ". Then start " + Join(others, " and ") +
-                    " with theirs and with empty data directories: they join by themselves, and writes wait for that") +
+         (others.empty() ? ""
+                         : ". Then start " + Join(others, " and ") +
+                               " with theirs and with empty data directories: they join by "
+                               "themselves, and writes wait for that") +
          ".\nThe new cluster has no archive, unless its members have --archive: set one with "
          "`keelctl settings set archive`.\n";
 }

@@ -255,9 +255,9 @@ ExitCode RunTableVerify(Context& context) {
   const ExitCode code =
       context.Print(Show(context.style(), {simple, [&] { return JsonOf(*reply) + "\n"; }}));
   if (is_sound) return code;
-  return context.Fail(
-      ExitCode::kError,
-      "the table has problems: correct the rows that do not fit; if an index differs, drop it and create it again");
+  return context.Fail(ExitCode::kError,
+                      "the table has problems: correct the rows that do not fit; if an index "
+                      "differs, drop it and create it again");
 }
 
 ExitCode RunTableDrop(Context& context) {

@@ -176,7 +176,18 @@ public final class KeelClient implements AutoCloseable {
    * @throws KeelException.Conflict if the conflicts last until the timeout
    */
   public <T> T transact(Function<? super Transaction, T> function) {
-    return Transaction.run(caller, function);
+    return Transaction.run(caller, false, function);
+  }
+
+  <T> void runAndFinish(Task<T> task, BiConsumer<Task<T>, Transaction> function) {
+    Transaction.run(
+        caller,
+        true,
+        txn -> {
+          function.accept(task, txn);
+          txn.finish(task);
+          return null;
+        });
   }
 
   /** Like {@link #transact}, for a function that returns nothing. */

@@ -200,13 +200,15 @@ public final class Transaction {
     workspace().settle(task.toFail(error));
   }
 
-  static <T> T run(Caller caller, Function<? super Transaction, T> function) {
-    long deadlineUs = Time.nowUs() + caller.timeoutUs();
-    long callUsMin = Math.min(caller.timeoutUs(), CALL_TIMEOUT_US_MIN);
+  /** A task may run for long, so its timeout limits each call, and the time after a conflict. */
+  static <T> T run(Caller caller, boolean isTask, Function<? super Transaction, T> function) {
+    long endUs = Time.nowUs() + caller.timeoutUs();
+    long deadlineUs = endUs;
+    long callUsMin = Math.min(caller.timeoutUs(), isTask ? Long.MAX_VALUE : CALL_TIMEOUT_US_MIN);
     Function<TxnRequest, TxnResponse> send =
         request ->
             caller
-                .withTimeoutUs(Math.max(callUsMin, deadlineUs - Time.nowUs()))
+                .withTimeoutUs(Math.max(callUsMin, endUs - Time.nowUs()))
                 .call(Operation.txn(request));
     var snapshot = new Snapshot(send);
     for (int conflicts = 0; ; conflicts++, snapshot = snapshot.next()) {
@@ -226,6 +228,9 @@ public final class Transaction {
         }
       } finally {
         txn.hasEnded = true;
+      }
+      if (isTask && conflicts == 0) {
+        deadlineUs = Time.nowUs() + caller.timeoutUs();
       }
       pause(conflicts, deadlineUs);
     }

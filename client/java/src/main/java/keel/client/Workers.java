@@ -104,11 +104,7 @@ public final class Workers implements AutoCloseable {
     Future<?> extensions =
         timer.scheduleWithFixedDelay(extend, periodUs, periodUs, TimeUnit.MICROSECONDS);
     try {
-      client.transactWithoutResult(
-          txn -> {
-            function.accept(task, txn);
-            txn.finish(task);
-          });
+      client.runAndFinish(task, function);
     } catch (KeelException.ClaimLost e) {
       LOG.warn("The claim of {} has ended, so its writes are dropped", task);
     } catch (Throwable e) {

@@ -396,7 +396,7 @@ tests:
     input_series:
       - series: 'keel_queue_dead_letters{job="keel", instance="a", queue="mails"}'
         values: 2x30
-      - series: 'keel_queue_dead_letters{job="keel", instance="a", queue="retried"}'
+      - series: 'keel_queue_dead_letters{job="keel", instance="good", queue="retried"}'
         values: 1x9 0x20
     alert_rule_test:
       - eval_time: 20m
@@ -415,7 +415,7 @@ tests:
     input_series:
       - series: 'keel_read_only{job="keel", instance="a"}'
         values: 1x30
-      - series: 'keel_read_only{job="opened", instance="a"}'
+      - series: 'keel_read_only{job="good", instance="a"}'
         values: 1x9 0x20
     alert_rule_test:
       - eval_time: 20m

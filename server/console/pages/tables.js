@@ -5,14 +5,21 @@ import { listPage } from './live.js';
 import { decodeUtf8, escapeBytes, formatCount, formatSeconds, formatTime, fromBase64, number, printable, t } from './text.js';
 import { badge, button, card, checkbox, empty, facts, field, fill, h, heading, input, link, meter, patch } from './ui.js';
 import { renewable, select, show, table, toast } from './ui.js';
-import { fieldsOf, isJson } from './value.js';
+import { fieldsOf } from './value.js';
 
 const ROWS_PER_PAGE = 20;
 const COLUMNS_MAX = 20;
 const CELL_LENGTH_MAX = 80;
 
 // As in keelctl, a word is JSON if it is valid as such, and otherwise a string.
-const wordToJson = (word) => (isJson(word) ? word : JSON.stringify(word));
+function wordToJson(word) {
+  try {
+    JSON.parse(word);
+    return word;
+  } catch {
+    return JSON.stringify(word);
+  }
+}
 
 function formatCell(json = '', lengthMax = CELL_LENGTH_MAX) {
   const word = json.startsWith('"') && JSON.parse(json);

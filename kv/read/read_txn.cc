@@ -16,7 +16,7 @@ Result<size_t> CompareReader::StepQuery() {
   }
   KEEL_ASSIGN_OR_RETURN(const size_t bytes, query_->Step());
   done_ = query_->done();
-  if (!done_) return bytes;
+  if (!done_) return bytes + kSearchCostBytes / 4;  // each row is looked up by itself
   refusal_ = query_->refusal();
   holds_ = !refusal_.has_value() && HoldsForCount(compare_, query_->TakeResult().digest);
   return bytes;

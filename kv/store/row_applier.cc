@@ -13,8 +13,8 @@ namespace {
 
 // A claim makes at most so many tasks dead letters before it finds one to hand out.
 constexpr int kBuriedTasksMax = 16;
-// Each claim of a transaction passes the tasks that the earlier ones have taken.
-constexpr uint64_t kPassedTaskCostBytes = 500;
+// This is for a row of a query, and for a task that an earlier claim of the transaction has taken.
+constexpr uint64_t kLookupCostBytes = kSearchCostBytes / 4;
 
 }  // namespace
 
@@ -163,7 +163,7 @@ Result<OpResult> RowApplier::Plan(const QueryOp& op) {
   while (!reader.done()) {
     if (plan_.IsOverBudget()) return OpResult();
     KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
-    plan_.Charge(kKeyCostBytes + bytes);
+    plan_.Charge(kKeyCostBytes + bytes + (bytes > 0 ? kLookupCostBytes : 0));
     reply_bytes_ += bytes;
   }
   if (reader.refusal().has_value()) plan_.Refuse(*reader.refusal());
@@ -202,7 +202,7 @@ Result<OpResult> RowApplier::Plan(const ClaimOp& op) {
     plan_.Charge(PassCostBytes(entries->key()));
     const std::string key = RowKey(op.queue, due->RowIdIn(entries->key()));
     if (plan_.keys().IsDeleted(key) || plan_.keys().PutsInto({.begin = key})) {
-      plan_.Charge(kPassedTaskCostBytes);
+      plan_.Charge(kLookupCostBytes);
       continue;
     }
     const uint64_t due_ms = due->TimeIn(entries->key());

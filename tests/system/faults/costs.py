@@ -141,7 +141,7 @@ TABLE_TXNS = [
            1, result="INVALID_ARGUMENT"),
     Attack("queries of many rows", txn(*[on_table("query", b"rows", field(3, b"a"))] * 16), 1),
     Attack("queries of large rows", txn(*[on_table("query", b"deep", field(3, b"a"))] * 128), 1, result=TOO_MUCH),
-    Attack("a write with queries as conditions", txn(PUT, compare=[QUERY_DIFFERS] * 128), 1),
+    Attack("a write with queries as conditions", txn(PUT, compare=[QUERY_DIFFERS] * 128), 1, result=TOO_MUCH),
     Attack("many claims that pass each other", nest([on_table("claim", b"tasks", b"\x10\x01")] * TABLE_ROWS), 1, result=TOO_MUCH),
     Attack("many tasks", nest([on_table("enqueue", b"unread", field(2, b"0"))] * 8_000), 1)]
 ROOT_ONLY = {

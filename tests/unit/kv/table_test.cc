@@ -366,7 +366,7 @@ TEST_F(TableTest, ThePricesAreFrozen) {
       ++command.budget_bytes;
     prices.push_back(command.budget_bytes);
   }
-  EXPECT_THAT(prices, testing::ElementsAre(400, 449, 247, 596));
+  EXPECT_THAT(prices, testing::ElementsAre(400, 449, 747, 596));
 }
 
 }  // namespace

@@ -19,10 +19,11 @@ def count_visits(endpoint, call, repetitions):
     def read_total():
         with urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=120) as reply:
             return float(re.search(rb"^keel_store_records_visited_total (\S+)$", reply.read(), re.MULTILINE)[1])
-    before = read_total()
+    # The page of metrics visits records too, when it counts the tasks of queues.
+    first, before = read_total(), read_total()
     for _ in range(repetitions):
         call()
-    return (read_total() - before) / repetitions
+    return (read_total() - before - (before - first)) / repetitions
 
 
 def load_recipes():

@@ -198,8 +198,7 @@ def small(keeld, all_drivers):
 
 def test_no_library_counts_the_keys_beyond_a_page(small):
     pages = {case: count for case, count in small.items() if case[1].startswith("page of")}
-    # A step backwards visits several records.
-    assert pages and all(PAGE_KEYS <= count <= (6 if "newest" in case[1] else 4) * PAGE_KEYS for case, count in pages.items()), pages
+    assert pages and all(PAGE_KEYS <= count <= 4 * PAGE_KEYS for count in pages.values()), pages
 
 
 @pytest.mark.parametrize("store", [{"scale": 100}, {"deleted": 100_000}], ids=["100_times_the_keys", "100000_deleted_keys"])

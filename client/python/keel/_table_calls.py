@@ -381,9 +381,9 @@ class AsyncTableCalls:
     ) -> AsyncWorkers:
         """Starts workers in this event loop that claim tasks and call `function(txn, task)`.
 
-        The function runs as in `transact`, with this `timeout`, and its transaction finishes the
-        task. So its writes happen exactly once. If it raises an exception, the task fails. A claim
-        lasts for `duration`, and is extended while the function runs.
+        The function runs as in `transact`, with this `timeout` for each call, and its transaction
+        finishes the task. So its writes happen exactly once. If it raises an exception, the task
+        fails. A claim lasts for `duration`, and is extended while the function runs.
 
         The workers survive outages. They end when you close them or the client, or after a
         lasting error such as a missing queue, which their `join` raises.

@@ -75,7 +75,7 @@ kv::UpdateOp ToUpdate(api::UpdateRequest* from) {
   return to;
 }
 
-// As in a range, a negative limit or revision means none.
+// A query with a negative limit returns all rows, and one with a negative revision the newest ones.
 kv::QueryOp ToQuery(const api::QueryRequest& from) {
   kv::QueryOp to{.table = from.table(),
                  .equal = from.equal(),

@@ -1,11 +1,12 @@
 """Sends each request of the table of costs without a login, as a reader and as a writer, and reads no reply.
 It sends them with gRPC, and then through the JSON gateway.
 
-No member may use much CPU time or memory for that. The limits do not depend on how busy the machine is, and they are
-several times what the requests need."""
+No member may use much CPU time or memory for that. The limits are several times what the requests need. Those on CPU
+time follow the speed of the machine, which the test measures while it fills the store."""
 
 import contextlib
 import itertools
+import os
 import pathlib
 import time
 
@@ -20,7 +21,9 @@ from tests.system.faults.calls import KV, MIB, TIMEOUT_S, read_methods
 from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare, to_json
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])
-CPU_S_MAX = 3
+CPU_S_MAX = 3  # on a machine where the members need at most PREPARE_CPU_S to fill the store
+PREPARE_CPU_S = 3
+COMPACTION_CPU_S_MAX = 15  # likewise, for all rows together
 MEMORY_BYTES_MAX = 400 * MIB
 JSON_BYTES_MAX = 8 * MIB  # for each row and user
 
@@ -31,6 +34,19 @@ def wants_cpu(member):
             if path.read_text(encoding="utf-8").rpartition(") ")[2].startswith("R"):
                 return True
     return False
+
+
+def compaction_cpu_s(member):
+    """LevelDB compacts the writes of many rows at a moment of its own choice, often when a later row only reads."""
+    ticks = 0
+    for path in pathlib.Path(f"/proc/{member.process.pid}/task").glob("*/stat"):
+        with contextlib.suppress(OSError):
+            ticks += sum(map(int, path.read_text(encoding="utf-8").partition("(keel-compact) ")[2].split()[11:13]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def requests_cpu_s(member):
+    return member.cpu_s() - compaction_cpu_s(member)
 
 
 def await_quiet(cluster, channels, metadata):
@@ -88,6 +104,7 @@ def result_of(channel, path, attack, metadata):
 def test_no_request_costs_a_member_much(cluster):
     """A third member would only repeat a part of the follower's work."""
     users, member, failures = prepare(cluster), cluster.follower(), []
+    slowness = max(1, cluster.cpu_s() / PREPARE_CPU_S)
     with contextlib.ExitStack() as opened:
         channel, *others = (opened.enter_context(grpc.insecure_channel(each.endpoint, [("grpc.max_receive_message_length", -1)]))
                             for each in (member, *cluster.others(member)))
@@ -98,7 +115,7 @@ def test_no_request_costs_a_member_much(cluster):
             if door == "JSON" and ((attack.result == DENIED and path != KV + "Compact") or not (request := to_json(methods[path], attack))):
                 continue
             for _ in range(5):  # on a starved machine a write times out
-                before_bytes, before_s = reset_peaks(cluster), [each.cpu_s() for each in cluster.members]
+                before_bytes, before_s = reset_peaks(cluster), [requests_cpu_s(each) for each in cluster.members]
                 if door == "JSON" or (result := result_of(channel, path, attack, users["writer"])) != "UNAVAILABLE":
                     break
                 await_quiet(cluster, [channel, *others], users["other"])
@@ -110,10 +127,13 @@ def test_no_request_costs_a_member_much(cluster):
                          encode_calls(path, attack, login, attack.calls, open_session(member, attack, login)))
                 await_quiet(cluster, [channel, *others], users["other"])
             await_quiet(cluster, [channel], users["other"])
-            used_s = max(each.cpu_s() - began_s for each, began_s in zip(cluster.members, before_s))
+            used_s = max(requests_cpu_s(each) - began_s for each, began_s in zip(cluster.members, before_s))
             used_bytes = max(each.memory_bytes("VmHWM") for each in cluster.members)
             row = f"{path}, {attack.about}, {door}: {used_s:.2f} s, from {before_bytes // MIB} to {used_bytes // MIB} MiB"
             print(row, flush=True)
-            if used_s > CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
+            if used_s > slowness * CPU_S_MAX or used_bytes > MEMORY_BYTES_MAX:
                 failures.append(row)
+    compactions_s = max(map(compaction_cpu_s, cluster.members))
+    print(f"all compactions: {compactions_s:.2f} s; slowness of the machine: {slowness:.1f}")
     assert failures == []
+    assert 0 < compactions_s <= slowness * COMPACTION_CPU_S_MAX

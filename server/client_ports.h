@@ -17,7 +17,7 @@
 #include "net/tls/context_source.h"
 #include "net/transport/server.h"
 #include "server/admin/metrics.h"
-#include "server/api/call/audit_file.h"
+#include "server/api/audit/audit_file.h"
 #include "server/api/services/console_service.h"
 #include "server/backup/archive_trial.h"
 #include "server/client_port.h"

@@ -10,7 +10,7 @@
 
 #include "api/keel/console.pb.h"
 #include "base/fs/posix_file_system.h"
-#include "server/api/call/slow_requests.h"
+#include "server/api/audit/slow_requests.h"
 #include "server/api/services/console_service.h"
 #include "server/space/disk_space.h"
 

@@ -12,7 +12,7 @@
 
 #include "base/status.h"
 #include "net/io/system_clock.h"
-#include "server/api/call/audit_file.h"
+#include "server/api/audit/audit_file.h"
 #include "server/backup/archive_runner.h"
 #include "server/backup/archive_trial.h"
 #include "server/client_ports.h"

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "server/admin/metrics.h"
-#include "server/api/call/audit_file.h"
+#include "server/api/audit/audit_file.h"
 #include "server/backup/archive_runner.h"
 #include "server/client_ports.h"
 #include "server/config/config.h"

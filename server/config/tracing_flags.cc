@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "net/io/url.h"
 #include "net/rpc/metadata.h"
-#include "server/api/call/tracer.h"
+#include "server/api/audit/tracer.h"
 #include "server/config/flags.h"
 
 namespace keel::server {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/api/call/tracer.h"
+#include "server/api/audit/tracer.h"
 #include "server/config/config.h"
 
 namespace keel::server {

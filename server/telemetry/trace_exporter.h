@@ -18,7 +18,7 @@
 #include "base/mutex.h"
 #include "base/result.h"
 #include "net/transport/http_client.h"
-#include "server/api/call/tracer.h"
+#include "server/api/audit/tracer.h"
 #include "server/config/config.h"
 #include "server/telemetry/otlp.h"
 

@@ -7,9 +7,9 @@
 #include <cstddef>
 #include <memory>
 
-#include "server/api/call/caller.h"
+#include "server/api/audit/tracer.h"
 #include "server/api/call/context.h"
-#include "server/api/call/tracer.h"
+#include "server/api/request/caller.h"
 
 namespace keel::server_api {
 

@@ -9,7 +9,7 @@
 
 #include "base/status.h"
 #include "kv/read/read_view.h"
-#include "server/api/call/caller.h"
+#include "server/api/request/caller.h"
 #include "server/auth/tokens.h"
 #include "server/node/node.h"
 

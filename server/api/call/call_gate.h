@@ -19,12 +19,12 @@
 #include <string_view>
 
 #include "net/rpc/rpc.h"
-#include "server/api/call/admission.h"
 #include "server/api/call/authoriser.h"
 #include "server/api/call/context.h"
 #include "server/api/call/read_queue.h"
 #include "server/api/call/reply.h"
 #include "server/api/call/stream_registry.h"
+#include "server/api/limits/admission.h"
 
 namespace keel::server_api {
 

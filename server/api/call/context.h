@@ -14,9 +14,9 @@
 #include "base/clock.h"
 #include "base/prng.h"
 #include "kv/read/read_view.h"
-#include "server/api/call/client_thread.h"
+#include "server/api/audit/slow_requests.h"
 #include "server/api/call/service_options.h"
-#include "server/api/call/slow_requests.h"
+#include "server/api/request/client_thread.h"
 #include "server/node/node.h"
 
 namespace keel::server_api {

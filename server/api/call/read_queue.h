@@ -12,8 +12,8 @@
 
 #include "base/once_callback.h"
 #include "base/result.h"
+#include "server/api/audit/slow_requests.h"
 #include "server/api/call/context.h"
-#include "server/api/call/slow_requests.h"
 
 namespace keel::server_api {
 

@@ -15,9 +15,9 @@
 #include "base/result.h"
 #include "kv/command/command.h"
 #include "net/tls/context_source.h"
-#include "server/api/call/admission.h"
-#include "server/api/call/audit.h"
-#include "server/api/call/rate_limits.h"
+#include "server/api/audit/audit.h"
+#include "server/api/limits/admission.h"
+#include "server/api/limits/rate_limits.h"
 #include "server/auth/jwt.h"
 
 namespace keel::server_api {

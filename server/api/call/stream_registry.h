@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "base/status.h"
-#include "server/api/call/caller.h"
 #include "server/api/call/context.h"
+#include "server/api/request/caller.h"
 
 namespace keel::server_api {
 

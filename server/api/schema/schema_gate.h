@@ -16,8 +16,8 @@
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
 #include "server/api/call/read_queue.h"
-#include "server/api/call/serial_tasks.h"
 #include "server/api/call/write_queue.h"
+#include "server/api/limits/serial_tasks.h"
 #include "server/api/schema/schema_index.h"
 
 namespace keel::server_api {

@@ -17,8 +17,8 @@
 
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
-#include "server/api/call/serial_tasks.h"
 #include "server/api/call/write_allowance.h"
+#include "server/api/limits/serial_tasks.h"
 #include "server/api/schema/schema_gate.h"
 
 namespace keel::server_api {

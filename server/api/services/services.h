@@ -21,9 +21,9 @@
 #include "base/executor.h"
 #include "base/log_event.h"
 #include "net/rpc/method_table.h"
-#include "server/api/call/admission.h"
-#include "server/api/call/rate_limits.h"
 #include "server/api/call/service_options.h"
+#include "server/api/limits/admission.h"
+#include "server/api/limits/rate_limits.h"
 #include "server/node/node.h"
 
 namespace keel::net {

@@ -7,11 +7,11 @@
 
 #include <memory>
 
+#include "server/api/audit/slow_requests.h"
 #include "server/api/call/call_gate.h"
-#include "server/api/call/rate_limits.h"
-#include "server/api/call/serial_tasks.h"
-#include "server/api/call/slow_requests.h"
 #include "server/api/call/write_allowance.h"
+#include "server/api/limits/rate_limits.h"
+#include "server/api/limits/serial_tasks.h"
 #include "server/api/scan/long_scans.h"
 #include "server/api/schema/schema_gate.h"
 #include "server/api/services/services.h"

@@ -13,8 +13,8 @@
 
 #include "api/etcdserverpb/watch.pb.h"
 #include "net/rpc/rpc.h"
-#include "server/api/call/caller.h"
 #include "server/api/call/stream_registry.h"
+#include "server/api/request/caller.h"
 #include "server/api/watch/watch_dispatcher.h"
 #include "server/api/watch/watcher_memory.h"
 

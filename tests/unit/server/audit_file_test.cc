@@ -1,4 +1,4 @@
-#include "server/api/call/audit_file.h"
+#include "server/api/audit/audit_file.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Tests of admission: the queue alone, and in front of a simulated cluster.
-#include "server/api/call/admission.h"
+#include "server/api/limits/admission.h"
 
 #include <gmock/gmock.h>
 

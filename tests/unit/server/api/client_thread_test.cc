@@ -1,11 +1,11 @@
-#include "server/api/call/client_thread.h"
+#include "server/api/request/client_thread.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <vector>
 
-#include "server/api/call/serial_tasks.h"
+#include "server/api/limits/serial_tasks.h"
 #include "tests/support/node/world.h"
 
 namespace keel::api_test {

@@ -1,5 +1,5 @@
 // Tests of the log lines for slow requests, which say how long each stage took.
-#include "server/api/call/slow_requests.h"
+#include "server/api/audit/slow_requests.h"
 
 #include <gtest/gtest.h>
 

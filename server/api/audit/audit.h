@@ -1,6 +1,6 @@
 // Chooses the requests for the audit log, and formats its lines (docs/reference/security.md).
 //
-// Pure functions; any thread may call them. server/api/call/audit_file.h writes the lines to disk.
+// Pure functions; any thread may call them. server/api/audit/audit_file.h writes the lines to disk.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "server/api/call/request_summary.h"
+#include "server/api/request/request_summary.h"
 
 namespace keel::server_api {
 

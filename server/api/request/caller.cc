@@ -1,4 +1,4 @@
-#include "server/api/call/caller.h"
+#include "server/api/request/caller.h"
 
 #include <optional>
 #include <string_view>

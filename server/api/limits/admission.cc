@@ -1,4 +1,4 @@
-#include "server/api/call/admission.h"
+#include "server/api/limits/admission.h"
 
 #include <algorithm>
 #include <utility>

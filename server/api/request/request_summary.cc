@@ -1,4 +1,4 @@
-#include "server/api/call/request_summary.h"
+#include "server/api/request/request_summary.h"
 
 #include <google/protobuf/reflection.h>
 

@@ -10,7 +10,7 @@
 
 #include "base/executor.h"
 #include "base/mutex.h"
-#include "server/api/call/client_thread.h"
+#include "server/api/request/client_thread.h"
 
 namespace keel::server_api {
 

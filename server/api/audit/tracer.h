@@ -16,9 +16,9 @@
 #include "base/mutex.h"
 #include "base/prng.h"
 #include "base/status.h"
-#include "server/api/call/caller.h"
-#include "server/api/call/slow_requests.h"
-#include "server/api/call/trace_context.h"
+#include "server/api/audit/slow_requests.h"
+#include "server/api/request/caller.h"
+#include "server/api/request/trace_context.h"
 
 namespace keel::server_api {
 

@@ -1,4 +1,4 @@
-#include "server/api/call/trace_context.h"
+#include "server/api/request/trace_context.h"
 
 #include <charconv>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "server/api/call/serial_tasks.h"
+#include "server/api/limits/serial_tasks.h"
 
 #include <utility>
 

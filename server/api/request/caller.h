@@ -11,8 +11,8 @@
 #include "base/status.h"
 #include "kv/command/command.h"
 #include "net/rpc/rpc.h"
-#include "server/api/call/request_summary.h"
-#include "server/api/call/trace_context.h"
+#include "server/api/request/request_summary.h"
+#include "server/api/request/trace_context.h"
 
 namespace keel::server_api {
 

@@ -1,4 +1,4 @@
-#include "server/api/call/slow_requests.h"
+#include "server/api/audit/slow_requests.h"
 
 #include <algorithm>
 #include <utility>

@@ -16,7 +16,7 @@
 #include "base/mutex.h"
 #include "base/result.h"
 #include "kv/auth/auth_state.h"
-#include "server/api/call/request_summary.h"
+#include "server/api/request/request_summary.h"
 
 namespace keel::server_api {
 

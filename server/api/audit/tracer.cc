@@ -1,4 +1,4 @@
-#include "server/api/call/tracer.h"
+#include "server/api/audit/tracer.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "server/api/call/audit.h"
+#include "server/api/audit/audit.h"
 
 #include <algorithm>
 #include <string_view>

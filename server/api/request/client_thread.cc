@@ -1,4 +1,4 @@
-#include "server/api/call/client_thread.h"
+#include "server/api/request/client_thread.h"
 
 #include <utility>
 

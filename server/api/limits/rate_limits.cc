@@ -1,4 +1,4 @@
-#include "server/api/call/rate_limits.h"
+#include "server/api/limits/rate_limits.h"
 
 #include <algorithm>
 

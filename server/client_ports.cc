@@ -11,14 +11,13 @@
 #include "net/io/url.h"
 #include "server/console/routes.h"
 #include "server/observe/log.h"
+#include "server/space/memory_accounts.h"
 #include "server/telemetry/debug_log.h"
 
 namespace keel::server {
 
 namespace {
 
-// Enough for Prometheus and a few health probes.
-constexpr size_t kMetricsHeldBytesMax = size_t{64} << 20;
 constexpr uint64_t kMessageOverheadBytes = uint64_t{512} << 10;
 constexpr uint64_t kDrainGraceUs = 2'000'000;
 
@@ -32,6 +31,7 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config,
           .watch_progress_interval_ms = config.watch_progress_interval_ms,
           .election_timeout_ms = config.election_ms,
           .quota_bytes = config.quota_bytes,
+          .memory = config.limits.memory,
           .slow_request_ms = config.slow_request_ms,
           .jwt = config.jwt,
           .token_ttl_ms = config.token_ttl_ms,
@@ -53,21 +53,24 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config,
 
 }  // namespace
 
-net::ServerOptions ClientServerOptionsOf(const Config& config) {
+net::ServerOptions ClientServerOptionsOf(const Config& config,
+                                         const std::shared_ptr<server_api::MemoryBudget>& budget) {
   net::ServerOptions options;
   net::GrpcServerOptions& grpc = options.session.grpc;
   grpc.http2.streams_max = static_cast<uint32_t>(config.streams_max);
   grpc.http2.ping_interval_min_us = config.keepalive_min_time_ms * 1000;
   grpc.http2.keepalive_interval_us = config.keepalive_interval_ms * 1000;
   grpc.http2.keepalive_timeout_us = config.keepalive_timeout_ms * 1000;
+  grpc.http2.connection_queue_bytes_max = config.limits.memory.stream_queues_bytes;
+  grpc.requests_bytes_max = grpc.answers_bytes_max = config.limits.memory.connection_bytes;
   // Each address has its own share, so that the clients of one address cannot use up the
   // connections of another.
-  options.connections_max =
-      std::max<size_t>(config.limits.client_connections /
-                           (config.client_addresses.size() + config.http_addresses.size()),
-                       1);
-  options.held_bytes_max = std::min(config.buffered_bytes_max, config.limits.buffered_bytes) /
-                           (config.client_addresses.size() + config.http_addresses.size());
+  const size_t addresses = config.client_addresses.size() + config.http_addresses.size();
+  options.connections_max = std::max<size_t>(config.limits.client_connections / addresses, 1);
+  options.held_bytes_max = net::SizeLimit([budget, addresses] {
+    return budget->LimitBytes(server_api::Account::kConnections) / addresses;
+  });
+  options.on_held = std::bind_front(&server_api::MemoryBudget::CountConnections, budget);
   return options;
 }
 
@@ -97,6 +100,9 @@ void ClientPorts::StartServices(const server_api::ConsoleSources& sources,
       metrics->AddTo(&port->http, port->loop);
     });
   }
+  memory_ = std::make_unique<server_api::MemoryMonitor>(MemoryMonitorOptionsOf(
+      environment_.node, ports_.front().services.get(), environment_.threads->memory.executor()));
+  memory_->Start();
 }
 
 void ClientPorts::AddServices(size_t thread) {
@@ -186,7 +192,7 @@ size_t ClientPorts::MessageBytesMax() const {
 }
 
 net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
-  net::ServerOptions options = ClientServerOptionsOf(config_);
+  net::ServerOptions options = ClientServerOptionsOf(config_, memory_->options().budget);
   options.address = address;
   options.session.grpc.message_bytes_max = net::SizeLimit([this] { return MessageBytesMax(); });
   // JSON has bytes as base64, which takes a third more.
@@ -212,7 +218,7 @@ Status ClientPorts::ListenForMetrics(admin::Metrics* metrics) {
       net::ServerOptions options = ServerOptions(address);
       options.session.http1 = {};  // no page takes a large body
       options.connections_max = config_.limits.side_port_connections;
-      options.held_bytes_max = std::min(options.held_bytes_max, kMetricsHeldBytesMax);
+      options.held_bytes_max = config_.limits.memory.metrics_port_bytes;
       auto server = net::Server::Start(port.loop, std::move(options),
                                        {.methods = &no_methods_, .http = &metrics_pages_});
       if (!server.ok()) return server.status();

@@ -18,6 +18,7 @@
 #include "net/transport/server.h"
 #include "server/admin/metrics.h"
 #include "server/api/audit/audit_file.h"
+#include "server/api/limits/memory_monitor.h"
 #include "server/api/services/console_service.h"
 #include "server/backup/archive_trial.h"
 #include "server/client_port.h"
@@ -30,7 +31,8 @@
 namespace keel::server {
 
 // Returns the limits and timeouts of the server on one client address.
-[[nodiscard]] net::ServerOptions ClientServerOptionsOf(const Config& config);
+[[nodiscard]] net::ServerOptions ClientServerOptionsOf(
+    const Config& config, const std::shared_ptr<server_api::MemoryBudget>& budget);
 
 class ClientPorts {
  public:
@@ -65,6 +67,7 @@ class ClientPorts {
   [[nodiscard]] const std::deque<ClientPort>& ports() const { return ports_; }
   [[nodiscard]] net::EventLoop* first_loop() const { return ports_.front().loop; }
   [[nodiscard]] const ConnectionFailures& failures() const { return failures_; }
+  [[nodiscard]] const server_api::MemoryMonitor& memory() const { return *memory_; }
   [[nodiscard]] uint64_t CountSucceededCalls() const;
 
  private:
@@ -83,6 +86,7 @@ class ClientPorts {
   const net::MethodTable no_methods_;
   const net::HttpTable no_pages_;  // for the client URLs if --listen-client-http-urls is set
   std::deque<ClientPort> ports_;
+  std::unique_ptr<server_api::MemoryMonitor> memory_;
   // These two belong to the first client thread.
   net::HttpTable metrics_pages_;
   std::vector<std::unique_ptr<net::Server>> metrics_servers_;

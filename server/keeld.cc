@@ -74,7 +74,9 @@ void TakeSignals(Inbox* inbox) {
 }
 
 void FitToMachine(uint64_t files, Config* config) {
-  const uint64_t memory_bytes = MemoryBytes();
+  uint64_t memory_bytes = MemoryBytes();
+  if (config->memory_limit_bytes != 0)
+    memory_bytes = std::min(memory_bytes, config->memory_limit_bytes);
   const uint64_t thread_files = kFilesPerThread * CountClientThreads(config->client_threads);
   config->limits = ShareMachine({.memory_bytes = memory_bytes, .files = files - thread_files});
   const MachineLimits& limits = config->limits;
@@ -84,8 +86,8 @@ void FitToMachine(uint64_t files, Config* config) {
       .Number("client_connections", limits.client_connections)
       .Number("open_tables", limits.open_tables)
       .Number("open_value_files", limits.open_value_files)
-      .Number("key_cache_bytes", limits.key_cache_bytes)
-      .Number("block_cache_bytes", limits.block_cache_bytes);
+      .Number("key_cache_bytes", limits.memory.key_cache_bytes)
+      .Number("block_cache_bytes", limits.memory.block_cache_bytes);
   if (files >= kFewFiles && limits.client_connections < kFewConnections) {
     KEEL_LOG(kWarning, "little_memory")
         .Text("reason", "the memory allows only " + std::to_string(limits.client_connections) +

@@ -14,6 +14,7 @@
 #include "server/admin/call_metrics.h"
 #include "server/backup/archive_metrics.h"
 #include "server/settings/flag_reconciler.h"
+#include "server/space/memory_accounts.h"
 
 namespace keel::server {
 
@@ -171,6 +172,7 @@ admin::Metrics::Environment MetricsPage::MetricsEnvironment() const {
           [this](admin::Page* page) {
             AddIdentity(page);
             AddPeers(page);
+            AddMemoryAccounts(sources_.clients->memory(), *sources_.node, page);
           },
       .add_from_client = [this](admin::Page* page) { AddShared(page); },
       .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },

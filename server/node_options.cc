@@ -26,6 +26,17 @@ void LimitLog(FileSystem* disk, node::NodeOptions* options) {
       std::min(options->archive_hold_bytes_max, shares.log_kept_bytes_max);
 }
 
+void LimitMemory(const server_api::MemoryShares& shares, node::NodeOptions* options) {
+  options->proposals_bytes_max = shares.entries_bytes;
+  options->raft.uncommitted_bytes_max = shares.entries_bytes;
+  options->raft.unapplied_bytes_max = shares.entries_bytes;
+  options->raft.cache_bytes_max = shares.log_cache_bytes;
+  options->key_cache_bytes_max = shares.key_cache_bytes;
+  options->watches = {.ring_bytes_max = shares.recent_events_bytes,
+                      .history_bytes_max = shares.watch_history_bytes,
+                      .revision_bytes_max = shares.revision_bytes};
+}
+
 }  // namespace
 
 node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Clock* clock) {
@@ -40,7 +51,7 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   // may become the leader.
   options.raft.entry_bytes_max = kRequestBytesMax + kEntryOverheadBytesMax;
   options.seed = clock->WallUs();
-  options.key_cache_bytes_max = config.limits.key_cache_bytes;
+  LimitMemory(config.limits.memory, &options);
   std::random_device device;
   for (uint64_t& half : options.key_cache_secret) half = uint64_t{device()} << 32 | device();
   options.reconfig = {.strict = config.strict_reconfig, .learners_max = config.learners_max};

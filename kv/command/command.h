@@ -208,7 +208,10 @@ enum class Setting : uint8_t {
   // Only members set these two.
   kArchiveEncrypted = 14,  // not empty: a member without a key must not write the archive
   kArchiveTrial = 15,      // "ID ADDRESS": see server/backup/archive_trial.h
-  kLast = kArchiveTrial,
+
+  kMaxSessionBytes = 16,
+  kMaxLeases = 17,
+  kLast = kMaxLeases,
 };
 // kSetFirst has no effect on a setting that has a value.
 enum class SettingAction : uint8_t { kSet = 0, kSetFirst = 1, kErase = 2 };

@@ -37,7 +37,7 @@ namespace keel::kv {
   X(kLeaseExists, 21, kFailedPrecondition, "lease already exists")                                \
   X(kLeaseTtlTooLarge, 22, kOutOfRange, "too large lease TTL")                                    \
   X(kStaleLeader, 23, kFailedPrecondition, "the leader that proposed it was replaced")            \
-  X(kTooManyLeases, 24, kResourceExhausted, "the user has too many leases: revoke some")          \
+  X(kTooManyLeases, 24, kResourceExhausted, "too many leases: revoke some, or raise max-leases")  \
   X(kSessionUnknown, 30, kFailedPrecondition, "session not found")                                \
   X(kSessionWrongUser, 31, kPermissionDenied, "the session belongs to another user")              \
   X(kSessionAcknowledged, 32, kFailedPrecondition, "the answer was acknowledged and is gone")     \

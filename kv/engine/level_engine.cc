@@ -5,6 +5,7 @@
 
 #include "base/file_system.h"
 #include "base/mutant.h"
+#include "base/numbers.h"
 
 namespace keel::kv {
 
@@ -349,6 +350,9 @@ Status LevelEngine::Sync() {
   }
   KEEL_RETURN_IF_ERROR(env_->SyncLog());
   RaiseTo(&durable_, covered);
+  if (std::string text; database_->GetProperty("leveldb.approximate-memory-usage", &text)) {
+    memory_bytes_ = ParseNumber<uint64_t>(text).value_or(0);
+  }
   return Status::Ok();
 }
 

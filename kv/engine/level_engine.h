@@ -72,6 +72,7 @@ class LevelEngine final : public Engine {
   [[nodiscard]] ValueFiles* values() override { return &values_; }
   [[nodiscard]] TableFiles* tables() override { return &tables_; }
   [[nodiscard]] uint64_t SizeBytes() override;
+  [[nodiscard]] uint64_t MemoryBytes() const override { return memory_bytes_; }
   Status Defragment(std::string* from) override;
 
  private:
@@ -123,6 +124,7 @@ class LevelEngine final : public Engine {
   std::atomic<uint64_t> written_ = 0;  // log index of the last finished write
   std::atomic<uint64_t> durable_ = 0;
   std::atomic<uint64_t> synced_value_bytes_ = 0;  // values_.added_bytes() at the last sync
+  std::atomic<uint64_t> memory_bytes_ = 0;
   std::atomic<bool> syncing_ = false;
 };
 

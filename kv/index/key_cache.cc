@@ -56,14 +56,22 @@ KeyCache::KeyCache(size_t bytes_max, const Bits128& secret)
 
 bool KeyCache::wants_enlarging() const {
   if (keys_ <= bucket_count_ * kKeysPerBucket || bucket_count_ == buckets_max_) return false;
-  return misses_ >= kMissesBeforeEnlarging || is_store_large();
+  return may_grow_ && (misses_ >= kMissesBeforeEnlarging || is_store_large());
 }
 
 // Moving millions of entries would stop all writes for a second, and need both copies in memory.
 void KeyCache::Enlarge() {
   // A large store grows in large steps, because each step reads all keys again.
   const uint64_t keys = is_store_large() ? 3 * keys_ : 3 * keys_ / 2;
-  const size_t count = std::clamp<size_t>(keys / kKeysPerBucket, 1, buckets_max_);
+  ReplaceBuckets(std::clamp<size_t>(keys / kKeysPerBucket, 1, buckets_max_));
+}
+
+void KeyCache::Shrink() {
+  may_grow_ = false;
+  ReplaceBuckets(std::min(kFirstBuckets, buckets_max_));
+}
+
+void KeyCache::ReplaceBuckets(size_t count) {
   HugeArray<Bucket> other = MakeHugeArray<Bucket>(count);
   const MutexLock lock(&mutex_);
   buckets_.swap(other);

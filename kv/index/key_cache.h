@@ -48,12 +48,20 @@ class KeyCache {
   void Put(const Bits128& key_hash, const KeyMetadata& head);
   void Erase(const Bits128& key_hash, Revision at);
 
+  // ---- for any thread ----
+  // Frees enlarged_bytes(). The cache then does not want enlarging before AllowGrowth is called.
+  void Shrink();
+  void AllowGrowth() { may_grow_ = true; }
+  [[nodiscard]] size_t enlarged_bytes() const {
+    return is_enlarged() ? bucket_count_ * kBucketBytes : 0;
+  }
+
   // ---- for readers ----
   // The result may be newer than the reader's view.
   [[nodiscard]] std::optional<KeyMetadata> TryFind(const Bits128& key_hash);
   // Adds the version that was the newest at `seen_at`, unless the key may have changed since.
   void Offer(const Bits128& key_hash, const KeyMetadata& head, Revision seen_at);
-  // Offers many keys, and waits for the cache if necessary. Enlarge must not run meanwhile.
+  // Offers many keys, and waits for the cache if necessary.
   void OfferAll(std::span<const std::pair<Bits128, KeyMetadata>> keys, Revision seen_at);
   // Counts a key that exists and was not found here.
   void CountMiss() { ++misses_; }
@@ -106,6 +114,7 @@ class KeyCache {
   static void MakeRoom(Bucket* bucket, size_t bytes);
   static void Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head);
 
+  void ReplaceBuckets(size_t count);
   [[nodiscard]] Bucket& BucketOf(const Hash& hash) const KEEL_REQUIRES(mutex_);
   void InsertIfNewest(const Hash& hash, const KeyMetadata& head, Revision seen_at)
       KEEL_REQUIRES(mutex_);
@@ -118,6 +127,7 @@ class KeyCache {
   std::atomic<uint64_t> keys_ = 0;
   std::atomic<uint64_t> misses_ = 0;  // since the last Enlarge
   std::atomic<size_t> bucket_count_;  // changes only with the mutex
+  std::atomic<bool> may_grow_ = true;
   mutable Mutex mutex_;
   HugeArray<Bucket> buckets_ KEEL_GUARDED_BY(mutex_);
   Revision last_change_ KEEL_GUARDED_BY(mutex_);

@@ -10,8 +10,6 @@
 
 namespace keel::kv {
 
-namespace {
-
 std::optional<uint64_t> ParseSizeBytes(std::string_view text) {
   int shift = 0;
   for (const std::string_view unit : {"KiB", "MiB", "GiB", "TiB"}) {
@@ -23,8 +21,6 @@ std::optional<uint64_t> ParseSizeBytes(std::string_view text) {
   }
   return ParseNumber<uint64_t>(text);
 }
-
-}  // namespace
 
 std::optional<SettingValue> SettingValue::Parse(Setting id, const std::string& text) {
   constexpr std::string_view kRevisionsUnit = "rev";

@@ -1,8 +1,8 @@
 // The settings of the cluster (docs/reference/settings.md): their names, and their values.
 //
-// The values are one record of the state. Only `read-only` changes the outcome of a command; the
-// members read the others from their views. Settings is a plain value. Views share it, so each
-// change makes a new one.
+// The values are one record of the state. Only `read-only` and the limits on sessions and leases
+// change the outcome of a command; the members read the others from their views. Settings is a
+// plain value. Views share it, so each change makes a new one.
 #pragma once
 
 #include <array>
@@ -25,6 +25,7 @@ enum class FlagRule : uint8_t {
   kEtcd,     // it holds on that member, as in etcd, while the cluster has no value
   kFirst,    // it becomes the cluster's value if there is none
   kArchive,  // the same, and the cluster has a value from the moment when it gets an archive
+  kNone,     // there is no such flag
 };
 
 struct SettingInfo {
@@ -58,9 +59,16 @@ inline constexpr auto kSettings = [] {
       {Setting::kMaxKeyBytes, "max-key-bytes", kBytes, kFirst, "16384", 1},
       {Setting::kMaxTxnOps, "max-txn-ops", kCount, kEtcd, "128", 1},
       {Setting::kMaxTxnReadBytes, "max-txn-read-bytes", kBytes, kFirst, "67108864", 1},
+      {Setting::kMaxSessionBytes, "max-session-bytes", kBytes, kNone, "64MiB", 1 << 20},
+      {Setting::kMaxLeases, "max-leases", kCount, kNone, "500000", 2},
       {Setting::kReadOnly, "read-only", kSwitch, kFirst, "false"},
   });
 }();
+
+inline constexpr uint64_t kDefaultLeasesMax = 500'000;
+
+// Parses a number of bytes, which may end in KiB, MiB, GiB or TiB.
+[[nodiscard]] std::optional<uint64_t> ParseSizeBytes(std::string_view text);
 
 struct SettingValue {
   std::string text;
@@ -87,6 +95,9 @@ class Settings {
   [[nodiscard]] const SettingValue* Find(Setting id) const;
   [[nodiscard]] uint64_t NumberOr(Setting id, uint64_t fallback) const;
   [[nodiscard]] std::string TextOr(Setting id, std::string_view fallback) const;
+  [[nodiscard]] uint64_t leases_max() const {
+    return NumberOr(Setting::kMaxLeases, kDefaultLeasesMax);
+  }
   // Returns whether an archiver would work alike with both.
   [[nodiscard]] bool HasSameArchive(const Settings& other) const;
 

@@ -72,6 +72,15 @@ void ValueCache::Append(const Id& id, std::string_view value, Slot* slot) {
   std::memcpy(&ring_[end_], &id, sizeof(id));
   value.copy(&ring_[end_ + sizeof(id)], value.size());
   end_ += sizeof(id) + value.size();
+  if (end_ > touched_bytes_) touched_bytes_ = end_;
+}
+
+// The index may stay, because Find does not find its ids in the new ring.
+void ValueCache::Clear() {
+  HugeArray<char> other = MakeHugeArray<char>(ring_bytes_);
+  const MutexLock lock(&mutex_);
+  ring_.swap(other);
+  touched_bytes_ = end_ = 0;
 }
 
 }  // namespace keel::kv

@@ -41,6 +41,10 @@ class ValueCache {
   // Reports a value that Find has missed.
   void Offer(const Id& id, std::string_view value);
 
+  // Returns the memory that Clear frees.
+  [[nodiscard]] size_t size_bytes() const { return touched_bytes_; }
+  void Clear();
+
  private:
   struct Slot {
     uint16_t tag;          // a part of the key's hash
@@ -60,9 +64,10 @@ class ValueCache {
   const size_t ring_bytes_;
   std::atomic<size_t> line_count_;  // changes only with the mutex
   std::atomic<size_t> used_bytes_max_ = ring_bytes_;
+  std::atomic<size_t> touched_bytes_ = 0;  // of the ring; changes only with the mutex
   mutable Mutex mutex_;
   HugeArray<Line> index_ KEEL_GUARDED_BY(mutex_);
-  const HugeArray<char> ring_ KEEL_GUARDED_BY(mutex_);
+  HugeArray<char> ring_ KEEL_GUARDED_BY(mutex_);
   size_t end_ KEEL_GUARDED_BY(mutex_) = 0;  // of the newest value
 };
 

@@ -47,6 +47,8 @@ class ReadView final : public KeySource {
     std::optional<uint64_t> next_expiry_ms;
     bool has_table_work = false;
     uint64_t chain_hash = 0;
+    size_t lease_count = 0;
+    size_t sessions_bytes = 0;
     std::shared_ptr<const ArchiveRecords> archive;
     std::shared_ptr<const Settings> settings;
     std::shared_ptr<const AuthState> auth;
@@ -83,6 +85,10 @@ class ReadView final : public KeySource {
   [[nodiscard]] const EngineSnapshot* snapshot() const { return options_.snapshot.get(); }
   [[nodiscard]] const KeyBlocks& blocks() const { return *options_.blocks; }
   [[nodiscard]] const DeadRanges& dead_ranges() const { return *options_.dead_ranges; }
+  [[nodiscard]] size_t lease_count() const { return options_.lease_count; }
+  [[nodiscard]] size_t sessions_bytes() const { return options_.sessions_bytes; }
+  [[nodiscard]] KeyCache& key_cache() const { return *options_.key_cache; }
+  [[nodiscard]] ValueCache& value_cache() const { return *options_.value_cache; }
   [[nodiscard]] Engine* engine() const { return options_.engine; }
   [[nodiscard]] std::unique_ptr<EngineIterator> Iterate(bool fill_cache) const;
 

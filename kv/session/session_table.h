@@ -35,7 +35,7 @@ namespace keel::kv {
 // These limits affect how the log is applied. Every member must have the same ones, or the members'
 // states will differ.
 struct SessionLimits {
-  size_t table_bytes_max = size_t{256} << 20;  // all sessions and their outcomes
+  size_t table_bytes_max = size_t{64} << 20;   // unless max-session-bytes is set
   size_t answers_max = 1'024;                  // unacknowledged outcomes per session
   size_t answers_bytes_max = size_t{1} << 20;  // bytes of outcomes per session
   size_t answer_bytes_max = size_t{64} << 10;  // a larger outcome is not kept
@@ -53,6 +53,7 @@ class SessionTable {
   static constexpr size_t kSmallAnswerBytes = kSessionBytes - kAnswerOverheadBytes;
 
   explicit SessionTable(const SessionLimits& limits) : limits_(limits) {}
+  void SetBytesMax(size_t bytes_max) { limits_.table_bytes_max = bytes_max; }
 
   struct Scope {
     WriteBatch* batch = nullptr;
@@ -78,6 +79,7 @@ class SessionTable {
   void SaveOutcome(const Origin& origin, const Outcome& outcome, const Scope& scope);
 
   [[nodiscard]] size_t size() const { return sessions_.size(); }
+  [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
   [[nodiscard]] bool Contains(SessionId id) const { return sessions_.contains(id); }
   [[nodiscard]] size_t answers_bytes() const { return answers_bytes_; }
 
@@ -110,7 +112,7 @@ class SessionTable {
   // Drops sessions until the table is not full. Returns false if `user` must wait.
   [[nodiscard]] bool MakeRoomFor(const std::string& user, const Scope& scope);
 
-  const SessionLimits limits_;
+  SessionLimits limits_;
   Sessions sessions_;
   Users users_;
   ByUse by_use_;

@@ -115,7 +115,7 @@ Status Store::Load() {
   KEEL_ASSIGN_OR_RETURN(TimeJumps jumps, TimeJumps::Load(options_.engine));
   time_jumps_ = std::make_shared<TimeJumps>(std::move(jumps));
   KEEL_ASSIGN_OR_RETURN(Settings settings, Settings::Load(options_.engine));
-  settings_ = std::make_shared<Settings>(std::move(settings));
+  UseSettings(std::move(settings));
   KEEL_RETURN_IF_ERROR(alarms_.Load(options_.engine));
   KEEL_RETURN_IF_ERROR(standby_.Load());
   if (!standby().has_value()) KEEL_RETURN_IF_ERROR(TakeOverTables(/*rebuilds=*/false));
@@ -148,6 +148,8 @@ ReadView Store::MakeView() const {
        .next_expiry_ms = expires_keys ? std::optional(state_.next_expiry_ms) : std::nullopt,
        .has_table_work = changes_keys && tables_.HasWork(IsFull()),
        .chain_hash = state_.chain_hash,
+       .lease_count = leases_.leases().size(),
+       .sessions_bytes = sessions_.size_bytes(),
        .archive = archive_,
        .settings = settings_,
        .auth = auth_,
@@ -370,7 +372,7 @@ Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Command&
   if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) {
     const bool is_limited = auth_->CheckRoot(command.origin) != KvError::kNone;
     const uint64_t owner = is_limited ? Checksum(command.origin.user) | 1 : 0;
-    if (leases_.CountOf(owner) >= options_.user_leases_max) {
+    if (leases_.CountOf(owner) >= settings_->leases_max() / 2) {
       return Outcome{.error = KvError::kTooManyLeases};
     }
     return executor.Grant(*op, owner);

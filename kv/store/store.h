@@ -77,9 +77,6 @@ struct StoreOptions {
   std::array<uint64_t, 2> key_cache_secret = {};
   StoreSizes sizes;
   SessionLimits sessions;
-  // The most leases of a user who is not root. They take memory on every member, and need no
-  // permission. It must be the same on all members.
-  size_t user_leases_max = 500'000;
   OperationCounts* counts = nullptr;  // may be null
   // Apply calls this with the events of new revisions, once they are in the engine and visible to
   // readers. The views are valid only during the call.
@@ -152,6 +149,7 @@ class Store {
   [[nodiscard]] KvError Compact(const CompactOp& op);
   [[nodiscard]] Result<Outcome> KeepHistory(const KeepHistoryOp& op);
   [[nodiscard]] Outcome ChangeSettings(const SettingsOp& op);
+  void UseSettings(Settings settings);
   void AdvanceClock(const LogEntry& entry);
   void RecordArchive(const ArchiveRecord& record);
   [[nodiscard]] bool IsRefusedAsReadOnly(const Command& command) const;

@@ -9,11 +9,17 @@
 namespace keel::kv {
 
 Outcome Store::ChangeSettings(const SettingsOp& op) {
-  auto changed = std::make_shared<Settings>(*settings_);
-  if (!changed->Apply(op)) return {.error = KvError::kBadCommand};
-  changed->Save(&pending_.batch());
-  settings_ = std::move(changed);
+  Settings changed = *settings_;
+  if (!changed.Apply(op)) return {.error = KvError::kBadCommand};
+  changed.Save(&pending_.batch());
+  UseSettings(std::move(changed));
   return {};
+}
+
+void Store::UseSettings(Settings settings) {
+  sessions_.SetBytesMax(
+      settings.NumberOr(Setting::kMaxSessionBytes, options_.sessions.table_bytes_max));
+  settings_ = std::make_shared<Settings>(std::move(settings));
 }
 
 void Store::RecordArchive(const ArchiveRecord& record) {

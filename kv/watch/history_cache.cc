@@ -23,17 +23,18 @@ constexpr uint64_t kUnusedRevisionsMax = 100'000;
 
 }  // namespace
 
-// All changes of the revisions [begin, end). It does not change after Load.
+// All changes of the revisions [begin, end). It does not change after Load. If its last revision is
+// too large for the memory, it stays empty, and each reader passes over the disk.
 class HistoryCache::Chunk {
  public:
-  // Reads from `begin` on, until it has `bytes_max` or reaches `end`.
+  // Reads from `begin` on, until it has `limits.bytes_max` or reaches `end`.
   Chunk(Revision begin, Revision end) : begin_(begin), end_(end) {}
-  Status Load(const ReadView& view, size_t bytes_max) {
+  Status Load(const ReadView& view, const Options& limits) {
     const auto iterator = view.Iterate(/*fill_cache=*/false);
     ChangeIterator changes(iterator.get(), begin_);
     while (changes.Next() && changes->revision() < end_) {
       if (!changes_.empty() && changes_.back().revision != changes->revision() &&
-          size_bytes() >= bytes_max) {
+          size_bytes() >= limits.bytes_max) {
         end_ = changes->revision();
         break;
       }
@@ -44,6 +45,12 @@ class HistoryCache::Chunk {
                           .key_bytes = static_cast<uint32_t>(change.key.size()),
                           .kind = change.kind});
       keys_.append(change.key);
+      if (size_bytes() <= limits.revision_bytes_max) continue;
+      is_on_disk_ = true;
+      end_ = changes->revision().Next();
+      changes_.clear();
+      keys_.clear();
+      break;
     }
     KEEL_RETURN_IF_ERROR(changes.status());
     changes_.shrink_to_fit();
@@ -62,7 +69,24 @@ class HistoryCache::Chunk {
   // Calls visit(revision, change) in order for the changes of `keys` from `from` on, until it
   // returns false.
   template <class Visit>
-  void ForEach(const KeyRange& keys, Revision from, const Visit& visit) const {
+  Status ForEach(const ReadView& view, const KeyRange& keys, Revision from,
+                 const Visit& visit) const {
+    if (!is_on_disk_) {
+      ForEachInMemory(keys, from, visit);
+      return {};
+    }
+    const auto iterator = view.Iterate(/*fill_cache=*/false);
+    ChangeIterator changes(iterator.get(), from);
+    while (changes.Next() && changes->revision() < end_) {
+      if (keys.Contains(changes->change().key) && !visit(changes->revision(), changes->change()))
+        break;
+    }
+    return changes.status();
+  }
+
+ private:
+  template <class Visit>
+  void ForEachInMemory(const KeyRange& keys, Revision from, const Visit& visit) const {
     const auto first = std::ranges::partition_point(
         by_key_, [&](uint32_t i) { return KeyOf(changes_[i]) < keys.begin; });
     const auto last = std::partition_point(
@@ -80,7 +104,6 @@ class HistoryCache::Chunk {
     }
   }
 
- private:
   struct Change {
     Revision revision;
     Revision previous;
@@ -102,6 +125,7 @@ class HistoryCache::Chunk {
 
   const Revision begin_;
   Revision end_;
+  bool is_on_disk_ = false;
   std::vector<Change> changes_;  // in the order of the history
   std::string keys_;
   std::vector<uint32_t> by_key_;  // positions in changes_, in the order of their keys
@@ -113,6 +137,7 @@ Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
                           Revision* next) {
   Status status;
   size_t found_bytes = 0;
+  size_t earlier_bytes = 0;  // of the revisions before the last found one
   size_t passed_bytes = 0;
   bool is_full = false;
   const auto add = [&](Revision at, const RevisionRecord& change) {
@@ -127,15 +152,20 @@ Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
     Result<Event> event = view.EventOf(at, change);
     status = event.status();
     if (!status.ok()) return false;
+    if (begins_revision) earlier_bytes = found_bytes;
     found_bytes += sizeof(Event) + event->kv.key.size() + event->kv.value.size();
     if (begins_revision) found->push_back({at, {}});
     found->back().events.push_back(std::move(*event));
-    return true;
+    if (found_bytes - earlier_bytes <= revision_bytes_max_) return true;
+    found->pop_back();
+    *next = at;
+    status = OutOfRange("the revision has too many events");
+    return false;
   };
   do {
     KEEL_ASSIGN_OR_RETURN(const std::shared_ptr<const Chunk> chunk, ChunkAt(view, from));
     *next = std::min(chunk->end(), view.revision().Next());
-    chunk->ForEach(keys, from, add);
+    KEEL_RETURN_IF_ERROR(chunk->ForEach(view, keys, from, add));
     passed_bytes += chunk->size_bytes();
     from = *next;
   } while (status.ok() && !is_full && from <= view.revision() &&
@@ -159,7 +189,7 @@ Result<std::shared_ptr<const HistoryCache::Chunk>> HistoryCache::ChunkAt(const R
     }
   }
   const auto chunk = std::make_shared<Chunk>(at, end);
-  KEEL_RETURN_IF_ERROR(chunk->Load(view, bytes_max_ / kChunksPerCache));
+  KEEL_RETURN_IF_ERROR(chunk->Load(view, {bytes_max_ / kChunksPerCache, revision_bytes_max_}));
   Keep(chunk);
   return std::shared_ptr<const Chunk>(chunk);
 }
@@ -186,6 +216,12 @@ void HistoryCache::Keep(std::shared_ptr<const Chunk> chunk) {
 void HistoryCache::DropIfUnused(Revision current) {
   const MutexLock lock(&mutex_);
   if (chunks_.empty() || current <= read_at_ + kUnusedRevisionsMax) return;
+  chunks_.clear();
+  size_bytes_ = 0;
+}
+
+void HistoryCache::Clear() {
+  const MutexLock lock(&mutex_);
   chunks_.clear();
   size_bytes_ = 0;
 }

@@ -23,15 +23,22 @@ namespace keel::kv {
 
 class HistoryCache {
  public:
-  explicit HistoryCache(size_t bytes_max) : bytes_max_(bytes_max) {}
+  struct Options {
+    size_t bytes_max = 0;
+    size_t revision_bytes_max = SIZE_MAX;  // see WatchHub::Options
+  };
+  explicit HistoryCache(const Options& options)
+      : bytes_max_(options.bytes_max), revision_bytes_max_(options.revision_bytes_max) {}
 
   // Works like ReadView::ReadRevisions, but `bytes_max` limits only the events that it returns. It
   // also stops after about one chunk of other changes. Requires from <= view.revision().
+  // Returns OUT_OF_RANGE if it has stopped because the revision *next is too large.
   Status Read(const ReadView& view, Revision from, size_t bytes_max, const KeyRange& keys,
               std::vector<RevisionEvents>* found, Revision* next);
 
   // Frees the memory if many revisions have been made since the last Read.
   void DropIfUnused(Revision current);
+  void Clear();
 
   [[nodiscard]] size_t size_bytes() const;
 
@@ -47,6 +54,7 @@ class HistoryCache {
   void Keep(std::shared_ptr<const Chunk> chunk);
 
   const size_t bytes_max_;
+  const size_t revision_bytes_max_;
   mutable Mutex mutex_;
   // By the revision after their last one; they do not overlap.
   std::map<Revision, Entry> chunks_ KEEL_GUARDED_BY(mutex_);

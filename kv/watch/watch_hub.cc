@@ -77,8 +77,11 @@ bool HasPrevious(const EventView& event, const ReadView& view) {
   return !event.previous.IsNone() && event.kv.mod.Prev() >= view.compacted();
 }
 
-// Reads the previous versions that `watched` lacks, and returns their positions in it.
-Result<std::vector<size_t>> ReadPrevious(const ReadView& view, WatchedRevision* watched) {
+// Reads the previous versions that `watched` lacks, and returns their positions in it. Returns
+// OUT_OF_RANGE if they take more than `bytes_max`.
+Result<std::vector<size_t>> ReadPrevious(const ReadView& view, size_t bytes_max,
+                                         WatchedRevision* watched) {
+  size_t size_bytes = 0;
   std::vector<size_t> positions;
   watched->previous.resize(watched->picked.size());
   for (size_t i = 0; i < watched->picked.size(); ++i) {
@@ -88,15 +91,26 @@ Result<std::vector<size_t>> ReadPrevious(const ReadView& view, WatchedRevision* 
     if (!previous.has_value()) continue;
     watched->previous[i] = Share(std::move(*previous));
     positions.push_back(i);
+    size_bytes += sizeof(KeyValue) + sizeof(KeyValueView) + PayloadBytes(*watched->previous[i]);
+    if (size_bytes > bytes_max) return OutOfRange("the previous values are too large");
   }
   return positions;
+}
+
+// A revision must reach a watcher whole. If it cannot, the watcher ends as after a compaction,
+// because every client knows that it must then read its keys again.
+bool EndIfTooLarge(const Status& read, Revision revision, Pulled* pulled) {
+  if (read.code() != Code::kOutOfRange) return false;
+  pulled->compacted = revision.Next();
+  pulled->is_too_large = true;
+  return true;
 }
 
 }  // namespace
 
 WatchHub::WatchHub(const Options& options, Revision current)
     : options_(options),
-      history_(options.history_bytes_max),
+      history_({options.history_bytes_max, options.revision_bytes_max}),
       current_(current),
       index_(options.secret) {}
 
@@ -343,8 +357,9 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
   if (next < view.compacted()) {
     pulled.compacted = view.compacted();
   } else if (next <= view.revision()) {
-    KEEL_RETURN_IF_ERROR(
-        history_.Read(view, next, pulling->bytes_max, request.keys, &found, &next));
+    const Status read = history_.Read(view, next, pulling->bytes_max, request.keys, &found, &next);
+    if (read.code() != Code::kOutOfRange) KEEL_RETURN_IF_ERROR(read);
+    if (found.empty()) EndIfTooLarge(read, next, &pulled);
   }
   for (RevisionEvents& revision : found) {
     // Previous versions can make the revisions much larger than the history has counted.
@@ -355,7 +370,11 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
     WatchedRevision watched{.revision = Share(std::move(revision))};
     watched.picked = Pick(request, false, watched.revision);
     if (watched.picked.empty()) continue;
-    if (request.previous) KEEL_RETURN_IF_ERROR(ReadPrevious(view, &watched).status());
+    if (request.previous) {
+      const Status read = ReadPrevious(view, options_.revision_bytes_max, &watched).status();
+      if (EndIfTooLarge(read, watched.revision.number(), &pulled)) break;
+      KEEL_RETURN_IF_ERROR(read);
+    }
     pulling->bytes += PayloadBytes(watched);
     pulled.revisions.push_back(std::move(watched));
   }
@@ -395,7 +414,9 @@ Result<Pulled> WatchHub::Pull(WatcherId id, const ReadView& view, size_t bytes_m
     std::optional<WatchedRevision> incomplete = PullFromRing(&At(id), &pulling);
     if (!incomplete.has_value()) break;
     lock.Unlock();
-    const Result<std::vector<size_t>> positions = ReadPrevious(view, &*incomplete);
+    const Result<std::vector<size_t>> positions =
+        ReadPrevious(view, options_.revision_bytes_max, &*incomplete);
+    if (EndIfTooLarge(positions.status(), incomplete->revision.number(), &pulling.pulled)) break;
     // The next pull reports the failure, so that the revisions before it are not lost.
     if (!positions.ok() && !pulling.pulled.revisions.empty()) break;
     KEEL_RETURN_IF_ERROR(positions.status());

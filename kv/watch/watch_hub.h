@@ -94,6 +94,8 @@ struct Pulled {
   // True if all events have been pulled; the listener is called when there are more. If false, the
   // caller must pull again.
   bool synced = false;
+  // If true, the reason for `compacted` is that the revision before it does not fit into memory.
+  bool is_too_large = false;
 };
 
 class WatchHub {
@@ -104,6 +106,8 @@ class WatchHub {
     size_t history_bytes_max = size_t{64} << 20;
     // A watcher that passes this many changes of other keys in the ring goes on in the history.
     size_t passed_events_max = 4'096;
+    // A watcher ends if its events of one revision, or their previous values, take more memory.
+    size_t revision_bytes_max = SIZE_MAX;
   };
   // `current` is the store's revision.
   WatchHub(const Options& options, Revision current);
@@ -138,6 +142,7 @@ class WatchHub {
   // Returns the watcher's position, for progress notifications.
   [[nodiscard]] Position PositionOf(WatcherId watcher) const;
 
+  [[nodiscard]] HistoryCache& history() { return history_; }
   [[nodiscard]] size_t ring_bytes() const;
   // Never waits for the lock.
   [[nodiscard]] size_t watcher_count() const { return watcher_count_; }

@@ -25,8 +25,6 @@ using google::protobuf::MethodDescriptor;
 
 // Larger responses are converted to JSON on the pool, so that they do not delay other clients.
 constexpr size_t kInlineBytesMax = size_t{64} << 10;
-// While the responses that wait for the pool have this size, further large ones are dropped.
-constexpr size_t kConvertingBytesMax = size_t{128} << 20;
 // All streams together convert this much before the thread does other work, such as enforcing the
 // limit on memory. Each message counts as at least the second size.
 constexpr size_t kStreamsTurnBytes = size_t{128} << 10;
@@ -155,25 +153,40 @@ class JsonGateway::Core final : private CallSink {
     if (size != JsonSize::kLarge) {
       return Run(id, ReadMessages(call->route.descriptor, std::exchange(call->body, {})));
     }
-    unparsed_.insert(id);
-    if (!is_parsing_) ParseOnPool(id.connection);
+    AwaitPool(id);
   }
 
-  // The pool gets one body at a time, so that connections take turns, and a client that leaves
-  // causes no more work.
-  void ParseOnPool(ConnectionId previous) {
-    is_parsing_ = !unparsed_.empty();
-    if (!is_parsing_) return;
-    const auto next = unparsed_.upper_bound({previous, StreamId(last_call_)});
-    const CallId id = next == unparsed_.end() ? *unparsed_.begin() : *next;
-    unparsed_.erase(id);
+  void AwaitPool(CallId id) {
+    for_pool_.insert(id);
+    if (!is_pool_busy_) ConvertNextOnPool(id.connection);
+  }
+
+  // The pool gets one message at a time. So connections take turns, and a client that leaves causes
+  // no more work and holds no more memory.
+  void ConvertNextOnPool(ConnectionId previous) {
+    is_pool_busy_ = !for_pool_.empty();
+    if (!is_pool_busy_) return;
+    const auto next = for_pool_.upper_bound({previous, StreamId(last_call_)});
+    const CallId id = next == for_pool_.end() ? *for_pool_.begin() : *next;
+    for_pool_.erase(id);
     JsonCall& call = calls_.at(id);
-    RunOnPool([method = call.route.descriptor,
-               body = std::exchange(call.body, {})] { return ReadMessages(method, body); },
-              [this, id](Result<std::vector<std::string>> requests) {
-                Run(id, std::move(requests));
-                ParseOnPool(id.connection);
-              });
+    const MethodDescriptor* const method = call.route.descriptor;
+    if (call.is_open) {
+      return RunOnPool(
+          [method, body = std::exchange(call.body, {})] { return ReadMessages(method, body); },
+          [this, id](Result<std::vector<std::string>> requests) {
+            Run(id, std::move(requests));
+            ConvertNextOnPool(id.connection);
+          });
+    }
+    RunOnPool(
+        [method, reply = std::exchange(call.reply, {})] {
+          return JsonResponse(method->output_type(), reply.view());
+        },
+        [this, id](HttpResponse response) {
+          if (calls_.contains(id)) Respond(id, std::move(response));
+          ConvertNextOnPool(id.connection);
+        });
   }
 
   // Passes the result of `work` to `then` on this thread, unless the gateway is gone by then.
@@ -323,23 +336,12 @@ class JsonGateway::Core final : private CallSink {
   }
 
   void Convert(CallId id, JsonCall* call) {
-    const size_t size_bytes = call->reply.size();
-    if (size_bytes > kInlineBytesMax) call->ReportMemory();
-    auto convert = [type = call->route.descriptor->output_type(),
-                    reply = std::exchange(call->reply, {})] {
-      return JsonResponse(type, reply.view());
-    };
-    if (size_bytes <= kInlineBytesMax) return Respond(id, convert());
-    if (converting_bytes_ >= kConvertingBytesMax) {
-      return Respond(id, ErrorResponse(Unavailable(
-                             "the response was dropped because too many large ones wait for "
-                             "their conversion to JSON; the request may have taken effect")));
+    if (call->reply.size() <= kInlineBytesMax) {
+      const Payload reply = std::exchange(call->reply, {});
+      return Respond(id, JsonResponse(call->route.descriptor->output_type(), reply.view()));
     }
-    converting_bytes_ += size_bytes;
-    RunOnPool(std::move(convert), [this, id, size_bytes](HttpResponse response) {
-      converting_bytes_ -= size_bytes;
-      if (calls_.contains(id)) Respond(id, std::move(response));
-    });
+    call->ReportMemory();
+    AwaitPool(id);
   }
 
   void Respond(CallId id, HttpResponse response) {
@@ -377,7 +379,7 @@ class JsonGateway::Core final : private CallSink {
 
   void Close(CallId id, JsonCall* call, Code code) {
     call->is_open = false;
-    unparsed_.erase(id);
+    for_pool_.erase(id);
     if (call->turn.has_value()) waiting_.erase(*call->turn);
     if (call->counts != nullptr) options_.counts->End(call->counts, code, call->began_us);
   }
@@ -387,6 +389,7 @@ class JsonGateway::Core final : private CallSink {
       Close(id, call, Code::kCancelled);
       call->is_cancelled = true;
     }
+    for_pool_.erase(id);
     ended_.push_back(calls_.extract(id));
     PostTurn();
   }
@@ -412,9 +415,8 @@ class JsonGateway::Core final : private CallSink {
   const Options options_;
   uint64_t last_call_ = 0;
   Calls calls_;
-  std::set<CallId> unparsed_;  // large bodies that wait for the pool
-  bool is_parsing_ = false;
-  size_t converting_bytes_ = 0;
+  std::set<CallId> for_pool_;  // open calls with a large body, and ended ones with a large reply
+  bool is_pool_busy_ = false;
   std::list<CallId> waiting_;  // streams that wait for a turn
   size_t turn_bytes_ = 0;
   bool is_turn_posted_ = false;

@@ -8,6 +8,8 @@
 #include <memory>
 #include <utility>
 
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+#include <google/protobuf/util/type_resolver_util.h>
 #include "base/bytes.h"
 #include "base/text.h"
 
@@ -58,13 +60,18 @@ Result<std::string> FromJson(const Descriptor* type, std::string_view text) {
   return message->SerializeAsString();
 }
 
+// Converts the encoded message itself, because parsing it first would take two more copies.
 Result<std::string> ToJson(const Descriptor* type, std::string_view bytes) {
-  const std::unique_ptr<Message> message = NewMessage(type);
+  static json::TypeResolver* const kTypes = json::NewTypeResolverForDescriptorPool(
+      "types", google::protobuf::DescriptorPool::generated_pool());
   json::JsonPrintOptions options;
   options.preserve_proto_field_names = true;
   std::string text;
-  if (!message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
-      !json::MessageToJsonString(*message, &text, options).ok()) {
+  text.reserve(bytes.size() / 8 * 11);  // base64 takes a third more
+  google::protobuf::io::ArrayInputStream input(bytes.data(), static_cast<int>(bytes.size()));
+  google::protobuf::io::StringOutputStream output(&text);
+  if (!json::BinaryToJsonStream(kTypes, "types/" + type->full_name(), &input, &output, options)
+           .ok()) {
     return Internal("the response cannot be converted to JSON");
   }
   return text;

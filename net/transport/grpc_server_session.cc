@@ -18,6 +18,8 @@ namespace {
 constexpr uint64_t kUsPerRefusal = 400;
 constexpr uint64_t kRefusalBurstUs = 4'000'000;
 constexpr uint64_t kRefusalPauseUsMax = 100'000;
+// Estimates the memory of a stream's handler, without its copy of the headers.
+constexpr size_t kIdleHandlerBytes = 3 * 1024;
 
 Status TooManyIncomplete() {
   return ResourceExhausted("too many requests on this connection are incomplete");
@@ -203,6 +205,8 @@ void GrpcServerSession::Begin(StreamId stream, Call* call) {
   if (handler == nullptr)
     return Abort(stream, Internal("the method returned no handler for the call"));
   call->handler = std::move(handler);
+  call->idle_handler_bytes = kIdleHandlerBytes + call->request->MemoryBytes();
+  headers_bytes_ += call->idle_handler_bytes;
   ReleaseHeaders(call);
 }
 
@@ -388,6 +392,7 @@ void GrpcServerSession::Forget(StreamId stream, Code code) {
   http2_.Consume(stream, std::exchange(call->held_bytes, 0));
   ReleaseRequest(call.get());
   handlers_bytes_ -= call->handler_bytes;
+  headers_bytes_ -= call->idle_handler_bytes;
   if (call->request) headers_bytes_ -= call->request->MemoryBytes();
   const bool may_be_in_use = driving_ || call->handler != nullptr || call->on_writable;
   if (may_be_in_use) past_calls_.push_back(std::move(call));

@@ -130,6 +130,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
     size_t message_bytes = 0;
     size_t missing_bytes = 0;
     size_t handler_bytes = 0;
+    size_t idle_handler_bytes = 0;
     bool accepts_gzip = false;
     bool headers_sent = false;
     bool paused = false;

@@ -21,6 +21,8 @@ constexpr size_t kServerReceiveBytes = 16 * 1024;
 // together.
 constexpr uint64_t kSlowReadsPauseUs = 5'000;
 constexpr uint64_t kHeldPollUs = 20'000;
+// Most requests then touch no memory that other threads write.
+constexpr size_t kHeldStepBytes = 64 * 1024;
 // A connection without an open request counts as idle this long after its last one.
 constexpr uint64_t kIdleConnectionUs = 60'000'000;
 
@@ -46,6 +48,14 @@ void EnableTcpKeepalive(const DetachedSocket& socket, const Http2Options& option
   set(IPPROTO_TCP, TCP_KEEPINTVL, seconds(options.keepalive_timeout_us / 4));
   set(IPPROTO_TCP, TCP_USER_TIMEOUT, 1'000 * (idle_s + seconds(options.keepalive_timeout_us) + 1));
   set(SOL_SOCKET, SO_KEEPALIVE, 1);
+}
+
+// The kernel would keep megabytes for each client that does not read. They count towards the
+// memory of a container, where no limit of this server sees them.
+void LimitUnsentBytes(const DetachedSocket& socket) {
+  constexpr int kUnsentBytesMax = 128 * 1024;
+  (void)::setsockopt(socket.descriptor(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax,
+                     sizeof(kUnsentBytesMax));
 }
 
 }  // namespace
@@ -82,6 +92,7 @@ Result<std::unique_ptr<Server>> Server::Start(EventLoop* executor, ServerOptions
                                      .tls = self->options_.tls},
                                     [self](DetachedSocket socket) {
                                       EnableTcpKeepalive(socket, self->options_.session.grpc.http2);
+                                      LimitUnsentBytes(socket);
                                       self->Assign(std::move(socket));
                                     });
   if (!listener.ok()) return listener.status();
@@ -97,7 +108,6 @@ Server::Server(EventLoop* executor, ServerOptions options, Tables tables)
       group_(options_.group != nullptr ? options_.group
                                        : std::make_shared<ServerGroup>(std::vector{executor})),
       slot_(group_->SlotOf(executor)),
-      held_share_bytes_(options_.held_bytes_max / group_->slots_.size()),
       address_(options_.address),
       receive_buffer_(kServerReceiveBytes),
       turns_(executor, &executor->clock()),
@@ -209,9 +219,13 @@ void Server::OnClosed(uint64_t number, const Status& why) {
 }
 
 void Server::OnHeld(ptrdiff_t change_bytes) {
-  slot_->held_bytes.store(slot_->held_bytes + static_cast<size_t>(change_bytes),
-                          std::memory_order_relaxed);
-  if (IsOverShare()) CheckHeld();
+  const size_t before_bytes = slot_->held_bytes;
+  const size_t held_bytes = before_bytes + static_cast<size_t>(change_bytes);
+  slot_->held_bytes.store(held_bytes, std::memory_order_relaxed);
+  const size_t steps = held_bytes / kHeldStepBytes - before_bytes / kHeldStepBytes;
+  if (steps == 0) return;
+  if (options_.on_held) options_.on_held(static_cast<ptrdiff_t>(steps * kHeldStepBytes));
+  CheckHeld();
 }
 
 bool Server::MustCut() const {
@@ -221,16 +235,16 @@ bool Server::MustCut() const {
     if (held_bytes > slot_->held_bytes) return false;
     total_bytes += held_bytes;
   }
-  return total_bytes > options_.held_bytes_max;
+  return total_bytes > options_.held_bytes_max.bytes();
 }
 
-// A server may use the memory that the other servers do not use. They do not report when they need
-// it again, so this server polls while it holds more than its share.
+// The limit can fall, and the other servers do not report when they grow. So a server polls while
+// it holds much.
 void Server::CheckHeld() {
   if (!std::exchange(is_polling_held_, true)) {
     executor_->PostAfter(kHeldPollUs, alive_.Guard([this] {
       is_polling_held_ = false;
-      if (IsOverShare()) CheckHeld();
+      if (slot_->held_bytes >= 16 * kHeldStepBytes) CheckHeld();
     }));
   }
   if (!MustCut() || std::exchange(cut_posted_, true)) return;

@@ -69,7 +69,9 @@ struct ServerOptions {
   ServerSessionOptions session;
   size_t connections_max = 20'000;
   // Most memory that the requests and responses of all connections may use together.
-  size_t held_bytes_max = size_t{1} << 30;
+  SizeLimit held_bytes_max = size_t{1} << 30;
+  // Called with the changes of that memory, in steps of 64 KiB. May be empty.
+  std::function<void(ptrdiff_t change_bytes)> on_held;
   // Called each time accept fails, most likely because the process has no file descriptors left.
   // New clients wait, and the server tries again. May be empty.
   std::function<void(const Status&)> on_accept_failed;
@@ -121,8 +123,6 @@ class Server {
   void MakeRoomFor(uint64_t number);
   void OnClosed(uint64_t number, const Status& why);
   void OnHeld(ptrdiff_t change_bytes);
-  // Returns whether this server holds more than its equal share of the group's memory.
-  [[nodiscard]] bool IsOverShare() const { return slot_->held_bytes > held_share_bytes_; }
   // Returns whether the group holds too much memory, and this server the most.
   [[nodiscard]] bool MustCut() const;
   void CheckHeld();
@@ -136,7 +136,6 @@ class Server {
   const Tables tables_;
   const std::shared_ptr<ServerGroup> group_;
   ServerGroup::Slot* const slot_;
-  const size_t held_share_bytes_;
   Address address_;
   CallRegistry registry_;
   std::vector<char> receive_buffer_;

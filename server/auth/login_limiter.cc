@@ -10,9 +10,6 @@ constexpr uint64_t kWrongMax = 10;
 constexpr uint64_t kLowerEveryMs = 1'000;
 constexpr size_t kKeyUserBytesMax = 256;
 constexpr size_t kBucketsMax = 100'000;
-// Beyond either size, a host may have only one login waiting. A small login counts as 4 KiB.
-constexpr size_t kHostWaitingBytesMax = size_t{32} << 20;
-constexpr size_t kAllWaitingBytesMax = size_t{128} << 20;
 
 }  // namespace
 
@@ -47,22 +44,6 @@ bool LoginLimiter::Begin(const std::string& key, uint64_t now_ms) {
   if (bucket.wrong >= kWrongMax) return false;
   ++bucket.wrong;
   return true;
-}
-
-bool LoginLimiter::BeginWait(const std::string& host, size_t size_bytes) {
-  const MutexLock lock(&mutex_);
-  size_t& host_bytes = waiting_bytes_by_host_[host];
-  const bool is_full = host_bytes >= kHostWaitingBytesMax || waiting_bytes_ >= kAllWaitingBytesMax;
-  if (is_full && host_bytes > 0) return false;
-  host_bytes += size_bytes;
-  waiting_bytes_ += size_bytes;
-  return true;
-}
-
-void LoginLimiter::EndWait(const std::string& host, size_t size_bytes) {
-  const MutexLock lock(&mutex_);
-  waiting_bytes_ -= size_bytes;
-  if ((waiting_bytes_by_host_[host] -= size_bytes) == 0) waiting_bytes_by_host_.erase(host);
 }
 
 void LoginLimiter::Succeed(const std::string& key) {

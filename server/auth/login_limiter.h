@@ -1,7 +1,6 @@
 // Slows down password guessing: after ten wrong passwords for one user from one host, only one
 // attempt per second is checked. Other users and hosts are not affected, so an attacker cannot lock
-// a user out from another host. It also limits the logins of each host that wait for their check.
-// Any thread may use it.
+// a user out from another host. Any thread may use it.
 #pragma once
 
 #include <cstddef>
@@ -28,10 +27,6 @@ class LoginLimiter {
   [[nodiscard]] bool Begin(const std::string& key, uint64_t now_ms);
   void Succeed(const std::string& key);
 
-  // Returns whether a login of this size may wait. If so, EndWait must follow.
-  [[nodiscard]] bool BeginWait(const std::string& host, size_t size_bytes);
-  void EndWait(const std::string& host, size_t size_bytes);
-
  private:
   struct Bucket {
     uint64_t wrong = 0;
@@ -41,8 +36,6 @@ class LoginLimiter {
 
   Mutex mutex_;
   std::unordered_map<std::string, Bucket> buckets_ KEEL_GUARDED_BY(mutex_);
-  std::unordered_map<std::string, size_t> waiting_bytes_by_host_ KEEL_GUARDED_BY(mutex_);
-  size_t waiting_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace keel::auth

@@ -123,7 +123,6 @@ struct Config {
   uint64_t key_bytes_max = 0;
   uint64_t txn_ops_max = 0;
   uint64_t txn_read_bytes_max = 0;
-  uint64_t buffered_bytes_max = 0;
   uint64_t streams_max = 0;
   server_api::AdmissionOptions admission;
   std::vector<server_api::RateLimit> rate_limits;
@@ -135,7 +134,8 @@ struct Config {
   uint64_t keepalive_timeout_ms = 0;
 
   // ---- this process ----
-  uint64_t client_threads = 0;  // 0: depends on the cores
+  uint64_t client_threads = 0;      // 0: depends on the cores
+  uint64_t memory_limit_bytes = 0;  // 0: the memory of the container or machine
   bool batch_scheduling = false;
   std::string log_level;
   LogFormat log_format = LogFormat::kConsole;

@@ -261,11 +261,13 @@ DEFINE_uint32(max_inflight_bytes, 8 << 20,
               "least 1; each counts as 4096 bytes more, and further ones wait.");
 DEFINE_validator(max_inflight_bytes,
                  [](const char* /*flag*/, uint32_t value) { return value > 0; });
-DEFINE_uint64(max_buffered_bytes, 512 << 20,
-              "Requests: Most memory for the unfinished requests and unread replies of all "
-              "clients, at least 1; beyond it the "
-              "connections that hold the most are closed.");
-DEFINE_validator(max_buffered_bytes, IsPositive);
+DEFINE_string(memory_limit, "",
+              "Requests: Most memory that this member uses, at least 256MiB, such as 2GiB; by "
+              "default the memory of its container or machine.");
+DEFINE_validator(memory_limit, [](const char* /*flag*/, const std::string& text) {
+  return text.empty() ||
+         keel::kv::ParseSizeBytes(text) >= keel::server_api::MemoryShares::kLimitBytesMin;
+});
 DEFINE_duration(max_queue_time, "1s",
                 "Requests: Refuse a request that has waited this long while others were served.");
 DEFINE_string(rate_limits, "",
@@ -460,7 +462,6 @@ Result<Config> MakeConfig() {
       .key_bytes_max = FLAGS_max_key_bytes,
       .txn_ops_max = FLAGS_max_txn_ops,
       .txn_read_bytes_max = FLAGS_max_txn_read_bytes,
-      .buffered_bytes_max = FLAGS_max_buffered_bytes,
       .streams_max = std::min<uint64_t>(FLAGS_max_concurrent_streams, 1'000'000),
       .slow_request_ms = Milliseconds(FLAGS_warning_unary_request_duration),
       .slow_apply_ms = Milliseconds(FLAGS_warning_apply_duration),
@@ -469,6 +470,7 @@ Result<Config> MakeConfig() {
       .keepalive_interval_ms = Milliseconds(FLAGS_grpc_keepalive_interval),
       .keepalive_timeout_ms = Milliseconds(FLAGS_grpc_keepalive_timeout),
       .client_threads = FLAGS_client_threads,
+      .memory_limit_bytes = kv::ParseSizeBytes(FLAGS_memory_limit).value_or(0),
       .batch_scheduling = FLAGS_batch_scheduling,
       .log_level = IsAboveError(FLAGS_log_level) ? "error" : FLAGS_log_level,
       .log_format = FLAGS_log_format == "json" ? LogFormat::kJson : LogFormat::kConsole,

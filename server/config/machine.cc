@@ -29,7 +29,7 @@ constexpr uint64_t kOpenTablesMin = 74;
 constexpr uint64_t kOpenTablesMax = 50'000;
 // A second store is open while a snapshot arrives, and during a rehearsal.
 constexpr uint64_t kOpenStores = 2;
-// The memory of a connection that does not count towards --max-buffered-bytes.
+// The memory of a connection without calls.
 constexpr uint64_t kIdleConnectionBytes = uint64_t{32} << 10;
 
 std::string ReadOwnCgroups() {
@@ -68,26 +68,26 @@ std::vector<Cgroup> FindCgroups(const std::string& cgroups, const char* controll
 
 MachineLimits ShareMachine(const Machine& machine) {
   const auto [memory_bytes, files] = machine;
-  const uint64_t tables = std::clamp(std::min(files / 12, memory_bytes / 8 / kOpenTableBytes),
-                                     kOpenTablesMin, kOpenTablesMax);
+  const server_api::MemoryShares memory{.limit_bytes = memory_bytes};
+  const uint64_t tables =
+      std::clamp(std::min(files / 12, memory.open_tables_bytes / kOpenTableBytes), kOpenTablesMin,
+                 kOpenTablesMax);
   // Opening a value file again is cheap, because it has no index.
   const uint64_t value_files = files / 24;
   const uint64_t sockets =
       files - std::min(files, kOtherFiles + kOpenStores * (tables + value_files));
   // A fifth is for the side ports, and for the overflow areas (net/transport/connection_limit.h).
-  const uint64_t connections =
-      std::min(std::max(sockets / 5 * 4, files / 4), memory_bytes / 4 / kIdleConnectionBytes);
-  return {.key_cache_bytes = memory_bytes / 8,
-          .block_cache_bytes = memory_bytes / 128,
+  const uint64_t connections = std::min(std::max(sockets / 5 * 4, files / 4),
+                                        memory.idle_connections_bytes / kIdleConnectionBytes);
+  return {.memory = memory,
           .open_tables = static_cast<int>(tables),
           .open_value_files = value_files,
           .client_connections = connections,
-          .side_port_connections = std::max<size_t>(connections / 20, 64),
-          .buffered_bytes = memory_bytes / 2};
+          .side_port_connections = std::max<size_t>(connections / 20, 64)};
 }
 
 kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
-  return {.cache_bytes = limits.block_cache_bytes,
+  return {.cache_bytes = limits.memory.block_cache_bytes,
           .open_files_max = limits.open_tables,
           .open_value_files_max = limits.open_value_files};
 }

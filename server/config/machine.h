@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include "server/api/limits/memory_shares.h"
 
 namespace keel::kv {
 struct LevelOptions;
@@ -25,15 +26,13 @@ struct Machine {
   uint64_t files = 65'536;  // without those of the client threads
 };
 
-// These are upper limits, and reserve no memory. docs/reference/operations.md lists them.
+// These are upper limits, and reserve no memory. docs/reference/limits.md lists them.
 struct MachineLimits {
-  size_t key_cache_bytes = 0;  // the value cache and the Bloom filters each add a quarter
-  size_t block_cache_bytes = 0;
+  server_api::MemoryShares memory;
   int open_tables = 0;
   size_t open_value_files = 0;
   size_t client_connections = 0;     // on all client addresses together
   size_t side_port_connections = 0;  // on each port for metrics or peers
-  uint64_t buffered_bytes = 0;       // lowers --max-buffered-bytes
 };
 [[nodiscard]] MachineLimits ShareMachine(const Machine& machine);
 // Returns the default options of an engine, with these limits.

@@ -26,6 +26,7 @@ std::string SettingTextOf(kv::Setting id, const std::string& flag, const Config&
 
 Status SetSettingFlags(Config* config) {
   for (const kv::SettingInfo& info : kv::kSettings) {
+    if (info.rule == kv::FlagRule::kNone) continue;
     std::string name(info.name);
     std::ranges::replace(name, '-', '_');
     const gflags::CommandLineFlagInfo flag = gflags::GetCommandLineFlagInfoOrDie(name.c_str());

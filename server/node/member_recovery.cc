@@ -160,7 +160,7 @@ Status MemberRecovery::OpenMachine(Result<std::unique_ptr<kv::Engine>> engine) {
                         StateMachine::Open({.self = options_.raft.id,
                                             .boot = options_.raft.boot,
                                             .version_max = options_.release.version_max,
-                                            .watch_ring_bytes_max = options_.watch_ring_bytes_max,
+                                            .watches = options_.watches,
                                             .key_cache_bytes_max = options_.key_cache_bytes_max,
                                             .key_cache_secret = options_.key_cache_secret,
                                             .sizes = options_.store_sizes,

@@ -10,6 +10,7 @@
 
 #include "kv/session/session_table.h"
 #include "kv/store/store.h"
+#include "kv/watch/watch_hub.h"
 #include "raft/options.h"
 #include "raft/types.h"
 #include "server/node/members/cluster_version.h"
@@ -71,7 +72,7 @@ struct NodeOptions {
   // Clients get their replies after each batch, and a small one stays in the processor's cache.
   size_t apply_batch_bytes_max = size_t{256} << 10;
   uint64_t slow_apply_ms = 100;  // batches that take this long are counted as slow; 0: none
-  size_t watch_ring_bytes_max = size_t{16} << 20;
+  kv::WatchHub::Options watches;
   // See kv/index/key_cache.h. This size is enough for eleven million keys.
   size_t key_cache_bytes_max = size_t{512} << 20;
   std::array<uint64_t, 2> key_cache_secret = {};

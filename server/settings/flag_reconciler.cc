@@ -21,6 +21,7 @@ bool IsFlagOverridden(const Config& config, const kv::Settings& settings, kv::Se
 
 void AddOverriddenFlags(const Config& config, const kv::Settings& settings, admin::Page* page) {
   for (const kv::SettingInfo& info : kv::kSettings) {
+    if (info.rule == kv::FlagRule::kNone) continue;
     page->Add({"keel_flag_overridden",
                "1 if this member has the flag, and the cluster's setting has another value."},
               IsFlagOverridden(config, settings, info.id) ? 1 : 0,

@@ -8,11 +8,7 @@
 
 #include "server/config/machine.h"
 #include "server/observe/crash_report.h"
-
-// jemalloc has this function. It is null with another allocator, such as that of a sanitizer.
-// NOLINTNEXTLINE(readability-identifier-naming)
-extern "C" [[gnu::weak]] int mallctl(const char* name, void* old_value, size_t* old_bytes,
-                                     void* new_value, size_t new_bytes);
+#include "server/threads/allocator.h"
 
 namespace keel::server {
 
@@ -21,11 +17,7 @@ namespace {
 // Failures are harmless here.
 void LowerThreadPriority(int niceness) {
   (void)!::nice(niceness);  // on Linux, this changes only the calling thread
-  // The other threads share one arena (main.cc), and must not wait for this one to unlock it.
-  unsigned arena = 0;
-  size_t size_bytes = sizeof(arena);
-  if (mallctl == nullptr || mallctl("arenas.create", &arena, &size_bytes, nullptr, 0) != 0) return;
-  (void)mallctl("thread.arena", nullptr, nullptr, &arena, size_bytes);
+  UseOwnArena();
 }
 
 }  // namespace
@@ -64,6 +56,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       renewals("keel-renewals", clock),
       schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
+      memory("keel-memory", clock),
       archive_trial("keel-arch-trial", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
   for (size_t i = 0; i < client_threads; ++i) {
@@ -95,6 +88,7 @@ void RoleThreads::Stop() {
   // The queued hashes could take a minute, and nobody waits for them any more.
   logins.executor()->Stop();
   archive_trial.Stop();
+  memory.Stop();
   for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
   for (RoleThread* thread : {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &transfer,

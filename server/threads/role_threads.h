@@ -102,6 +102,7 @@ struct RoleThreads {
   RoleThread renewals;
   RoleThread schemas;
   RoleThread metrics;
+  RoleThread memory;
   RoleThread archive_trial;
   RoleThread bulk;
   std::deque<RoleThread> scans;

@@ -23,6 +23,7 @@ from tests.support.calls import rpc
 from tests.support.cluster import Cluster
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S
 from tests.system.faults.costs import TABLE, encode_calls, open_session, prepare
+from tests.system.faults.storm import encode_table, send_at_once
 
 BURST_S = 0.1
 BURST_BYTES = 100_000
@@ -68,6 +69,11 @@ def measure(member, metadata, is_running):
     return took_ms, failed
 
 
+def report(title, cluster, took_ms, failed):
+    print(f"{title}{len(took_ms):7}{failed:8}{statistics.quantiles(took_ms, n=100, method='inclusive')[98]:9.0f}{max(took_ms):9.0f}"
+          f"{max(each.memory_bytes('VmHWM') for each in cluster.members) // MIB:6}", flush=True)
+
+
 def run_row(options, path, attack, user):
     """Each row has a new cluster, so that no attack leaves work or memory to the next one."""
     with Cluster(options.server, extra=["--bcrypt-cost=4"]) as cluster:
@@ -79,10 +85,20 @@ def run_row(options, path, attack, user):
             bursts.append(encode_calls(path, attack, users[user], calls, open_session(member, attack, users[user])) if is_new else bursts[0])
         attacker = multiprocessing.get_context("spawn").Process(target=run_attack, args=(member.endpoint, bursts), daemon=True)
         attacker.start()
-        took_ms, failed = measure(member, users["other"], attacker.is_alive)
-        print(f"{path.rpartition('/')[2] + ', ' + attack.about:48}{user:8}{len(took_ms):7}{failed:8}"
-              f"{statistics.quantiles(took_ms, n=100, method='inclusive')[98]:9.0f}{max(took_ms):9.0f}"
-              f"{max(each.memory_bytes('VmHWM') for each in cluster.members) // MIB:6}", flush=True)
+        report(f"{path.rpartition('/')[2] + ', ' + attack.about:48}{user:8}", cluster, *measure(member, users["other"], attacker.is_alive))
+
+
+def run_storm(*arguments):
+    os.nice(19)
+    send_at_once(*arguments)
+
+
+def run_all_at_once(options):
+    with Cluster(options.server, extra=["--bcrypt-cost=4", "--memory-limit=512MiB"]) as cluster:
+        users, member = prepare(cluster), cluster.follower()
+        attacker = multiprocessing.get_context("spawn").Process(target=run_storm, args=(member.endpoint, encode_table(member, users)), daemon=True)
+        attacker.start()
+        report(f"{'the whole table at once':48}{'all':8}", cluster, *measure(member, users["other"], attacker.is_alive))
 
 
 def main():
@@ -91,8 +107,12 @@ def main():
     parser.add_argument("--users", nargs="+", choices=("nobody", "reader", "writer"), default=["reader"], help="who attacks")
     parser.add_argument("--only", nargs="+", default=[""], metavar="TEXT", help="only rows whose method or name contains such a text")
     parser.add_argument("--seconds", type=float, default=5, help="length of each attack")
+    parser.add_argument("--at-once", action="store_true", help="send the whole table at once to members with 512 MiB, and read no replies")
     options = parser.parse_args()
     print(f"{'attack':48}{'by':8}  calls  failed   p99 ms   max ms   MiB")
+    if options.at_once:
+        run_all_at_once(options)
+        return
     for path, attacks in TABLE.items():
         for attack, user in [(attack, user) for attack in attacks for user in options.users]:
             if any(text in f"{path}, {attack.about}" for text in options.only):

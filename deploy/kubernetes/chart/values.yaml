@@ -79,9 +79,12 @@ backup:
   # A file in the claim, from which a new release with one replica takes its data.
   restore: ""
 
+# A member keeps to the memory limit of its container. Give it more for millions of keys or thousands of clients.
 resources:
   requests:
     cpu: 100m
+    memory: 512Mi
+  limits:
     memory: 512Mi
 
 # By default the members prefer different nodes.

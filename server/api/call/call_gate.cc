@@ -40,30 +40,26 @@ bool NeedsNoLogin(std::string_view path) {
          path == "/etcdserverpb.Watch/Watch";
 }
 
-// While the calls that wait for this member to catch up hold more, further ones are refused.
-constexpr size_t kEarlyRequestBytesMax = size_t{64} << 20;
-// Estimates the memory of such a call without its texts.
-constexpr size_t kEarlyCallBytes = 1024;
-
-size_t EarlyBytesOf(const Caller& caller) {
-  return kEarlyCallBytes + caller.token.size() + caller.certificate_name.size() +
-         caller.origin.note.capacity();
+// Estimates the memory of a call. Its request exists in up to two forms at a time.
+size_t CallBytes(const Caller& caller, size_t request_bytes) {
+  return 2'048 + caller.token.size() + caller.certificate_name.size() +
+         caller.origin.note.capacity() + 2 * request_bytes;
 }
 
-// Calls `done` after a linearizable read. The call waits even if its connection closes, so its
-// memory counts here.
-void AwaitCatchUp(const CallGate::Environment& environment, size_t size_bytes, ViewDone done) {
-  std::atomic<size_t>* const waiting_bytes = &environment.shared->early_request_bytes;
-  *waiting_bytes += size_bytes;
+// Calls `done` after a linearizable read. The call waits even if its connection closes, and its
+// user is not known yet, so its memory counts for its host.
+void AwaitCatchUp(const CallGate::Environment& environment, const Caller& caller,
+                  size_t request_bytes, ViewDone done) {
+  Reservation memory = environment.context->Reserve(
+      Account::kRequests, caller.address.substr(0, caller.address.rfind(':')));
+  if (!memory.TryResize(CallBytes(caller, request_bytes)).ok()) {
+    return std::move(done)(StatusOf(ApiError::kCatchingUp));
+  }
   environment.reads->Add(
-      [waiting_bytes, size_bytes, done = std::move(done)](const Result<ViewPtr>& view) mutable {
-        *waiting_bytes -= size_bytes;
+      [memory = std::move(memory), done = std::move(done)](const Result<ViewPtr>& view) mutable {
+        memory.Resize(0);
         std::move(done)(view);
       });
-}
-
-bool MayAwaitCatchUp(const CallGate::Environment& environment) {
-  return environment.shared->early_request_bytes <= kEarlyRequestBytesMax;
 }
 
 }  // namespace
@@ -75,6 +71,8 @@ class ParsedRequest {
       : arena_(first_block_.data(), first_block_.size()), message_(prototype.New(&arena_)) {}
 
   [[nodiscard]] google::protobuf::Message* message() const { return message_; }
+  // This leaves out the contents of long strings.
+  [[nodiscard]] size_t objects_bytes() const { return arena_.SpaceAllocated(); }
 
  private:
   // This is enough for a request about one key.
@@ -116,6 +114,11 @@ class UnaryCall final : public AdmissionQueue::Request,
     needs_read ? AdmitAfterRead(bytes) : Admit(*now, bytes);
   }
 
+  [[nodiscard]] Status ReserveMemory() override {
+    if (!memory_.has_value())
+      memory_.emplace(context_->Reserve(Account::kRequests, caller_.consumer()));
+    return memory_->TryResize(memory_bytes());
+  }
   void Start() override {
     if (has_waited_ && !IsWanted()) return End(Cancelled("the client left before its turn"));
     const std::unique_ptr<ParsedRequest> request = std::move(request_);
@@ -143,6 +146,14 @@ class UnaryCall final : public AdmissionQueue::Request,
   // is small, so that the audit log can name its keys.
   static constexpr size_t kRefusedParseBytesMax = 4096;
 
+  [[nodiscard]] size_t memory_bytes() const {
+    return CallBytes(caller_, size_bytes_ + objects_bytes_);
+  }
+  // The admission queue bounds the small calls that run. So probes and ordinary requests pass even
+  // if the budget is used up, and take no lock.
+  [[nodiscard]] Status ReserveMemoryIfLarge() {
+    return memory_bytes() > 2 * AdmissionQueue::kOverheadBytes ? ReserveMemory() : Status();
+  }
   [[nodiscard]] const Authoriser& authoriser() const { return *method_->environment.authoriser; }
 
   // The member's state and permissions may be older than those that it has shown before a crash. A
@@ -163,9 +174,8 @@ class UnaryCall final : public AdmissionQueue::Request,
   }
 
   void AdmitAfterRead(std::string_view bytes) {
-    if (!MayAwaitCatchUp(method_->environment)) return Reject(StatusOf(ApiError::kCatchingUp));
     AwaitCatchUp(
-        method_->environment, EarlyBytesOf(caller_) + bytes.size(),
+        method_->environment, caller_, bytes.size(),
         [self = shared_from_this(), copy = std::string(bytes)](const Result<ViewPtr>& view) {
           view.ok() ? self->Admit(**view, copy) : self->Refuse(view.status());
         });
@@ -182,6 +192,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   void Admit(const kv::ReadView& now, std::string_view bytes) {
     Status why = authoriser().Authorise(now, method_->rules.access, &caller_);
     size_bytes_ = bytes.size();
+    if (why.ok()) why = ReserveMemoryIfLarge();
     if (why.ok())
       why = CheckFieldCount(*method_->prototype, bytes, context_->limits(now).txn_ops_max);
     google::protobuf::Message* message = nullptr;
@@ -191,6 +202,8 @@ class UnaryCall final : public AdmissionQueue::Request,
       if (Status bad = net::ParseInto(bytes, message); !bad.ok()) {
         return Reject(std::move(bad));
       }
+      objects_bytes_ = request_->objects_bytes();
+      if (why.ok()) why = ReserveMemoryIfLarge();
     }
     accounting_ = Accounting(context_.get(), caller_, message);
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
@@ -212,6 +225,7 @@ class UnaryCall final : public AdmissionQueue::Request,
     accounting_.Audit(result);
     SlowRequests& slow = context_->slow_requests();
     if (slow.is_on()) slow.OnAnswered(trace_, context_->clock().MonotonicMs(), result.code());
+    memory_.reset();
     if (queue_ != nullptr) queue_->Finish(this);
   }
 
@@ -224,6 +238,8 @@ class UnaryCall final : public AdmissionQueue::Request,
   std::unique_ptr<ParsedRequest> request_;  // null once the handler has run
   uint64_t connection_ = 0;
   size_t size_bytes_ = 0;
+  size_t objects_bytes_ = 0;
+  std::optional<Reservation> memory_;
   size_t reply_bytes_ = 0;
   Accounting accounting_;
   AdmissionQueue* queue_ = nullptr;
@@ -273,10 +289,14 @@ void Reply::Finish() const {
   call_->End({});
 }
 
-size_t Reply::LeaveAdmission() const {
+Status Reply::LeaveAdmission(const std::string& consumer) const {
+  call_->memory_.emplace(context().Reserve(Account::kRequests, consumer));
+  KEEL_RETURN_IF_ERROR(call_->ReserveMemory());
   call_->queue_->Finish(call_.get());
-  return call_->size_bytes_ + AdmissionQueue::kOverheadBytes;
+  return {};
 }
+
+const std::string& Reply::consumer() const { return call_->caller_.consumer(); }
 
 size_t Reply::size_bytes() const { return call_->reply_bytes_; }
 
@@ -339,16 +359,14 @@ void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
       !context->node().holds_state() || authoriser->IsBehind(*context->view(), caller);
   // The method knows whether its calls wait for this member to catch up.
   if (is_tiny && is_behind) return std::move(done)(Status());
-  const size_t size_bytes = EarlyBytesOf(caller);
-  auto decide = [context, authoriser, caller = std::move(caller),
+  auto decide = [context, authoriser, caller,
                  done = std::move(done)](const Result<ViewPtr>& view) mutable {
     Status why = view.ok() ? authoriser->Authorise(**view, Access::kUser, &caller) : view.status();
     if (!why.ok()) Accounting(context, caller, nullptr).Audit(why);
     std::move(done)(std::move(why));
   };
   if (!is_behind) return decide(context->view());
-  if (!MayAwaitCatchUp(environment_)) return decide(StatusOf(ApiError::kCatchingUp));
-  AwaitCatchUp(environment_, size_bytes, std::move(decide));
+  AwaitCatchUp(environment_, caller, 0, std::move(decide));
 }
 
 Status CallGate::AuthoriseStream(const MethodRules& rules, Caller* caller) const {

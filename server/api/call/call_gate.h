@@ -8,7 +8,6 @@
 // be called after Close.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <iterator>
@@ -32,8 +31,6 @@ class CallGate {
  public:
   // The gates of all client threads share this.
   struct Shared {
-    // The size of the requests that wait, before their admission, for this member to catch up.
-    std::atomic<size_t> early_request_bytes = 0;
     AdmissionQueue::Group admission[std::size(kLaneNames)];
   };
   struct Environment {

@@ -1,14 +1,11 @@
 #include "server/api/call/context.h"
 
+#include <algorithm>
 #include <random>
 
 namespace keel::server_api {
 
 namespace {
-
-// While the finished replies that a client thread has not taken yet are larger than its share of
-// this, no further range is read for it.
-constexpr size_t kFinishedReplyBytesMax = size_t{64} << 20;
 
 uint64_t SeedOf(const ServiceOptions& options) {
   if (options.id_seed != 0) return options.id_seed;
@@ -22,7 +19,8 @@ Context::Context(const ServiceOptions& options, const Environment& environment)
     : options_(options),
       environment_(environment),
       client_thread_(std::make_shared<ClientThread>(
-          environment.client_thread, kFinishedReplyBytesMax / environment.client_threads)),
+          environment.client_thread,
+          options.memory.finished_replies_bytes / environment.client_threads)),
       prng_(SeedOf(options)) {}
 
 etcdserverpb::ResponseHeader Context::Header(Revision revision) const {
@@ -41,8 +39,10 @@ RequestLimits Context::limits(const kv::ReadView& now) const {
               settings.NumberOr(kv::Setting::kMaxRequestBytes, options_.max_request_bytes),
           .key_bytes_max = settings.NumberOr(kv::Setting::kMaxKeyBytes, options_.max_key_bytes),
           .txn_ops_max = settings.NumberOr(kv::Setting::kMaxTxnOps, options_.max_txn_ops),
-          .txn_read_bytes_max =
-              settings.NumberOr(kv::Setting::kMaxTxnReadBytes, options_.max_txn_read_bytes)};
+          .txn_read_bytes_max = std::min(
+              settings.NumberOr(kv::Setting::kMaxTxnReadBytes, options_.max_txn_read_bytes),
+              options_.memory.write_budget_bytes),
+          .may_grant_lease = now.lease_count() < settings.leases_max()};
 }
 
 uint64_t Context::GenerateId() {

@@ -10,25 +10,21 @@
 #include <memory>
 #include <utility>
 
+#include <string>
 #include "api/etcdserverpb/header.pb.h"
 #include "base/clock.h"
 #include "base/prng.h"
 #include "kv/read/read_view.h"
 #include "server/api/audit/slow_requests.h"
 #include "server/api/call/service_options.h"
+#include "server/api/limits/memory_budget.h"
+#include "server/api/limits/request_limits.h"
 #include "server/api/request/client_thread.h"
 #include "server/node/node.h"
 
 namespace keel::server_api {
 
 using ViewPtr = std::shared_ptr<const kv::ReadView>;
-
-struct RequestLimits {
-  uint64_t request_bytes_max = 0;
-  uint64_t key_bytes_max = 0;
-  uint64_t txn_ops_max = 0;
-  uint64_t txn_read_bytes_max = 0;
-};
 
 class Context {
  public:
@@ -39,7 +35,8 @@ class Context {
     Executor* pool = nullptr;   // for short work that may block
     Executor* bulk = nullptr;   // for long work with low priority
     size_t client_threads = 1;  // of the member
-    // All client threads share these two.
+    // All client threads share these three.
+    std::shared_ptr<MemoryBudget> memory = nullptr;
     std::shared_ptr<RateLimiter> rate_limiter = nullptr;
     std::shared_ptr<SlowRequests> slow_requests = nullptr;
   };
@@ -53,6 +50,10 @@ class Context {
   [[nodiscard]] Executor& bulk() const { return *environment_.bulk; }
   [[nodiscard]] RateLimiter& rate_limiter() const { return *environment_.rate_limiter; }
   [[nodiscard]] SlowRequests& slow_requests() const { return *environment_.slow_requests; }
+  [[nodiscard]] const MemoryBudget& memory() const { return *environment_.memory; }
+  [[nodiscard]] Reservation Reserve(Account account, const std::string& consumer) const {
+    return {environment_.memory, account, consumer};
+  }
   [[nodiscard]] ServiceCounts& counts() { return counts_; }
 
   // The newest state on this member, which may be older than that of other members. It has every

@@ -34,6 +34,7 @@ class Reply {
   [[nodiscard]] size_t size_bytes() const;
   [[nodiscard]] size_t request_bytes() const;
   [[nodiscard]] uint64_t connection() const;
+  [[nodiscard]] const std::string& consumer() const;  // see Caller
   // The context lives as long as any copy of this Reply.
   [[nodiscard]] Context& context() const;
   // The trace lives as long as any copy of this Reply. Only the role that currently handles the
@@ -51,8 +52,9 @@ class Reply {
   // Sends one of several messages, or a part of the one message. Finish follows the last piece.
   [[nodiscard]] net::WriteResult Write(const Payload& piece) const;
   void Finish() const;
-  // Frees the request's capacity in the admission queue, and returns the request's size in bytes.
-  [[nodiscard]] size_t LeaveAdmission() const;
+  // Frees the request's capacity in the admission queue. Its memory counts for `consumer` from now
+  // on; if that fails, the handler must end the call.
+  [[nodiscard]] Status LeaveAdmission(const std::string& consumer) const;
 
  private:
   std::shared_ptr<UnaryCall> call_;

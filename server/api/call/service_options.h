@@ -17,6 +17,7 @@
 #include "net/tls/context_source.h"
 #include "server/api/audit/audit.h"
 #include "server/api/limits/admission.h"
+#include "server/api/limits/memory_shares.h"
 #include "server/api/limits/rate_limits.h"
 #include "server/auth/jwt.h"
 
@@ -34,11 +35,7 @@ struct ServiceOptions {
   uint64_t watch_progress_interval_ms = 600'000;  // 0: this default; values below 100 become 100
   uint64_t election_timeout_ms = 1'000;           // the shortest lease is 1.5 times as long
   uint64_t quota_bytes = 0;                       // --quota-backend-bytes, which Status reports
-  // Largest total size of the keys and values in a response that must be complete in memory. Beyond
-  // it the call fails, and the error tells the client to set a limit.
-  size_t max_response_bytes = size_t{256} << 20;
-  // The memory that the watchers of root may take on this member. Other users get a quarter of it.
-  size_t user_watchers_bytes_max = size_t{512} << 20;
+  MemoryShares memory;
   // Unary calls that take this long are logged and counted; 0: none.
   uint64_t slow_request_ms = 300;
   // Signs and checks tokens with keys from files; null: simple tokens.

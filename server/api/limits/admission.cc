@@ -48,6 +48,7 @@ void AdmissionQueue::Add(const Arrival& arrival, std::shared_ptr<Request> reques
     return Refuse(request.get(), "this connection has far more requests than its share");
   }
   if (!MayWait(connection)) return Refuse(request.get(), "its queue is full");
+  if (Status why = request->ReserveMemory(); !why.ok()) return request->Refuse(std::move(why));
   const uint64_t now_us = clock_->MonotonicUs();
   const uint64_t queue_us = options_.queue_ms_max * 1'000;
   uint64_t until_us = now_us + queue_us + kPauseUsMax;

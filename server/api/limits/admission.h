@@ -9,7 +9,7 @@
 // With several client threads, each has a queue for the lane. The queues that have clients divide
 // the size equally, so a single client gets as much as with one client thread.
 //
-// Belongs to the client thread. docs/reference/operations.md ("Overload") has the operator's view.
+// Belongs to the client thread. docs/reference/limits.md ("Overload") has the operator's view.
 #pragma once
 
 #include <atomic>
@@ -47,6 +47,8 @@ class AdmissionQueue {
     Request(const Request&) = delete;
     Request& operator=(const Request&) = delete;
     virtual ~Request() = default;
+    // Called before the request waits. After an error it is refused instead.
+    [[nodiscard]] virtual Status ReserveMemory() { return {}; }
     virtual void Start() = 0;
     virtual void Refuse(Status why) = 0;
 

@@ -39,6 +39,11 @@ struct Caller {
   NodeId token_issuer = {};  // the member that made the accepted token, if a member did
   // The span of the client. It is read only while tracing is on.
   TraceContext trace_parent;
+
+  // Returns the name under which limits count the call: its user, or else its connection.
+  [[nodiscard]] const std::string& consumer() const {
+    return origin.user.empty() ? address : origin.user;
+  }
 };
 
 // Reads the metadata of a call. `keel-session`, `keel-sequence` and `keel-nonce` make a command

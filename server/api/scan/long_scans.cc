@@ -15,13 +15,9 @@ constexpr size_t kOutboxBytesMax = size_t{512} << 10;
 // The thread of a single scan is idle between its slices, so that scan gets this many times the two
 // limits above.
 constexpr uint64_t kSingleScanFactor = 4;
-// While the scans together hold less than this, they may use memory to save time.
-constexpr size_t kSpareHeldBytesMax = size_t{128} << 20;
-// Beyond this, only one of the scans that hold more than kSmallHeldBytesMax may grow further.
-constexpr size_t kScansHeldBytesMax = size_t{256} << 20;
 constexpr size_t kSmallHeldBytesMax = size_t{2} << 20;
-// Many small scans add up too. Beyond this, new and growing scans fail, except for that one.
-constexpr size_t kScansRefusedBytes = size_t{384} << 20;
+// Estimates the iterators and buffers of any scan.
+constexpr size_t kScanOverheadBytes = size_t{32} << 10;
 // The client thread does not report that a client has left, so waiting scans are polled.
 constexpr uint64_t kScanCheckUs = 100'000;
 // After this time without progress a scan leaves the admission queue, and after this it fails.
@@ -43,13 +39,9 @@ void ScanWork::RunSlice(const Slice::Options& options) {
   view_.reset();
 }
 
-Status UnreadReplies() {
-  return TooManyRequests("this client does not read its replies: read them, then try again");
-}
-
-LongScans::LongScans(ContextPtr context, const std::vector<Executor*>& executors,
-                     ScanMemory* memory, Owner* owner)
-    : context_(std::move(context)), owner_(owner), memory_(memory) {
+LongScans::LongScans(ContextPtr context, const std::vector<Executor*>& executors, Shared* shared,
+                     Owner* owner)
+    : context_(std::move(context)), owner_(owner), shared_(shared) {
   for (Executor* executor : executors) workers_.push_back({.executor = executor});
   if (workers_.empty()) workers_.push_back({.executor = &context_->pool()});
 }
@@ -60,10 +52,11 @@ void LongScans::Add(const Reply& reply, std::unique_ptr<ScanWork> work) {
   if (work->status.ok() && output.is_last && output.pieces.size() == 1) {
     reply.NoteRead();
     reply.Send(std::move(output.pieces.front()));
-    return owner_->OnEnded(reply, 0);
+    return owner_->OnEnded(reply);
   }
-  const uint64_t id = ++memory_->last_id;
-  running_.emplace(id, Running{.reply = reply});
+  const uint64_t id = ++shared_->last_id;
+  running_.emplace(
+      id, Running{.reply = reply, .memory = context_->Reserve(Account::kScans, reply.consumer())});
   reply.call().SetOnWritable(alive_.Guard([this, id] { Continue(id); }));
   CheckLater();
   OnSlice(id, std::move(work));
@@ -74,23 +67,16 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   Running& running = at->second;
   if (work->has_ended()) running.reply.NoteRead();
   if (!work->status.ok()) return End(at, work->status);
-  const bool may_fail = !running.has_continued || (running.grows && work->output.pieces.empty());
-  if (may_fail && memory_->held_bytes >= kScansRefusedBytes && memory_->privileged_id != id) {
-    running.work = std::move(work);
-    return End(at, TooManyRequests("long reads take too much of this member's memory: try again"));
-  }
   Scan::Output output = std::exchange(work->output, {});
-  if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   for (Payload& piece : output.pieces) {
     running.outbox_bytes += piece.size();
-    memory_->held_bytes += piece.size();
     running.outbox.push_back(std::move(piece));
   }
-  running.grows = work->held_bytes() > running.held_bytes && output.pieces.empty();
-  memory_->held_bytes -= std::exchange(running.held_bytes, work->held_bytes());
-  memory_->held_bytes += running.held_bytes;
+  running.held_bytes = work->held_bytes();
   running.progress_us = context_->clock().MonotonicUs();
   running.work = std::move(work);
+  if (Status why = ReserveMemory(id, &running); !why.ok()) return End(at, std::move(why));
+  if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   Continue(id);
 }
 
@@ -103,7 +89,7 @@ void LongScans::Continue(uint64_t id) {
   if (!running.reply.IsWanted()) return End(at, Cancelled("the client left during the read"));
   if (running.work->has_ended()) {
     if (running.outbox.empty()) End(at, Status());
-  } else if (running.outbox_bytes < LimitFactor() * kOutboxBytesMax && HasMemory(id, running)) {
+  } else if (running.outbox_bytes < LimitFactor() * kOutboxBytesMax) {
     PostSlice(id, &running);
   }
 }
@@ -113,22 +99,30 @@ void LongScans::Flush(Running* running) {
     const net::WriteResult result = running->reply.Write(running->outbox.front());
     if (result == net::WriteResult::kRefused || result == net::WriteResult::kGone) return;
     running->outbox_bytes -= running->outbox.front().size();
-    memory_->held_bytes -= running->outbox.front().size();
     running->outbox.pop_front();
     running->progress_us = context_->clock().MonotonicUs();
   }
 }
 
-bool LongScans::is_short_of_memory() const { return memory_->held_bytes >= kScansHeldBytesMax; }
-
 uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleScanFactor : 1; }
 
-// If all growing scans waited, none would ever end and free its memory.
-bool LongScans::HasMemory(uint64_t id, const Running& running) {
-  const bool is_large = running.grows && running.held_bytes > kSmallHeldBytesMax;
-  if (!is_large || !is_short_of_memory()) return true;
-  uint64_t holder = 0;
-  return memory_->privileged_id.compare_exchange_strong(holder, id) || holder == id;
+// A reply cannot fail cleanly once it has begun, so its first output also reserves for the later.
+// If all growing scans could fail, their retries might keep each other from ever ending.
+Status LongScans::ReserveMemory(uint64_t id, Running* running) {
+  const bool had_output = running->has_output;
+  running->has_output |= !running->outbox.empty();
+  const size_t later_bytes =
+      running->has_output && !running->work->has_ended() ? kOutboxBytesMax : 0;
+  // Data exists twice while it is read and encoded.
+  const size_t size_bytes =
+      kScanOverheadBytes + 2 * (running->held_bytes + std::max(running->outbox_bytes, later_bytes));
+  if (!had_output && shared_->privileged_id != id) {
+    Status fits = running->memory.TryResize(size_bytes);
+    uint64_t none = 0;
+    if (fits.ok() || !shared_->privileged_id.compare_exchange_strong(none, id)) return fits;
+  }
+  running->memory.Resize(size_bytes);
+  return {};
 }
 
 void LongScans::PostSlice(uint64_t id, Running* running) {
@@ -136,8 +130,7 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
   ++worker->slices;
   const Slice::Options options{.clock = &context_->clock(),
                                .duration_us = LimitFactor() * kLongSliceUs,
-                               .has_spare_memory = memory_->held_bytes < kSpareHeldBytesMax};
-  running->has_continued = true;
+                               .has_spare_memory = context_->memory().HasPlenty(Account::kScans)};
   worker->executor->Post(
       [this, context = context_, id, worker, options, work = std::move(running->work)]() mutable {
         work->RunSlice(options);
@@ -151,16 +144,15 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
 
 void LongScans::End(Iterator at, Status status) {
   Running running = std::move(at->second);
-  if (memory_->privileged_id == at->first) memory_->privileged_id = 0;
+  if (shared_->privileged_id == at->first) shared_->privileged_id = 0;
   running_.erase(at);
-  memory_->held_bytes -= running.held_bytes + running.outbox_bytes;
   // Freeing many keys takes too long for the client thread.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
-    workers_.front().executor->Post(
-        [context = context_, work = std::move(running.work)]() mutable { work.reset(); });
+    workers_.front().executor->Post([context = context_, memory = std::move(running.memory),
+                                     work = std::move(running.work)]() mutable { work.reset(); });
   }
   status.ok() ? running.reply.Finish() : running.reply.Fail(std::move(status));
-  owner_->OnEnded(running.reply, running.parked_bytes);
+  owner_->OnEnded(running.reply);
 }
 
 void LongScans::CheckLater() {
@@ -181,13 +173,11 @@ void LongScans::Check(uint64_t id) {
   Running& running = at->second;
   const uint64_t waited_us = context_->clock().MonotonicUs() - running.progress_us;
   if (waited_us >= kScanStallUs) {
-    return End(at, Unavailable(running.outbox.empty()
-                                   ? "other large reads use this member's memory: try again"
-                                   : "the client has not read its reply for two minutes"));
+    return End(at, Unavailable("the client has not read its reply for two minutes"));
   }
-  if (waited_us < kScanParkUs || running.parked_bytes != 0) return;
-  running.parked_bytes = owner_->Park(running.reply);
-  if (running.parked_bytes == 0) End(at, UnreadReplies());
+  if (waited_us < kScanParkUs || std::exchange(running.is_parked, true)) return;
+  if (Status why = running.reply.LeaveAdmission(running.reply.consumer()); !why.ok())
+    End(at, std::move(why));
 }
 
 }  // namespace keel::server_api

@@ -22,14 +22,6 @@
 
 namespace keel::server_api {
 
-// The memory that the scans of all client threads take together. Any thread may use it.
-struct ScanMemory {
-  std::atomic<uint64_t> last_id = 0;
-  std::atomic<size_t> held_bytes = 0;       // of all long scans and their outboxes
-  std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow although memory is short
-  std::atomic<size_t> parked_bytes = 0;     // of the requests of clients that do not read
-};
-
 // A scan with its view, and the result of its last slice. It moves between the executors.
 class ScanWork {
  public:
@@ -49,39 +41,38 @@ class ScanWork {
   std::unique_ptr<Scan> scan_;
 };
 
-// The error for a request that cannot wait until its client reads earlier replies.
-[[nodiscard]] Status UnreadReplies();
-
 class LongScans {
  public:
+  // The scans of all client threads share this.
+  struct Shared {
+    std::atomic<uint64_t> last_id = 0;
+    std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow beyond the budget
+  };
   class Owner {
    public:
-    // Takes a waiting request out of the admission queue. Returns its size, or 0 if too many wait.
-    [[nodiscard]] virtual size_t Park(const Reply& reply) = 0;
-    // Called once for each Add, perhaps within it. `parked_bytes` is the result of Park, or 0.
-    virtual void OnEnded(const Reply& reply, size_t parked_bytes) = 0;
+    // Called once for each Add, perhaps within it.
+    virtual void OnEnded(const Reply& reply) = 0;
 
    protected:
     ~Owner() = default;
   };
-  LongScans(ContextPtr context, const std::vector<Executor*>& executors, ScanMemory* memory,
+  LongScans(ContextPtr context, const std::vector<Executor*>& executors, Shared* shared,
             Owner* owner);
 
   // Takes a scan after its first slice.
   void Add(const Reply& reply, std::unique_ptr<ScanWork> work);
-  [[nodiscard]] bool is_short_of_memory() const;
 
  private:
   struct Running {
     Reply reply;
+    Reservation memory;
     std::unique_ptr<ScanWork> work = nullptr;  // null while a slice runs
     std::deque<Payload> outbox = {};           // pieces that the client thread has not taken yet
     size_t outbox_bytes = 0;
     size_t held_bytes = 0;  // of the scan, after its last slice
-    bool grows = false;     // that slice has increased held_bytes
     uint64_t progress_us = 0;
-    bool has_continued = false;  // it has had a slice after its first
-    size_t parked_bytes = 0;
+    bool has_output = false;
+    bool is_parked = false;  // it has left the admission queue
   };
   struct Worker {
     Executor* executor = nullptr;
@@ -94,7 +85,7 @@ class LongScans {
   void Continue(uint64_t id);
   void Flush(Running* running);
   [[nodiscard]] uint64_t LimitFactor() const;
-  [[nodiscard]] bool HasMemory(uint64_t id, const Running& running);
+  [[nodiscard]] Status ReserveMemory(uint64_t id, Running* running);
   void PostSlice(uint64_t id, Running* running);
   void End(Iterator at, Status status);
   void CheckLater();
@@ -102,7 +93,7 @@ class LongScans {
 
   const ContextPtr context_;
   Owner* const owner_;
-  ScanMemory* const memory_;
+  Shared* const shared_;
   std::vector<Worker> workers_;
   std::map<uint64_t, Running> running_;
   bool is_checking_ = false;

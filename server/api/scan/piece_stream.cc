@@ -115,6 +115,7 @@ void PieceStream::Flush() {
     outbox_bytes_ -= outbox_.front().size();
     outbox_.pop_front();
   }
+  call_.SetHandlerBytes(outbox_bytes_);
   ReadAhead();
   if (last_ && outbox_.empty() && !ended_) End(Status());
   if (!writable_ && !ended_ && stall_timer_.IsNone()) WatchProgress();

@@ -17,8 +17,6 @@ constexpr size_t kLongScansMax = 16;
 // The queue polls a connection that has to wait, and backs off between these two delays.
 constexpr uint64_t kScanPauseUsMin = 250;
 constexpr uint64_t kScanPauseUsMax = 64'000;
-// The requests of all clients that have stopped reading may take this much memory.
-constexpr size_t kParkedBytesMax = size_t{64} << 20;
 
 }  // namespace
 
@@ -61,7 +59,7 @@ void ScanQueue::Continue(uint64_t id) {
 // is needed for a scan beside a long one.
 bool ScanQueue::TryAdmitTurn(const Connection& connection) {
   constexpr size_t kTrustedConnectionsMax = 8;
-  const size_t long_scans_max = long_scans_.is_short_of_memory() ? 1 : kLongScansMax;
+  const size_t long_scans_max = context_->memory().HasPlenty(Account::kScans) ? kLongScansMax : 1;
   if (connection.waiters.empty() || connection.long_scans >= long_scans_max) return false;
   size_t unsent_bytes = 0;
   for (const Reply& reply : connection.unsent) {
@@ -81,7 +79,6 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
   while (!connection->waiters.empty() && turn.size() < kScansPerTurn) {
     Waiter waiter = std::move(connection->waiters.front());
     connection->waiters.pop_front();
-    parked_bytes_ -= std::exchange(waiter.parked_bytes, 0);
     if (waiter.reply.IsWanted()) {
       turn.push_back(std::move(waiter));
     } else {
@@ -120,19 +117,11 @@ void ScanQueue::EndTurn(uint64_t id, std::vector<Waiter> turn, size_t started) {
   Continue(id);
 }
 
-void ScanQueue::OnEnded(const Reply& reply, size_t parked_bytes) {
-  parked_bytes_ -= parked_bytes;
+void ScanQueue::OnEnded(const Reply& reply) {
   Connection& connection = connections_.at(reply.connection());
   --connection.long_scans;
   connection.unsent.push_back(reply);
   Continue(reply.connection());
-}
-
-size_t ScanQueue::Park(const Reply& reply) {
-  if (parked_bytes_ >= kParkedBytesMax) return 0;
-  const size_t bytes = reply.LeaveAdmission();
-  parked_bytes_ += bytes;
-  return bytes;
 }
 
 // Takes the scans of a client that has stopped reading out of the admission queue, so that they do
@@ -140,13 +129,15 @@ size_t ScanQueue::Park(const Reply& reply) {
 void ScanQueue::ParkWaiters(Connection* connection) {
   for (size_t i = 0; i < connection->waiters.size(); ++i) {
     Waiter& waiter = connection->waiters[i];
-    if (waiter.parked_bytes == 0) waiter.parked_bytes = Park(waiter.reply);
-    if (waiter.parked_bytes != 0) continue;
+    if (waiter.is_parked) continue;
+    Status why = waiter.reply.LeaveAdmission(waiter.reply.consumer());
+    waiter.is_parked = why.ok();
+    if (waiter.is_parked) continue;
     // The answer to the ping may still be on its way.
     if (context_->clock().MonotonicUs() < connection->began_us + kUsPerSecond) return;
     const Reply reply = std::move(waiter.reply);
     connection->waiters.erase(connection->waiters.begin() + i--);
-    reply.Fail(UnreadReplies());
+    reply.Fail(std::move(why));
   }
 }
 

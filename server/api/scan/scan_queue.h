@@ -7,7 +7,6 @@
 // queue is destroyed.
 #pragma once
 
-#include <atomic>
 #include <deque>
 #include <memory>
 #include <unordered_map>
@@ -23,11 +22,8 @@ class ScanQueue final : private LongScans::Owner {
  public:
   // `executors` continue the long scans; if there is none, the pool does.
   ScanQueue(const ContextPtr& context, ReadQueue* reads, const std::vector<Executor*>& executors,
-            ScanMemory* memory)
-      : context_(context),
-        reads_(reads),
-        long_scans_(context, executors, memory, this),
-        parked_bytes_(memory->parked_bytes) {}
+            LongScans::Shared* shared)
+      : context_(context), reads_(reads), long_scans_(context, executors, shared, this) {}
 
   // Starts `scan` with the newest view at that time, and sends its output to `reply`.
   void Add(const Reply& reply, std::unique_ptr<Scan> scan);
@@ -38,7 +34,7 @@ class ScanQueue final : private LongScans::Owner {
   struct Waiter {
     Reply reply;
     std::unique_ptr<ScanWork> work;
-    size_t parked_bytes = 0;  // not 0 if the scan has given up its room in the admission queue
+    bool is_parked = false;  // the scan has given up its room in the admission queue
   };
   // A connection exists while it has a turn on the pool, a timer or a long scan.
   struct Connection {
@@ -61,13 +57,11 @@ class ScanQueue final : private LongScans::Owner {
   void ParkWaiters(Connection* connection);
 
   // ---- LongScans::Owner ----
-  [[nodiscard]] size_t Park(const Reply& reply) override;
-  void OnEnded(const Reply& reply, size_t parked_bytes) override;
+  void OnEnded(const Reply& reply) override;
 
   const ContextPtr context_;
   ReadQueue* const reads_;
   LongScans long_scans_;
-  std::atomic<size_t>& parked_bytes_;  // of all client threads
   std::unordered_map<uint64_t, Connection> connections_;
   net::TokenBucket unverified_turns_{{.burst = 1, .per_second = 1}};
 };

@@ -94,7 +94,8 @@ Status SchemaGate::UpdateIndex(const kv::ReadView& view) {
   MutexLock lock(&shared_->mutex);
   if (shared_->index == nullptr || !shared_->index->IsOf(view)) {
     lock.Unlock();
-    KEEL_ASSIGN_OR_RETURN(auto loaded, SchemaIndex::Load(view));
+    KEEL_ASSIGN_OR_RETURN(auto loaded,
+                          SchemaIndex::Load(view, context_->options().memory.schemas_bytes));
     lock.Lock();
     shared_->index.swap(loaded);
   }

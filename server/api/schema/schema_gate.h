@@ -31,6 +31,11 @@ class SchemaGate {
     Mutex mutex;
     // The index that was loaded last, so that a schema is compiled once.
     std::shared_ptr<const SchemaIndex> index KEEL_GUARDED_BY(mutex);
+
+    [[nodiscard]] std::shared_ptr<const SchemaIndex> newest_index() {
+      const MutexLock lock(&mutex);
+      return index;
+    }
   };
   struct Environment {
     ContextPtr context;

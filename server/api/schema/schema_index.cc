@@ -21,8 +21,6 @@ using KeyAccessKind = kv::AuthState::Access;
 using SchemaScope = schema::SchemaTarget::Scope;
 
 constexpr size_t kSchemasMax = 1'000;
-// At this limit the index forgets all compiled schemas.
-constexpr size_t kCompiledBytesMax = size_t{512} << 20;
 // A transaction with more possible results for one schema is refused.
 constexpr size_t kOutcomesMax = 16;
 
@@ -230,7 +228,8 @@ class SchemaOutcomes {
 
 }  // namespace
 
-Result<std::shared_ptr<const SchemaIndex>> SchemaIndex::Load(const kv::ReadView& view) {
+Result<std::shared_ptr<const SchemaIndex>> SchemaIndex::Load(const kv::ReadView& view,
+                                                             size_t compiled_bytes_max) {
   const kv::KeyRange schemas = kv::PrefixRange(kSchemaPrefix);
   const Result<kv::RangeResult> found = view.Range({.keys = schemas, .keys_only = true});
   if (!found.ok()) return ReadFailure(found.status());
@@ -238,6 +237,7 @@ Result<std::shared_ptr<const SchemaIndex>> SchemaIndex::Load(const kv::ReadView&
   if (found->error == kv::KvError::kStandbyIsLoading) return StatusOf(kv::KvError::kStandby);
   KEEL_RETURN_IF_ERROR(StatusOf(found->error));
   const auto index = std::make_shared<SchemaIndex>();
+  index->compiled_bytes_max_ = compiled_bytes_max;
   index->changed_ = view.schemas_changed();
   if (!found->kvs.empty()) index->trees_and_schemas_.push_back(schemas);
   std::vector<std::string> prefixes = {std::string(kSchemaPrefix)};
@@ -332,13 +332,20 @@ Result<SchemaIndex::Compiled> SchemaIndex::Compile(const kv::ReadView& view, con
                               schema::QuoteName(entry.target.prefix) +
                               "; replace or remove it: " + std::string(schema.status().message()));
   }
-  if (compiled_bytes_ + schema->memory_bytes_max() > kCompiledBytesMax) {
+  if (compiled_bytes_ + schema->memory_bytes_max() > compiled_bytes_max_) {
     compiled_.clear();
     compiled_bytes_ = 0;
   }
   compiled_bytes_ += schema->memory_bytes_max();
   return compiled_[&entry] = std::make_shared<const schema::PrefixSchema>(
              schema::PrefixSchema{.target = entry.target, .schema = *std::move(schema)});
+}
+
+void SchemaIndex::DropCompiled() const {
+  if (!mutex_.TryLock()) return;
+  compiled_.clear();
+  compiled_bytes_ = 0;
+  mutex_.Unlock();
 }
 
 Status SchemaIndex::CheckTarget(const schema::SchemaTarget& target, const Entry* stored,

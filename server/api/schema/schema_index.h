@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include <atomic>
 #include "base/mutex.h"
 #include "base/result.h"
 #include "kv/command/command.h"
@@ -24,7 +25,12 @@ namespace keel::server_api {
 class SchemaIndex {
  public:
   // Reads only the keys of the schemas.
-  [[nodiscard]] static Result<std::shared_ptr<const SchemaIndex>> Load(const kv::ReadView& view);
+  [[nodiscard]] static Result<std::shared_ptr<const SchemaIndex>> Load(const kv::ReadView& view,
+                                                                       size_t compiled_bytes_max);
+
+  // These two never wait. The second does nothing while a schema is being compiled.
+  [[nodiscard]] size_t compiled_bytes() const { return compiled_bytes_; }
+  void DropCompiled() const;
 
   [[nodiscard]] bool IsOf(const kv::ReadView& view) const {
     return view.schemas_changed() == changed_;
@@ -67,7 +73,8 @@ class SchemaIndex {
 
   mutable Mutex mutex_;
   mutable std::map<const Entry*, Compiled> compiled_ KEEL_GUARDED_BY(mutex_);
-  mutable size_t compiled_bytes_ KEEL_GUARDED_BY(mutex_) = 0;
+  mutable std::atomic<size_t> compiled_bytes_ = 0;  // changes only with the mutex
+  size_t compiled_bytes_max_ = 0;
 };
 
 }  // namespace keel::server_api

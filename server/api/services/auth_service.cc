@@ -209,7 +209,6 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
     std::string key;  // the host and the name
     Reply reply;
     auth::Tokens::Login token;
-    size_t size_bytes = 0;
   };
   using LoginPtr = std::shared_ptr<Login>;
 
@@ -219,10 +218,8 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
   // All logins have the same share of the admission queue. If they kept it while they wait for
   // their hashes, one host could fill it for minutes.
   void Enqueue(const LoginPtr& login) {
-    login->size_bytes = login->reply.LeaveAdmission();
-    if (!shared_.login_limiter.BeginWait(login->host, login->size_bytes)) {
-      return login->reply.Fail(
-          TooManyRequests("too many logins from this address wait: try again"));
+    if (Status why = login->reply.LeaveAdmission(login->host); !why.ok()) {
+      return login->reply.Fail(std::move(why));
     }
     shared_.login_attempts.Run(login->key, &parts_->context->client_thread(),
                                [self = shared_from_this(), login] { self->Check(login); });
@@ -286,7 +283,6 @@ class Passwords final : public std::enable_shared_from_this<Passwords> {
 
   void Finish(const LoginPtr& login, const Status& result) {
     result.ok() ? Answer(login->token, login->reply) : login->reply.Fail(result);
-    shared_.login_limiter.EndWait(login->host, login->size_bytes);
     shared_.login_attempts.Leave(login->key);
   }
 

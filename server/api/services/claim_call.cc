@@ -138,7 +138,6 @@ class ClaimCall final : public net::CallHandler, public OpenStream {
     parts_->streams->Remove(this);
     Leave();
     if (timer_.has_value()) parts_->context->client_thread().Cancel(*timer_);
-    parts_->shared->watcher_memory->Remove(caller_.origin.user, reserved_bytes_);
   }
 
   net::Flow OnMessage(std::string_view bytes) override {
@@ -166,12 +165,7 @@ class ClaimCall final : public net::CallHandler, public OpenStream {
     KEEL_RETURN_IF_ERROR(accounting_.CountRequest(bytes.size()));
     const auto wait_ms = static_cast<uint64_t>(request.wait_ms());
     if (wait_ms > kClaimWaitMsMax) return InvalidArgument("wait_ms must be 0 to 3,600,000");
-    const size_t size_bytes = WatcherMemory::BytesOfWaiter(bytes.size());
-    if (!parts_->shared->watcher_memory->Add(parts_->context->view()->auth(), caller_.origin,
-                                             size_bytes)) {
-      return TooManyRequests(WatcherMemory::kFull);
-    }
-    reserved_bytes_ = size_bytes;
+    KEEL_RETURN_IF_ERROR(memory_.TryResize(WaiterBytes(bytes.size())));
     std::weak_ptr<ClaimLine>& known = (*lines_)[request.queue()];
     line_ = known.lock();
     if (line_ == nullptr)
@@ -203,7 +197,7 @@ class ClaimCall final : public net::CallHandler, public OpenStream {
   const net::ServerCall call_;
   const Caller caller_;
   Accounting accounting_;
-  size_t reserved_bytes_ = 0;  // in the WatcherMemory
+  Reservation memory_ = parts_->context->Reserve(Account::kWatchers, caller_.consumer());
   std::shared_ptr<ClaimLine> line_;
   ClaimantPtr claimant_;
   std::optional<TimerId> timer_;

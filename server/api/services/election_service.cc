@@ -104,7 +104,6 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   }
   ~ObserveStream() override {
     parts_->streams->Remove(this);
-    parts_->shared->watcher_memory->Remove(caller_.origin.user, reserved_bytes_);
     *alive_ = false;
   }
 
@@ -113,13 +112,10 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
     if (!request.ok()) {
       End(request.status());
     } else if (!name_.has_value()) {
-      const size_t size_bytes = WatcherMemory::BytesOfWaiter(request->name().size());
-      if (!parts_->shared->watcher_memory->Add(parts_->context->view()->auth(), caller_.origin,
-                                               size_bytes)) {
-        End(TooManyRequests(WatcherMemory::kFull));
+      if (const Status why = memory_.TryResize(WaiterBytes(request->name().size())); !why.ok()) {
+        End(why);
         return net::Flow::kPause;
       }
-      reserved_bytes_ = size_bytes;
       name_ = request->name();
       accounting_ = Accounting(parts_->context.get(), caller_, &*request);
       if (const Status why = accounting_.CountRequest(bytes.size()); !why.ok()) {
@@ -191,7 +187,7 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   KeyWatcher follower_;
   std::optional<std::string> name_;
-  size_t reserved_bytes_ = 0;  // in the WatcherMemory
+  Reservation memory_ = parts_->context->Reserve(Account::kWatchers, caller_.consumer());
   Revision last_sent_;
   bool writable_ = true;
   bool behind_ = false;

@@ -46,7 +46,7 @@ void ContinueSearch(std::unique_ptr<KeySearch> search) {
 }  // namespace
 
 std::string ReadTurnOf(const std::string& kind, const Caller& caller) {
-  return kind + " " + (caller.origin.user.empty() ? caller.address : caller.origin.user);
+  return kind + " " + caller.consumer();
 }
 
 void FindFirstKey(const PartsPtr& parts, const Caller& caller,

@@ -84,7 +84,7 @@ Status AcceptRange(const PartsPtr& parts, pb::RangeRequest* message, const Calle
     KEEL_RETURN_IF_ERROR(parts->authoriser.CheckCaller(caller, Learners::kRefused));
   }
   KEEL_RETURN_IF_ERROR(ToRange(message, request));
-  request->bytes_max = parts->context->options().max_response_bytes;
+  request->bytes_max = parts->context->options().memory.reply_bytes;
   return StatusOf(kv::CheckRange(*request));
 }
 
@@ -228,11 +228,12 @@ class TxnScan final : public Scan {
       : context_(context), service_(service), txn_(std::move(txn)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
-    reader_.emplace(view, txn_, context_->options().max_response_bytes);
+    reader_.emplace(view, txn_, context_->options().memory.reply_bytes);
     return StatusOf(kv::AuthoriseKeys(view.auth(), origin_, txn_));
   }
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
-    const uint64_t read_bytes_max = context_->limits().txn_read_bytes_max;
+    const uint64_t read_bytes_max =
+        std::min(context_->limits().txn_read_bytes_max, context_->options().memory.reply_bytes);
     while (!reader_->done()) {
       if (slice->is_over()) return {};
       const Result<size_t> bytes = reader_->Step();
@@ -282,7 +283,7 @@ void AnswerSmallTxn(const PartsPtr& parts, TxnService service, const kv::ReadVie
   const kv::KvError refused = kv::AuthoriseKeys(view.auth(), origin, txn);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
   SetEffort(kv::ReadEffort::kCached, &txn);
-  auto outcome = kv::ReadTxn(view, txn, context.options().max_response_bytes);
+  auto outcome = kv::ReadTxn(view, txn, context.options().memory.reply_bytes);
   if (!outcome.ok()) {
     SetEffort(kv::ReadEffort::kWait, &txn);
     return parts->scans->Add(reply,

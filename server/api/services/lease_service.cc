@@ -142,7 +142,7 @@ class RecordScan : public Scan {
       if (slice->is_over()) return {};
       KEEL_RETURN_IF_ERROR(Add(iterator_->key().substr(prefix_.size())));
       held_bytes_ += kv::kKeyCostBytes + iterator_->key().size();
-      if (held_bytes_ > context_->options().max_response_bytes)
+      if (held_bytes_ > context_->options().memory.reply_bytes)
         return StatusOf(kv::KvError::kAnswerTooLarge);
       slice->CountStep(iterator_->key().size());
     }

@@ -8,17 +8,17 @@
 
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
+#include "server/api/limits/write_budget.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
 
 namespace {
 
-constexpr uint64_t kFirstBudgetBytes = uint64_t{64} << 10;
-constexpr uint64_t kSecondBudgetBytes = uint64_t{2} << 20;
-constexpr uint64_t kFirstBudgetTurns = 48;
-constexpr uint64_t kSecondBudgetTurns = 4;
-// After a write with the full budget, its turn stays taken for as long again, up to this time.
+// A reply can be as large as its budget, and the reserve of memory has room for one of them.
+constexpr char kFullBudgetTurn[] = "full budget";
+// After a write with the full budget, its user's turn stays taken for as long again, up to this
+// time.
 constexpr uint64_t kCostlyWritePauseUsMax = kUsPerSecond;
 
 constexpr const char* kAllowanceTurn = "allowance";
@@ -35,59 +35,6 @@ uint64_t LogBytes(const Proposal& proposal) {
 bool NeedsSpace(const kv::Operation& operation) {
   if (const auto* txn = std::get_if<kv::TxnOp>(&operation)) return kv::Puts(*txn);
   return std::holds_alternative<kv::PutOp>(operation);
-}
-
-// Members may have different limits, so this check must never be part of applying a command.
-Status CheckKeyLengths(const kv::Operation& operation, size_t bytes_max) {
-  const size_t key_bytes = kv::LongestWrittenKeyBytes(operation);
-  if (key_bytes <= bytes_max) return {};
-  return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
-                         std::to_string(bytes_max) +
-                         ": shorten it, or raise the setting max-key-bytes")
-      .WithContext(StatusOf(ApiError::kKeyTooLong).message());
-}
-
-bool MayReadMuch(const kv::Operation& operation) {
-  if (const auto* put = std::get_if<kv::PutOp>(&operation))
-    return put->prev_kv || put->ignore_value;
-  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&operation)) {
-    return remove->prev_kv || !remove->keys.IsSingle();
-  }
-  return std::holds_alternative<kv::TxnOp>(operation);
-}
-
-bool HasRange(const kv::TxnOp& txn) {
-  const auto is_range = [](const kv::RequestOp& op) {
-    if (const auto* range = std::get_if<kv::RangeRequest>(&op)) return !range->keys.IsSingle();
-    if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return !remove->keys.IsSingle();
-    const auto* nested = std::get_if<kv::NestedTxn>(&op);
-    return nested != nullptr && HasRange(nested->txn.front());
-  };
-  return std::ranges::any_of(txn.success, is_range) || std::ranges::any_of(txn.failure, is_range) ||
-         std::ranges::any_of(txn.compares,
-                             [](const kv::Compare& compare) { return !compare.keys.IsSingle(); });
-}
-
-// No budget limits the deleted keys that such a command passes, so a trial would not be cheap.
-bool SkipsTrials(const kv::Operation& operation) {
-  const auto* txn = std::get_if<kv::TxnOp>(&operation);
-  return txn != nullptr && kv::HasRangeAtRevision(*txn);
-}
-
-void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* command) {
-  command->is_trial = budget_bytes < limits.txn_read_bytes_max;
-  command->budget_bytes = std::min(budget_bytes, limits.txn_read_bytes_max);
-  // A put reads one value at most, and is never refused for that.
-  if (!command->is_trial && std::holds_alternative<kv::PutOp>(command->operation))
-    command->budget_bytes = 0;
-}
-
-// Returns whether even the first trial must take a turn: a user's many walks over ranges add up.
-bool NeedsTurn(const kv::Command& command) {
-  if (!command.is_trial || command.origin.user.empty()) return false;
-  if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) return HasRange(*txn);
-  const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation);
-  return remove != nullptr && !remove->keys.IsSingle();
 }
 
 // Returns the alternative of kv::OutcomeValue that the handler of the operation expects.
@@ -127,18 +74,11 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   const RequestLimits limits = context_->limits();
   const auto shared = std::make_shared<Proposal>(std::move(proposal));
   kv::Command& command = shared->command;
-  if (MayReadMuch(command.operation)) {
-    SetBudget(limits, SkipsTrials(command.operation) ? UINT64_MAX : kFirstBudgetBytes, &command);
-  }
+  SetFirstBudget(limits, &command);
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = limits.txn_ops_max});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   shared->Encode();
-  // No limit may refuse the command that would raise it.
-  if (shared->encoded.size() > limits.request_bytes_max &&
-      !std::holds_alternative<kv::SettingsOp>(command.operation)) {
-    return std::move(done)(StatusOf(ApiError::kRequestTooLarge));
-  }
-  if (Status fits = CheckKeyLengths(command.operation, limits.key_bytes_max); !fits.ok()) {
+  if (Status fits = limits.Check(command, shared->encoded.size()); !fits.ok()) {
     return std::move(done)(std::move(fits));
   }
   if (!command.origin.session.IsNone())
@@ -189,32 +129,30 @@ void Proposer::RefuseOrWait(const ProposalPtr& proposal, bool is_full, ProposeDo
 void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {
   if (proposal->encoded.size() >= kLargeWriteBytes)
     done = EndAllowanceIfFull(allowance_, std::move(done));
-  if (SkipsTrials(proposal->command.operation)) return AwaitTurn(proposal, std::move(done));
+  if (NeedsFirstTurn(proposal->command)) return AwaitTurn(proposal, std::move(done));
   if (!proposal->command.is_trial) return gate_->Add(proposal, std::move(done));
-  if (NeedsTurn(proposal->command)) return AwaitTurn(proposal, std::move(done));
   gate_->Add(proposal,
              [this, proposal, done = std::move(done)](Result<node::Applied> applied) mutable {
                FinishOrRepeat(proposal, std::move(applied), std::move(done));
              });
 }
 
-// Waits for one of the user's turns for the command's budget.
 void Proposer::AwaitTurn(const ProposalPtr& proposal, ProposeDone done) {
-  const kv::Command& command = proposal->command;
-  const uint64_t turns =
-      command.budget_bytes == kFirstBudgetBytes ? kFirstBudgetTurns : kSecondBudgetTurns;
-  const std::string slot =
-      command.is_trial ? std::to_string(turns + context_->GenerateId() % turns) : "full";
-  const std::string turn = "write " + slot + " " + command.origin.user;
-  turns_->Run(turn, &context_->client_thread(),
-              [this, proposal, turn, done = std::move(done)]() mutable {
-                ProposeInTurn(proposal, turn, std::move(done));
-              });
+  const std::string turn = ChooseWriteTurn(proposal->command, context_->GenerateId());
+  Task propose = [this, proposal, turn, done = std::move(done)]() mutable {
+    ProposeInTurn(proposal, turn, std::move(done));
+  };
+  ClientThread* const thread = &context_->client_thread();
+  if (proposal->command.is_trial) return turns_->Run(turn, thread, std::move(propose));
+  turns_->Run(turn, thread, [this, thread, propose = std::move(propose)]() mutable {
+    turns_->Run(kFullBudgetTurn, thread, std::move(propose));
+  });
 }
 
 void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& turn,
                              ProposeDone done) {
   if (proposal->reply.has_value() && !proposal->reply->IsWanted()) {
+    if (!proposal->command.is_trial) turns_->Leave(kFullBudgetTurn);
     turns_->Leave(turn);
     return std::move(done)(Cancelled("the client left before its turn"));
   }
@@ -223,6 +161,7 @@ void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& tur
     if (proposal->command.is_trial) {
       turns_->Leave(turn);
     } else {
+      turns_->Leave(kFullBudgetTurn);
       const uint64_t took_us = context_->clock().MonotonicUs() - began_us;
       context_->client_thread().PostAfter(std::min(took_us, kCostlyWritePauseUsMax),
                                           [this, turn] { turns_->Leave(turn); });
@@ -238,8 +177,7 @@ void Proposer::FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied>
     return std::move(done)(std::move(applied));
   }
   proposal->RestoreOperation();
-  SetBudget(context_->limits(),
-            command.budget_bytes < kSecondBudgetBytes ? kSecondBudgetBytes : UINT64_MAX, &command);
+  SetNextBudget(context_->limits(), &command);
   proposal->Encode();
   AwaitTurn(proposal, std::move(done));
 }

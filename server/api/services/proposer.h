@@ -1,11 +1,5 @@
-// The first step of every write: it validates and encodes the command, and makes each user's costly
-// writes take turns, so that they hardly delay other users.
-//
-// The admission queue knows only the size of a request. But a write of twenty bytes can make every
-// member read millions of keys, and nobody knows that before it is applied. So such a write first
-// runs as a trial with a small budget (kv/command/command.h), which is enough for nearly all. A
-// write that exceeds it has had no effect. It is proposed again with a larger budget, in a turn: a
-// user has only a few of these turns, and only one for the full budget.
+// The first step of every write. It encodes the command, and takes it through the limits in
+// limits/request_limits.h and the attempts in limits/write_budget.h.
 //
 // Puts beyond the WriteAllowance wait in one line. Under the NOSPACE alarm they are refused here.
 //

@@ -32,18 +32,9 @@ QueueWaiter::QueueWaiter(PartsPtr parts, const Caller& caller, QueueRequest queu
       done_(std::move(done)),
       follower_(parts_->watches, [this] { Poll(); }) {}
 
-QueueWaiter::~QueueWaiter() {
-  parts_->shared->watcher_memory->Remove(caller_.origin.user, reserved_bytes_);
-}
-
 void QueueWaiter::Start() {
-  const size_t size_bytes =
-      WatcherMemory::BytesOfWaiter(request_.name.size() + request_.value.size());
-  if (!parts_->shared->watcher_memory->Add(parts_->context->view()->auth(), caller_.origin,
-                                           size_bytes)) {
-    return std::move(done_)(TooManyRequests(WatcherMemory::kFull));
-  }
-  reserved_bytes_ = size_bytes;
+  Status fits = memory_.TryResize(WaiterBytes(request_.name.size() + request_.value.size()));
+  if (!fits.ok()) return std::move(done_)(std::move(fits));
   request_.lease.IsNone() ? Grant() : Join();
 }
 

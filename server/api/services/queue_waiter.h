@@ -42,7 +42,6 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
  public:
   using Done = OnceCallback<Result<Turn>>;
   QueueWaiter(PartsPtr parts, const Caller& caller, QueueRequest queue_request, Done done);
-  ~QueueWaiter();
 
   void Start();
   // Leaves the queue, because the client no longer waits.
@@ -68,7 +67,7 @@ class QueueWaiter final : public std::enable_shared_from_this<QueueWaiter> {
   std::string key_;
   Revision revision_;  // at which the key was created
   KeyWatcher follower_;
-  size_t reserved_bytes_ = 0;  // in the WatcherMemory
+  Reservation memory_ = parts_->context->Reserve(Account::kWatchers, caller_.consumer());
   bool has_created_key_ = false;
   bool given_up_ = false;
 };

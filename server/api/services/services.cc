@@ -26,7 +26,7 @@ SharedState::SharedState(const ServiceOptions& options, const Services::Environm
           SlowRequests::Options{.threshold_ms = options.slow_request_ms,
                                 .log = environment.log,
                                 .clock = environment.clock})),
-      watcher_memory(std::make_shared<WatcherMemory>(options.user_watchers_bytes_max)),
+      memory(std::make_shared<MemoryBudget>(options.memory.clients_bytes_max)),
       tokens({.clock = environment.clock,
               .jwt = options.jwt,
               .ttl_ms = options.token_ttl_ms,
@@ -47,6 +47,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                                         .pool = environment.pool,
                                         .bulk = OrPool(environment.bulk, environment),
                                         .client_threads = environment.client_threads,
+                                        .memory = shared->memory,
                                         .rate_limiter = shared->rate_limiter,
                                         .slow_requests = shared->slow_requests})),
       renewals(OrPool(environment.renewals, environment)),
@@ -129,6 +130,19 @@ void Services::CheckLogin(const net::CallContext& details, bool is_tiny,
 
 std::deque<SlowRequestRecord> Services::recent_slow_requests() const {
   return parts_->shared->slow_requests->recent();
+}
+
+const ServiceOptions& Services::options() const { return parts_->context->options(); }
+
+std::shared_ptr<MemoryBudget> Services::memory_budget() const { return parts_->shared->memory; }
+
+size_t Services::compiled_schemas_bytes() const {
+  const auto index = parts_->shared->schemas.newest_index();
+  return index == nullptr ? 0 : index->compiled_bytes();
+}
+
+void Services::DropCompiledSchemas() const {
+  if (const auto index = parts_->shared->schemas.newest_index()) index->DropCompiled();
 }
 
 bool Services::holds_state() const { return parts_->context->node().holds_state(); }

@@ -23,6 +23,7 @@
 #include "net/rpc/method_table.h"
 #include "server/api/call/service_options.h"
 #include "server/api/limits/admission.h"
+#include "server/api/limits/memory_budget.h"
 #include "server/api/limits/rate_limits.h"
 #include "server/node/node.h"
 
@@ -90,6 +91,10 @@ class Services {
   [[nodiscard]] const AdmissionQueue& admission(Lane lane) const;
 
   // ---- any thread; these include the siblings ----
+  [[nodiscard]] const ServiceOptions& options() const;
+  [[nodiscard]] std::shared_ptr<MemoryBudget> memory_budget() const;
+  [[nodiscard]] size_t compiled_schemas_bytes() const;
+  void DropCompiledSchemas() const;
   // Number of unary calls that took ServiceOptions::slow_request_ms or longer.
   [[nodiscard]] uint64_t slow_requests() const;
   [[nodiscard]] std::deque<SlowRequestRecord> recent_slow_requests() const;

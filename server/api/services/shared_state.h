@@ -15,7 +15,6 @@
 #include "server/api/scan/long_scans.h"
 #include "server/api/schema/schema_gate.h"
 #include "server/api/services/services.h"
-#include "server/api/watch/watcher_memory.h"
 #include "server/auth/login_limiter.h"
 #include "server/auth/password_hasher.h"
 #include "server/auth/tokens.h"
@@ -28,11 +27,11 @@ struct SharedState {
   // Calls and streams that outlive the services still refer to these three.
   const std::shared_ptr<RateLimiter> rate_limiter;
   const std::shared_ptr<SlowRequests> slow_requests;
-  const std::shared_ptr<WatcherMemory> watcher_memory;
+  const std::shared_ptr<MemoryBudget> memory;
 
   CallGate::Shared calls;
   SchemaGate::Shared schemas;
-  ScanMemory scans;
+  LongScans::Shared scans;
   SerialTasks user_turns;  // for costly writes (proposer.h) and searches (key_search.h)
   WriteAllowance write_allowance;
 

@@ -11,10 +11,8 @@ namespace {
 std::unique_ptr<net::CallHandler> MakeWatchStream(const PartsPtr& parts, net::ServerCall call,
                                                   const Caller& caller) {
   return std::make_unique<WatchStream>(
-      WatchStream::Environment{.dispatcher = parts->watches,
-                               .streams = parts->streams,
-                               .memory = parts->shared->watcher_memory},
-      call, caller);
+      WatchStream::Environment{.dispatcher = parts->watches, .streams = parts->streams}, call,
+      caller);
 }
 
 }  // namespace

@@ -31,6 +31,15 @@ constexpr int64_t kNoWatcher = -1;
 constexpr uint64_t kProgressIntervalDefaultMs = 600'000;
 constexpr uint64_t kProgressIntervalMinMs = 100;
 
+constexpr std::string_view kRevisionTooLarge =
+    "one revision has more events than this member's memory allows: read the keys again, and watch "
+    "from that revision; to avoid this, delete in smaller ranges or raise --memory-limit";
+
+// The stream, the hub and the hub's index each have a copy of the range.
+size_t WatcherBytes(const kv::KeyRange& keys) {
+  return 500 + 3 * (keys.begin.size() + keys.end.size());
+}
+
 uint64_t ProgressIntervalMs(const ServiceOptions& options) {
   if (options.watch_progress_interval_ms == 0) return kProgressIntervalDefaultMs;
   return std::max(options.watch_progress_interval_ms, kProgressIntervalMinMs);
@@ -41,7 +50,6 @@ uint64_t ProgressIntervalMs(const ServiceOptions& options) {
 WatchStream::WatchStream(const Environment& environment, net::ServerCall call, const Caller& caller)
     : dispatcher_(environment.dispatcher),
       streams_(environment.streams),
-      memory_(environment.memory),
       context_(dispatcher_->context()),
       call_(call),
       caller_(caller) {
@@ -58,7 +66,7 @@ WatchStream::~WatchStream() {
 
 void WatchStream::Release(const Watcher& watcher) {
   dispatcher_->Drop(watcher.hub);
-  memory_->Remove(caller_.origin.user, WatcherMemory::BytesOfWatcher(watcher.keys));
+  memory_.Resize(memory_.size_bytes() - WatcherBytes(watcher.keys));
 }
 
 // ---- requests of the client ----
@@ -124,10 +132,8 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   wanted.start = start > 0 ? Revision(static_cast<uint64_t>(start)) : now.Next();
   // A new watcher must not get compacted revisions, even if this member has not deleted them yet.
   const bool is_compacted = wanted.start < view->compacted();
-  if (!is_compacted &&
-      !memory_->Add(view->auth(), caller_.origin, WatcherMemory::BytesOfWatcher(keys))) {
-    return Refuse(WatcherMemory::kFull);
-  }
+  if (!is_compacted) refused = memory_.TryResize(memory_.size_bytes() + WatcherBytes(keys));
+  if (!refused.ok()) return Refuse(GoErrorText(refused));
   pb::WatchResponse created = Head(id, now);
   created.set_created(true);
   Send(created);
@@ -166,10 +172,11 @@ void WatchStream::CancelForbidden(const kv::ReadView& view) {
   }
 }
 
-void WatchStream::SendCompacted(int64_t watch_id, Revision compacted) {
+void WatchStream::SendCompacted(int64_t watch_id, Revision compacted, std::string_view why) {
   if (watch_id >= next_id_) compacted_ids_.insert(watch_id);
   pb::WatchResponse canceled = Head(watch_id, context_->view()->revision());
   canceled.set_canceled(true);
+  canceled.set_cancel_reason(std::string(why));
   canceled.set_compact_revision(static_cast<int64_t>(compacted.value()));
   Send(canceled);
 }
@@ -370,7 +377,7 @@ void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled>
     SendEvents(watch_id, std::move(pulled->revisions), watcher->fragment);
   }
   if (pulled->compacted.has_value()) {
-    SendCompacted(watch_id, *pulled->compacted);
+    SendCompacted(watch_id, *pulled->compacted, pulled->is_too_large ? kRevisionTooLarge : "");
     Release(*watcher);
     watchers_.erase(watch_id);
   } else if (!pulled->synced) {

@@ -16,7 +16,6 @@
 #include "server/api/call/stream_registry.h"
 #include "server/api/request/caller.h"
 #include "server/api/watch/watch_dispatcher.h"
-#include "server/api/watch/watcher_memory.h"
 
 namespace keel::server_api {
 
@@ -25,7 +24,6 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   struct Environment {
     std::shared_ptr<WatchDispatcher> dispatcher;
     std::shared_ptr<StreamRegistry> streams;
-    std::shared_ptr<WatcherMemory> memory;
   };
   WatchStream(const Environment& environment, net::ServerCall call, const Caller& caller);
   ~WatchStream() override;
@@ -63,7 +61,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void Refuse(std::string_view why);
   [[nodiscard]] Status CheckPermission(const kv::ReadView& view, const kv::KeyRange& keys) const;
   void CancelForbidden(const kv::ReadView& view);
-  void SendCompacted(int64_t watch_id, Revision compacted);
+  void SendCompacted(int64_t watch_id, Revision compacted, std::string_view why = {});
   void Cancel(int64_t watch_id, std::string_view why = {});
   // Frees all that the watcher has outside this stream.
   void Release(const Watcher& watcher);
@@ -83,10 +81,10 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
 
   const std::shared_ptr<WatchDispatcher> dispatcher_;
   const std::shared_ptr<StreamRegistry> streams_;
-  const std::shared_ptr<WatcherMemory> memory_;
   const ContextPtr context_;
   const net::ServerCall call_;
   Caller caller_;
+  Reservation memory_ = context_->Reserve(Account::kWatchers, caller_.consumer());
   // The auth state against which the watchers' permissions were last checked. When it changes, the
   // stream checks them again.
   Revision auth_revision_;

@@ -25,9 +25,9 @@ Result<std::unique_ptr<StateMachine>> StateMachine::Open(Options options,
                                                          std::unique_ptr<kv::Engine> engine) {
   std::unique_ptr<StateMachine> machine(new StateMachine(options));
   KEEL_RETURN_IF_ERROR(machine->OpenStore(std::move(engine)));
-  const kv::WatchHub::Options hub{.ring_bytes_max = machine->options_.watch_ring_bytes_max,
-                                  .secret = machine->options_.key_cache_secret[0]};
-  machine->hub_ = std::make_unique<kv::WatchHub>(hub, machine->store().state().revision);
+  options.watches.secret = options.key_cache_secret[0];
+  machine->hub_ =
+      std::make_unique<kv::WatchHub>(options.watches, machine->store().state().revision);
   return machine;
 }
 

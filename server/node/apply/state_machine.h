@@ -54,7 +54,7 @@ class StateMachine {
     raft::BootId boot;
     // A state or an entry of a later cluster version is an error.
     uint32_t version_max = kClusterVersionMax;
-    size_t watch_ring_bytes_max = size_t{16} << 20;
+    kv::WatchHub::Options watches;
     size_t key_cache_bytes_max = size_t{128} << 20;
     std::array<uint64_t, 2> key_cache_secret = {};
     kv::StoreSizes sizes;

@@ -35,7 +35,7 @@ node::NodeOptions PickOptions(Prng& prng) {
   options.log_kept_bytes_max = options.log_kept_bytes_min * prng.Between(2, 8);
   options.retention_every_ms = prng.Between(100, 1'000);
   options.apply_batch_bytes_max = prng.OneIn(3) ? prng.Between(200, 2'000) : 1u << 20;
-  options.watch_ring_bytes_max = prng.OneIn(2) ? prng.Between(1'000, 8'000) : 1u << 20;
+  options.watches.ring_bytes_max = prng.OneIn(2) ? prng.Between(1'000, 8'000) : 1u << 20;
   options.snapshot_chunk_bytes = prng.OneIn(2) ? 1u << 10 : 8u << 10;
   options.snapshot_chunks_in_flight_max = prng.Between(1, 4);
   options.catch_up_patience_ms = prng.Between(100, 3'000);

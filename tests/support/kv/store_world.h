@@ -47,11 +47,8 @@ class StoreWorld {
   // Reopens the store on the same engine.
   void Restart() {
     store_.reset();
-    StoreOptions options{.engine = &engine_,
-                         .sizes = sizes,
-                         .sessions = limits_,
-                         .user_leases_max = user_leases_max,
-                         .counts = &counts};
+    StoreOptions options{
+        .engine = &engine_, .sizes = sizes, .sessions = limits_, .counts = &counts};
     options.on_events = [this](std::span<const EventView> applied) {
       for (const EventView& event : applied) events.push_back(CopyOf(event));
     };
@@ -70,7 +67,6 @@ class StoreWorld {
   uint64_t now_ms = 1'000;
   bool is_awaited = true;
   // These two take effect at the next Restart.
-  size_t user_leases_max = StoreOptions().user_leases_max;
   StoreSizes sizes;
   std::vector<Event> events;
   OperationCounts counts;

@@ -159,13 +159,13 @@ def test_many_watchers_multiply_neither_deletes_nor_progress_requests(cluster):
             client.read_message(1)
 
 
-@pytest.mark.cluster(nodes=1, extra=("--max-buffered-bytes=50000000",))
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB",))
 @pytest.mark.heavy
 def test_large_json_ranges_of_many_connections_have_a_limit_together(cluster):
     member = cluster.members[0]
     for number in range(8):
         call(member, KV + "Put", rpc.PutRequest(key=b"k%d" % number, value=b"v" * 1_400_000))
-    with costs_at_most(member, 60, 1_300 * MIB), contextlib.ExitStack() as stack:
+    with costs_at_most(member, 60, 256 * MIB), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(contextlib.closing(http.client.HTTPConnection(member.endpoint))) for _ in range(250)]
         for client in clients:
             client.request("POST", "/v3/kv/range", '{"key": "aw==", "range_end": "bA=="}')
@@ -175,15 +175,16 @@ def test_large_json_ranges_of_many_connections_have_a_limit_together(cluster):
                 client.sock.recv(1)
 
 
-@pytest.mark.cluster(nodes=1, extra=("--max-buffered-bytes=50000000",))
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB",))
 def test_unread_json_watches_count_towards_the_memory_limit(cluster):
-    """The first connection fits into the limit, and the second does not."""
+    """The first connection fits into the limit, and all together do not."""
     member, watch = cluster.members[0], b'{"create_request": {"key": "aw=="}}' * 5
     with costs_at_most(member, 30, 200 * MIB), contextlib.ExitStack() as stack:
-        for watchers in (1_000, 2_000):
-            client = stack.enter_context(contextlib.closing(http2.Connection(member)))
-            client.begin()
-            client.socket.sendall(http2.json_calls("/v3/watch", watch, 200))
+        for connections, watchers in ((1, 1_000), (24, 25_000)):
+            for _ in range(connections):
+                client = stack.enter_context(contextlib.closing(http2.Connection(member)))
+                client.begin()
+                client.socket.sendall(http2.json_calls("/v3/watch", watch, 200))
             wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == watchers, TIMEOUT_S)
             call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
             events = None
@@ -230,7 +231,7 @@ def test_new_connections_cut_no_watch_that_began_below_the_limit(cluster):
             assert len(rpc.WatchResponse.FromString(client.read_message(1)).events) == 1
 
 
-@pytest.mark.cluster(nodes=1, extra=("--max-buffered-bytes=50000000", "--client-threads=1"))
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB", "--client-threads=1"))
 def test_unread_watches_of_a_large_revision_have_a_limit_together(cluster):
     """The first round reads the disk. In the second, the remaining watches keep the revision in memory."""
     member, keys = cluster.members[0], {"key": b"k", "range_end": b"l"}
@@ -280,7 +281,7 @@ def test_forged_tokens_do_not_lock_out_others_on_a_shared_connection(cluster):
         read(field(1, b"k"), TIMEOUT_S, login)
 
 
-@pytest.mark.cluster(nodes=2)
+@pytest.mark.cluster(nodes=2, extra=("--memory-limit=256MiB",))
 def test_calls_with_tokens_from_the_future_have_a_limit_without_a_quorum(cluster):
     enable_auth(cluster)
     member = cluster.follower()

@@ -23,6 +23,7 @@ LONG_FIELD = field(15, LONG)
 FRAME_BYTES = 16_384
 HTTP_PATH_OPTION = 50501  # of api/keel/http.proto
 JSON_MESSAGES_MAX = 1_000
+JSON_BYTES_MAX = 8 << 20  # for each row and user
 compress = functools.cache(gzip.compress)
 OK, DENIED, WAITS, TOO_MUCH = "OK", "PERMISSION_DENIED", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED"
 
@@ -184,7 +185,7 @@ TABLE = {
                  Attack("a huge reply", txn(*[rpc.RangeRequest(**LARGE)] * 128), 1, result=TOO_MUCH),
                  Attack("counts in a session", txn(*[rpc.RangeRequest(**MANY, count_only=True)] * 128), 5, in_session=True),
                  Attack("a write with a huge reply", txn(PUT, *[rpc.RangeRequest(**LARGE)] * 127), 2, result=TOO_MUCH),
-                 Attack("many puts and deletes", puts_and_deletes(8_000), 1),
+                 Attack("many puts and deletes", puts_and_deletes(8_000), 2),
                  Attack("many empty ranges", nest([PUT, *[rpc.RangeRequest(key=b"data/a", range_end=b"data/b")] * 4_800]), 2),
                  Attack("a write that sorts", txn(PUT, BY_VALUE), 2)],
     "/etcdserverpb.Watch/Watch": [Attack("many watchers of one key", watch(key=b"data/watched"), calls=5, messages=5_000),
@@ -196,8 +197,7 @@ TABLE = {
     "/etcdserverpb.Lease/LeaseRevoke": [Attack("an unknown lease", b"\x08\x02", result="NOT_FOUND")],
     "/etcdserverpb.Lease/LeaseKeepAlive": [Attack("a lease with many keys", LEASE_ID, calls=5, messages=500)],
     "/etcdserverpb.Lease/LeaseTimeToLive": [Attack("a lease with many keys", LEASE_ID + b"\x10\x01", 1_000)],
-    # Each lease costs a seek, which takes up to twenty times as long in some states of LevelDB. The calls must fit then too.
-    "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 2)],
+    "/etcdserverpb.Lease/LeaseLeases": [Attack("all leases", b"", 20)],
     "/v3lockpb.Lock/Lock": [Attack("a long queue", field(1, b"data/many"), 5, result=WAITS),
                             Attack("a long name", field(1, LONG_KEY), 3, leaves_long_key=True),
                             Attack("too long a name", field(1, LONG[:400_000]), 3, result="UNKNOWN")],
@@ -284,6 +284,11 @@ def encode_calls(path, attack, metadata, calls, session=None):
         if not path.endswith("Watch/Watch"):
             frames.append(http2.frame(http2.DATA, http2.END_STREAM, 2 * number + 1))
     return b"".join(frames)
+
+
+def encode_json_calls(path, body, calls, login):
+    """Parsing JSON takes time in proportion to its size, so the limits hold for a limited size."""
+    return http2.json_calls(path, body, min(calls, max(1, JSON_BYTES_MAX // len(body))), login)
 
 
 def to_json(method, attack):

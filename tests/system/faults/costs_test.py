@@ -18,14 +18,13 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import STEADY_LEADER
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, read_methods
-from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, open_session, prepare, to_json
+from tests.system.faults.costs import DENIED, OK, ROWS, TABLE, WAITS, encode_calls, encode_json_calls, open_session, prepare, to_json
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])
 CPU_S_MAX = 3  # on a machine where the members need at most PREPARE_CPU_S to fill the store
 PREPARE_CPU_S = 3
 COMPACTION_CPU_S_MAX = 15  # likewise, for all rows together
 MEMORY_BYTES_MAX = 400 * MIB
-JSON_BYTES_MAX = 8 * MIB  # for each row and user
 
 
 def wants_cpu(member):
@@ -80,11 +79,6 @@ def send(stack, member, frames):
     while (frame := client.read_frame())[3] != b"the end.":
         if frame[:2] == (http2.PING, 0):
             client.socket.sendall(http2.frame(http2.PING, http2.ACK, 0, frame[3]))
-
-
-def encode_json_calls(path, body, calls, login):
-    """Parsing JSON takes time in proportion to its size, so the limits hold for a limited size."""
-    return http2.json_calls(path, body, min(calls, max(1, JSON_BYTES_MAX // len(body))), login)
 
 
 def result_of(channel, path, attack, metadata):

@@ -326,7 +326,7 @@ def test_a_client_that_reads_overtakes_those_that_never_do(cluster):
 
 @pytest.mark.cluster(nodes=1)
 def test_unread_pages_over_http2_cost_little(cluster):
-    """All unread pages must fit well into --max-buffered-bytes, or the member closes connections instead."""
+    """All unread pages must fit well into the memory for clients, or the member closes connections instead."""
     member = cluster.members[0]
     before = member.memory_bytes()
     with Hostile(member, 40, kinds=["pages over HTTP/2"]) as hostile_clients:

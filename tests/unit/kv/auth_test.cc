@@ -39,8 +39,8 @@ class AuthTest : public testing::Test {
   StoreWorld world_;
 };
 
-TEST_F(AuthTest, OnlyRootMayHaveAnyNumberOfLeases) {
-  world_.user_leases_max = 2;
+TEST_F(AuthTest, OnlyRootMayHaveMoreThanHalfOfTheLeases) {
+  world_.Apply(SettingsOp{{{Setting::kMaxLeases, SettingAction::kSet, "4"}}}, Root());
   Do({.action = AuthAction::kUserAdd, .user = "bob"});
   const auto grant = [this](uint64_t id, const std::string& user) {
     world_.Restart();

@@ -89,6 +89,21 @@ TEST(KeyCache, LargeStoreGetsALargeCacheWithoutMisses) {
   EXPECT_FALSE(cache.fits_most_keys());
 }
 
+TEST(KeyCache, AShrunkCacheRefusesOldVersionsAndWaitsBeforeItGrows) {
+  KeyCache cache(16 << 20);
+  cache.SetKeysInStore(2'000'000);
+  cache.Enlarge();
+  EXPECT_EQ(cache.enlarged_bytes(), 16u << 20);
+  cache.Erase(NumberedKey(1), Revision(2'000));
+  cache.Shrink();
+  EXPECT_EQ(cache.enlarged_bytes(), 0u);
+  cache.Offer(NumberedKey(1), kHead, Revision(1'999));
+  EXPECT_EQ(cache.Find(NumberedKey(1)), std::nullopt);
+  EXPECT_FALSE(cache.wants_enlarging());
+  cache.AllowGrowth();
+  EXPECT_TRUE(cache.wants_enlarging());
+}
+
 TEST(KeyCache, EvictsTheOldestKeyFirst) {
   KeyCache cache(1);
   uint64_t last = 0;

@@ -326,7 +326,7 @@ TEST_F(AgedStoreTest, WatchersThatResumeShareOneReadOfTheHistory) {
 
 TEST_F(AgedStoreTest, TheHistoryCacheKeepsItsLimitAndIsFreedWhenNobodyReads) {
   PutItems();
-  HistoryCache cache(100'000);
+  HistoryCache cache({.bytes_max = 100'000});
   const auto view = store_->view();
   std::vector<RevisionEvents> found;
   for (Revision next(1); next <= view->revision();) {

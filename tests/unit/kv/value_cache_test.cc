@@ -45,6 +45,17 @@ TEST_F(ValueCacheTest, TheIndexOfAHugeRingGrowsWithTheStore) {
   EXPECT_GT(found, 950u);
 }
 
+TEST_F(ValueCacheTest, FillsAgainWithTheRightValuesAfterItIsCleared) {
+  for (int round = 0; round < 5; ++round) {
+    int hits = 0;
+    for (int i = 0; i < 1'000; ++i) hits += Read(IdOf(prng_.Below(100)), 100);
+    EXPECT_GT(hits, 700);
+    EXPECT_GT(cache_.size_bytes(), 10'000u);
+    cache_.Clear();
+    EXPECT_EQ(cache_.size_bytes(), 0u);
+  }
+}
+
 TEST_F(ValueCacheTest, AVersionEntersAtItsSecondRead) {
   for (const uint64_t mod : {5, 6}) {
     EXPECT_FALSE(Read(IdOf(1, mod), 100));

@@ -117,6 +117,29 @@ TEST_F(WatchHubTest, AWatcherLeavesARingFullOfOtherKeysUnlessItsEventsAreCompact
   EXPECT_EQ(hub.Pull(late, *world_.store().view(), 1 << 20).value().revisions.size(), 1u);
 }
 
+TEST_F(WatchHubTest, OnlyTheWatchersOfTooLargeARevisionEndAndGetNoPartOfIt) {
+  for (int i = 0; i < 200; ++i) world_.Put("a" + std::to_string(i), std::string(1'000, 'v'));
+  world_.Put("a2", "before");
+  const Revision start = world_.store().state().revision;
+  world_.Apply(DeleteRangeOp{.keys = PrefixRange("a")});
+  world_.Put("a2", "after");
+  WatchHub hub({.revision_bytes_max = 5'000}, start + 2);
+  const auto watch = [&](const std::string& prefix, bool previous) {
+    const WatcherId id =
+        hub.Add({.keys = PrefixRange(prefix), .start = start, .previous = previous}, &counter_);
+    size_t events = 0;
+    Pulled pulled;
+    while (!pulled.synced && !pulled.is_too_large) {
+      pulled = hub.Pull(id, *world_.store().view(), 1 << 20).value();
+      for (const WatchedRevision& revision : pulled.revisions) events += revision.picked.size();
+    }
+    return std::pair(events, pulled.compacted.value_or(Revision()));
+  };
+  EXPECT_EQ(watch("a", false), std::pair(size_t{1}, start + 2));
+  EXPECT_EQ(watch("a2", true), std::pair(size_t{1}, start + 2));
+  EXPECT_EQ(watch("a2", false), std::pair(size_t{13}, Revision()));
+}
+
 TEST_F(WatchHubTest, IdleWatcherIsNotifiedOnceUntilItPulls) {
   const WatcherId watcher = hub_.Add({.keys = PrefixRange("a")}, &counter_);
   Put("b", "0");

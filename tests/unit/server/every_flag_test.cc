@@ -82,7 +82,7 @@ const Example kExamples[] = {
     {"max-key-bytes", "1", "0"},
     {"max-txn-ops", "1", "0"},
     {"max-txn-read-bytes", "1", "0"},
-    {"max-buffered-bytes", "1", "0"},
+    {"memory-limit", "2GiB", "255MiB"},
     {"max-concurrent-streams", "4294967295", "0"},
     {"warning-unary-request-duration", "0", "-1s"},
     {"warning-apply-duration", "1s", "1"},

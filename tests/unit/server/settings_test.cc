@@ -27,11 +27,23 @@ kv::SettingsOp SetTo(Setting id, const std::string& text) {
 
 TEST(Settings, HaveTheNamesAndDefaultsOfTheFlags) {
   for (const kv::SettingInfo& info : kv::kSettings) {
+    if (info.rule == kv::FlagRule::kNone) continue;
     std::string name(info.name);
     std::ranges::replace(name, '-', '_');
     EXPECT_EQ(gflags::GetCommandLineFlagInfoOrDie(name.c_str()).default_value,
               info.default_text == "auto" ? "" : info.default_text);
   }
+}
+
+TEST(Settings, LimitTheSessionsAlsoAfterARestart) {
+  kv::StoreWorld world;
+  world.Apply(SetTo(Setting::kMaxSessionBytes, "256"));
+  EXPECT_EQ(world.Apply(kv::SessionOpenOp{kv::SessionId(1)}).error, kv::KvError::kNone);
+  EXPECT_EQ(world.Apply(kv::SessionOpenOp{kv::SessionId(2)}).error, kv::KvError::kTooManySessions);
+  world.Restart();
+  EXPECT_EQ(world.Apply(kv::SessionOpenOp{kv::SessionId(2)}).error, kv::KvError::kTooManySessions);
+  world.Apply(SetTo(Setting::kMaxSessionBytes, "1MiB"));
+  EXPECT_EQ(world.Apply(kv::SessionOpenOp{kv::SessionId(2)}).error, kv::KvError::kNone);
 }
 
 TEST(Settings, ANewArchiveFixesItsRetention) {

@@ -256,13 +256,13 @@ TEST(ClientPorts, EachAddressGetsAShareOfTheLimits) {
   config.client_addresses.resize(3);
   config.http_addresses.resize(1);
   config.limits.client_connections = 100;
-  config.buffered_bytes_max = 4'000;
-  EXPECT_EQ(ClientServerOptionsOf(config).connections_max, 25u);
-  EXPECT_EQ(ClientServerOptionsOf(config).held_bytes_max, 1'000u);
-  config.limits.buffered_bytes = 400;
-  EXPECT_EQ(ClientServerOptionsOf(config).held_bytes_max, 100u);
+  const auto budget = std::make_shared<server_api::MemoryBudget>(6'400);
+  EXPECT_EQ(ClientServerOptionsOf(config, budget).connections_max, 25u);
+  EXPECT_EQ(ClientServerOptionsOf(config, budget).held_bytes_max.bytes(), 1'000u);
+  budget->SetRoom(640);
+  EXPECT_EQ(ClientServerOptionsOf(config, budget).held_bytes_max.bytes(), 100u);
   config.limits.client_connections = 2;
-  EXPECT_EQ(ClientServerOptionsOf(config).connections_max, 1u);
+  EXPECT_EQ(ClientServerOptionsOf(config, budget).connections_max, 1u);
 }
 
 }  // namespace

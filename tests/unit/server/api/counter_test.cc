@@ -151,7 +151,8 @@ TEST(KeelTxn, ANumberedKeyGetsNoTurnAmongTheWritesToTreesAndSchemas) {
   using Kind = node::WriteCheck::Kind;
   ApiCluster cluster;
   ASSERT_EQ(cluster.Put("__keel/schemas/tree/shop/", "{}").status, Status());
-  const auto index = server_api::SchemaIndex::Load(*cluster.sim().at(0).node().view()).value();
+  const auto index =
+      server_api::SchemaIndex::Load(*cluster.sim().at(0).node().view(), SIZE_MAX).value();
   const auto classify = [&](const std::string& text) {
     api::TxnRequest request = ParseTxn(AddText("next", "placeholder: 'h'") + text);
     return index->Classify(server_api::ToTxn(&request).value());

@@ -359,7 +359,7 @@ TEST_F(KvTest, RefusesALargeRequest) {
 
 TEST_F(KvTest, AReplyAboveTheSizeLimitFailsInsteadOfBeingTruncated) {
   ApiCluster::Options options;
-  options.services.max_response_bytes = 1'000;
+  options.services.memory.reply_bytes = 1'000;
   ApiCluster cluster(options);
   for (int i = 0; i < 5; ++i) {
     ASSERT_TRUE(cluster.Put("k" + std::to_string(i), std::string(300, 'x')).status.ok());
@@ -379,7 +379,7 @@ TEST_F(KvTest, AReplyAboveTheSizeLimitFailsInsteadOfBeingTruncated) {
 
 TEST_F(KvTest, TheLimitOfASortCountsMoreThanTheKeys) {
   ApiCluster::Options options;
-  options.services.max_response_bytes = 2'000;
+  options.services.memory.reply_bytes = 2'000;
   ApiCluster cluster(options);
   for (int i = 0; i < 50; ++i) ASSERT_TRUE(cluster.Put("k" + std::to_string(i), "").status.ok());
   pb::RangeRequest request;

@@ -229,7 +229,7 @@ TEST_F(ReadTxnTest, ARepeatedRequestInASessionGetsTheSameReply) {
 
 TEST_F(ReadTxnTest, AReplyAboveTheSizeLimitFailsInsteadOfBeingTruncated) {
   ApiCluster::Options options;
-  options.services.max_response_bytes = 1'000;
+  options.services.memory.reply_bytes = 1'000;
   ApiCluster cluster(options);
   for (const char* key : {"a", "b"}) {
     ASSERT_TRUE(cluster.Put(key, std::string(600, 'x')).status.ok());

@@ -18,7 +18,7 @@ namespace pb = etcdserverpb;
 
 class UserTurns : public AuthTest {
  protected:
-  UserTurns() : AuthTest({.user_watchers_bytes_max = 800'000}) {
+  UserTurns() : AuthTest({.memory = {.clients_bytes_max = 480'000}}) {
     for (const char* key : {"a1", "a2", "a3"}) {
       EXPECT_TRUE(cluster_.Put(key, std::string(10'000, 'v'), {.metadata = ann_}).status.ok());
     }

@@ -1,5 +1,6 @@
 #include "schema/prefix_schema.h"
 
+#include <algorithm>
 #include <span>
 
 #include "base/schema_prefix.h"
@@ -88,6 +89,15 @@ Status PrefixSchema::CheckTree(Keys keys, Budget* budget) const {
   size_t size_bytes = 0;
   for (const auto& [name, value] : keys) size_bytes += name.size() + value.size();
   if (keys.size() > kTreeKeysMax || size_bytes > kTreeBytesMax) return TreeTooLarge(target.prefix);
+  // Two bytes of text can become a value of a hundred, so a tree has the limit of one document.
+  size_t parts = 0;
+  for (const auto& [name, value] : keys) {
+    parts += static_cast<size_t>(std::ranges::count(name, '/')) + EstimateJsonValues(value);
+  }
+  if (const size_t parts_max = JsonLimits().values_max; parts > parts_max) {
+    return InvalidArgument(target.Describe() + " has more than " + std::to_string(parts_max) +
+                           " parts in its keys and values: set schemas for smaller trees");
+  }
   budget->Spend(size_bytes / 2 + 32 * keys.size());
   // The keys below a key with a value would get names that no rule for that level sees.
   for (auto at = keys.begin(); at != keys.end();) {

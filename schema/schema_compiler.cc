@@ -20,11 +20,16 @@ using Kind = Value::Kind;
 
 constexpr size_t kPatternsMax = 256;
 constexpr size_t kPatternBytesMax = size_t{4} << 10;
-constexpr int64_t kPatternMemoryBytesMax = 512 << 10;
+// RE2 fills the memory that it gets with a cache, so a pattern gets the first size that is enough.
+constexpr int64_t kPatternMemoryBytes[] = {64 << 10, 512 << 10};
+// RE2 also keeps the parsed pattern, in which a class such as \pL is hundreds of ranges.
+constexpr size_t kUnicodeClassBytes = size_t{8} << 10;
 constexpr size_t kStepsPerInstruction = 20;
 constexpr size_t kLocationBytesMax = 200;
-// Three bytes of JSON, "{},", can become a Value and a Subschema with its location.
-constexpr size_t kMemoryBytesPerJsonByte = 128;
+// Memory counts as work, so that one budget limits the size of all schemas that a write compiles.
+constexpr size_t kMemoryBytesPerStep = 6;
+// A Value, with the unused room of its list or with its copy in an enum.
+constexpr size_t kMemoryBytesPerValue = 256;
 constexpr const char* kTooComplex = "it is too complex";
 
 enum class Argument : uint8_t {
@@ -153,6 +158,14 @@ std::string ToRe2Syntax(std::string_view pattern) {
   return out;
 }
 
+size_t CountUnicodeClasses(std::string_view pattern) {
+  size_t count = 0;
+  for (size_t i = 1; i < pattern.size(); ++i) {
+    if (pattern[i - 1] == '\\' && (pattern[i] == 'p' || pattern[i] == 'P')) ++count;
+  }
+  return count;
+}
+
 // Removes the escapes of a URL, and then those of a JSON pointer.
 std::string UnescapeStep(std::string_view step) {
   std::string name;
@@ -220,12 +233,17 @@ class SchemaCompiler {
   SchemaCompiler(CompiledSchema* compiled, Budget* budget) : compiled_(compiled), budget_(budget) {}
 
   // A queue replaces recursion, because references can form chains of any length.
-  Status Run() {
+  Status Run(std::string_view json) {
+    if (!CountMemory(3 * json.size() + EstimateJsonValues(json) * kMemoryBytesPerValue)) {
+      return InvalidArgument(kTooComplex);
+    }
+    KEEL_ASSIGN_OR_RETURN(compiled_->source, ParseJson(json));
     const Value* draft = compiled_->source.Find("$schema");
     ignores_siblings_of_ref_ = draft != nullptr && draft->text.find("draft-0") != std::string::npos;
     Enqueue(compiled_->source, "#");
     for (size_t i = 0; i < compiled_->subschemas.size(); ++i) {
       KEEL_RETURN_IF_ERROR(CompileRules(&compiled_->subschemas[i]));
+      CountMemory(compiled_->subschemas[i].rules.capacity() * sizeof(Rule));
     }
     if (has_reference_ && has_inner_id_) {
       return InvalidArgument(
@@ -233,17 +251,23 @@ class SchemaCompiler {
     }
     // The values of an enum may be incomplete then.
     if (budget_->is_used_up()) return InvalidArgument(kTooComplex);
-    compiled_->memory_bytes_max += patterns_.size() * static_cast<size_t>(kPatternMemoryBytesMax);
     return {};
   }
 
  private:
+  // Returns false if the budget is used up.
+  bool CountMemory(size_t size_bytes) {
+    compiled_->memory_bytes_max += size_bytes;
+    return budget_->Spend(size_bytes / kMemoryBytesPerStep);
+  }
+
   const Subschema* Enqueue(const Value& source, std::string location) {
     const Subschema*& known = known_[&source];
     if (known != nullptr) return known;
     if (location.size() > kLocationBytesMax) {
       location = "#..." + location.substr(location.size() - kLocationBytesMax);
     }
+    CountMemory(sizeof(Subschema) + location.capacity());
     compiled_->subschemas.push_back({.source = &source, .location = std::move(location)});
     return known = &compiled_->subschemas.back();
   }
@@ -359,13 +383,18 @@ class SchemaCompiler {
       // RE2 applies its limit on memory only after parsing, and one \pL is hundreds of ranges.
       KEEL_RETURN_IF_ERROR(Expect(text.size() <= kPatternBytesMax, "a pattern of at most 4 KiB"));
       RE2::Options options(RE2::Quiet);
-      options.set_max_mem(kPatternMemoryBytesMax);
       options.set_never_capture(true);
-      pattern = std::make_shared<const RE2>(ToRe2Syntax(text), options);
+      for (const int64_t memory_bytes : kPatternMemoryBytes) {
+        options.set_max_mem(memory_bytes);
+        pattern = std::make_shared<const RE2>(ToRe2Syntax(text), options);
+        if (pattern->error_code() != RE2::ErrorPatternTooLarge) break;
+      }
       if (!pattern->ok()) {
         return InvalidArgument(ToPrintable(pattern->error(), 100) +
                                ": want RE2's syntax, without lookaround and backreferences");
       }
+      CountMemory(static_cast<size_t>(options.max_mem()) +
+                  CountUnicodeClasses(text) * kUnicodeClassBytes);
       const auto instructions = static_cast<size_t>(pattern->ProgramSize());
       KEEL_RETURN_IF_ERROR(
           Expect(budget_->Spend((instructions + 10 * text.size()) * kStepsPerInstruction),
@@ -390,11 +419,8 @@ Result<Schema> Schema::Compile(std::string_view json, Budget* budget) {
   if (json.size() > kSchemaBytesMax) {
     return InvalidArgument("it is larger than " + std::to_string(kSchemaBytesMax >> 10) + " KiB");
   }
-  if (!budget->Spend(json.size() / 2)) return InvalidArgument(kTooComplex);
   const auto compiled = std::make_shared<CompiledSchema>();
-  compiled->memory_bytes_max = json.size() * kMemoryBytesPerJsonByte;
-  KEEL_ASSIGN_OR_RETURN(compiled->source, ParseJson(json));
-  KEEL_RETURN_IF_ERROR(SchemaCompiler(compiled.get(), budget).Run());
+  KEEL_RETURN_IF_ERROR(SchemaCompiler(compiled.get(), budget).Run(json));
   Schema schema;
   schema.compiled_ = compiled;
   return schema;

@@ -54,6 +54,9 @@ struct JsonLimits {
 // error too, because programs disagree on which one counts.
 [[nodiscard]] Result<Value> ParseJson(std::string_view text, const JsonLimits& limits = {});
 
+// Returns at least the number of values that ParseJson would make, without using memory for them.
+[[nodiscard]] size_t EstimateJsonValues(std::string_view text);
+
 enum class JsonStyle : uint8_t { kCompact, kIndented };
 // The result is JSON if all strings are UTF-8.
 [[nodiscard]] std::string ToJson(const Value& value, JsonStyle style = JsonStyle::kCompact);

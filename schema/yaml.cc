@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <cmath>
 #include <map>
 #include <optional>
 #include <set>
 #include <utility>
 
-#include "base/numbers.h"
 #include "base/text.h"
 
 namespace keel::schema {
@@ -19,6 +19,10 @@ namespace {
 // The copies that aliases make can grow exponentially. So many of their bytes count as one value.
 constexpr size_t kYamlBytesPerValue = 128;
 constexpr size_t kYamlStepsPerValue = 16;
+// All copies together may be so many times as large as the text. Here each value counts with its
+// text and this many further bytes.
+constexpr size_t kAliasExpansionMax = 64;
+constexpr size_t kAliasBytesPerValue = 16;
 // libyaml compares each %TAG directive with all others, and copies its text for each use.
 constexpr size_t kTagDirectivesMax = 16;
 constexpr size_t kTagBytesMax = 64;
@@ -27,7 +31,19 @@ std::string YamlText(const yaml_char_t* text) {
   return text == nullptr ? "" : reinterpret_cast<const char*>(text);
 }
 
-// Returns the JSON for a number in one of YAML's other spellings, or nothing.
+// Returns nothing if a character is no digit. Numbers beyond 64 bits are rounded.
+std::optional<std::string> ConvertDigits(std::string_view digits, int base) {
+  const char* const end = digits.data() + digits.size();
+  uint64_t whole = 0;
+  const auto [stop, error] = std::from_chars(digits.data(), end, whole, base);
+  if (digits.empty() || stop != end) return std::nullopt;
+  if (error == std::errc()) return std::to_string(whole);
+  double rounded = 0;
+  for (const char c : digits) rounded = rounded * base + (c <= '9' ? c - '0' : c - 'a' + 10);
+  return std::isinf(rounded) ? "1e999" : std::to_string(rounded);
+}
+
+// Returns the decimal text of a number that the JSON parser does not read, or nothing.
 std::optional<std::string> ConvertNumber(std::string_view written) {
   const std::string sign = written.starts_with('-') ? "-" : "";
   if (written.starts_with('-') || written.starts_with('+')) written.remove_prefix(1);
@@ -39,22 +55,20 @@ std::optional<std::string> ConvertNumber(std::string_view written) {
                    : text.starts_with("0o") ? 8
                    : text.starts_with("0b") ? 2
                                             : 10;
-  const char* const end = text.data() + text.size();
   if (base != 10) {
-    uint64_t whole = 0;
-    const auto [stop, error] = std::from_chars(text.data() + 2, end, whole, base);
-    return stop == end && error == std::errc() ? std::optional(sign + std::to_string(whole))
-                                               : std::nullopt;
+    const std::optional<std::string> whole = ConvertDigits(std::string_view(text).substr(2), base);
+    return whole.has_value() ? std::optional(sign + *whole) : std::nullopt;
   }
-  const std::optional<double> number = ParseNumber<double>(text);
-  if (!number.has_value()) return std::nullopt;
+  const char* const end = text.data() + text.size();
+  double number = 0;
+  const auto [stop, error] = std::from_chars(text.data(), end, number);
+  if (stop != end) return std::nullopt;
+  if (error == std::errc::result_out_of_range) return sign + text;
   std::array<char, 32> digits{};
-  return sign +
-         std::string(digits.data(), std::to_chars(digits.begin(), digits.end(), *number).ptr);
+  return sign + std::string(digits.data(), std::to_chars(digits.begin(), digits.end(), number).ptr);
 }
 
 Value ReadPlainScalar(const std::string& text, bool converts_numbers) {
-  if (text.empty()) return {.as_string = std::make_shared<const Value>(Value::String(""))};
   if (text == "~" || text == "null" || text == "Null" || text == "NULL") return {};
   if (text == "true" || text == "True" || text == "TRUE") return Value::Bool(true);
   if (text == "false" || text == "False" || text == "FALSE") return Value::Bool(false);
@@ -68,7 +82,8 @@ Value ReadPlainScalar(const std::string& text, bool converts_numbers) {
 
 class YamlReader {
  public:
-  YamlReader(std::string_view text, const YamlOptions& options) : options_(options) {
+  YamlReader(std::string_view text, const YamlOptions& options)
+      : options_(options), copied_bytes_max_(kAliasExpansionMax * text.size()) {
     yaml_parser_initialize(&parser_);
     yaml_parser_set_encoding(&parser_, YAML_UTF8_ENCODING);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()),
@@ -96,7 +111,8 @@ class YamlReader {
  private:
   struct Anchor {
     Value value;
-    size_t size_bytes = 0;
+    size_t values = 0;
+    size_t text_bytes = 0;
     size_t height = 0;
   };
 
@@ -115,11 +131,12 @@ class YamlReader {
   }
 
   static void Measure(const Value& value, size_t depth, Anchor* anchor) {
-    anchor->size_bytes += sizeof(Member) + value.text.size();
+    ++anchor->values;
+    anchor->text_bytes += value.text.size();
     anchor->height = std::max(anchor->height, depth);
     for (const Value& item : value.items) Measure(item, depth + 1, anchor);
     for (const Member& member : value.members) {
-      anchor->size_bytes += member.name.size();
+      anchor->text_bytes += member.name.size();
       Measure(member.value, depth + 1, anchor);
     }
   }
@@ -131,7 +148,12 @@ class YamlReader {
   }
 
   Status CountCopy(const Anchor& anchor, size_t depth) {
-    const bool fits = CountValues(anchor.size_bytes / kYamlBytesPerValue) &&
+    copied_bytes_ += anchor.values * kAliasBytesPerValue + anchor.text_bytes;
+    if (copied_bytes_ > copied_bytes_max_) {
+      return Error("the aliases expand to more than " + std::to_string(kAliasExpansionMax) +
+                   " times the size of the text: use fewer aliases, or smaller anchors");
+    }
+    const bool fits = CountValues(anchor.values + anchor.text_bytes / kYamlBytesPerValue) &&
                       depth + anchor.height <= options_.limits.depth_max;
     return fits ? Status() : Error("the aliases expand to too much data");
   }
@@ -163,9 +185,10 @@ class YamlReader {
                           : event_.type == YAML_SEQUENCE_START_EVENT ? ReadList(depth)
                                                                      : ReadMap(depth);
     if (value.ok() && !name.empty() && !anchors_.contains(name)) {
-      Anchor& anchor = anchors_[name] = {.value = *value};
+      Anchor& anchor = anchors_[name];
       Measure(*value, 0, &anchor);
       KEEL_RETURN_IF_ERROR(CountCopy(anchor, depth));
+      anchor.value = *value;
     }
     return value;
   }
@@ -182,8 +205,8 @@ class YamlReader {
     }
     const bool is_string =
         tag.empty() ? scalar.style != YAML_PLAIN_SCALAR_STYLE : tag == "!" || tag == YAML_STR_TAG;
-    return is_name || is_string ? Value::String(std::move(text))
-                                : ReadPlainScalar(text, options_.converts_numbers);
+    if (is_name || is_string) return Value::String(std::move(text));
+    return text.empty() ? left_out_ : ReadPlainScalar(text, options_.converts_numbers);
   }
 
   Result<Value> ReadList(size_t depth) {
@@ -233,10 +256,13 @@ class YamlReader {
   }
 
   const YamlOptions options_;
+  const size_t copied_bytes_max_;
+  const Value left_out_{.as_string = std::make_shared<const Value>(Value::String(""))};
   yaml_parser_t parser_{};
   yaml_event_t event_{};
   std::map<std::string, Anchor> anchors_;
   size_t values_ = 0;
+  size_t copied_bytes_ = 0;
 };
 
 }  // namespace

@@ -19,7 +19,7 @@ struct YamlOptions {
 };
 
 // Returns the documents of the text, or INVALID_ARGUMENT with the line. A value that is left out is
-// null, with an empty as_string.
+// null, with an empty as_string. Aliases may expand only in proportion to the size of the text.
 [[nodiscard]] Result<std::vector<Value>> ParseYaml(std::string_view text,
                                                    const YamlOptions& options);
 

@@ -48,11 +48,13 @@ TEST(Schema, ChecksEachDocumentOfAYamlValue) {
   EXPECT_EQ(YamlError(schema, R"({"port": 3})"), "");
   EXPECT_THAT(YamlError(schema, "port: 1\n---\nport: 100"),
               HasSubstr("at /port must be at most 99"));
-  for (const std::string number :
-       {"+100", "0x64", "0o144", "1_00", "0100", "100.", ".1e3", ".inf"}) {
+  for (const std::string number : {"+100", "0x64", "0o144", "1_00", "0100", "100.", ".1e3", ".inf",
+                                   "1e999", "+1_0E99999", "0xffffffffffffffffff"}) {
     EXPECT_THAT(YamlError(schema, "port: " + number), HasSubstr("must be at most 99")) << number;
   }
-  EXPECT_EQ(YamlError(schema, "port: 100.0.0.1"), "");
+  for (const std::string other : {"100.0.0.1", "-1e999", "+1e-999", "1e999x", "0x", "."}) {
+    EXPECT_EQ(YamlError(schema, "port: " + other), "") << other;
+  }
   EXPECT_THAT(YamlError(schema, "# nothing"), HasSubstr("must be of type"));
   EXPECT_THAT(YamlError(schema, "a: 1\n b: 2"), HasSubstr("must be YAML: line 2"));
 }
@@ -81,6 +83,41 @@ TEST(Schema, RefusesYamlThatWouldTakeLongToRead) {
   EXPECT_THAT(
       YamlError("{}", "%TAG !a! tag:yaml.org,2002:" + Repeat("x", 99) + "\n--- {!a!b c: 1}"),
       HasSubstr("not supported"));
+}
+
+TEST(Schema, AliasesExpandOnlyInProportionToTheText) {
+  const std::string lists = "a: &a [" + Repeat("1,", 30) + "]\nb: &b [" + Repeat("*a,", 30) +
+                            "]\nc: [" + Repeat("*b,", 30) + "]\n";
+  const std::string texts = "a: &a " + Repeat("x", 5'000) + "\nb: [" + Repeat("*a,", 100) + "]\n";
+  for (const std::string& text : {lists, texts}) {
+    EXPECT_THAT(YamlError("{}", text), HasSubstr("more than 64 times the size of the text"));
+    EXPECT_EQ(YamlError("{}", text + "d: " + Repeat("x", 10'000)), "");
+  }
+  std::string honest = "defaults: &defaults\n";
+  for (int i = 0; i < 50; ++i) honest += "  setting-" + std::to_string(i) + ": a value\n";
+  for (int i = 0; i < 200; ++i) honest += "service-" + std::to_string(i) + ":\n  <<: *defaults\n";
+  EXPECT_EQ(YamlError("{}", honest), "");
+}
+
+TEST(Schema, ATreeHasNoMorePartsThanOneValue) {
+  const std::string items = Repeat("1,", 110'000) + "1";
+  const std::string list = "[" + items + "]";
+  EXPECT_EQ(TreeError("{}", {{"a", list}, {"b", items}, {"c", "[\"" + items + "\"]"}}), "");
+  EXPECT_THAT(TreeError("{}", {{"a", list}, {"b", list}}), HasSubstr("more than 200000 parts"));
+}
+
+TEST(Schema, OneBudgetLimitsTheMemoryOfAllSchemasThatItCompiles) {
+  for (const std::string& json :
+       {R"({"default":[)" + Repeat("1,", 30'000) + "1]}", std::string(R"({"pattern":"a"})")}) {
+    Budget budget;
+    size_t memory_bytes = 0;
+    for (auto schema = Schema::Compile(json, &budget); schema.ok();
+         schema = Schema::Compile(json, &budget)) {
+      memory_bytes += schema->memory_bytes_max();
+    }
+    EXPECT_GT(memory_bytes, size_t{32} << 20);
+    EXPECT_LT(memory_bytes, size_t{64} << 20);
+  }
 }
 
 TEST(Schema, FindsNamesThatAreNoKeywords) {

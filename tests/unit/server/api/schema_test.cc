@@ -147,7 +147,8 @@ TEST(SchemaGate, LoadingSchemasCountsAsWorkAndPatternsFillTheCache) {
     ASSERT_TRUE(
         cluster.Put("__keel/schemas/values/" + prefix, SchemaWithPatterns(7, 4000)).status.ok());
   }
-  const std::string others[] = {"b", "c", "d", "e"};
+  std::vector<std::string> others;
+  for (int i = 10; i < 42; ++i) others.push_back(std::to_string(i));
   for (const std::string& prefix : others) {
     ASSERT_TRUE(
         cluster.Put("__keel/schemas/values/" + prefix, SchemaWithPatterns(256, 1)).status.ok());

@@ -8,15 +8,16 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <utility>
 
-#include <string>
 #include "api/etcdserverpb/header.pb.h"
 #include "base/clock.h"
 #include "base/prng.h"
 #include "kv/read/read_view.h"
 #include "server/api/audit/slow_requests.h"
 #include "server/api/call/service_options.h"
+#include "server/api/limits/fair_queue.h"
 #include "server/api/limits/memory_budget.h"
 #include "server/api/limits/request_limits.h"
 #include "server/api/request/client_thread.h"
@@ -35,10 +36,11 @@ class Context {
     Executor* pool = nullptr;   // for short work that may block
     Executor* bulk = nullptr;   // for long work with low priority
     size_t client_threads = 1;  // of the member
-    // All client threads share these three.
+    // All client threads share these.
     std::shared_ptr<MemoryBudget> memory = nullptr;
     std::shared_ptr<RateLimiter> rate_limiter = nullptr;
     std::shared_ptr<SlowRequests> slow_requests = nullptr;
+    std::shared_ptr<FairWorkers> workers = nullptr;
   };
   Context(const ServiceOptions& options, const Environment& environment);
 
@@ -48,6 +50,7 @@ class Context {
   [[nodiscard]] ClientThread& client_thread() const { return *client_thread_; }
   [[nodiscard]] Executor& pool() const { return *environment_.pool; }
   [[nodiscard]] Executor& bulk() const { return *environment_.bulk; }
+  [[nodiscard]] FairWorkers& workers() const { return *environment_.workers; }
   [[nodiscard]] RateLimiter& rate_limiter() const { return *environment_.rate_limiter; }
   [[nodiscard]] SlowRequests& slow_requests() const { return *environment_.slow_requests; }
   [[nodiscard]] const MemoryBudget& memory() const { return *environment_.memory; }
@@ -64,7 +67,9 @@ class Context {
   [[nodiscard]] RequestLimits limits() const { return limits(*view()); }
   [[nodiscard]] etcdserverpb::ResponseHeader Header(Revision revision) const;
   // Runs a task that makes replies on the pool. It waits while too many earlier ones are unsent.
-  void ToPool(Task task) const { client_thread_->RunWhenRoom(&pool(), std::move(task)); }
+  void ToPool(const std::string& user, Task task) const {
+    workers().Post(&pool(), user, client_thread_->WaitForRoom(&pool(), std::move(task)));
+  }
   // Only on the client thread. Returns a random id that is positive as a signed number.
   [[nodiscard]] uint64_t GenerateId();
 

@@ -47,10 +47,6 @@ void ClientThread::PostReply(size_t size_bytes, Task task) {
   });
 }
 
-void ClientThread::RunWhenRoom(Executor* worker, Task task) {
-  worker->Post(WaitForRoom(worker, std::move(task)));
-}
-
 Task ClientThread::WaitForRoom(Executor* worker, Task task) {
   return [self = shared_from_this(), worker, task = std::move(task)]() mutable {
     if (self->reply_bytes_ <= self->reply_bytes_max_) return std::move(task)();

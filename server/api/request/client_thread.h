@@ -21,7 +21,7 @@ namespace keel::server_api {
 
 class ClientThread final : public Executor, public std::enable_shared_from_this<ClientThread> {
  public:
-  // RunWhenRoom waits while the replies that this thread has not taken exceed `reply_bytes_max`.
+  // WaitForRoom waits while the replies that this thread has not taken exceed `reply_bytes_max`.
   ClientThread(Executor* executor, size_t reply_bytes_max)
       : executor_(executor), reply_bytes_max_(reply_bytes_max) {}
 
@@ -32,15 +32,14 @@ class ClientThread final : public Executor, public std::enable_shared_from_this<
 
   // Posts a task that holds a reply of this size.
   void PostReply(size_t size_bytes, Task task);
-  // Runs a task that makes replies on `worker`, as soon as there is room for them.
-  void RunWhenRoom(Executor* worker, Task task);
+  // Wraps a task for `worker` that makes replies, so that it runs only when there is room for them.
+  [[nodiscard]] Task WaitForRoom(Executor* worker, Task task);
 
   // Destroys the waiting tasks, and drops later ones. No task of the executor may run meanwhile.
   void Close();
 
  private:
   void RunTasks();
-  [[nodiscard]] Task WaitForRoom(Executor* worker, Task task);
 
   Executor* const executor_;
   const size_t reply_bytes_max_;

@@ -131,15 +131,21 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
   const Slice::Options options{.clock = &context_->clock(),
                                .duration_us = LimitFactor() * kLongSliceUs,
                                .has_spare_memory = context_->memory().HasPlenty(Account::kScans)};
-  worker->executor->Post(
-      [this, context = context_, id, worker, options, work = std::move(running->work)]() mutable {
-        work->RunSlice(options);
-        // The client thread drops this task if this object is gone.
-        context->client_thread().Post([this, id, worker, work = std::move(work)]() mutable {
-          --worker->slices;
-          OnSlice(id, std::move(work));
-        });
-      });
+  auto slice = [this, context = context_, id, worker, options,
+                work = std::move(running->work)]() mutable {
+    work->RunSlice(options);
+    const size_t made_bytes =
+        work->output.size_bytes() + std::min(work->held_bytes(), kSmallHeldBytesMax);
+    // The client thread drops this task if this object is gone.
+    context->client_thread().PostReply(made_bytes,
+                                       [this, id, worker, work = std::move(work)]() mutable {
+                                         --worker->slices;
+                                         OnSlice(id, std::move(work));
+                                       });
+  };
+  context_->workers().Post(
+      worker->executor, running->reply.consumer(),
+      context_->client_thread().WaitForRoom(worker->executor, std::move(slice)));
 }
 
 void LongScans::End(Iterator at, Status status) {

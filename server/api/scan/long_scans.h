@@ -1,6 +1,6 @@
 // Sends the output of the scans that have started, and runs their further slices.
 //
-// The slices run on executors with low priority, where the scans take turns. After each slice a
+// The slices run on executors with low priority, where their users take turns. After each slice a
 // scan returns to the client thread. There it ends if its client has left, and waits while the
 // client thread has no room for its output. A scan that has waited too long fails, because its view
 // keeps deleted data on the disk.

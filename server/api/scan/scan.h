@@ -61,6 +61,11 @@ class Scan {
     std::vector<Payload> pieces;
     bool is_last = false;
 
+    [[nodiscard]] size_t size_bytes() const {
+      size_t sum_bytes = 0;
+      for (const Payload& piece : pieces) sum_bytes += piece.size();
+      return sum_bytes;
+    }
     void EndWith(Payload piece) {
       pieces.push_back(std::move(piece));
       is_last = true;

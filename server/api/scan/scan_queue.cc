@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <string>
 #include <utility>
 
 namespace keel::server_api {
@@ -76,7 +77,10 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
   connection->has_turn = true;
   connection->pause_us = 0;
   std::vector<Waiter> turn;
+  const std::string user = connection->waiters.front().reply.consumer();
   while (!connection->waiters.empty() && turn.size() < kScansPerTurn) {
+    // A proxy sends the requests of several users on one connection.
+    if (connection->waiters.front().reply.consumer() != user) break;
     Waiter waiter = std::move(connection->waiters.front());
     connection->waiters.pop_front();
     if (waiter.reply.IsWanted()) {
@@ -85,13 +89,17 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
       waiter.reply.Fail(Cancelled("the client left before its turn"));
     }
   }
-  context_->ToPool(
-      [this, context = context_, id, view = context_->view(), turn = std::move(turn)]() mutable {
-        const size_t started = RunTurn(context->clock(), view, &turn);
-        context->client_thread().Post([this, id, turn = std::move(turn), started]() mutable {
-          EndTurn(id, std::move(turn), started);
-        });
-      });
+  context_->ToPool(user, [this, context = context_, id, view = context_->view(),
+                          turn = std::move(turn)]() mutable {
+    const size_t started = RunTurn(context->clock(), view, &turn);
+    size_t made_bytes = 0;
+    for (size_t i = 0; i < started; ++i)
+      made_bytes += turn[i].work->held_bytes() + turn[i].work->output.size_bytes();
+    context->client_thread().PostReply(made_bytes,
+                                       [this, id, turn = std::move(turn), started]() mutable {
+                                         EndTurn(id, std::move(turn), started);
+                                       });
+  });
 }
 
 size_t ScanQueue::RunTurn(const Clock& clock, const ViewPtr& view, std::vector<Waiter>* turn) {
@@ -102,7 +110,7 @@ size_t ScanQueue::RunTurn(const Clock& clock, const ViewPtr& view, std::vector<W
     work.Start(view);
     work.RunSlice({.clock = &clock, .duration_us = kScanTurnUs});
     if (!work.has_ended() || clock.MonotonicUs() >= until_us) break;
-    for (const Payload& piece : work.output.pieces) bytes += piece.size();
+    bytes += work.output.size_bytes();
   }
   return started;
 }

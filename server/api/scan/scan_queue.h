@@ -1,7 +1,7 @@
 // Starts scans, but only as fast as their clients take the replies.
 //
 // A request of a few bytes can cause a reply of many megabytes. So the scans of a connection start
-// on the pool in short turns, between those of other connections, and wait while its earlier
+// on the pool in short turns, between those of other users, and wait while its earlier
 // replies are unsent. Most scans end within their turn; the others move on to LongScans. A scan
 // whose client has left is skipped. Belongs to the client thread, which must be closed before the
 // queue is destroyed.

@@ -1,5 +1,8 @@
 #include "server/api/schema/schema_gate.h"
 
+#include <atomic>
+#include <optional>
+#include <string>
 #include <utility>
 #include <variant>
 
@@ -15,8 +18,13 @@ namespace {
 constexpr uint64_t kSchemaCheckTimeoutMs = 10'000;
 // Without a pause between its writes to trees, the leader would always be faster than the others.
 constexpr uint64_t kTreeWritePauseUsMax = 3'000;
-// The writes to all trees share one turn.
-constexpr char kAllTrees[] = "";
+// After this time, a write that must be checked again passes the turn for trees on.
+constexpr uint64_t kTreeTurnUs = 100'000;
+// The write that has this turn is checked under a name of its own. Behind the other checks of its
+// user, it would keep all trees waiting.
+constexpr char kTreeTurnUser[] = "";
+// The client thread does not report that a client has left, so waiting checks are polled.
+constexpr uint64_t kSchemaClientPollUs = 50'000;
 // A larger command is authorised before it is proposed: if it is going to be denied, it must not
 // fill the log of every member.
 constexpr size_t kUnauthorisedCommandBytesMax = size_t{3} << 10;
@@ -57,11 +65,27 @@ kv::OutcomeValue UnwrapResult(kv::OpResult result) {
 }  // namespace
 
 struct SchemaGate::Write {
+  // Runs on the thread for checks. It takes the newest view, because the leader would refuse the
+  // write if any tree has changed while it was waiting.
+  Result<std::vector<kv::Compare>> RunCheck(const Context& context,
+                                            const SchemaIndex& index) const {
+    if (has_client_left) return Cancelled("the client left before its turn");
+    if (context.clock().MonotonicMs() > deadline_ms) {
+      return Unavailable("too many writes wait for the check of their schema: try again");
+    }
+    const ViewPtr view = context.view();
+    if (!index.IsOf(*view)) return StatusOf(ApiError::kCheckOutOfDate);
+    proposal->check.applied = view->applied();
+    return index.Check(*view, proposal->command);
+  }
+
   ProposalPtr proposal;
   ProposeDone done;
+  std::string user;
   uint64_t deadline_ms = 0;
-  bool is_queued = false;  // it has or awaits the turn of the writes to trees
-  bool has_waited = false;
+  std::optional<uint64_t> tree_turn_began_us;  // set while it has that turn
+  TimerId poll_timer;
+  std::atomic<bool> has_client_left = false;
 };
 
 void SchemaGate::Add(const ProposalPtr& proposal, ProposeDone done) {
@@ -98,16 +122,19 @@ Status SchemaGate::UpdateIndex(const kv::ReadView& view) {
                           SchemaIndex::Load(view, context_->options().memory.schemas_bytes));
     lock.Lock();
     shared_->index.swap(loaded);
+    if (loaded != nullptr) loaded->DropCompiled();  // waiting checks keep the old index alive
   }
   index_ = shared_->index;
   return {};
 }
 
 void SchemaGate::BeginCheck(const ProposalPtr& proposal, ProposeDone done) {
-  CatchUp(std::make_shared<Write>(
-      Write{.proposal = proposal,
-            .done = std::move(done),
-            .deadline_ms = context_->clock().MonotonicMs() + kSchemaCheckTimeoutMs}));
+  const auto write = std::make_shared<Write>();
+  write->proposal = proposal;
+  write->done = std::move(done);
+  write->user = proposal->reply ? proposal->reply->consumer() : proposal->command.origin.user;
+  write->deadline_ms = context_->clock().MonotonicMs() + kSchemaCheckTimeoutMs;
+  CatchUp(write);
 }
 
 // An old state could refuse a write because of a schema that was already removed.
@@ -126,31 +153,75 @@ void SchemaGate::Check(const WritePtr& write, const ViewPtr& view) {
   if (const Status why = AuthoriseWrite(*view, command); !why.ok()) return Refuse(write, why);
   if (const Status status = UpdateIndex(*view); !status.ok()) return Finish(write, status);
   const node::WriteCheck::Kind kind = index_->Classify(command.operation);
-  if (kind != node::WriteCheck::Kind::kPlain && !write->is_queued) return AwaitTreeTurn(write);
+  if (kind != node::WriteCheck::Kind::kPlain && !TakeTreeTurn(write)) return;
   write->proposal->check = {.kind = kind, .applied = view->applied()};
-  if (!index_->MayAffect(command.operation)) return Propose(write, {});
-  // A check can take tenths of a second, which would delay all lists on the thread for reads.
-  checks_->Post([this, context = context_, write = write, view, index = index_]() mutable {
-    Result<std::vector<kv::Compare>> compares =
-        Unavailable("too many writes wait for the check of their schema: try again");
-    if (context->clock().MonotonicMs() <= write->deadline_ms) {
-      compares = index->Check(*view, write->proposal->command);
-    }
+  index_->MayAffect(command.operation) ? PostCheck(write) : Propose(write, {});
+}
+
+// A check can take tenths of a second, which would delay all lists on the thread for reads.
+void SchemaGate::PostCheck(const WritePtr& write) {
+  if (write->proposal->reply.has_value()) PollClient(write);
+  auto check = [this, context = context_, write = write, index = index_]() mutable {
+    Result<std::vector<kv::Compare>> compares = write->RunCheck(*context, *index);
     // The write holds the client's call, so its last reference must end on the client thread.
     context->client_thread().Post(
         [this, write = std::move(write), compares = std::move(compares)]() mutable {
-          compares.ok() ? Propose(write, *std::move(compares)) : Refuse(write, compares.status());
+          OnChecked(write, std::move(compares));
         });
-  });
+  };
+  context_->workers().Post(checks_, write->tree_turn_began_us ? kTreeTurnUser : write->user,
+                           std::move(check));
+}
+
+void SchemaGate::PollClient(const WritePtr& write) {
+  write->has_client_left = !write->proposal->reply->IsWanted();
+  write->poll_timer =
+      context_->client_thread().PostAfter(kSchemaClientPollUs, [this, weak = std::weak_ptr(write)] {
+        if (const WritePtr waiting = weak.lock()) PollClient(waiting);
+      });
+}
+
+void SchemaGate::OnChecked(const WritePtr& write, Result<std::vector<kv::Compare>> compares) {
+  context_->client_thread().Cancel(write->poll_timer);
+  if (compares.ok()) return Propose(write, *std::move(compares));
+  if (compares.status() == StatusOf(ApiError::kCheckOutOfDate)) return Repeat(write);
+  // The client may send the write again in its session, which Refuse would prevent.
+  if (compares.status().code() == Code::kCancelled) return Finish(write, compares.status());
+  Refuse(write, compares.status());
+}
+
+// Writes through other members can make a slow check out of date again and again.
+void SchemaGate::Repeat(const WritePtr& write) {
+  const uint64_t now_us = context_->clock().MonotonicUs();
+  if (now_us - write->tree_turn_began_us.value_or(now_us) >= kTreeTurnUs)
+    LeaveTreeTurn(write.get());
+  CatchUp(write);
 }
 
 // A write that has waited for its turn must catch up again, because others have changed the trees.
-void SchemaGate::AwaitTreeTurn(const WritePtr& write) {
-  write->is_queued = true;
-  shared_->tree_writes.Run(kAllTrees, &context_->client_thread(), [this, write] {
-    write->has_waited ? CatchUp(write) : Check(write, context_->view());
-  });
-  write->has_waited = true;
+bool SchemaGate::TakeTreeTurn(const WritePtr& write) {
+  if (write->tree_turn_began_us.has_value()) return true;
+  auto on_turn = [this, context = context_, write = write]() mutable {
+    context->client_thread().Post([this, write = std::move(write)] {
+      write->tree_turn_began_us = context_->clock().MonotonicUs();
+      CatchUp(write);
+    });
+  };
+  if (!shared_->tree_turn.TakeOrWait(write->user, std::move(on_turn))) return false;
+  write->tree_turn_began_us = context_->clock().MonotonicUs();
+  return true;
+}
+
+void SchemaGate::LeaveTreeTurn(Write* write) {
+  if (!write->tree_turn_began_us.has_value()) return;
+  auto leave = [this, user = write->user, began_us = *write->tree_turn_began_us] {
+    shared_->tree_turn.Leave(user, context_->clock().MonotonicUs() - began_us);
+  };
+  write->tree_turn_began_us.reset();
+  if (!shared_->tree_turn.HasWaiters()) return leave();
+  // The turn stays taken during the pause, so that new writes wait too.
+  context_->client_thread().PostAfter(context_->GenerateId() % kTreeWritePauseUsMax,
+                                      std::move(leave));
 }
 
 void SchemaGate::Propose(const WritePtr& write, std::vector<kv::Compare> compares) {
@@ -163,10 +234,10 @@ void SchemaGate::Propose(const WritePtr& write, std::vector<kv::Compare> compare
     checked.Encode();
   }
   writes_->Add(checked, [this, write, is_wrapped](Result<node::Applied> applied) {
-    if (IsOutOfDate(applied)) return CatchUp(write);
+    if (IsOutOfDate(applied)) return Repeat(write);
     if (applied.ok() && is_wrapped) {
       auto txn = std::get<kv::TxnResult>(std::move(applied->outcome.answer));
-      if (!txn.succeeded) return CatchUp(write);
+      if (!txn.succeeded) return Repeat(write);
       applied->outcome.answer = UnwrapResult(std::move(txn.results.front()));
     }
     Finish(write, std::move(applied));
@@ -188,11 +259,7 @@ void SchemaGate::Refuse(const WritePtr& write, const Status& why) {
 
 void SchemaGate::Finish(const WritePtr& write, Result<node::Applied> result) {
   std::move(write->done)(std::move(result));
-  if (!write->is_queued) return;
-  if (!shared_->tree_writes.HasWaiters(kAllTrees)) return shared_->tree_writes.Leave(kAllTrees);
-  // The finished write keeps its turn during the pause, so that new ones wait too.
-  context_->client_thread().PostAfter(context_->GenerateId() % kTreeWritePauseUsMax,
-                                      [this] { shared_->tree_writes.Leave(kAllTrees); });
+  LeaveTreeTurn(write.get());
 }
 
 }  // namespace keel::server_api

@@ -17,7 +17,7 @@
 #include "server/api/call/proposal.h"
 #include "server/api/call/read_queue.h"
 #include "server/api/call/write_queue.h"
-#include "server/api/limits/serial_tasks.h"
+#include "server/api/limits/fair_queue.h"
 #include "server/api/schema/schema_index.h"
 
 namespace keel::server_api {
@@ -27,7 +27,7 @@ class SchemaGate {
   // The gates of all client threads share this.
   struct Shared {
     // Writes to trees take turns, because each makes the checks of the others out of date.
-    SerialTasks tree_writes;
+    FairTurn tree_turn;
     Mutex mutex;
     // The index that was loaded last, so that a schema is compiled once.
     std::shared_ptr<const SchemaIndex> index KEEL_GUARDED_BY(mutex);
@@ -64,7 +64,13 @@ class SchemaGate {
   Status UpdateIndex(const kv::ReadView& view);
   void CatchUp(const WritePtr& write);
   void Check(const WritePtr& write, const ViewPtr& view);
-  void AwaitTreeTurn(const WritePtr& write);
+  void PostCheck(const WritePtr& write);
+  void PollClient(const WritePtr& write);
+  void OnChecked(const WritePtr& write, Result<std::vector<kv::Compare>> compares);
+  void Repeat(const WritePtr& write);
+  // Returns false if the write must wait. It then starts again when it has the turn.
+  [[nodiscard]] bool TakeTreeTurn(const WritePtr& write);
+  void LeaveTreeTurn(Write* write);
   void Propose(const WritePtr& write, std::vector<kv::Compare> compares);
   void Refuse(const WritePtr& write, const Status& why);
   void Finish(const WritePtr& write, Result<node::Applied> result);

@@ -5,6 +5,7 @@
 // few tenths of a second.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,7 +13,6 @@
 #include <string_view>
 #include <vector>
 
-#include <atomic>
 #include "base/mutex.h"
 #include "base/result.h"
 #include "kv/command/command.h"

@@ -15,6 +15,7 @@ constexpr uint64_t kSearchSliceUs = 1'000;
 
 struct KeySearch {
   PartsPtr parts;
+  std::string user;
   std::string turn;
   ViewPtr view;
   kv::RangeRequest request;
@@ -28,8 +29,10 @@ void ContinueSearch(std::unique_ptr<KeySearch> search) {
   for (Slice slice({.clock = &context.clock(), .duration_us = kSearchSliceUs});
        status.ok() && !search->collector.done();) {
     if (slice.is_over()) {
-      return context.pool().Post(
-          [search = std::move(search)]() mutable { ContinueSearch(std::move(search)); });
+      const std::string user = search->user;
+      return context.workers().Post(&context.pool(), user, [search = std::move(search)]() mutable {
+        ContinueSearch(std::move(search));
+      });
     }
     const Result<size_t> bytes = search->collector.Step();
     status = bytes.status();
@@ -53,8 +56,8 @@ void FindFirstKey(const PartsPtr& parts, const Caller& caller,
                   std::function<std::optional<kv::RangeRequest>()> make_request,
                   OnceCallback<Result<FirstKey>> done) {
   const std::string turn = ReadTurnOf("search", caller);
-  auto start = [parts, turn, origin = caller.origin, make_request = std::move(make_request),
-                done = std::move(done)]() mutable {
+  auto start = [parts, user = caller.consumer(), turn, origin = caller.origin,
+                make_request = std::move(make_request), done = std::move(done)]() mutable {
     std::optional<kv::RangeRequest> request = make_request();
     if (!request.has_value()) return parts->shared->user_turns.Leave(turn);
     request->skip_count = true;
@@ -63,13 +66,13 @@ void FindFirstKey(const PartsPtr& parts, const Caller& caller,
     if (why.ok())
       why = StatusOf(view->auth().CheckKeys(origin, request->keys, kv::AuthState::Access::kRead));
     if (!why.ok()) parts->shared->user_turns.Leave(turn);
-    parts->context->ToPool(
-        [parts, turn, view, why, request = *std::move(request), done = std::move(done)]() mutable {
-          if (!why.ok()) return std::move(done)(why);
-          // NOLINTNEXTLINE(modernize-make-unique): with clang 14, it cannot make an aggregate.
-          ContinueSearch(std::unique_ptr<KeySearch>(
-              new KeySearch{parts, turn, view, std::move(request), std::move(done)}));
-        });
+    parts->context->ToPool(user, [parts, user, turn, view, why, request = *std::move(request),
+                                  done = std::move(done)]() mutable {
+      if (!why.ok()) return std::move(done)(why);
+      // NOLINTNEXTLINE(modernize-make-unique): with clang 14, it cannot make an aggregate.
+      ContinueSearch(std::unique_ptr<KeySearch>(
+          new KeySearch{parts, user, turn, view, std::move(request), std::move(done)}));
+    });
   };
   parts->shared->user_turns.Run(turn, &parts->context->client_thread(), std::move(start));
 }

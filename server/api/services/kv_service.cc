@@ -66,9 +66,10 @@ void AnswerSingleKey(const PartsPtr& parts, const kv::ReadView& view, kv::RangeR
         parts->scans->Add(reply, std::move(scan));
       });
     }
-    return context.ToPool([parts, request = std::move(request), origin, reply]() mutable {
-      AnswerSingleKey(parts, *parts->context->view(), std::move(request), origin, reply);
-    });
+    return context.ToPool(
+        reply.consumer(), [parts, request = std::move(request), origin, reply]() mutable {
+          AnswerSingleKey(parts, *parts->context->view(), std::move(request), origin, reply);
+        });
   }
   reply.NoteRead();
   if (!result.ok()) return reply.Fail(ReadFailure(result.status()));

@@ -21,7 +21,8 @@ Executor* OrPool(Executor* executor, const Services::Environment& environment) {
 }  // namespace
 
 SharedState::SharedState(const ServiceOptions& options, const Services::Environment& environment)
-    : rate_limiter(std::make_shared<RateLimiter>(options.rate_limits)),
+    : workers(std::make_shared<FairWorkers>(environment.clock)),
+      rate_limiter(std::make_shared<RateLimiter>(options.rate_limits)),
       slow_requests(std::make_shared<SlowRequests>(
           SlowRequests::Options{.threshold_ms = options.slow_request_ms,
                                 .log = environment.log,
@@ -49,7 +50,8 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                                         .client_threads = environment.client_threads,
                                         .memory = shared->memory,
                                         .rate_limiter = shared->rate_limiter,
-                                        .slow_requests = shared->slow_requests})),
+                                        .slow_requests = shared->slow_requests,
+                                        .workers = shared->workers})),
       renewals(OrPool(environment.renewals, environment)),
       authoriser(environment.node, &shared->tokens, /*is_never_open=*/options.client_ca != nullptr),
       streams(std::make_shared<StreamRegistry>(context)),
@@ -74,10 +76,11 @@ void ServiceParts::Close() {
   reads.Close();
   writes.Close();
   calls.Close();
-  for (SerialTasks* tasks : {&shared->login_attempts, &shared->login_hashes,
-                             &shared->schemas.tree_writes, &shared->user_turns}) {
+  for (SerialTasks* tasks : {&shared->login_attempts, &shared->login_hashes, &shared->user_turns}) {
     tasks->Clear();
   }
+  shared->schemas.tree_turn.Clear();
+  shared->workers->Close();
   scans.reset();
   watches.reset();
 }

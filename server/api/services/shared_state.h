@@ -10,6 +10,7 @@
 #include "server/api/audit/slow_requests.h"
 #include "server/api/call/call_gate.h"
 #include "server/api/call/write_allowance.h"
+#include "server/api/limits/fair_queue.h"
 #include "server/api/limits/rate_limits.h"
 #include "server/api/limits/serial_tasks.h"
 #include "server/api/scan/long_scans.h"
@@ -24,7 +25,8 @@ namespace keel::server_api {
 struct SharedState {
   SharedState(const ServiceOptions& options, const Services::Environment& environment);
 
-  // Calls and streams that outlive the services still refer to these three.
+  // Calls and streams that outlive the services still refer to these.
+  const std::shared_ptr<FairWorkers> workers;
   const std::shared_ptr<RateLimiter> rate_limiter;
   const std::shared_ptr<SlowRequests> slow_requests;
   const std::shared_ptr<MemoryBudget> memory;

@@ -141,7 +141,7 @@ void CreateTable(const PartsPtr& parts, const api::CreateTableRequest& message,
   parts->reads.Add([context = parts->context, op = ToTableOp(message), origin = caller.origin,
                     reply, finish](const Result<ViewPtr>& view) {
     if (!view.ok()) return reply.Fail(view.status());
-    context->ToPool([context, op, origin, finish] {
+    context->ToPool(reply.consumer(), [context, op, origin, finish] {
       const bool exists = HasAllOf(*context->view(), origin, op);
       context->client_thread().Post([finish, op, exists] { finish(op, exists); });
     });

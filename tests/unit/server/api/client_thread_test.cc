@@ -45,7 +45,8 @@ TEST_F(ClientThreadTest, NoFurtherRepliesAreMadeWhileTooManyAreUnsent) {
   executors_[0].SetStalled(true);
   for (const size_t number : {1, 2}) {
     threads_[0]->PostReply(100, [] {});
-    threads_[0]->RunWhenRoom(&executors_[1], [&, number] { ran_.push_back(number); });
+    executors_[1].Post(
+        threads_[0]->WaitForRoom(&executors_[1], [&, number] { ran_.push_back(number); }));
     world_.RunFor(10'000);
   }
   EXPECT_EQ(ran_, (std::vector<size_t>{1}));

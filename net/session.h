@@ -35,6 +35,8 @@ class SessionHost {
   // The session may have output or an earlier wake time: drive it soon, but not from inside this
   // call. Several calls may lead to one flush.
   virtual void WantsFlush() = 0;
+  // See ServerCall::SetUser.
+  virtual void SetUser(std::string_view /*user*/) {}
 };
 
 class Session {

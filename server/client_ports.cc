@@ -62,7 +62,8 @@ net::ServerOptions ClientServerOptionsOf(const Config& config,
   grpc.http2.keepalive_interval_us = config.keepalive_interval_ms * 1000;
   grpc.http2.keepalive_timeout_us = config.keepalive_timeout_ms * 1000;
   grpc.http2.connection_queue_bytes_max = config.limits.memory.stream_queues_bytes;
-  grpc.requests_bytes_max = grpc.answers_bytes_max = config.limits.memory.connection_bytes;
+  grpc.requests_bytes_max = config.limits.memory.announced_requests_bytes;
+  grpc.answers_bytes_max = config.limits.memory.connection_bytes;
   // Each address has its own share, so that the clients of one address cannot use up the
   // connections of another.
   const size_t addresses = config.client_addresses.size() + config.http_addresses.size();

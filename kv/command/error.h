@@ -26,7 +26,8 @@ namespace keel::kv {
   X(kFutureRevision, 9, kOutOfRange, "mvcc: required revision is a future revision")              \
   X(kNoSpace, 10, kResourceExhausted, "mvcc: database space exceeded")                            \
   X(kCorrupt, 11, kDataLoss, "corrupt cluster")                                                   \
-  X(kAnswerTooLarge, 12, kResourceExhausted, "the answer is too large: ask with a limit")         \
+  X(kAnswerTooLarge, 12, kResourceExhausted,                                                      \
+    "the answer is too large: ask with a limit (it may take a sixteenth of --memory-limit)")      \
   X(kBadCommand, 13, kInvalidArgument, "malformed request")                                       \
   X(kOverBudget, 14, kResourceExhausted,                                                          \
     "the request reads too much to be a write: use smaller ranges or no prev_kv, or "             \

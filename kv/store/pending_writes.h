@@ -106,7 +106,8 @@ class PendingWrites {
   // of keys so far and frees their memory, so it invalidates earlier_events(). They take effect
   // only with the next Write; a start before that undoes them (unfinished_command.h).
   [[nodiscard]] bool is_step_full() const {
-    return events_.size() >= parts_.step_changes_max || kept_bytes_ > kArenaBytesMax;
+    // A key is copied several times on its way into LevelDB.
+    return events_.size() >= parts_.step_changes_max || kept_bytes_ > kArenaBytesMax / 8;
   }
   Status WriteStep();
 

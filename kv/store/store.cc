@@ -372,7 +372,8 @@ Result<Outcome> Store::ApplyLeaseOperation(const LogEntry& entry, const Command&
   if (const auto* op = std::get_if<LeaseGrantOp>(&operation)) {
     const bool is_limited = auth_->CheckRoot(command.origin) != KvError::kNone;
     const uint64_t owner = is_limited ? Checksum(command.origin.user) | 1 : 0;
-    if (leases_.CountOf(owner) >= settings_->leases_max() / 2) {
+    // A user may have as many leases as are still free, which always leaves some to the others.
+    if (is_limited && leases_.CountOf(owner) + leases_.leases().size() >= settings_->leases_max()) {
       return Outcome{.error = KvError::kTooManyLeases};
     }
     return executor.Grant(*op, owner);

@@ -133,8 +133,8 @@ class HistoryCache::Chunk {
 };
 
 Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
-                          const KeyRange& keys, std::vector<RevisionEvents>* found,
-                          Revision* next) {
+                          const KeyRange& keys, std::vector<RevisionEvents>* found, Revision* next,
+                          std::optional<EventKind> left_out) {
   Status status;
   size_t found_bytes = 0;
   size_t earlier_bytes = 0;  // of the revisions before the last found one
@@ -142,6 +142,7 @@ Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
   bool is_full = false;
   const auto add = [&](Revision at, const RevisionRecord& change) {
     if (at > view.revision()) return false;
+    if (change.kind == left_out) return true;
     const bool begins_revision = found->empty() || found->back().revision != at;
     is_full = !found->empty() && found_bytes >= bytes_max &&
               (begins_revision || KEEL_MUTANT(kWatchHalfRevision48));

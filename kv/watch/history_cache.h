@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "base/mutex.h"
@@ -34,7 +35,8 @@ class HistoryCache {
   // also stops after about one chunk of other changes. Requires from <= view.revision().
   // Returns OUT_OF_RANGE if it has stopped because the revision *next is too large.
   Status Read(const ReadView& view, Revision from, size_t bytes_max, const KeyRange& keys,
-              std::vector<RevisionEvents>* found, Revision* next);
+              std::vector<RevisionEvents>* found, Revision* next,
+              std::optional<EventKind> left_out = {});
 
   // Frees the memory if many revisions have been made since the last Read.
   void DropIfUnused(Revision current);

@@ -357,7 +357,11 @@ Status WatchHub::PullFromView(WatcherId id, const WatchRequest& request, Revisio
   if (next < view.compacted()) {
     pulled.compacted = view.compacted();
   } else if (next <= view.revision()) {
-    const Status read = history_.Read(view, next, pulling->bytes_max, request.keys, &found, &next);
+    std::optional<EventKind> left_out;
+    if (request.without_puts) left_out = EventKind::kPut;
+    if (request.without_deletes) left_out = EventKind::kDelete;
+    const Status read =
+        history_.Read(view, next, pulling->bytes_max, request.keys, &found, &next, left_out);
     if (read.code() != Code::kOutOfRange) KEEL_RETURN_IF_ERROR(read);
     if (found.empty()) EndIfTooLarge(read, next, &pulled);
   }

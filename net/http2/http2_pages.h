@@ -50,6 +50,9 @@ class Http2Pages final : public HttpSink {
   [[nodiscard]] bool CheckClientReads(CallId call) override;
   [[nodiscard]] bool CheckRoom(CallId call) override;
   void SetHandlerBytes(CallId call, size_t size_bytes) override;
+  void SetUser(CallId /*call*/, std::string_view user) override {
+    environment_.host->SetUser(user);
+  }
 
  private:
   // Limits the pages that a client has requested but not read. A page is much larger than its

@@ -68,6 +68,10 @@ bool CallRegistry::CheckRoom(CallId call) {
   return sink == nullptr || sink->CheckRoom(call);
 }
 
+void CallRegistry::SetUser(CallId call, std::string_view user) {
+  if (CallAccount* const sink = FindAccount(call)) sink->SetUser(call, user);
+}
+
 void CallRegistry::SetHandlerBytes(CallId call, size_t size_bytes) {
   if (CallAccount* const sink = FindAccount(call)) sink->SetHandlerBytes(call, size_bytes);
 }

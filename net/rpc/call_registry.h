@@ -42,6 +42,7 @@ class CallRegistry final : public CallSink, public HttpSink {
   void BeginParts(CallId call, size_t message_bytes) override;
   [[nodiscard]] bool CheckRoom(CallId call) override;
   void SetHandlerBytes(CallId call, size_t size_bytes) override;
+  void SetUser(CallId call, std::string_view user) override;
 
   void Respond(CallId call, HttpResponse response) override;
   void Subscribe(CallId call, HttpStreamEvents events) override;

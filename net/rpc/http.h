@@ -84,6 +84,7 @@ class HttpCall {
   [[nodiscard]] bool IsSending() const { return sink_->IsSending(id_); }
   [[nodiscard]] bool CheckClientReads() const { return sink_->CheckClientReads(id_); }
   [[nodiscard]] bool CheckRoom() const { return sink_->CheckRoom(id_); }
+  void SetUser(std::string_view user) const { sink_->SetUser(id_, user); }
   void SetHandlerBytes(size_t size_bytes) const { sink_->SetHandlerBytes(id_, size_bytes); }
 
  private:

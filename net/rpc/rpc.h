@@ -63,6 +63,7 @@ class CallAccount {
   [[nodiscard]] virtual bool CheckClientReads(CallId call) = 0;
   [[nodiscard]] virtual bool CheckRoom(CallId call) = 0;
   virtual void SetHandlerBytes(CallId call, size_t size_bytes) = 0;
+  virtual void SetUser(CallId /*call*/, std::string_view /*user*/) {}
 };
 
 // The transport's side of a ServerCall.
@@ -117,6 +118,9 @@ class ServerCall {
   [[nodiscard]] bool CheckRoom() const { return sink_->CheckRoom(id_); }
   // Reports the memory that the handler keeps for its client. It counts like unsent replies.
   void SetHandlerBytes(size_t size_bytes) const { sink_->SetHandlerBytes(id_, size_bytes); }
+
+  // From now on, the memory of the connection counts for this user instead of its host.
+  void SetUser(std::string_view user) const { sink_->SetUser(id_, user); }
 
   // Takes the place of CallHandler::OnWritable for a unary method that uses Write. Call it once.
   void SetOnWritable(std::function<void()> on_writable) const {

@@ -370,6 +370,10 @@ class JsonGateway::Core final : private CallSink {
     return !follows_unary && call->http.CheckClientReads();
   }
 
+  void SetUser(CallId id, std::string_view user) override {
+    if (const JsonCall* const call = Find(id)) call->http.SetUser(user);
+  }
+
   void SetHandlerBytes(CallId id, size_t size_bytes) override {
     JsonCall* const call = Find(id);
     if (call == nullptr) return;

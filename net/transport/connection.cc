@@ -262,6 +262,11 @@ bool Connection::IsStalled() const {
          environment_.clock->MonotonicUs() >= blocked_since_us_ + kStalledUs;
 }
 
+size_t Connection::consumer() const {
+  if (user_hash_ != 0) return user_hash_;
+  return std::hash<std::string_view>()(peer().substr(0, peer().rfind(':')));
+}
+
 void Connection::ReportHeld() {
   const size_t held_bytes = held().total();
   if (held_bytes == reported_held_bytes_ || !environment_.on_held) return;

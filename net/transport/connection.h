@@ -63,6 +63,7 @@ class Connection final : public SessionHost, private StreamOwner {
   ~Connection() override;
 
   void WantsFlush() override;
+  void SetUser(std::string_view user) override { user_hash_ = std::hash<std::string_view>()(user); }
   void StartDrain();
   // Delivers all input that has arrived, for an owner that is about to close the connection.
   void ReadAvailable();
@@ -75,6 +76,8 @@ class Connection final : public SessionHost, private StreamOwner {
   [[nodiscard]] Session::Held held() const;
   // True if the client has read nothing for a second although data is waiting for it.
   [[nodiscard]] bool IsStalled() const;
+  // Returns a hash of the last user, or else of the host.
+  [[nodiscard]] size_t consumer() const;
   [[nodiscard]] size_t reported_held_bytes() const { return reported_held_bytes_; }
   [[nodiscard]] std::string_view peer() const { return stream_->peer(); }
   // The verified certificate of the peer, or null.
@@ -126,6 +129,7 @@ class Connection final : public SessionHost, private StreamOwner {
   bool blocked_ = false;
   bool reading_paused_ = false;  // until the session wants input again
   size_t reported_held_bytes_ = 0;
+  size_t user_hash_ = 0;
   Session::Cut cut_;
   bool closed_ = false;
   LifetimeToken alive_;

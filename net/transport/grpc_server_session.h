@@ -102,6 +102,9 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void BeginParts(CallId call, size_t message_bytes) override;
   [[nodiscard]] bool CheckRoom(CallId call) override;
   void SetHandlerBytes(CallId call, size_t size_bytes) override;
+  void SetUser(CallId /*call*/, std::string_view user) override {
+    environment_.host->SetUser(user);
+  }
 
   [[nodiscard]] const Http2Session& http2() const { return http2_; }
   [[nodiscard]] size_t calls() const { return calls_.size(); }

@@ -79,6 +79,9 @@ class Http1Session final : public Session, public HttpSink {
   [[nodiscard]] bool CheckClientReads(CallId /*call*/) override { return true; }
   [[nodiscard]] bool CheckRoom(CallId call) override;
   void SetHandlerBytes(CallId call, size_t size_bytes) override;
+  void SetUser(CallId /*call*/, std::string_view user) override {
+    environment_.host->SetUser(user);
+  }
 
  private:
   struct Parser;

@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "base/check.h"
@@ -255,18 +256,23 @@ void Server::CheckHeld() {
   }));
 }
 
-// Ranks stalled clients first for closing, because a client that reads slowly may hold just as much
-// memory as one that has stopped reading.
-static std::pair<bool, size_t> Rank(const Connection& connection) {
-  return {connection.IsStalled(), connection.reported_held_bytes()};
-}
-
 void Server::CutLargest() {
+  std::unordered_map<size_t, size_t> bytes_by_consumer;
+  for (const auto& [number, connection] : connections_) {
+    bytes_by_consumer[connection->consumer()] += connection->reported_held_bytes();
+  }
+  // Otherwise thousands of small connections would make anybody's one large request the largest.
+  // Stalled clients come next, because one that reads slowly may hold just as much.
+  const auto rank = [&](const auto& entry) {
+    const Connection& connection = *entry.second;
+    const size_t held_bytes = connection.reported_held_bytes();
+    return std::tuple(held_bytes > 0, bytes_by_consumer[connection.consumer()],
+                      connection.IsStalled(), held_bytes);
+  };
   while (MustCut()) {
-    const auto largest = std::max_element(
-        connections_.begin(), connections_.end(),
-        [](const auto& one, const auto& other) { return Rank(*one.second) < Rank(*other.second); });
-    largest->second->Close(
+    Connection& largest = *std::ranges::max_element(connections_, {}, rank)->second;
+    bytes_by_consumer[largest.consumer()] -= largest.reported_held_bytes();
+    largest.Close(
         ResourceExhausted(
             "all clients together hold too much memory, and this client holds the most"),
         {.word = close_reasons::kMemoryLimit,

@@ -4,9 +4,9 @@
 // A server lives on one executor, together with its handlers; several executors may have one each.
 // Its tables are constant and outlive it. Beyond connections_max a new connection may replace
 // another one, which connection_limit.h chooses. If all connections together hold
-// too much memory, the server closes those that hold the most. These belong to clients that do not
-// read their responses or do not finish their requests. The server is destroyed on its executor, or
-// after the executor has stopped.
+// too much memory, the server closes the largest ones of the user or host that holds the most.
+// These belong to clients that do not read their responses or do not finish their requests. The
+// server is destroyed on its executor, or after the executor has stopped.
 //
 // To serve one address with several threads, start a server on each and give all the same
 // ServerGroup. The first one listens, and passes each socket to the server with the fewest

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+
 #include "server/api/limits/memory_shares.h"
 
 namespace keel::kv {

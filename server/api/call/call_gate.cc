@@ -191,6 +191,7 @@ class UnaryCall final : public AdmissionQueue::Request,
 
   void Admit(const kv::ReadView& now, std::string_view bytes) {
     Status why = authoriser().Authorise(now, method_->rules.access, &caller_);
+    if (!caller_.origin.user.empty()) call_.SetUser(caller_.origin.user);
     size_bytes_ = bytes.size();
     if (why.ok()) why = ReserveMemoryIfLarge();
     if (why.ok())
@@ -339,6 +340,7 @@ net::StreamingMethod CallGate::Streaming(MethodRules rules, MakeStream make) {
     Context& context = *environment_.context;
     Caller caller = ReadCaller(context.options(), details, FindMethod(details.path));
     Status why = AuthoriseStream(rules, &caller);
+    if (!caller.origin.user.empty()) call.SetUser(caller.origin.user);
     if (why.ok()) return make(call, caller);
     Accounting(&context, caller, nullptr).Audit(why);
     call.Finish(std::move(why));

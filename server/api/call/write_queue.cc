@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "base/check.h"
+#include "server/api/limits/write_budget.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -24,6 +25,19 @@ Result<node::Applied> ResultOf(node::ProposalOutcome&& outcome) {
 
 void WriteQueue::Add(const Proposal& proposal, ProposeDone done) {
   if (is_closed_) return;
+  if (!MayHaveHugeReply(proposal.command)) return Enqueue(proposal, std::move(done));
+  // The reserve of memory has room for one such reply, and they are applied one at a time anyway.
+  static constexpr char kTurn[] = "huge reply";
+  turns_->Run(
+      kTurn, &context_->client_thread(), [this, proposal, done = std::move(done)]() mutable {
+        Enqueue(proposal, [this, done = std::move(done)](Result<node::Applied> applied) mutable {
+          std::move(done)(std::move(applied));
+          turns_->Leave(kTurn);
+        });
+      });
+}
+
+void WriteQueue::Enqueue(const Proposal& proposal, ProposeDone done) {
   KEEL_CHECK(context_->client_thread().IsCurrent()) << "only the client thread may propose";
   const auto at = open_.insert(open_.end(), {.done = std::move(done), .reply = proposal.reply});
   auto on_outcome = [this, context = context_, at](node::ProposalOutcome outcome) {

@@ -12,12 +12,15 @@
 
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
+#include "server/api/limits/serial_tasks.h"
 
 namespace keel::server_api {
 
 class WriteQueue {
  public:
-  explicit WriteQueue(ContextPtr context) : context_(std::move(context)) {}
+  // All client threads share `turns`.
+  WriteQueue(ContextPtr context, SerialTasks* turns)
+      : context_(std::move(context)), turns_(turns) {}
 
   // Proposes `proposal.encoded` as it is. Calls `done` later, on the client thread.
   void Add(const Proposal& proposal, ProposeDone done);
@@ -31,10 +34,12 @@ class WriteQueue {
     std::optional<Reply> reply;
   };
 
+  void Enqueue(const Proposal& proposal, ProposeDone done);
   void Submit();
   void Finish(std::list<Open>::iterator at, node::ProposalOutcome&& outcome);
 
   const ContextPtr context_;
+  SerialTasks* const turns_;
   node::Node::RequestBatch batch_;  // Submit is posted while this is not empty
   std::list<Open> open_;
   bool is_closed_ = false;

@@ -33,15 +33,15 @@ Reservation::Reservation(Reservation&& other) noexcept
       consumer_(std::move(other.consumer_)),
       size_bytes_(std::exchange(other.size_bytes_, 0)) {}
 
-Status Reservation::TryResize(size_t size_bytes) {
-  if (Change(size_bytes, /*may_refuse=*/size_bytes > size_bytes_)) return {};
+Status Reservation::TryResize(size_t size_bytes, size_t granted_bytes) {
+  if (Change(size_bytes, granted_bytes)) return {};
   ++budget_->At(account_).refusals;
   return TooManyRequests("this member has no more memory for this client's " +
                          std::string(kAccountNames[static_cast<size_t>(account_)]) +
                          ": try again with fewer at a time, or raise its --memory-limit");
 }
 
-bool Reservation::Change(size_t size_bytes, bool may_refuse) {
+bool Reservation::Change(size_t size_bytes, size_t granted_bytes) {
   if (size_bytes == size_bytes_) return true;
   MemoryBudget::Ledger& ledger = budget_->At(account_);
   const size_t limit_bytes = budget_->LimitBytes(account_);
@@ -52,7 +52,8 @@ bool Reservation::Change(size_t size_bytes, bool may_refuse) {
   const size_t free_bytes = limit_bytes - std::min(limit_bytes, all_bytes);
   // These add up slowly: for 10,000 consumers, to 0.6 of the limit.
   const size_t little_bytes = limit_bytes / 16 / ledger.bytes_by_consumer.size();
-  const bool fits = !may_refuse || own_bytes <= std::max(3 * free_bytes, little_bytes);
+  const bool fits = size_bytes < size_bytes_ ||
+                    own_bytes <= std::max({3 * free_bytes, little_bytes, granted_bytes});
   if (fits) {
     held->second = own_bytes;
     ledger.used_bytes = all_bytes;

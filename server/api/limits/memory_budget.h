@@ -6,8 +6,8 @@
 //    refused first, and always leaves room for the next. Even a full account has a little for a
 //    consumer who holds next to nothing.
 //
-// Connections do not know their users, so their account has no consumers: net::Server closes the
-// largest. Any thread may use the budget, and its reservations keep it alive.
+// The memory of connections cannot be refused, so net::Server closes those of the largest consumer.
+// Any thread may use the budget, and its reservations keep it alive.
 #pragma once
 
 #include <array>
@@ -42,6 +42,10 @@ class MemoryBudget {
   [[nodiscard]] size_t used_bytes(Account account) const { return At(account).used_bytes; }
   [[nodiscard]] uint64_t refusals(Account account) const { return At(account).refusals; }
   [[nodiscard]] size_t LimitBytes(Account account) const;
+  // Returns whether memory that could not be refused has taken the account far beyond its limit.
+  [[nodiscard]] bool IsOverdrawn(Account account) const {
+    return used_bytes(account) > LimitBytes(account) / 4 * 5;
+  }
   // Returns whether the account is so empty that memory may be used to save time.
   [[nodiscard]] bool HasPlenty(Account account) const {
     return used_bytes(account) < LimitBytes(account) / 4;
@@ -70,13 +74,14 @@ class Reservation {
   ~Reservation() { Resize(0); }
 
   // Changes nothing, and returns the error for the client, if the consumer may not grow so much.
-  [[nodiscard]] Status TryResize(size_t size_bytes);
+  // It may always hold `granted_bytes`.
+  [[nodiscard]] Status TryResize(size_t size_bytes, size_t granted_bytes = 0);
   // This is for memory that is freed, or that is too late to refuse.
-  void Resize(size_t size_bytes) { (void)Change(size_bytes, /*may_refuse=*/false); }
+  void Resize(size_t size_bytes) { (void)Change(size_bytes, SIZE_MAX); }
   [[nodiscard]] size_t size_bytes() const { return size_bytes_; }
 
  private:
-  [[nodiscard]] bool Change(size_t size_bytes, bool may_refuse);
+  [[nodiscard]] bool Change(size_t size_bytes, size_t granted_bytes);
 
   std::shared_ptr<MemoryBudget> budget_;
   Account account_;

@@ -32,8 +32,8 @@ void MemoryMonitor::Poll() {
     process_bytes = options_.process_bytes();
   };
   // Free pages save time, so they stay until they would cost a cache or a client anything.
-  const size_t wanted_bytes =
-      std::min<size_t>(3 * options_.budget->used_bytes(), shares.clients_bytes_max);
+  const size_t wanted_bytes = std::clamp<size_t>(
+      3 * options_.budget->used_bytes(), shares.clients_bytes_max / 2, shares.clients_bytes_max);
   if (process_bytes > shares.target_bytes || RoomBytes(process_bytes) < wanted_bytes) {
     measure_again();
   }

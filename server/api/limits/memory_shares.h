@@ -27,9 +27,10 @@ struct MemoryShares {
   uint64_t clients_bytes_max = std::min(limit_bytes / 2, 1'024 * kMebibyte + limit_bytes / 16);
   uint64_t clients_bytes_min = clients_bytes_max / 4;
   uint64_t idle_connections_bytes = limit_bytes / 4;
-  // For the unfinished requests of one connection, and again for its unread replies.
-  uint64_t connection_bytes = std::min(limit_bytes / 16, 128 * kMebibyte);
-  uint64_t stream_queues_bytes = connection_bytes / 4;  // of one connection
+  uint64_t announced_requests_bytes =
+      std::min(limit_bytes / 4, 128 * kMebibyte);                           // of one connection
+  uint64_t connection_bytes = std::min(limit_bytes / 16, 128 * kMebibyte);  // its unread replies
+  uint64_t stream_queues_bytes = connection_bytes / 4;                      // and stream messages
   uint64_t metrics_port_bytes = connection_bytes / 2;
   uint64_t finished_replies_bytes = connection_bytes / 2;  // on their way to the client threads
   // One reply that must be complete in memory, and the events of one revision for one watcher.

@@ -19,7 +19,14 @@ Status RequestLimits::Check(const kv::Command& command, size_t encoded_bytes) co
         "the cluster has too many leases: revoke some, or raise the setting max-leases");
   }
   const size_t key_bytes = kv::LongestWrittenKeyBytes(command.operation);
-  if (key_bytes <= key_bytes_max) return {};
+  // LevelDB keeps a key of each block in memory, and nothing takes that memory back.
+  constexpr size_t kShortKeyBytesMax = 1'024;
+  if (key_bytes <= key_bytes_max) {
+    if (key_bytes <= kShortKeyBytesMax || has_memory_for_long_keys) return {};
+    return TooManyRequests(
+        "this member has no more memory for keys above 1 KiB: use shorter keys, or raise its "
+        "--memory-limit");
+  }
   return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
                          std::to_string(key_bytes_max) +
                          ": shorten it, or raise the setting max-key-bytes")

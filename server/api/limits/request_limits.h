@@ -18,6 +18,7 @@ struct RequestLimits {
   uint64_t txn_ops_max = 0;
   uint64_t txn_read_bytes_max = 0;
   bool may_grant_lease = true;
+  bool has_memory_for_long_keys = true;
 
   // Returns why a valid command with an encoding of this size must not be proposed.
   [[nodiscard]] Status Check(const kv::Command& command, size_t encoded_bytes) const;

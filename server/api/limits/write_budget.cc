@@ -61,6 +61,10 @@ void SetNextBudget(const RequestLimits& limits, kv::Command* command) {
             command);
 }
 
+bool MayHaveHugeReply(const kv::Command& command) {
+  return command.budget_bytes > kSecondBudgetBytes;
+}
+
 bool NeedsFirstTurn(const kv::Command& command) {
   if (SkipsTrials(command.operation)) return true;
   if (!command.is_trial || command.origin.user.empty()) return false;

@@ -18,6 +18,7 @@ namespace keel::server_api {
 void SetFirstBudget(const RequestLimits& limits, kv::Command* command);
 void SetNextBudget(const RequestLimits& limits, kv::Command* command);
 
+[[nodiscard]] bool MayHaveHugeReply(const kv::Command& command);
 // Returns whether even the first attempt must take a turn. Later ones always do.
 [[nodiscard]] bool NeedsFirstTurn(const kv::Command& command);
 // Returns one of the user's turns for the command's budget, as a key for SerialTasks.

@@ -18,6 +18,8 @@ constexpr uint64_t kSingleScanFactor = 4;
 constexpr size_t kSmallHeldBytesMax = size_t{2} << 20;
 // Estimates the iterators and buffers of any scan.
 constexpr size_t kScanOverheadBytes = size_t{32} << 10;
+// A consumer may hold this much in a full account, so that its scan can wait instead of failing.
+constexpr size_t kNewScanBytes = size_t{256} << 10;
 // The client thread does not report that a client has left, so waiting scans are polled.
 constexpr uint64_t kScanCheckUs = 100'000;
 // After this time without progress a scan leaves the admission queue, and after this it fails.
@@ -72,10 +74,9 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
     running.outbox_bytes += piece.size();
     running.outbox.push_back(std::move(piece));
   }
-  running.held_bytes = work->held_bytes();
   running.progress_us = context_->clock().MonotonicUs();
   running.work = std::move(work);
-  if (Status why = ReserveMemory(id, &running); !why.ok()) return End(at, std::move(why));
+  if (Status why = CountSlice(id, &running); !why.ok()) return End(at, std::move(why));
   if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   Continue(id);
 }
@@ -90,7 +91,9 @@ void LongScans::Continue(uint64_t id) {
   if (running.work->has_ended()) {
     if (running.outbox.empty()) End(at, Status());
   } else if (running.outbox_bytes < LimitFactor() * kOutboxBytesMax) {
-    PostSlice(id, &running);
+    const Result<bool> has_memory = ReserveNextSlice(id, &running);
+    if (!has_memory.ok()) return End(at, has_memory.status());
+    if (*has_memory) PostSlice(id, &running);
   }
 }
 
@@ -106,23 +109,43 @@ void LongScans::Flush(Running* running) {
 
 uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleScanFactor : 1; }
 
-// A reply cannot fail cleanly once it has begun, so its first output also reserves for the later.
-// If all growing scans could fail, their retries might keep each other from ever ending.
-Status LongScans::ReserveMemory(uint64_t id, Running* running) {
-  const bool had_output = running->has_output;
+// A scan that does not fit is refused at its start, and later waits. A reply cannot fail cleanly
+// once it has begun, so its first output also reserves for the later.
+Status LongScans::CountSlice(uint64_t id, Running* running) {
+  const bool is_new = running->memory.size_bytes() == 0;
+  const bool is_overdrawn = context_->memory().IsOverdrawn(Account::kScans);
+  const bool may_fail =
+      is_new || (is_overdrawn && !running->has_output && shared_->privileged_id != id);
   running->has_output |= !running->outbox.empty();
+  const size_t before_bytes = std::exchange(running->held_bytes, running->work->held_bytes());
+  const size_t grown_bytes = running->held_bytes - std::min(running->held_bytes, before_bytes);
   const size_t later_bytes =
       running->has_output && !running->work->has_ended() ? kOutboxBytesMax : 0;
   // Data exists twice while it is read and encoded.
   const size_t size_bytes =
       kScanOverheadBytes + 2 * (running->held_bytes + std::max(running->outbox_bytes, later_bytes));
-  if (!had_output && shared_->privileged_id != id) {
-    Status fits = running->memory.TryResize(size_bytes);
-    uint64_t none = 0;
-    if (fits.ok() || !shared_->privileged_id.compare_exchange_strong(none, id)) return fits;
-  }
+  running->next_bytes = size_bytes + (running->has_output ? 0 : 2 * grown_bytes);
+  if (may_fail) return running->memory.TryResize(size_bytes, is_overdrawn ? 0 : kNewScanBytes);
   running->memory.Resize(size_bytes);
   return {};
+}
+
+// If all growing scans waited, none would ever end and free its memory.
+Result<bool> LongScans::ReserveNextSlice(uint64_t id, Running* running) {
+  if (shared_->privileged_id == id) return true;
+  const Status fits = running->memory.TryResize(running->next_bytes);
+  if (fits.ok()) return true;
+  if (shared_->privileged_id == 0 && context_->memory().IsOverdrawn(Account::kScans)) return fits;
+  uint64_t none = 0;
+  if (shared_->privileged_id.compare_exchange_strong(none, id)) return true;
+  awaits_memory_ = true;
+  return false;
+}
+
+void LongScans::ForEachScan(void (LongScans::*visit)(uint64_t id)) {
+  std::vector<uint64_t> ids;
+  for (const auto& [id, running] : running_) ids.push_back(id);
+  for (const uint64_t id : ids) (this->*visit)(id);
 }
 
 void LongScans::PostSlice(uint64_t id, Running* running) {
@@ -152,10 +175,13 @@ void LongScans::End(Iterator at, Status status) {
   Running running = std::move(at->second);
   if (shared_->privileged_id == at->first) shared_->privileged_id = 0;
   running_.erase(at);
+  if (std::exchange(awaits_memory_, false)) {
+    context_->client_thread().Post(alive_.Guard([this] { ForEachScan(&LongScans::Continue); }));
+  }
   // Freeing many keys takes too long for the client thread.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
-    workers_.front().executor->Post([context = context_, memory = std::move(running.memory),
-                                     work = std::move(running.work)]() mutable { work.reset(); });
+    workers_.front().executor->Post(
+        [context = context_, work = std::move(running.work)]() mutable { work.reset(); });
   }
   status.ok() ? running.reply.Finish() : running.reply.Fail(std::move(status));
   owner_->OnEnded(running.reply);
@@ -165,9 +191,7 @@ void LongScans::CheckLater() {
   if (running_.empty() || std::exchange(is_checking_, true)) return;
   context_->client_thread().PostAfter(kScanCheckUs, alive_.Guard([this] {
     is_checking_ = false;
-    std::vector<uint64_t> ids;
-    for (const auto& [id, running] : running_) ids.push_back(id);
-    for (const uint64_t id : ids) Check(id);
+    ForEachScan(&LongScans::Check);
     CheckLater();
   }));
 }
@@ -179,9 +203,13 @@ void LongScans::Check(uint64_t id) {
   Running& running = at->second;
   const uint64_t waited_us = context_->clock().MonotonicUs() - running.progress_us;
   if (waited_us >= kScanStallUs) {
-    return End(at, Unavailable("the client has not read its reply for two minutes"));
+    return End(at, Unavailable(running.outbox.empty()
+                                   ? "other large reads use this member's memory: try again"
+                                   : "the client has not read its reply for two minutes"));
   }
-  if (waited_us < kScanParkUs || std::exchange(running.is_parked, true)) return;
+  if (waited_us < kScanParkUs) return;
+  if (shared_->privileged_id == id) shared_->privileged_id = 0;  // its client does not read
+  if (std::exchange(running.is_parked, true)) return;
   if (Status why = running.reply.LeaveAdmission(running.reply.consumer()); !why.ok())
     End(at, std::move(why));
 }

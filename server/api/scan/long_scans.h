@@ -71,6 +71,7 @@ class LongScans {
     size_t outbox_bytes = 0;
     size_t held_bytes = 0;  // of the scan, after its last slice
     uint64_t progress_us = 0;
+    size_t next_bytes = 0;  // the reservation that it needs for its next slice
     bool has_output = false;
     bool is_parked = false;  // it has left the admission queue
   };
@@ -85,7 +86,10 @@ class LongScans {
   void Continue(uint64_t id);
   void Flush(Running* running);
   [[nodiscard]] uint64_t LimitFactor() const;
-  [[nodiscard]] Status ReserveMemory(uint64_t id, Running* running);
+  [[nodiscard]] Status CountSlice(uint64_t id, Running* running);
+  // Returns false if the scan must wait for memory.
+  [[nodiscard]] Result<bool> ReserveNextSlice(uint64_t id, Running* running);
+  void ForEachScan(void (LongScans::*visit)(uint64_t id));
   void PostSlice(uint64_t id, Running* running);
   void End(Iterator at, Status status);
   void CheckLater();
@@ -97,6 +101,7 @@ class LongScans {
   std::vector<Worker> workers_;
   std::map<uint64_t, Running> running_;
   bool is_checking_ = false;
+  bool awaits_memory_ = false;  // some scan does
   net::LifetimeToken alive_;
 };
 

@@ -12,6 +12,8 @@ namespace {
 // to read from disk while the client processes earlier data, and small compared to the client
 // thread's buffer.
 constexpr size_t kAheadBytesMax = size_t{1} << 20;
+// Estimates a source and its pieces. Two always fit, so that no reader can prevent a backup.
+constexpr size_t kPieceSourceBytes = size_t{16} << 20;
 // The second read starts while the result of the first is on its way to the client thread.
 constexpr int kReadsMax = 2;
 // The source's view keeps deleted data on the disk, so a client may not pause for longer.
@@ -41,6 +43,7 @@ net::Flow PieceStream::OnMessage(std::string_view bytes) {
   Status why = net::ParseSmallInto(bytes, request.get());
   accounting_ = Accounting(context_.get(), options_.caller, request.get());
   if (why.ok()) why = accounting_.CountRequest(bytes.size());
+  if (why.ok()) why = memory_.TryResize(kPieceSourceBytes, 2 * kPieceSourceBytes);
   if (!why.ok()) {
     End(why);
     return net::Flow::kPause;
@@ -71,8 +74,7 @@ void PieceStream::OnSource(Result<std::unique_ptr<PieceSource>> source) {
   if (ended_) return;
   if (!source.ok()) return End(source.status());
   accounting_.Audit({});
-  work_ = std::make_shared<Work>();
-  work_->source = std::move(*source);
+  work_ = std::make_shared<Work>(Work{std::move(memory_), std::move(*source)});
   ReadAhead();
 }
 
@@ -115,7 +117,6 @@ void PieceStream::Flush() {
     outbox_bytes_ -= outbox_.front().size();
     outbox_.pop_front();
   }
-  call_.SetHandlerBytes(outbox_bytes_);
   ReadAhead();
   if (last_ && outbox_.empty() && !ended_) End(Status());
   if (!writable_ && !ended_ && stall_timer_.IsNone()) WatchProgress();

@@ -57,6 +57,9 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   [[nodiscard]] bool ends_at_fence() const override { return false; }
 
  private:
+  // Only root may open these streams, so they all count as one consumer.
+  static constexpr char kConsumer[] = "";
+
   void OnSource(Result<std::unique_ptr<PieceSource>> source);
   void ReadAhead();
   void OnPiece(Result<PieceSource::Piece> piece);
@@ -72,9 +75,11 @@ class PieceStream final : public net::CallHandler, public OpenStream {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   // Used only on the executor that reads the pieces.
   struct Work {
+    Reservation memory;
     std::unique_ptr<PieceSource> source;
     bool ended = false;  // the source has returned its last piece or an error
   };
+  Reservation memory_ = context_->Reserve(Account::kScans, kConsumer);  // until work_ has it
   std::shared_ptr<Work> work_;
   std::deque<Payload> outbox_;
   size_t outbox_bytes_ = 0;

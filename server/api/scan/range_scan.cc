@@ -117,8 +117,10 @@ Status RangeScan::Start(const kv::ReadView& view) {
 
 Status RangeScan::Continue(Slice* slice, Output* output) {
   while (!slice->is_over() && !output->is_last) {
-    size_t bytes = 0;
+    const size_t before_bytes = reader_->held_bytes();
     const kv::RangeReader::Step step = reader_->Next();
+    // A sort reads keys and values before it returns any.
+    size_t bytes = std::max(reader_->held_bytes(), before_bytes) - before_bytes;
     if (step == kv::RangeReader::Step::kKey) {
       KEEL_ASSIGN_OR_RETURN(bytes, TakeEntry(*slice));
     } else if (step == kv::RangeReader::Step::kEnd) {

@@ -21,7 +21,8 @@ class Slice {
   struct Options {
     const Clock* clock = nullptr;
     uint64_t duration_us = 0;
-    // The scan may use much memory to save time.
+    // The scan may use much memory to save time. Otherwise slices are small, so that many scans can
+    // wait for memory.
     bool has_spare_memory = false;
   };
   explicit Slice(const Options& options)
@@ -32,7 +33,8 @@ class Slice {
     work_ += kWorkPerStep + bytes;
     if (work_ < next_check_) return;
     next_check_ = work_ + kWorkPerCheck;
-    is_over_ = work_ >= kWorkMax || options_.clock->MonotonicUs() >= until_us_;
+    is_over_ = work_ >= (options_.has_spare_memory ? kWorkMax : kWorkMax / 16) ||
+               options_.clock->MonotonicUs() >= until_us_;
   }
   [[nodiscard]] bool is_over() const { return is_over_; }
   [[nodiscard]] const Options& options() const { return options_; }

@@ -91,7 +91,7 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
   }
   context_->ToPool(user, [this, context = context_, id, view = context_->view(),
                           turn = std::move(turn)]() mutable {
-    const size_t started = RunTurn(context->clock(), view, &turn);
+    const size_t started = RunTurn(*context, view, &turn);
     size_t made_bytes = 0;
     for (size_t i = 0; i < started; ++i)
       made_bytes += turn[i].work->held_bytes() + turn[i].work->output.size_bytes();
@@ -102,13 +102,17 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
   });
 }
 
-size_t ScanQueue::RunTurn(const Clock& clock, const ViewPtr& view, std::vector<Waiter>* turn) {
+size_t ScanQueue::RunTurn(const Context& context, const ViewPtr& view, std::vector<Waiter>* turn) {
+  const Clock& clock = context.clock();
+  const Slice::Options slice{.clock = &clock,
+                             .duration_us = kScanTurnUs,
+                             .has_spare_memory = context.memory().HasPlenty(Account::kScans)};
   const uint64_t until_us = clock.MonotonicUs() + kScanTurnUs;
   size_t started = 0;
   for (size_t bytes = 0; started < turn->size() && bytes < kScanTurnBytes;) {
     ScanWork& work = *(*turn)[started++].work;
     work.Start(view);
-    work.RunSlice({.clock = &clock, .duration_us = kScanTurnUs});
+    work.RunSlice(slice);
     if (!work.has_ended() || clock.MonotonicUs() >= until_us) break;
     bytes += work.output.size_bytes();
   }

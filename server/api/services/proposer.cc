@@ -15,8 +15,6 @@ namespace keel::server_api {
 
 namespace {
 
-// A reply can be as large as its budget, and the reserve of memory has room for one of them.
-constexpr char kFullBudgetTurn[] = "full budget";
 // After a write with the full budget, its user's turn stays taken for as long again, up to this
 // time.
 constexpr uint64_t kCostlyWritePauseUsMax = kUsPerSecond;
@@ -139,20 +137,15 @@ void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {
 
 void Proposer::AwaitTurn(const ProposalPtr& proposal, ProposeDone done) {
   const std::string turn = ChooseWriteTurn(proposal->command, context_->GenerateId());
-  Task propose = [this, proposal, turn, done = std::move(done)]() mutable {
-    ProposeInTurn(proposal, turn, std::move(done));
-  };
-  ClientThread* const thread = &context_->client_thread();
-  if (proposal->command.is_trial) return turns_->Run(turn, thread, std::move(propose));
-  turns_->Run(turn, thread, [this, thread, propose = std::move(propose)]() mutable {
-    turns_->Run(kFullBudgetTurn, thread, std::move(propose));
-  });
+  turns_->Run(turn, &context_->client_thread(),
+              [this, proposal, turn, done = std::move(done)]() mutable {
+                ProposeInTurn(proposal, turn, std::move(done));
+              });
 }
 
 void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& turn,
                              ProposeDone done) {
   if (proposal->reply.has_value() && !proposal->reply->IsWanted()) {
-    if (!proposal->command.is_trial) turns_->Leave(kFullBudgetTurn);
     turns_->Leave(turn);
     return std::move(done)(Cancelled("the client left before its turn"));
   }
@@ -161,7 +154,6 @@ void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& tur
     if (proposal->command.is_trial) {
       turns_->Leave(turn);
     } else {
-      turns_->Leave(kFullBudgetTurn);
       const uint64_t took_us = context_->clock().MonotonicUs() - began_us;
       context_->client_thread().PostAfter(std::min(took_us, kCostlyWritePauseUsMax),
                                           [this, turn] { turns_->Leave(turn); });

@@ -56,7 +56,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
       authoriser(environment.node, &shared->tokens, /*is_never_open=*/options.client_ca != nullptr),
       streams(std::make_shared<StreamRegistry>(context)),
       reads(context),
-      writes(context),
+      writes(context, &shared->user_turns),
       calls({.context = context,
              .authoriser = &authoriser,
              .reads = &reads,

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/observe/log.h"
+
 namespace keel::server_api {
 
 namespace {
@@ -32,10 +34,11 @@ kv::WatcherId WatchDispatcher::Add(const kv::WatchRequest& request, WatchTarget*
   return watcher;
 }
 
-void WatchDispatcher::Drop(kv::WatcherId watcher) {
+void WatchDispatcher::Drop(kv::WatcherId watcher, std::unique_ptr<Reservation> memory) {
   const auto found = entries_.find(watcher);
   if (found->second.pulling) {
     found->second.target = nullptr;
+    found->second.memory = std::move(memory);
     return;
   }
   hub().Remove(watcher);
@@ -85,7 +88,7 @@ void WatchDispatcher::PumpSome() {
   const uint64_t until_us = context_->clock().MonotonicUs() + kPumpUsMax;
   turn_bytes_ = 0;
   is_pump_posted_ = true;  // the end of this function posts the next turn
-  while (!to_pump_.empty() && turn_bytes_ < kTurnBytes &&
+  while (!to_pump_.empty() && turn_bytes_ < kTurnBytes && !is_pool_full() &&
          context_->clock().MonotonicUs() < until_us) {
     const auto [target, exists] = std::move(to_pump_.front());
     to_pump_.pop_front();
@@ -98,17 +101,39 @@ void WatchDispatcher::PumpSome() {
 }
 
 bool WatchDispatcher::CheckTurn(WatchTarget* target) {
-  if (turn_bytes_ < kTurnBytes) return true;
+  if (turn_bytes_ < kTurnBytes && !is_pool_full()) return true;
   if (!std::exchange(target->is_queued_, true)) to_pump_.push_back({target, target->exists_});
   PostPump();
   return false;
 }
 
 void WatchDispatcher::PostPump() {
-  if (std::exchange(is_pump_posted_, true)) return;
+  if (is_pool_full() || std::exchange(is_pump_posted_, true)) return;
   context_->client_thread().Post([weak = weak_from_this()] {
     if (const auto self = weak.lock(); self != nullptr) self->PumpSome();
   });
+}
+
+void WatchDispatcher::EncodeOnPool(std::function<std::vector<Payload>()> encode,
+                                   OnceCallback<std::vector<Payload>> done) {
+  ++pool_encodings_;
+  context_->pool().Post(
+      [self = shared_from_this(), encode = std::move(encode), done = std::move(done)]() mutable {
+        self->context_->client_thread().Post(
+            [self, responses = encode(), done = std::move(done)]() mutable {
+              std::move(done)(std::move(responses));
+              --self->pool_encodings_;
+              self->PostPump();
+            });
+      });
+}
+
+void WatchDispatcher::LogTooLarge(Revision revision, std::string_view reason) {
+  if (revision <= logged_too_large_) return;
+  logged_too_large_ = revision;
+  KEEL_LOG(kWarning, "revision_too_large")
+      .Number("revision", revision.value())
+      .Text("reason", reason);
 }
 
 void WatchDispatcher::PullOnPool(kv::WatcherId watcher, size_t bytes_max) {

@@ -12,7 +12,9 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
+#include <string_view>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -57,10 +59,15 @@ class WatchDispatcher final : public kv::WatchListener,
 
   [[nodiscard]] kv::WatcherId Add(const kv::WatchRequest& request, WatchTarget* target,
                                   int64_t watch_id);
-  void Drop(kv::WatcherId watcher);
+  // `memory` stays reserved until the watcher has left the hub.
+  void Drop(kv::WatcherId watcher, std::unique_ptr<Reservation> memory = nullptr);
   // Reads the watcher's events on the pool. OnPulled() is called later.
   void PullOnPool(kv::WatcherId watcher, size_t bytes_max);
   void CountEncoded(size_t size_bytes) { turn_bytes_ += size_bytes; }
+  // Runs `encode` on the pool, and then `done` on the client thread.
+  void EncodeOnPool(std::function<std::vector<Payload>()> encode,
+                    OnceCallback<std::vector<Payload>> done);
+  void LogTooLarge(Revision revision, std::string_view reason);
   // Returns false if the targets have encoded enough for one turn. Pump() is then called later.
   [[nodiscard]] bool CheckTurn(WatchTarget* target);
 
@@ -73,6 +80,7 @@ class WatchDispatcher final : public kv::WatchListener,
     int64_t watch_id = 0;
     bool pulling = false;
     size_t pull_bytes_max = 0;
+    std::unique_ptr<Reservation> memory = nullptr;
   };
   struct Hash {
     size_t operator()(kv::WatcherId id) const { return std::hash<uint64_t>()(id.value()); }
@@ -82,6 +90,8 @@ class WatchDispatcher final : public kv::WatchListener,
   static constexpr size_t kTurnBytes = size_t{4} << 20;
   static constexpr size_t kBatchPullsMax = 64;
 
+  // One huge response on the pool stops no other watcher, but thousands must not queue there.
+  [[nodiscard]] bool is_pool_full() const { return pool_encodings_ >= 4; }
   void Wake();
   void PumpSome();
   void PostPump();
@@ -96,6 +106,8 @@ class WatchDispatcher final : public kv::WatchListener,
   std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;
   bool is_pump_posted_ = false;
   size_t turn_bytes_ = 0;
+  size_t pool_encodings_ = 0;
+  Revision logged_too_large_;
   // One batch runs at a time. Its watchers stay at the front until they have their results.
   std::deque<kv::WatcherId> recent_pulls_;
   PullOrder<kv::WatcherId> old_pulls_;  // of old revisions; they run one at a time

@@ -65,7 +65,12 @@ WatchStream::~WatchStream() {
 }
 
 void WatchStream::Release(const Watcher& watcher) {
-  dispatcher_->Drop(watcher.hub);
+  std::unique_ptr<Reservation> kept;
+  if (watcher.pulling) {
+    kept = std::make_unique<Reservation>(context_->Reserve(Account::kWatchers, caller_.consumer()));
+    kept->Resize(WatcherBytes(watcher.keys));
+  }
+  dispatcher_->Drop(watcher.hub, std::move(kept));
   memory_.Resize(memory_.size_bytes() - WatcherBytes(watcher.keys));
 }
 
@@ -354,17 +359,17 @@ void WatchStream::SendEvents(int64_t watch_id, std::vector<kv::WatchedRevision> 
   }
   // An empty message keeps the place of the responses. The pool finishes its tasks in order.
   outbox_.emplace_back();
-  context_->pool().Post(
-      [context = context_, alive = alive_, this, head, revisions = std::move(revisions), fragment] {
-        WatchEncoder encoder(
-            {.cache_bytes_max = 0, .fragment_bytes = context->options().max_request_bytes});
-        context->client_thread().Post(
-            [alive, this, responses = encoder.Encode(head, revisions, fragment)] {
-              if (!*alive) return;
-              const auto place = std::ranges::find_if(outbox_, &Payload::empty);
-              outbox_.insert(outbox_.erase(place), responses.begin(), responses.end());
-              Pump();
-            });
+  dispatcher_->EncodeOnPool(
+      [fragment_bytes = context_->options().max_request_bytes, head,
+       revisions = std::move(revisions), fragment] {
+        return WatchEncoder({.cache_bytes_max = 0, .fragment_bytes = fragment_bytes})
+            .Encode(head, revisions, fragment);
+      },
+      [alive = alive_, this](const std::vector<Payload>& responses) {
+        if (!*alive) return;
+        const auto place = std::ranges::find_if(outbox_, &Payload::empty);
+        outbox_.insert(outbox_.erase(place), responses.begin(), responses.end());
+        Pump();
       });
 }
 
@@ -377,6 +382,8 @@ void WatchStream::Deliver(int64_t watch_id, Watcher* watcher, Result<kv::Pulled>
     SendEvents(watch_id, std::move(pulled->revisions), watcher->fragment);
   }
   if (pulled->compacted.has_value()) {
+    if (pulled->is_too_large)
+      dispatcher_->LogTooLarge(pulled->compacted->Prev(), kRevisionTooLarge);
     SendCompacted(watch_id, *pulled->compacted, pulled->is_too_large ? kRevisionTooLarge : "");
     Release(*watcher);
     watchers_.erase(watch_id);

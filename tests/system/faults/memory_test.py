@@ -10,9 +10,9 @@ import pytest
 from tests.support import http2
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
-from tests.support.cluster import STEADY_LEADER, field
-from tests.system.faults.calls import KV, MIB, TIMEOUT_S, WATCH, call
-from tests.system.faults.costs import LARGE, LONG, Attack, encode_calls, prepare
+from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, field
+from tests.system.faults.calls import KV, MIB, TIMEOUT_S, WATCH, call, log_in
+from tests.system.faults.costs import BY_VALUE, LARGE, LONG, MANY, Attack, encode_calls, prepare, txn, watch
 from tests.system.faults.storm import encode_table, send_at_once
 
 pytestmark = [pytest.mark.heavy, pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])]
@@ -37,6 +37,20 @@ def check_limit(cluster, limit_mib):
 def put_large_values(member, count):
     for number in range(count):
         call(member, KV + "Put", rpc.PutRequest(key=b"data/large/%d" % number, value=LONG))
+
+
+def put_keys(member, names, value=b""):
+    for first in range(0, len(names), 80):
+        call(member, KV + "Txn", txn(*(rpc.PutRequest(key=MANY["key"] + name, value=value) for name in names[first:first + 80])))
+
+
+def hold_open(cluster, frames):
+    """Sends the frames on a connection that stays open until the test ends, unless the member closes it."""
+    client = cluster.cleanup.enter_context(contextlib.closing(http2.Connection(cluster.members[0])))
+    with contextlib.suppress(ConnectionError):
+        client.begin()
+        client.socket.sendall(frames)
+    return client
 
 
 @pytest.mark.cluster(nodes=2, extra=("--memory-limit=512MiB", "--bcrypt-cost=4", "--auth-token-ttl=3600"))
@@ -92,3 +106,60 @@ def test_a_watch_ends_at_a_revision_that_does_not_fit(cluster):
     assert with_values.canceled and not with_values.events and "--memory-limit" in with_values.cancel_reason
     assert with_values.compact_revision == deleted.header.revision + 1
     check_limit(cluster, 256)
+
+
+@SMALLEST
+def test_a_large_revision_for_thousands_of_streams(cluster):
+    member, = cluster.members
+    put_keys(member, [b"%d" % number for number in range(6_000)])
+    client = hold_open(cluster, encode_calls(WATCH, Attack("", watch(**MANY)), [], 5_000))
+    wait_for("all watchers", lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 5_000, TIMEOUT_S)
+    call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
+    wait_for("the first events", lambda: member.metric("etcd_debugging_mvcc_events_total"), TIMEOUT_S)
+    call(member, KV + "Range", rpc.RangeRequest(**MANY))
+    assert member.metric("etcd_debugging_mvcc_events_total", TIMEOUT_S) < 100 * 6_000, "it encodes more than the client takes"
+    client.close()
+    check_limit(cluster, 256)
+
+
+@SMALLEST
+def test_hundreds_of_snapshots(cluster):
+    put_large_values(cluster.members[0], 8)
+    send_at_once(cluster.members[0].endpoint, [encode_calls("/etcdserverpb.Maintenance/Snapshot", Attack("", b""), [], 400)])
+    check_limit(cluster, 256)
+
+
+@SMALLEST
+def test_sorted_lists_that_do_not_fit_together_wait_for_each_other(cluster):
+    member, = cluster.members
+    put_keys(member, [b"%d" % number for number in range(3_000)], b"v" * 1_000)
+    with concurrent.futures.ThreadPoolExecutor(40) as pool:
+        replies = pool.map(lambda _: call(member, KV + "Range", BY_VALUE), range(40))
+        assert [rpc.RangeResponse.FromString(reply).count for reply in replies] == [3_000] * 40
+    check_limit(cluster, 256)
+
+
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB", CHEAP_PASSWORDS, "--client-threads=1"))
+def test_many_small_connections_without_a_login_do_not_cut_a_large_request(cluster):
+    member, = cluster.members
+    for command in ("user add root:root", "user grant-role root root", "auth enable"):
+        assert cluster.etcdctl(*command.split()).returncode == 0, command
+    login, head = log_in(member, "root"), http2.request_head(WATCH)
+    with grpc.insecure_channel(member.endpoint) as channel:
+        put = channel.unary_unary(KV + "Put")
+        put(field(1, b"small"), TIMEOUT_S, login)
+        for _ in range(300):
+            hold_open(cluster, b"".join(http2.frame(http2.HEADERS, http2.END_HEADERS, stream, head) for stream in range(1, 200, 2)))
+        wait_for("the account is full", lambda: "reason=memory_limit" in member.log(), TIMEOUT_S)
+        for _ in range(5):
+            put(field(1, b"large") + field(2, LONG), TIMEOUT_S, login)
+
+
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB",))
+def test_long_keys_are_refused_before_their_index_fills_the_memory(cluster):
+    member, = cluster.members
+    with pytest.raises(grpc.RpcError, match="no more memory for keys above 1 KiB"):
+        for first in range(0, 40_000, 80):
+            put_keys(member, [b"k" * 16_000 + b"%05d" % number for number in range(first, first + 80)])
+    put_keys(member, [b"short"])
+    check_limit(cluster, 512)

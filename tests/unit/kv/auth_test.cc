@@ -39,7 +39,7 @@ class AuthTest : public testing::Test {
   StoreWorld world_;
 };
 
-TEST_F(AuthTest, OnlyRootMayHaveMoreThanHalfOfTheLeases) {
+TEST_F(AuthTest, AUserMayHaveAsManyLeasesAsAreStillFree) {
   world_.Apply(SettingsOp{{{Setting::kMaxLeases, SettingAction::kSet, "4"}}}, Root());
   Do({.action = AuthAction::kUserAdd, .user = "bob"});
   const auto grant = [this](uint64_t id, const std::string& user) {
@@ -50,8 +50,10 @@ TEST_F(AuthTest, OnlyRootMayHaveMoreThanHalfOfTheLeases) {
   world_.Apply(LeaseCheckpointOp{.remainders = {{.id = LeaseId(1), .remaining_s = 5}}}, Root());
   EXPECT_EQ(grant(3, "ann"), KvError::kTooManyLeases);
   EXPECT_EQ(grant(3, "bob"), KvError::kNone);
-  for (const uint64_t id : {4, 5, 6}) EXPECT_EQ(grant(id, "root"), KvError::kNone);
-  EXPECT_EQ(world_.Apply(LeaseRevokeOp{.ids = {LeaseId(1)}}, Root()).error, KvError::kNone);
+  EXPECT_EQ(grant(4, "bob"), KvError::kTooManyLeases);
+  EXPECT_EQ(grant(4, "root"), KvError::kNone);
+  EXPECT_EQ(world_.Apply(LeaseRevokeOp{.ids = {LeaseId(1), LeaseId(4)}}, Root()).error,
+            KvError::kNone);
   EXPECT_EQ(world_.Apply(LeaseGrantOp{.id = LeaseId(7), .ttl_s = 9}, As("ann")).error,
             KvError::kNone);
   EXPECT_EQ(world_.Apply(LeaseGrantOp{.id = LeaseId(8), .ttl_s = 9}, As("ann")).error,

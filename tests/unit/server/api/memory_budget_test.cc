@@ -1,10 +1,10 @@
 #include <gtest/gtest.h>
 
-#include <string>
-
 #include <list>
 #include <memory>
+#include <string>
 #include <vector>
+
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/admin.pb.h"

@@ -124,7 +124,8 @@ void LoadSampler::AddSample(const Counters& now) {
 
 void LoadSampler::ReadDisk() {
   PosixFileSystem files;
-  const Result<DiskRoom> room = FindScarcestDisk(&files, environment_.disk_directories);
+  const Result<DiskRoom> room =
+      FindScarcestDisk(&files, environment_.disk_directories, environment_.node->view()->engine());
   if (!room.ok()) return;
   report_->set_disk_available_bytes(room->available_bytes);
   report_->set_is_disk_low(room->IsLow());

@@ -204,6 +204,13 @@ void Member::RunNode() {
                    .archive_trial = &archive_trial_});
   peers_->Join(directory_.record(), directory_.boot(),
                std::bind_front(&ConsoleReports::Encode, reports_.get()));
+  // The leader may send a long backlog before the Quota has measured the disk.
+  if (const auto disk = FindScarcestDisk(directory_.disk(), directory_.DiskDirectories(),
+                                         node_->view()->engine());
+      disk.ok()) {
+    node_->ReportDisk(
+        {disk->available_bytes, disk->free_bytes_min, node_->status().last, disk->IsLow()});
+  }
   node_->Start();
   const auto on_taken = [inbox = inbox_, why = IdIsTaken(config_.data_dir)] {
     inbox->Put({Event::Kind::kFailed, why});
@@ -254,17 +261,13 @@ Status Member::CreateClientPorts() {
 // The services need the metrics page, and the page needs the keepers of space, which start later.
 void Member::StartServices() {
   space_ = std::make_unique<SpaceKeepers>(
-      config_, SpaceKeepers::Environment{
-                   .node = node_.get(),
-                   .clock = &clock_,
-                   .client = clients_->first_loop(),
-                   .core = threads_->core.executor(),
-                   .bulk = threads_->bulk.executor(),
-                   .pool = threads_->reads.executor(),
-                   .disk = directory_.disk(),
-                   .disk_directories = directory_.DiskDirectories(),
-                   .prober = peers_->transport(),
-                   .on_disk_low = std::bind_front(&PeerPort::PublishDiskLow, peers_.get())});
+      config_, SpaceKeepers::Environment{.node = node_.get(),
+                                         .clock = &clock_,
+                                         .client = clients_->first_loop(),
+                                         .bulk = threads_->bulk.executor(),
+                                         .pool = threads_->reads.executor(),
+                                         .disk = directory_.disk(),
+                                         .disk_directories = directory_.DiskDirectories()});
   metrics_ = std::make_unique<MetricsPage>(config_,
                                            MetricsPage::Sources{.clock = &clock_,
                                                                 .threads = threads_.get(),
@@ -294,7 +297,7 @@ void Member::StartTasks() {
                            .disk_directories = directory_.DiskDirectories()});
   flags_ = std::make_unique<FlagReconciler>(config_, node_.get(), clients_->first_loop());
   flags_->Start();
-  space_->Start(clients_->ports().front().services->write_allowance());
+  space_->Start();
   if (!config_.batch_scheduling) return;
   // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
   scheduling_ =

@@ -22,8 +22,6 @@ void LimitLog(FileSystem* disk, node::NodeOptions* options) {
   options->segment_bytes = shares.segment_bytes;
   options->log_kept_bytes_min = std::min(options->log_kept_bytes_min, shares.segment_bytes);
   options->log_kept_bytes_max = std::min(options->log_kept_bytes_max, shares.log_kept_bytes_max);
-  options->archive_hold_bytes_max =
-      std::min(options->archive_hold_bytes_max, shares.log_kept_bytes_max);
 }
 
 void LimitMemory(const server_api::MemoryShares& shares, node::NodeOptions* options) {
@@ -60,9 +58,9 @@ node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Cl
   options.slow_apply_ms = config.slow_apply_ms;
   options.log_kept_bytes_max = config.log_kept_bytes;
   options.expects_archive = !config.archive.empty();
-  options.archive_hold_bytes_max = config.archive_hold_bytes;
   LimitLog(disk, &options);
   options.log_kept_bytes_min = std::min(options.log_kept_bytes_min, options.log_kept_bytes_max);
+  options.archive_hold_bytes_max = std::max<uint64_t>(options.log_kept_bytes_max, 1);
   return options;
 }
 

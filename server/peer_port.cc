@@ -112,12 +112,6 @@ void PeerPort::FailAsRemoved(const std::string& reason) {
                                                 " before you start a new member on this machine")});
 }
 
-void PeerPort::PublishDiskLow(bool is_low) {
-  environment_.core->Post([this, is_low] {
-    if (description_.has_value()) description_->is_disk_low = is_low;
-  });
-}
-
 std::string PeerPort::DescribeSelf() const {
   if (std::optional<node::MemberDescription> description = description_) {
     description->report = encode_report_();

@@ -63,8 +63,6 @@ class PeerPort {
                  std::shared_ptr<const raft::Config> config);
   void OnRemoved();
 
-  // Sets whether this member reports a nearly full disk. Any thread may call it.
-  void PublishDiskLow(bool is_low);
   // Whether the node or another member has reported that the cluster removed this member. Any
   // thread may call it.
   [[nodiscard]] bool is_removed() const { return is_removed_; }

@@ -205,12 +205,12 @@ enum class Setting : uint8_t {
   kMaxTxnReadBytes = 11,
   kArchiveBaseLogBytes = 12,
   kReadOnly = 13,
-  // Only members set these two.
+  // Only members set the next two.
   kArchiveEncrypted = 14,  // not empty: a member without a key must not write the archive
   kArchiveTrial = 15,      // "ID ADDRESS": see server/backup/archive_trial.h
-
-  kMaxSessionBytes = 16,
-  kMaxLeases = 17,
+  kMaxKeptHistoryBytes = 16,
+  kMaxSessionBytes = 17,
+  kMaxLeases = 18,
   kLast = kMaxLeases,
 };
 // kSetFirst has no effect on a setting that has a value.

@@ -134,7 +134,8 @@ Result<KeptQueues> LoadKeptQueues(Engine* engine, const EngineSnapshot* snapshot
     const uint64_t id = TakeNumber(reader);
     queues[id] = {.removed = TakeStart(reader),
                   .newest = Revision(TakeNumber(reader)),
-                  .revisions = TakeNumber(reader)};
+                  .revisions = TakeNumber(reader),
+                  .size_bytes = TakeNumber(reader)};
   }));
   return queues;
 }
@@ -143,7 +144,7 @@ void SaveKeptQueues(const KeptQueues& queues, WriteBatch* batch) {
   std::string record;
   for (const auto& [id, queue] : queues) {
     AppendNumbers(&record, {id, queue.removed.revision.value(), queue.removed.time_ms,
-                            queue.newest.value(), queue.revisions});
+                            queue.newest.value(), queue.revisions, queue.size_bytes});
   }
   batch->Put(layout::NameKey(Family::kState, kKeptQueuesName), record);
 }

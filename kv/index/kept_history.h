@@ -55,6 +55,7 @@ struct KeptQueue {
   HistoryStart removed;  // the newest revision that has left the queue
   Revision newest;       // the newest one that has entered it
   uint64_t revisions = 0;
+  uint64_t size_bytes = 0;  // of its changes, and the versions that they have replaced
 };
 using KeptQueues = std::map<uint64_t, KeptQueue>;
 [[nodiscard]] Result<KeptQueues> LoadKeptQueues(Engine* engine, const EngineSnapshot* snapshot);

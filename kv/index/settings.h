@@ -39,6 +39,9 @@ struct SettingInfo {
   uint64_t max = uint64_t{1} << 60;
 };
 
+inline constexpr uint64_t kKeptHistoryBytesDefault = 268'435'456;
+inline constexpr uint64_t kLeasesMaxDefault = 500'000;
+
 // The settings that operators see.
 inline constexpr auto kSettings = [] {
   using enum SettingType;
@@ -59,13 +62,12 @@ inline constexpr auto kSettings = [] {
       {Setting::kMaxKeyBytes, "max-key-bytes", kBytes, kFirst, "16384", 1},
       {Setting::kMaxTxnOps, "max-txn-ops", kCount, kEtcd, "128", 1},
       {Setting::kMaxTxnReadBytes, "max-txn-read-bytes", kBytes, kFirst, "67108864", 1},
-      {Setting::kMaxSessionBytes, "max-session-bytes", kBytes, kNone, "64MiB", 1 << 20},
+      {Setting::kMaxSessionBytes, "max-session-bytes", kBytes, kNone, "67108864", 1 << 20},
       {Setting::kMaxLeases, "max-leases", kCount, kNone, "500000", 2},
+      {Setting::kMaxKeptHistoryBytes, "max-kept-history-bytes", kBytes, kNone, "268435456", 1},
       {Setting::kReadOnly, "read-only", kSwitch, kFirst, "false"},
   });
 }();
-
-inline constexpr uint64_t kDefaultLeasesMax = 500'000;
 
 // Parses a number of bytes, which may end in KiB, MiB, GiB or TiB.
 [[nodiscard]] std::optional<uint64_t> ParseSizeBytes(std::string_view text);
@@ -96,7 +98,7 @@ class Settings {
   [[nodiscard]] uint64_t NumberOr(Setting id, uint64_t fallback) const;
   [[nodiscard]] std::string TextOr(Setting id, std::string_view fallback) const;
   [[nodiscard]] uint64_t leases_max() const {
-    return NumberOr(Setting::kMaxLeases, kDefaultLeasesMax);
+    return NumberOr(Setting::kMaxLeases, kLeasesMaxDefault);
   }
   // Returns whether an archiver would work alike with both.
   [[nodiscard]] bool HasSameArchive(const Settings& other) const;

@@ -7,6 +7,7 @@
 #include "base/coding.h"
 #include "kv/engine/value_files.h"
 #include "kv/index/revision_index.h"
+#include "kv/index/settings.h"
 #include "kv/index/state.h"
 
 namespace keel::kv {
@@ -28,6 +29,19 @@ void CountGarbageBytes(Engine* engine, const std::string& data_key) {
   const Result<bool> found = engine->Get(data_key, &bytes);
   if (!found.ok() || !*found || !DecodeData(bytes, &record)) return;
   engine->values()->CountGarbageBytes(kSampleEvery * record.pointer.size_bytes);
+}
+
+// Returns the size of a kept change. It depends only on the data, so all members agree on it.
+Result<uint64_t> MeasureKeptChange(Engine* engine, const RevisionRecord& change) {
+  constexpr uint64_t kRecordsBytes = 64;
+  std::string bytes;
+  DataRecord replaced;
+  if (!change.previous.IsNone()) {
+    const std::string key = layout::DataKey(change.key, change.previous);
+    KEEL_ASSIGN_OR_RETURN(const bool found, engine->Get(key, &bytes));
+    if (found && !DecodeData(bytes, &replaced)) return UndecodableRecord(key);
+  }
+  return kRecordsBytes + change.key.size() + replaced.value_bytes();
 }
 
 // `oldest` is at the origin of the queue's oldest revision.
@@ -105,6 +119,8 @@ Result<Revision> Compactor::WalkIndex(Revision cursor, Revision target, const Ke
       ++queue.revisions;
     }
     PutKeptChange({rule->queue, at}, changes->sub(), changes->change(), &work->batch);
+    KEEL_ASSIGN_OR_RETURN(const uint64_t bytes, MeasureKeptChange(engine_, changes->change()));
+    queue.size_bytes += bytes;
   }
   KEEL_RETURN_IF_ERROR(changes.status());
   work->batch.Append(finished);
@@ -123,6 +139,9 @@ Result<Revision> Compactor::WalkIndex(Revision cursor, Revision target, const Ke
 
 Status Compactor::TrimQueue(uint64_t id, const KeepRule* rule, Work* work) const {
   KEEL_ASSIGN_OR_RETURN(const StoreState state, ReadStoreState(engine_));
+  KEEL_ASSIGN_OR_RETURN(const Settings settings, Settings::Load(engine_));
+  const uint64_t size_bytes_max =
+      settings.NumberOr(Setting::kMaxKeptHistoryBytes, kKeptHistoryBytesDefault);
   KeptQueue& queue = work->queues.at(id);
   const uint64_t revisions_before = queue.revisions;
   const auto iterator = engine_->Iterate({.snapshot = nullptr, .fill_cache = false});
@@ -132,11 +151,14 @@ Status Compactor::TrimQueue(uint64_t id, const KeepRule* rule, Work* work) const
     // A later step deletes these, unless the rule then keeps them.
     const bool is_readable = records.revision() >= state.compacted;
     if (!records.is_origin()) {
+      KEEL_ASSIGN_OR_RETURN(const uint64_t bytes, MeasureKeptChange(engine_, records.change()));
+      queue.size_bytes -= std::min(queue.size_bytes, bytes);
       DeleteVersionsOf(records.revision(), records.change(), is_readable, work);
       ++work->records;
     } else if (work->records > work->records_max ||
                (rule != nullptr &&
-                (is_readable || IsCovered(*rule, queue, records, state.clock.elapsed_ms)))) {
+                (is_readable || (queue.size_bytes <= size_bytes_max &&
+                                 IsCovered(*rule, queue, records, state.clock.elapsed_ms))))) {
       break;
     } else {
       queue.removed = {records.revision(), records.origin().time_ms};

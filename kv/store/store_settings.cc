@@ -1,5 +1,6 @@
 // The part of Store that applies the commands of operators and of the archive: settings, the
 // definitions of tables, and the promotion of a standby.
+#include <algorithm>
 #include <utility>
 
 #include "kv/command/txn.h"
@@ -12,6 +13,9 @@ Outcome Store::ChangeSettings(const SettingsOp& op) {
   Settings changed = *settings_;
   if (!changed.Apply(op)) return {.error = KvError::kBadCommand};
   changed.Save(&pending_.batch());
+  if (std::ranges::count(op.changes, Setting::kMaxKeptHistoryBytes, &SettingChange::id) > 0) {
+    keep_rules_changed_ = state_.applied.Next();
+  }
   UseSettings(std::move(changed));
   return {};
 }

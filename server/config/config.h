@@ -106,7 +106,7 @@ struct Config {
   uint64_t compaction_retention_ms = 0;         // kPeriodic; 0: never compacted
   uint64_t compaction_retention_revisions = 0;  // kRevision; 0: never compacted
   uint64_t quota_bytes = 0;                     // 0: no limit but the disk
-  uint64_t log_kept_bytes = 0;                  // for members that are behind
+  uint64_t log_kept_bytes = 0;                  // for members and an archive that are behind
   uint64_t scrub_bytes_per_s = 0;               // 0: no scrubbing
   encryption::KeySource encryption_key;
   encryption::KeySource encryption_previous_key;
@@ -114,7 +114,6 @@ struct Config {
   // ---- the archive ----
   std::string archive;  // a directory or an address of S3; may be empty
   std::string archive_key_file;
-  uint64_t archive_hold_bytes = 0;
   std::string restore_from;  // empty: a new cluster starts without data
   restore::Target restore_target;
 

@@ -179,8 +179,8 @@ DEFINE_int64(quota_backend_bytes, 0,
              "history is shortened, and if that is not enough, writes fail with NOSPACE. 0 is no "
              "limit.");
 DEFINE_uint64(log_kept_bytes, uint64_t{8} << 30,
-              "Storage: Bytes of log to keep for a member that is down; if it needs more, it "
-              "receives a snapshot. For a member that is catching up, only the disk is the limit.");
+              "Storage: Bytes of log to keep for a member that is down or an archive that is "
+              "stuck. Beyond this, the member receives a snapshot, and the archive has a gap.");
 DEFINE_uint64(scrub_bytes_per_second, uint64_t{1} << 20,
               "Storage: Pace at which the member reads all its stored data again and again, to "
               "find damage early. 0 switches that off.");
@@ -223,10 +223,6 @@ DEFINE_uint64(archive_daily_bases, 30,
 DEFINE_duration(archive_rehearsal_interval, "24h",
                 "Archive: Time between two rehearsals, in which a follower restores the archive "
                 "and compares the result with its data; 0 turns them off.");
-DEFINE_uint64(archive_hold_bytes, uint64_t{8} << 30,
-              "Archive: Bytes of log to keep for an archive that is stuck, at least 1; if it needs "
-              "more, the archive has a gap.");
-DEFINE_validator(archive_hold_bytes, IsPositive);
 DEFINE_string(restore_from, "",
               "Archive: Archive or snapshot file, at a path or at s3://BUCKET/PREFIX, from which a "
               "new cluster gets its data; it acts only if all initial members are empty.");
@@ -396,7 +392,6 @@ Status FillBackups(Config* config) {
   KEEL_RETURN_IF_ERROR(backup::CheckAddress(FLAGS_restore_from).WithContext("--restore-from"));
   config->archive = FLAGS_archive;
   config->archive_key_file = FLAGS_archive_key_file;
-  config->archive_hold_bytes = FLAGS_archive_hold_bytes;
   config->restore_from = FLAGS_restore_from;
   const int targets = !FLAGS_restore_to_time.empty() + (FLAGS_restore_to_revision != 0);
   if (targets > (FLAGS_restore_from.empty() ? 0 : 1)) {

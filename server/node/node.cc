@@ -24,10 +24,6 @@ void Node::Start() {
   });
 }
 
-void Node::Propose(Proposal proposal) {
-  Post([this, proposal = std::move(proposal)]() mutable { TakeProposals({&proposal, 1}); });
-}
-
 void Node::Read(ReadDone done, ReadWait wait) {
   Post([this, wait, done = std::move(done)]() mutable { TakeRead(std::move(done), wait); });
 }
@@ -75,10 +71,6 @@ void Node::ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>>
   });
 }
 
-void Node::AwaitCompaction(OnceCallback<Status> done) {
-  Post([this, done = std::move(done)]() mutable { maintenance_.AwaitCompaction(std::move(done)); });
-}
-
 void Node::Defragment(Executor* executor, OnceCallback<Status> done) {
   Post([this] { sender_.FreeStalled(); });
   auto rewrite = [this, executor, done = std::move(done)](const Status& status) mutable {
@@ -98,6 +90,7 @@ void Node::OnPeerLost(const Loss& loss) {
     proposals_.pending().OnLeaderLost(loss.peer, UnknownReason::kLinkLost, NowMs());
     members_.OnLeaderLost(loss.peer, UnknownReason::kLinkLost);
     members_.ForgetVersionMax(loss.peer);
+    if (loss.refused) proposals_.space().OnPeerLost(loss.peer);
     leases_.requests().OnLost(loss.peer);
     if (loss.refused) shutdown_.OnConnectionRefused(loss.peer);
     steps_.Add(raft::PeerLost{.peer = loss.peer, .refused = loss.refused});
@@ -121,7 +114,7 @@ void Node::TakeProposals(std::span<Proposal> proposals) {
 
 void Node::TakeRead(ReadDone done, ReadWait wait) {
   const bool lacks_store = wait == ReadWait::kForState && !installation_.is_store_usable();
-  if (shutdown_.is_closed() || lacks_store) {
+  if (shutdown_.is_closed() || lacks_store || disk_.is_full()) {
     return std::move(done)(raft::ReadRefusal::kNoLeader, {});
   }
   if (const auto id = reads_.Add(std::move(done), NowMs(), wait)) steps_.AddRead(*id);
@@ -178,6 +171,7 @@ void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
   if (wrapped->clock.wall_ms != 0) {
     cluster_clock_.OnReport(from, wrapped->clock);
     members_.SetVersionMax(from, wrapped->version_max);
+    proposals_.space().OnReport(from, wrapped->disk, NowMs());
   }
   raft::Message& message = wrapped->message;
   // A peer may send only its own messages, not those of other members.
@@ -191,6 +185,9 @@ void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
   if (!wrapped->log_needed_after.IsNone() && message.term >= core_.term()) {
     retention_.SetNeededAfter(wrapped->log_needed_after);
   }
+  const bool is_heartbeat = std::holds_alternative<raft::HeartbeatRequest>(message.body);
+  if (is_heartbeat && message.term >= core_.term()) disk_.SetNeed(wrapped->disk_need);
+  if (from == core_.leader() && !disk_.TakeMessage(message, retention_.sizes(), NowMs())) return;
   if (installation_.MayPassToCore(message)) steps_.Add(std::move(message));
 }
 
@@ -330,6 +327,8 @@ void Node::UpdateLeadership() {
   leases_.SetLeader(now.leader, leads ? now.term : Term());
   if (!leads) sender_.Clear();
   retention_.ForgetFollowers();
+  disk_.OnLeaderChanged(leads);
+  UpdateAdmission();
   if (old.is_own && !leads) shutdown_.OnLeadershipLost(NowMs());
   if (!now.leader.IsNone()) RetryReads();
   if (proposals_.HasWaiting(NowMs())) steps_.ScheduleStep();
@@ -349,12 +348,12 @@ void Node::CompactLog() {
 
 void Node::PublishStatus() {
   status_.Set({.id = core_.id(),
-               .cluster_id = cluster_id_,
+               .cluster_id = cluster_id(),
                .role = core_.role(),
                .health = core_.health(),
                .is_state_lost = core_.state_lost(),
                .leader = leadership_.leader,
-               .had_leader_lately = core_.HadLeaderLately(),
+               .had_leader_lately = core_.HadLeaderLately() && !disk_.is_full(),
                .term = core_.term(),
                .last = core_.log().last().index,
                .commit = core_.commit(),
@@ -363,6 +362,8 @@ void Node::PublishStatus() {
                .log_base = core_.log().base().index,
                .archived = apply_.machine().archived(),
                .log_bytes = writer_.size_bytes(),
+               .disk_need = disk_.need(),
+               .is_disk_full = disk_.is_full(),
                .config = core_.configs().At(core_.log().last().index),
                .committed_config = core_.configs().At(core_.commit()),
                .membership = members_.membership()});
@@ -401,6 +402,7 @@ void Node::RunPeriodicTasks() {
   const kv::TimeStamp stamp = MakeTimeStamp();
   status_.SetTimeOffset(stamp.time_ms - stamp.monotonic_ms);
   expiry_.RunPeriodicTasks(stamp);
+  UpdateAdmission();
   if (proposals_.HasWaiting(now_ms)) steps_.ScheduleStep();
   if (apply_.CheckProgress()) {
     steps_.Add(raft::Applied{});
@@ -425,8 +427,18 @@ void Node::RequestLogCompaction() {
   const kv::SettingValue* const address = now->settings().Find(kv::Setting::kArchive);
   const bool has_archive = address == nullptr ? options_.expects_archive : !address->text.empty();
   retention_.TrackArchive(has_archive ? apply_.machine().archived() : durable, NowMs());
-  const Index target = retention_.Target(durable);
+  const Index skipped =
+      proposals_.space().FindEntryToSkip(core_.peers(), [this] { return StateBytes(); });
+  const Index target = retention_.Target(durable, skipped);
   if (target > core_.log().base().index) steps_.Add(raft::Compact{target});
+}
+
+void Node::UpdateAdmission() {
+  if (!leadership_.is_own) return;
+  const NodeId successor = proposals_.space().Update(
+      {core_.config(), core_.peers(), retention_.sizes(), disk_.report(), alarms(), NowMs()});
+  disk_.SetNeed(proposals_.space().NeedOf(id()));
+  if (!successor.IsNone()) steps_.Add(raft::TransferLeadership{successor});
 }
 
 // ---- the end ----

@@ -51,6 +51,7 @@
 #include "server/node/storage/engine_storage.h"
 #include "server/node/storage/log_retention.h"
 #include "server/node/storage/member_files.h"
+#include "server/node/storage/own_disk.h"
 #include "server/node/storage/record_writer.h"
 #include "server/node/storage/wal_writer.h"
 
@@ -109,7 +110,9 @@ class Node final : public TransportSink {
   // ---- any thread ----
   void Start();
 
-  void Propose(Proposal proposal);
+  void Propose(Proposal proposal) {
+    Post([this, proposal = std::move(proposal)]() mutable { TakeProposals({&proposal, 1}); });
+  }
   // Returns a view that contains every write that any member acknowledged before the call.
   void Read(ReadDone done, ReadWait wait = ReadWait::kForState);
   // Submits many proposals and reads at once, which wakes the node role only once.
@@ -134,7 +137,7 @@ class Node final : public TransportSink {
   [[nodiscard]] NodeStatus status() const { return status_.Get(); }
   // Parts of status() that need no lock.
   [[nodiscard]] NodeId id() const { return options_.raft.id; }
-  [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
+  [[nodiscard]] uint64_t cluster_id() const { return status_.cluster_id(); }
   [[nodiscard]] Term term() const { return status_.term(); }
   [[nodiscard]] const Release& release() const { return options_.release; }
   // Returns whether view() has everything that this member may ever have shown to a client. A crash
@@ -169,7 +172,11 @@ class Node final : public TransportSink {
   };
   void ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done);
   // Calls `done` once this member has deleted all versions that are compacted by now.
-  void AwaitCompaction(OnceCallback<Status> done);
+  void AwaitCompaction(OnceCallback<Status> done) {
+    Post([this, done = std::move(done)]() mutable {
+      maintenance_.AwaitCompaction(std::move(done));
+    });
+  }
   // Waits like AwaitCompaction, then rewrites the state to free the disk space. The work runs on
   // `executor`, in tasks that block it for about a second each. All calls must pass the same
   // executor.
@@ -187,7 +194,18 @@ class Node final : public TransportSink {
   }
   // While this is set, the node leaves the leadership to the members for which it is not.
   void SetHandicap(bool is_handicapped) {
-    Post([this, is_handicapped] { steps_.Add(raft::Handicap{is_handicapped}); });
+    Post([this, is_handicapped] {
+      disk_.SetOtherHandicap(is_handicapped);
+      steps_.Add(raft::Handicap{disk_.IsHandicapped()});
+    });
+  }
+  // Until the first call, this member's disk sets no limit.
+  void ReportDisk(const DiskReport& measured) {
+    Post([this, measured] {
+      const bool has_changed = measured.is_low != disk_.report().is_low;
+      disk_.OnMeasured(measured);
+      if (has_changed) steps_.Add(raft::Handicap{disk_.IsHandicapped()});
+    });
   }
 
   // ---- TransportSink: any thread ----
@@ -252,6 +270,7 @@ class Node final : public TransportSink {
   void RunPeriodicTasks();
   void RefuseWaitingRequests();
   void RequestLogCompaction();
+  void UpdateAdmission();
 
   // ---- the end ----
   void OnFailed(const Status& status);
@@ -260,7 +279,6 @@ class Node final : public TransportSink {
 
   const NodeOptions options_;
   const Environment environment_;
-  const uint64_t cluster_id_;
 
   // The core, with its inputs and its output.
   raft::Raft core_;
@@ -281,6 +299,7 @@ class Node final : public TransportSink {
   LogPlaces places_;
   WalWriter writer_;
   LogRetention retention_;
+  OwnDisk disk_;
   VoidedEntries voided_;
   ApplyLoop apply_;
   ApplyTimes apply_times_;

@@ -46,7 +46,6 @@ Result<std::unique_ptr<Node>> Node::Open(NodeOptions options, Environment enviro
 Node::Node(Environment environment, RecoveredMember member)
     : options_(std::move(member.options)),
       environment_(std::move(environment)),
-      cluster_id_(member.cluster_id),
       core_(options_.raft, std::move(member.core), environment_.trace_sink),
       steps_({.node = environment_.roles.node,
               .clock = environment_.clock,
@@ -59,12 +58,14 @@ Node::Node(Environment environment, RecoveredMember member)
                .on_failed = FailureHandler()},
               std::move(member.files)),
       writer_(WriterOptions(), std::move(member.log)),
-      retention_({.every_ms = options_.retention_every_ms,
-                  .kept_bytes_min = options_.log_kept_bytes_min,
-                  .kept_bytes_max = options_.log_kept_bytes_max,
-                  .archive_hold_bytes_max = options_.archive_hold_bytes_max,
-                  .patience_ms = options_.catch_up_patience_ms},
-                 std::move(member.log_sizes)),
+      retention_(
+          {.every_ms = options_.retention_every_ms,
+           .kept_bytes_min = options_.log_kept_bytes_min,
+           .kept_bytes_max = options_.log_kept_bytes_max,
+           .archive_hold_bytes_max = options_.archive_hold_bytes_max,
+           .patience_ms = options_.catch_up_patience_ms,
+           .lag_bytes_max = std::min(8 * options_.log_kept_bytes_min, options_.log_kept_bytes_max)},
+          std::move(member.log_sizes)),
       voided_(std::move(member.voided)),
       apply_(ApplyOptions(), std::move(member.machine)),
       apply_times_(options_.slow_apply_ms),
@@ -99,7 +100,8 @@ Node::Node(Environment environment, RecoveredMember member)
                       .silence_ms_max = kClockElectionTimeouts * options_.raft.election_timeout_ms,
                       .log_time_ms = member.log_time_ms}),
       shutdown_({.timeout_ms = options_.stop_timeout_ms,
-                 .linger_ms = kLingerHeartbeats * options_.raft.heartbeat_ms}) {}
+                 .linger_ms = kLingerHeartbeats * options_.raft.heartbeat_ms}),
+      status_(member.cluster_id) {}
 
 std::function<void(const Status&)> Node::FailureHandler() {
   return [this](const Status& status) { OnFailed(status); };
@@ -134,9 +136,12 @@ Outbox::Options Node::OutboxOptions() {
           .voided = &voided_,
           .retention = &retention_,
           .version_max = options_.release.version_max,
-          .on_persisted = [this](raft::PersistId id) {
-            if (environment_.on_persisted) environment_.on_persisted(core_, id);
-          }};
+          .on_persisted =
+              [this](raft::PersistId id) {
+                if (environment_.on_persisted) environment_.on_persisted(core_, id);
+              },
+          .disk = [this] { return disk_.report(); },
+          .disk_need = [this](NodeId member) { return proposals_.space().NeedOf(member); }};
 }
 
 MembershipManager::Options Node::MembershipOptions() {
@@ -168,7 +173,8 @@ ProposalRouter::Options Node::ProposalOptions() {
           .stamp = [this] { return MakeTimeStamp(); },
           .is_time_confirmed = [this] { return cluster_clock_.is_confirmed(); },
           .awaits_second_voter =
-              [this] { return members_.membership()->AwaitsSecondVoter(core_.config()); }};
+              [this] { return members_.membership()->AwaitsSecondVoter(core_.config()); },
+          .is_disk_full = [this] { return disk_.is_full(); }};
 }
 
 LeaseRouter::Options Node::LeaseOptions() {
@@ -228,6 +234,7 @@ SnapshotInstallation::Options Node::InstallationOptions() {
   const auto answer = [this](NodeId to, const SnapshotAck& ack) {
     environment_.transport->Send(to, Traffic::kBulk, ack);
   };
+  const auto take_room = [this](uint64_t bytes) { return disk_.TakeSnapshotChunk(bytes, NowMs()); };
   const auto on_state_replaced = [this](const std::string& config_entry, Index last) {
     members_.Update(config_entry, last);
     maintenance_.OnStateReplaced();
@@ -235,6 +242,7 @@ SnapshotInstallation::Options Node::InstallationOptions() {
     return members_.membership()->Encode();
   };
   const auto on_installed = [this] {
+    disk_.OnSnapshotInstalled();
     proposals_.pending().OnSnapshotInstalled();
     reads_.OnApplied(view(), NowMs());
   };
@@ -245,7 +253,8 @@ SnapshotInstallation::Options Node::InstallationOptions() {
   return {.receiver = {.roles = environment_.roles,
                        .states = environment_.states,
                        .give_up_ms = options_.snapshot_give_up_ms,
-                       .answer = answer},
+                       .answer = answer,
+                       .take_room = take_room},
           .core = &core_,
           .log = &writer_,
           .apply = &apply_,

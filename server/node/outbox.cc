@@ -11,10 +11,12 @@ void Outbox::Send(raft::Message message) {
   if (raft::IsUrgent(core.message)) {
     core.clock = options_.clock->ReportFor(to);
     core.version_max = options_.version_max;
+    core.disk = options_.disk();
   }
   if (CarriesVoided(core.message)) core.voided = options_.voided->list();
   if (std::holds_alternative<raft::HeartbeatRequest>(core.message.body)) {
     core.log_needed_after = options_.retention->needed_after();
+    core.disk_need = options_.disk_need(to);
   }
   PeerMessage wrapped = std::move(core);
   const Traffic traffic = TrafficOf(wrapped);

@@ -1,7 +1,7 @@
 // Sends the messages of the Raft core to the other members.
 //
 // A message that confirms durability waits here until its write is on disk. The outbox also adds
-// what the nodes tell each other along with the core's messages: the clocks, the newest
+// what the nodes tell each other along with the core's messages: the clocks, the disks, the newest
 // supported cluster version, the voided entries, and which entries the members still need. The
 // node owns it, and it belongs to the node role.
 #pragma once
@@ -31,6 +31,8 @@ class Outbox {
     // For observers: called with each durable write before the messages that waited for it are
     // sent. May be null.
     std::function<void(raft::PersistId)> on_persisted;
+    std::function<DiskReport()> disk = [] { return DiskReport(); };
+    std::function<DiskNeed(NodeId)> disk_need = [](NodeId) { return DiskNeed::kUnknown; };
   };
   explicit Outbox(Options options) : options_(std::move(options)) {}
 

@@ -13,6 +13,7 @@
 #include "base/mutex.h"
 #include "raft/raft.h"
 #include "server/node/members/membership.h"
+#include "server/node/messages/disk_report.h"
 
 namespace keel::node {
 
@@ -33,6 +34,8 @@ struct NodeStatus {
   Index log_base;  // the log contains the entries after this one
   Index archived;  // the archive contains the log up to here
   uint64_t log_bytes = 0;
+  DiskNeed disk_need = DiskNeed::kUnknown;
+  bool is_disk_full = false;  // the member takes no entries, and serves like one without a leader
   std::shared_ptr<const raft::Config> config;  // the newest in the log
   std::shared_ptr<const raft::Config> committed_config;
   std::shared_ptr<const Membership> membership;
@@ -40,6 +43,8 @@ struct NodeStatus {
 
 class PublishedStatus {
  public:
+  explicit PublishedStatus(uint64_t cluster_id = 0) : cluster_id_(cluster_id) {}
+
   void Set(NodeStatus status) {
     const MutexLock lock(&mutex_);
     if (status_.term != status.term) term_ = status.term;
@@ -51,6 +56,7 @@ class PublishedStatus {
   }
 
   // Other threads need the following for each request, so they take no lock.
+  [[nodiscard]] uint64_t cluster_id() const { return cluster_id_; }
   [[nodiscard]] Term term() const { return term_.load(std::memory_order_relaxed); }
   // The cluster's time minus this member's monotonic clock.
   [[nodiscard]] uint64_t time_offset_ms() const {
@@ -61,6 +67,7 @@ class PublishedStatus {
   }
 
  private:
+  const uint64_t cluster_id_;
   mutable Mutex mutex_;
   NodeStatus status_ KEEL_GUARDED_BY(mutex_);
   std::atomic<Term> term_;

@@ -5,6 +5,8 @@
 #include <optional>
 
 #include "base/status.h"
+#include "kv/engine/value_files.h"
+#include "kv/index/state.h"
 
 namespace keel::server {
 
@@ -14,9 +16,29 @@ constexpr uint64_t kMiB = uint64_t{1} << 20;
 
 std::string ReservePath(const std::string& directory) { return directory + "/start_reserve"; }
 
+// Value files come and go meanwhile, and must not count as records.
+uint64_t MeasureRecords(kv::Engine* store) {
+  if (store->values() == nullptr) return store->SizeBytes();
+  const uint64_t values_before_bytes = store->values()->SizeBytes();
+  const uint64_t all_bytes = store->SizeBytes();
+  return all_bytes -
+         std::min(all_bytes, std::max(values_before_bytes, store->values()->SizeBytes()));
+}
+
+// Only live keys can be deleted. The records of the newest delete stay until the next write, so a
+// reserve for them could keep the alarm up for ever. A disk with plenty of room is spared the read.
+uint64_t EstimateDeleteBytes(kv::Engine* store, const DiskRoom& room) {
+  constexpr uint64_t kBytesPerDeletion = 64;
+  const uint64_t record_bytes = MeasureRecords(store);
+  if (room.available_bytes > 2 * (room.free_bytes_min + 2 * record_bytes)) return record_bytes;
+  const Result<kv::StoreState> state = kv::ReadStoreState(store);
+  if (!state.ok()) return record_bytes;
+  return std::min(record_bytes, 2 * state->live_bytes + kBytesPerDeletion * state->live_keys);
+}
+
 }  // namespace
 
-// The free space must be enough for all writes until every member knows about the alarm, and for a
+// The free space must be enough for deletes (see node::DiskFloor), and for a
 // compaction of LevelDB, which writes new tables before it deletes the old ones. A compaction can
 // read twelve write buffers or 25 tables, so both sizes are small on a small disk. A starting
 // member also needs space for one log segment and one write buffer.
@@ -30,7 +52,8 @@ DiskShares ShareDisk(uint64_t total_bytes) {
           .start_reserve_bytes = std::min(total_bytes / 10, 128 * kMiB)};
 }
 
-Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::string>& directories) {
+Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::string>& directories,
+                                  kv::Engine* store) {
   std::optional<DiskRoom> scarcest;
   Status failure = InvalidArgument("no directory is given");
   for (const std::string& directory : directories) {
@@ -39,9 +62,11 @@ Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::stri
       failure = space.status();
       continue;
     }
-    const DiskRoom room{.directory = directory,
-                        .available_bytes = space->available_bytes,
-                        .free_bytes_min = ShareDisk(space->total_bytes).free_bytes_min};
+    DiskRoom room{.directory = directory,
+                  .available_bytes = space->available_bytes,
+                  .free_bytes_min = ShareDisk(space->total_bytes).free_bytes_min};
+    if (store != nullptr && directory == directories.front())
+      room.free_bytes_min += 2 * EstimateDeleteBytes(store, room);
     const auto is_scarcer = [&](const DiskRoom& other) {
       return room.available_bytes + other.free_bytes_min <
              other.available_bytes + room.free_bytes_min;

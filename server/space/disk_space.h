@@ -11,6 +11,7 @@
 
 #include "base/file_system.h"
 #include "base/result.h"
+#include "kv/engine/engine.h"
 
 namespace keel::server {
 
@@ -38,9 +39,12 @@ struct DiskRoom {
   }
 };
 // Returns the disk with the least space beyond its free_bytes_min; the directories may be on
-// different disks. Fails only if no disk can be queried.
+// different disks. Fails only if no disk can be queried. `store` is in the first directory.
+// Deleting all keys writes about as much as its records take without the large values, and so does
+// the compaction afterwards. That space must stay free too.
 [[nodiscard]] Result<DiskRoom> FindScarcestDisk(FileSystem* files,
-                                                const std::vector<std::string>& directories);
+                                                const std::vector<std::string>& directories,
+                                                kv::Engine* store = nullptr);
 
 // Returns whether the disk is or has ever been nearly full, or limited by a quota. An empty file in
 // the data directory records it.

@@ -18,14 +18,7 @@ constexpr int kCompactionsMax = 4;
 // Under the alarm, a compaction is repeated after this many polls, then after twice as many.
 constexpr uint64_t kFirstRetryPolls = 32;
 
-constexpr uint64_t kCheckOthersEveryUs = 1'000'000;
 constexpr uint64_t kFreeOwnSpacePauseUs = 10'000'000;
-
-constexpr int64_t kTrickleBytesPerSMin = int64_t{16} << 10;
-// The alarm may be that of a member with a far smaller disk.
-constexpr int64_t kTrickleBytesPerSMax = int64_t{256} << 10;
-// Some network file systems report more space than a signed number can hold.
-constexpr uint64_t kAvailableBytesMax = uint64_t{1} << 60;
 
 }  // namespace
 
@@ -42,26 +35,6 @@ SizeLimits SizeLimits::OfDisk(const DiskRoom& disk, uint64_t size_bytes) {
 SizeLimits Lower(const SizeLimits& a, const SizeLimits& b) {
   return {.quota_bytes = std::min(a.quota_bytes, b.quota_bytes),
           .stop_bytes = std::min(a.stop_bytes, b.stop_bytes)};
-}
-
-// Writes may use the disk down to half of the space that should stay free. A member gets only a
-// small part of that room at a time, because the other members write to this log too, members may
-// share a disk, and the store writes data again after the log. Without room, a trickle remains: a
-// client with a session can learn only through the log what became of its write.
-server_api::WriteAllowance::Renewal AllowanceAfter(const DiskPoll& poll) {
-  const auto available_bytes =
-      static_cast<int64_t>(std::min(poll.disk.available_bytes, kAvailableBytesMax));
-  const auto free_bytes_min = static_cast<int64_t>(poll.disk.free_bytes_min);
-  int64_t share_bytes = (available_bytes - free_bytes_min / 2) / 32;
-  if (poll.others_suffice) share_bytes = free_bytes_min / 128;
-  if (poll.is_full) share_bytes = 0;
-  const int64_t trickle_bytes_per_s =
-      std::clamp((std::min(available_bytes, free_bytes_min) - free_bytes_min / 2) / 128,
-                 kTrickleBytesPerSMin, kTrickleBytesPerSMax);
-  const auto trickle_bytes = static_cast<int64_t>(static_cast<uint64_t>(trickle_bytes_per_s) *
-                                                  poll.next_in_us / kUsPerSecond);
-  return {.added_bytes = std::max(share_bytes, trickle_bytes),
-          .saved_bytes_max = std::max(share_bytes, kTrickleBytesPerSMax)};
 }
 
 // Below nine tenths of the quota the plan starts over. So at least a tenth of the quota is written
@@ -130,30 +103,30 @@ void Quota::Start() {
 void Quota::PollDisk() {
   options_.pool->Post([this, is_known = has_seen_low_disk_, has_quota = has_had_quota_,
                        is_first = disk_.directory.empty()] {
-    const Result<DiskRoom> disk = FindScarcestDisk(options_.files, options_.directories);
-    const Result<DiskRoom> log_disk =
-        FindScarcestDisk(options_.files, {options_.directories.back()});
-    if (log_disk.ok()) options_.node->SetLogRoom(log_disk->LogRoomBytes());
+    const Index applied = options_.node->status().applied;
+    const auto view = options_.node->view();
+    const Result<DiskRoom> disk =
+        FindScarcestDisk(options_.files, options_.directories, view->engine());
+    if (disk.ok()) options_.node->SetLogRoom(disk->LogRoomBytes());
     // A member must clear its alarm even if the quota was taken away while it was down.
     const bool is_low = has_quota || (disk.ok() && disk->IsLow());
     const bool was_low = !is_known && (is_first || is_low) &&
                          RememberLowDisk(options_.files, options_.directories.front(), is_low);
-    options_.executor->Post([this, disk, was_low] {
+    options_.executor->Post([this, disk, applied, was_low] {
       has_seen_low_disk_ |= was_low;
-      // Fast writers could fill the rest of a small disk between two ordinary polls.
+      // The leader admits only a part of the room between two measurements.
       const bool is_near = disk.ok() && disk->available_bytes < 2 * disk->free_bytes_min;
       const uint64_t next_in_us = options_.poll_every_us / (is_near ? 10 : 1);
       options_.executor->PostAfter(next_in_us, [this] { PollDisk(); });
       if (!disk.ok()) {
         is_needed_ = false;
-        return options_.allowance->Renew({});
+        return options_.node->ReportDisk({});
       }
       WatchDisk(*disk);
-      options_.allowance->Renew(
-          AllowanceAfter({.disk = *disk,
-                          .next_in_us = next_in_us,
-                          .is_full = is_full_ || is_setting_alarm_,
-                          .others_suffice = is_disk_low_ && !is_needed_.value_or(true)}));
+      options_.node->ReportDisk({.available_bytes = disk->available_bytes,
+                                 .reserve_bytes = disk->free_bytes_min,
+                                 .applied = applied,
+                                 .is_low = is_disk_low_});
     });
   });
 }
@@ -170,16 +143,17 @@ void Quota::Poll() {
         .compacted = store.state().compacted,
         .is_raised = store.alarms().raised().contains({kv::AlarmKind::kNoSpace, self})};
     const bool is_corrupt = store.alarms().IsRaised(kv::AlarmKind::kCorrupt);
-    options_.executor->Post([this, measured, is_corrupt, is_full = store.IsFull()] {
-      is_full_ = is_full;
+    options_.executor->Post([this, measured, is_corrupt] {
       is_raised_ = measured.is_raised;
       if (!is_needed_.has_value()) return;
       if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
       QuotaPlan::Now now = measured;
+      now.is_raised |= may_have_raised_ && !*is_needed_;
       const auto view = options_.node->view();
       if (const uint64_t bytes = BytesIn(*view); std::exchange(bytes_, bytes) != bytes) plan_ = {};
       has_had_quota_ |= bytes_ != 0 || view->settings().Find(kv::Setting::kQuotaBytes) != nullptr;
-      if (bytes_ != 0) now.limits = SizeLimits::OfQuota(bytes_);
+      // The state of a full member is old, so its size must not stop the others.
+      if (bytes_ != 0 && !is_disk_full_) now.limits = SizeLimits::OfQuota(bytes_);
       if (*is_needed_) now.limits = Lower(now.limits, SizeLimits::OfDisk(disk_, now.size_bytes));
       const node::NodeStatus status = options_.node->status();
       if (status.leader.IsNone() || is_corrupt) return;  // proposals would have no effect
@@ -207,35 +181,22 @@ void Quota::WatchDisk(const DiskRoom& disk) {
     } else {
       KEEL_LOG(kInfo, event);
     }
-    options_.on_disk_low(is_low);
-    is_needed_.reset();
-    ++disk_changes_;
-    is_checking_others_ = false;
   }
-  if (!is_low) {
-    is_needed_ = false;
-    return;
+  const node::NodeStatus status = options_.node->status();
+  if (!std::exchange(is_disk_full_, status.is_disk_full) && is_disk_full_) {
+    KEEL_LOG(kError, "disk_full")
+        .Number("available_bytes", disk.available_bytes)
+        .Text("reason",
+              "this member has stopped copying the leader's data: free space on its disk");
   }
-  if (!is_checking_others_) CheckOthers();
-  // Raise the alarm here if writes use space faster than it is freed. QuotaPlan may notice that too
-  // late, because its measurements wait for the busy apply role.
-  const bool must_stop = disk.available_bytes < disk.free_bytes_min / 4 * 3;
+  is_needed_ = is_low && status.disk_need == node::DiskNeed::kNeeded;
+  if (is_low && status.disk_need == node::DiskNeed::kUnknown) is_needed_.reset();
+  // The leader refuses writes from here on, and the alarm tells the operator why.
+  const node::DiskReport report{disk.available_bytes, disk.free_bytes_min};
+  const bool must_stop = report.RoomAbove(node::DiskFloor::kWrites) == 0;
   if (!must_stop || !is_needed_.value_or(false) || is_raised_ || is_setting_alarm_) return;
   KEEL_LOG(kWarning, "disk_alarm").Number("available_bytes", disk.available_bytes);
   SetAlarm(true);
-}
-
-void Quota::CheckOthers() {
-  is_checking_others_ = true;
-  options_.check_others([this, changes = disk_changes_](bool suffice) {
-    options_.executor->Post([this, changes, suffice] {
-      if (changes != disk_changes_) return;
-      is_needed_ = !suffice;
-      options_.executor->PostAfter(kCheckOthersEveryUs, [this, changes] {
-        if (changes == disk_changes_) is_checking_others_ = false;
-      });
-    });
-  });
 }
 
 // Ordinarily the collector leaves as much garbage as there are live values. Only a compaction makes
@@ -307,12 +268,16 @@ void Quota::SetAlarm(bool raise) {
   Propose(
       kv::AlarmOp{
           .raise = raise, .kind = kv::AlarmKind::kNoSpace, .member = options_.node->status().id},
-      [this, raise](const node::ProposalOutcome&) {
+      [this, raise](const node::ProposalOutcome& outcome) {
+        const bool is_applied = std::holds_alternative<node::Applied>(outcome);
+        const bool may_raise = raise && std::holds_alternative<node::Unknown>(outcome);
         // Wait until a poll has seen a raised alarm, so that it is not proposed again.
-        options_.executor->PostAfter(raise ? options_.poll_every_us : 0, [this, raise] {
-          is_setting_alarm_ = false;
-          is_raised_ &= raise;
-        });
+        options_.executor->PostAfter(
+            raise ? options_.poll_every_us : 0, [this, raise, is_applied, may_raise] {
+              may_have_raised_ = !is_applied && (may_raise || may_have_raised_);
+              is_setting_alarm_ = false;
+              is_raised_ &= raise;
+            });
       });
 }
 
@@ -322,7 +287,9 @@ void Quota::Propose(kv::Operation operation, node::ProposalDone done) {
   node::Proposal proposal{.command = Payload::Of(kv::EncodeClusterCommand(std::move(operation))),
                           .essential = true,
                           .done = std::move(done)};
-  if (bytes_ == 0 || is_needed_.value_or(false)) return options_.node->Propose(std::move(proposal));
+  if (bytes_ == 0 || is_needed_.value_or(false) || is_disk_full_) {
+    return options_.node->Propose(std::move(proposal));
+  }
   options_.node->Read([this, bytes = bytes_, held = std::move(proposal)](
                           const node::ReadOutcome& read, const node::ReadTimes&) mutable {
     const auto* const view = std::get_if<std::shared_ptr<const kv::ReadView>>(&read);

@@ -7,15 +7,13 @@
 // to the first client thread.
 //
 // The full disk of one member must not stop the others. So a member acts on its nearly full disk
-// only if the other members with enough disk space do not form a quorum. Otherwise it only frees
-// its own garbage early.
+// only if the leader says that the quorum needs it. Otherwise it only frees its own garbage early.
 //
-// Each measurement of the disk also renews the allowance for the puts of this member's clients, so
-// that they slow down before the disk is full, however late the alarm comes.
+// The alarm does not protect the disk, because it takes time to raise. The node does, with the
+// measurements that it gets from here (server/node/proposals/space_admission.h).
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <optional>
 #include <string>
@@ -24,7 +22,6 @@
 
 #include "base/executor.h"
 #include "base/file_system.h"
-#include "server/api/call/write_allowance.h"
 #include "server/node/node.h"
 #include "server/space/disk_space.h"
 
@@ -47,14 +44,6 @@ struct SizeLimits {
   friend bool operator==(const SizeLimits&, const SizeLimits&) = default;
 };
 [[nodiscard]] SizeLimits Lower(const SizeLimits& a, const SizeLimits& b);
-
-struct DiskPoll {
-  DiskRoom disk;
-  uint64_t next_in_us = 0;
-  bool is_full = false;         // some member has raised the NOSPACE alarm
-  bool others_suffice = false;  // the disk is nearly full, but the quorum does not need it
-};
-[[nodiscard]] server_api::WriteAllowance::Renewal AllowanceAfter(const DiskPoll& poll);
 
 class QuotaPlan {
  public:
@@ -102,15 +91,9 @@ class Quota {
     Executor* bulk = nullptr;  // frees the space, which blocks
     Executor* pool = nullptr;  // queries the disks, which may block
     uint64_t bytes = 0;        // unless the cluster has a setting; 0: no quota
-    // The disks to watch. The first directory gets the reserve file, and the last has the log.
+    // The disks to watch. The first directory has the store, and gets the reserve file.
     FileSystem* files = nullptr;
     std::vector<std::string> directories;
-    // Called when this member's disk becomes nearly full, and when it has room again.
-    std::function<void(bool is_low)> on_disk_low;
-    // Calls `done` on any thread with whether the members whose disks have room form a quorum
-    // without this member.
-    std::function<void(std::function<void(bool)> done)> check_others;
-    server_api::WriteAllowance* allowance = nullptr;
     uint64_t poll_every_us = 250'000;
   };
   explicit Quota(Options options) : options_(std::move(options)) {}
@@ -127,7 +110,6 @@ class Quota {
   void Poll();
   void PollDisk();
   void WatchDisk(const DiskRoom& disk);
-  void CheckOthers();
   void KeepStartReserve();
   void FreeOwnSpace(Revision compacted);
   void Act(const QuotaPlan::Now& now);
@@ -144,14 +126,14 @@ class Quota {
   bool has_start_reserve_ = false;  // also true while the file is being created
   bool is_setting_alarm_ = false;
   bool is_raised_ = false;  // whether the alarm was raised at the last poll
-  bool is_full_ = false;    // the same for the alarm of any member
+  // A full member applies nothing, so it may have raised an alarm that it cannot see.
+  bool may_have_raised_ = false;
+  bool is_disk_full_ = false;
   DiskRoom disk_;
   bool is_disk_low_ = false;
   // Whether the disk has ever been nearly full, in this boot or an earlier one. If not, and there
   // is no quota, a client must have raised any NOSPACE alarm, so the member does not clear it.
   bool has_seen_low_disk_ = false;
-  uint64_t disk_changes_ = 0;        // how often is_disk_low_ has changed
-  bool is_checking_others_ = false;  // since the last change; also true during the pause afterwards
   bool is_freeing_own_space_ = false;  // also true during the pause afterwards
   std::optional<Revision> freed_at_;   // the compacted revision when that was last done
   // Whether the disk is nearly full and the other members cannot form a quorum without this one.

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -17,7 +16,6 @@
 #include "base/file_system.h"
 #include "server/admin/metrics.h"
 #include "server/config/config.h"
-#include "server/node/members/bootstrap.h"
 #include "server/node/node.h"
 #include "server/space/auto_compaction.h"
 #include "server/space/quota.h"
@@ -25,41 +23,29 @@
 
 namespace keel::server {
 
-// Probes the other voters, and calls `done` with whether those whose disks have room form a quorum.
-// It waits only for the replies that can change the result. Call it on the node role; `done` runs
-// there too.
-void CheckOtherDisks(const node::NodeStatus& status, node::MemberProber* prober,
-                     std::function<void(bool)> done);
-
 class SpaceKeepers {
  public:
   struct Environment {
     node::Node* node = nullptr;
     const Clock* clock = nullptr;
     Executor* client = nullptr;
-    Executor* core = nullptr;
     Executor* bulk = nullptr;
     Executor* pool = nullptr;  // for short work that may block
     FileSystem* disk = nullptr;
     std::vector<std::string> disk_directories;
-    node::MemberProber* prober = nullptr;
-    // Called when this member's disk becomes nearly full, and when it has room again.
-    std::function<void(bool is_low)> on_disk_low;
   };
   SpaceKeepers(const Config& config, Environment environment)
       : config_(config), environment_(std::move(environment)) {}
   SpaceKeepers(const SpaceKeepers&) = delete;
   SpaceKeepers& operator=(const SpaceKeepers&) = delete;
 
-  void Start(server_api::WriteAllowance* allowance);
+  void Start();
 
   // These two require Start().
   void AddTo(admin::Page* page) const;
   [[nodiscard]] uint64_t forced_compactions() const { return quota_->compactions(); }
 
  private:
-  [[nodiscard]] Quota::Options QuotaOptions(server_api::WriteAllowance* allowance) const;
-
   const Config& config_;
   const Environment environment_;
   std::unique_ptr<AutoCompaction> auto_compaction_;

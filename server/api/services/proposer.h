@@ -1,8 +1,6 @@
 // The first step of every write. It encodes the command, and takes it through the limits in
 // limits/request_limits.h and the attempts in limits/write_budget.h.
 //
-// Puts beyond the WriteAllowance wait in one line. Under the NOSPACE alarm they are refused here.
-//
 // Belongs to the client thread, which must be closed before the proposer is destroyed.
 #pragma once
 
@@ -11,7 +9,6 @@
 
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
-#include "server/api/call/write_allowance.h"
 #include "server/api/limits/serial_tasks.h"
 #include "server/api/schema/schema_gate.h"
 
@@ -19,16 +16,14 @@ namespace keel::server_api {
 
 class Proposer {
  public:
-  // All client threads share `turns` and `allowance`.
-  Proposer(ContextPtr context, SchemaGate* gate, SerialTasks* turns, WriteAllowance* allowance)
-      : context_(std::move(context)), gate_(gate), turns_(turns), allowance_(allowance) {}
+  // All client threads share `turns`.
+  Proposer(ContextPtr context, SchemaGate* gate, SerialTasks* turns)
+      : context_(std::move(context)), gate_(gate), turns_(turns) {}
 
   // Calls `done` once, on the client thread, now or later.
   void Propose(Proposal&& proposal, ProposeDone done);
 
  private:
-  void AwaitAllowance(const ProposalPtr& proposal, ProposeDone done);
-  void RefuseOrWait(const ProposalPtr& proposal, bool is_full, ProposeDone done);
   void Send(const ProposalPtr& proposal, ProposeDone done);
   void AwaitTurn(const ProposalPtr& proposal, ProposeDone done);
   void ProposeInTurn(const ProposalPtr& proposal, const std::string& turn, ProposeDone done);
@@ -37,7 +32,6 @@ class Proposer {
   const ContextPtr context_;
   SchemaGate* const gate_;
   SerialTasks* const turns_;
-  WriteAllowance* const allowance_;
 };
 
 }  // namespace keel::server_api

@@ -67,7 +67,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                .writes = &writes,
                .checks = OrPool(environment.schema_checks, environment),
                .shared = &shared->schemas}),
-      proposer(context, &schemas, &shared->user_turns, &shared->write_allowance),
+      proposer(context, &schemas, &shared->user_turns),
       scans(std::make_unique<ScanQueue>(context, &reads, environment.scans, &shared->scans)),
       watches(std::make_shared<WatchDispatcher>(context)) {}
 
@@ -157,8 +157,6 @@ uint64_t Services::slow_requests() const { return parts_->shared->slow_requests-
 const AdmissionQueue& Services::admission(Lane lane) const { return parts_->calls.admission(lane); }
 
 const RateLimiter& Services::rate_limiter() const { return *parts_->shared->rate_limiter; }
-
-WriteAllowance* Services::write_allowance() const { return &parts_->shared->write_allowance; }
 
 void Services::NoteRemoval() { parts_->is_removed = true; }
 

@@ -36,7 +36,6 @@ namespace keel::server_api {
 struct ConsoleSources;
 struct ServiceParts;
 struct SlowRequestRecord;
-class WriteAllowance;
 
 class Services {
  public:
@@ -99,7 +98,6 @@ class Services {
   [[nodiscard]] uint64_t slow_requests() const;
   [[nodiscard]] std::deque<SlowRequestRecord> recent_slow_requests() const;
   [[nodiscard]] const RateLimiter& rate_limiter() const;
-  [[nodiscard]] WriteAllowance* write_allowance() const;
 
  private:
   void RefreshHealth();

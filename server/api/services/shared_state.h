@@ -9,7 +9,6 @@
 
 #include "server/api/audit/slow_requests.h"
 #include "server/api/call/call_gate.h"
-#include "server/api/call/write_allowance.h"
 #include "server/api/limits/fair_queue.h"
 #include "server/api/limits/rate_limits.h"
 #include "server/api/limits/serial_tasks.h"
@@ -35,7 +34,6 @@ struct SharedState {
   SchemaGate::Shared schemas;
   LongScans::Shared scans;
   SerialTasks user_turns;  // for costly writes (proposer.h) and searches (key_search.h)
-  WriteAllowance write_allowance;
 
   auth::Tokens tokens;
   auth::PasswordHasher hasher;

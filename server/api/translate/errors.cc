@@ -57,6 +57,8 @@ ApiError ErrorOf(node::DropReason reason) {
     case node::DropReason::kShuttingDown:
       return ApiError::kStopped;
     case node::DropReason::kConfigRefused:
+    case node::DropReason::kNoSpace:
+    case node::DropReason::kShortOfSpace:
       break;
   }
   return ApiError::kUnhealthy;
@@ -141,6 +143,10 @@ Status StatusOf(const kv::Outcome& outcome) {
 
 Status StatusOf(const node::Dropped& dropped) {
   if (dropped.reason == node::DropReason::kConfigRefused) return StatusOf(dropped.config);
+  if (dropped.reason == node::DropReason::kNoSpace) return StatusOf(kv::KvError::kNoSpace);
+  if (dropped.reason == node::DropReason::kShortOfSpace) {
+    return TooManyRequests("a disk is nearly full: delete keys or free disk space");
+  }
   return StatusOf(ErrorOf(dropped.reason));
 }
 

@@ -52,7 +52,6 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_name(description.name);
   message.set_phase(static_cast<uint32_t>(description.phase));
   message.set_config(description.config);
-  message.set_is_disk_low(description.is_disk_low);
   message.set_version_max(description.version_max);
   message.set_report(description.report);
   message.set_restore_plan(description.restore_plan);
@@ -78,7 +77,6 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .phase = static_cast<MemberPhase>(message.phase()),
       .client_urls = {message.client_urls().begin(), message.client_urls().end()},
       .config = message.config(),
-      .is_disk_low = message.is_disk_low(),
       .report = message.report(),
       .version_max = message.version_max(),
       .restore_plan = message.restore_plan()};

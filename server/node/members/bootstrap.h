@@ -41,8 +41,7 @@ struct MemberDescription {
   // The config and membership of a running member, encoded as the payload of a config entry.
   // Members that join the cluster use it.
   std::string config;
-  bool is_disk_low = false;  // its disk is nearly full
-  std::string report;        // an encoded api::MemberReport, for the console; may be empty
+  std::string report;  // an encoded api::MemberReport, for the console; may be empty
   uint32_t version_max = kClusterVersionMax;  // the newest cluster version that it supports
   std::string restore_plan = {};              // see Bootstrap::Options
 

@@ -26,6 +26,10 @@ std::string_view ToString(DropReason reason) {
       return "time unknown";
     case DropReason::kOneDisk:
       return "no second voter";
+    case DropReason::kNoSpace:
+      return "no space";
+    case DropReason::kShortOfSpace:
+      return "short of space";
   }
   return "?";
 }

@@ -44,6 +44,8 @@ enum class DropReason : uint8_t {
   kMalformed,      // the command cannot be decoded
   kTimeUnknown,    // the command has a TTL, and the cluster's time is not confirmed
   kOneDisk,        // it is a client's write, and a restored cluster has no second voter yet
+  kNoSpace,        // a disk that the quorum needs has no room
+  kShortOfSpace,   // the disks have no room now; this says nothing about earlier attempts
 };
 [[nodiscard]] std::string_view ToString(DropReason reason);
 
@@ -56,6 +58,9 @@ enum class Rejection : uint8_t {
   kMalformed = 3,
   kTimeUnknown = 4,
   kOneDisk = 5,
+  kNoSpace = 6,
+  kShortOfSpace = 7,
+  kAwaitsSpace = 8,  // the proposer tries again, and ends with kShortOfSpace
 };
 
 struct Dropped {

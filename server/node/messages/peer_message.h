@@ -14,6 +14,7 @@
 #include "kv/index/state.h"
 #include "raft/io.h"
 #include "raft/message.h"
+#include "server/node/messages/disk_report.h"
 #include "server/node/messages/outcome.h"
 #include "server/node/messages/write_fence.h"
 
@@ -40,6 +41,8 @@ struct CoreMessage {
   std::vector<raft::Position> voided = {};
   // In heartbeats: see server/node/storage/log_retention.h.
   Index log_needed_after = {};
+  DiskReport disk = {};                     // only together with the clocks
+  DiskNeed disk_need = DiskNeed::kUnknown;  // in heartbeats
 };
 
 // Commands that a follower forwards to the leader. Each command is forwarded at most once under its

@@ -99,6 +99,14 @@ void Write(const raft::ReadIndexReply& m, peer::CoreMessage* out) {
   to->set_too_many(m.too_many);
 }
 
+void Write(const DiskReport& from, peer::DiskReport* to) {
+  to->set_available_bytes(from.available_bytes);
+  to->set_reserve_bytes(from.reserve_bytes);
+  to->set_applied(from.applied.value());
+  to->set_is_low(from.is_low);
+  to->set_is_full(from.is_full);
+}
+
 void Write(const CoreMessage& from, peer::Frame* frame) {
   const raft::Message& m = from.message;
   peer::CoreMessage* core = frame->mutable_core();
@@ -112,6 +120,8 @@ void Write(const CoreMessage& from, peer::Frame* frame) {
   core->set_echo_ms(from.clock.echo_ms);
   core->set_version_max(from.version_max);
   core->set_log_needed_after(from.log_needed_after.value());
+  if (from.disk != DiskReport()) Write(from.disk, core->mutable_disk());
+  core->set_disk_need(static_cast<uint32_t>(from.disk_need));
   for (const raft::Position& entry : from.voided) Write(entry, core->add_voided());
   std::visit([core](const auto& body) { Write(body, core); }, m.body);
 }

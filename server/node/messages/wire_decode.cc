@@ -151,6 +151,7 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
   if (!body.has_value()) return std::nullopt;
   std::vector<raft::Position> voided;
   for (const peer::Position& entry : core->voided()) voided.push_back(Read(entry));
+  if (core->disk_need() > static_cast<uint32_t>(DiskNeed::kNeeded)) return std::nullopt;
   return CoreMessage{.message = {.from = NodeId(core->from()),
                                  .to = NodeId(core->to()),
                                  .term = Term(core->term()),
@@ -162,7 +163,13 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                                .is_confirmed = core->is_time_confirmed()},
                      .version_max = core->version_max(),
                      .voided = std::move(voided),
-                     .log_needed_after = Index(core->log_needed_after())};
+                     .log_needed_after = Index(core->log_needed_after()),
+                     .disk = {.available_bytes = core->disk().available_bytes(),
+                              .reserve_bytes = core->disk().reserve_bytes(),
+                              .applied = Index(core->disk().applied()),
+                              .is_low = core->disk().is_low(),
+                              .is_full = core->disk().is_full()},
+                     .disk_need = static_cast<DiskNeed>(core->disk_need())};
 }
 
 std::optional<PeerMessage> Message(peer::Forward* from) {
@@ -182,7 +189,7 @@ std::optional<PeerMessage> Message(peer::ForwardReply* from) {
   ForwardReply to{.boot = raft::BootId(from->boot()), .term = Term(from->term())};
   for (const peer::ForwardReply::Item& item : from->items()) {
     if (item.refusal() > static_cast<uint32_t>(raft::ProposalRefusal::kApplyBacklog) ||
-        item.rejection() > static_cast<uint32_t>(Rejection::kOneDisk)) {
+        item.rejection() > static_cast<uint32_t>(Rejection::kAwaitsSpace)) {
       return std::nullopt;
     }
     to.items.push_back({.sequence = item.sequence(),

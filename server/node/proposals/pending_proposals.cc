@@ -133,8 +133,19 @@ void PendingProposals::OnRejected(uint64_t sequence, Rejection rejection) {
     return Finish(sequence, Dropped{DropReason::kTimeUnknown});
   }
   if (rejection == Rejection::kOneDisk) return Finish(sequence, Dropped{DropReason::kOneDisk});
+  if (rejection == Rejection::kNoSpace) return Finish(sequence, Dropped{DropReason::kNoSpace});
+  if (rejection == Rejection::kShortOfSpace) {
+    return Finish(sequence, Dropped{DropReason::kShortOfSpace});
+  }
   --failed_count_;  // the proposer tries again, so no client sees a failure
   Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->proposal.command});
+}
+
+void PendingProposals::AwaitSpace(uint64_t sequence, uint64_t now_ms) {
+  Entry* const entry = Find(sequence);
+  if (entry == nullptr || entry->stage != Stage::kProposed) return;
+  entry->why_held = DropReason::kShortOfSpace;
+  HoldAgain(sequence, DropReason::kShortOfSpace, now_ms);
 }
 
 void PendingProposals::Finish(uint64_t sequence, ProposalOutcome outcome) {
@@ -231,7 +242,7 @@ void PendingProposals::Settle(uint64_t now_ms) {
     if (now_ms < entry.deadline_ms) {
       first_deadline_ms_ = std::min(first_deadline_ms_, entry.deadline_ms);
     } else if (entry.stage == Stage::kHeld) {
-      Finish(sequence, Dropped{DropReason::kNoLeader});
+      Finish(sequence, Dropped{entry.why_held});
     } else {
       Finish(sequence, Unknown{entry.why});
     }

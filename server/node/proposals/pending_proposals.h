@@ -64,6 +64,8 @@ class PendingProposals {
   void OnAppended(uint64_t sequence, const raft::Position& position);
   void Refused(uint64_t sequence, raft::ProposalRefusal refusal, uint64_t now_ms);
   void OnRejected(uint64_t sequence, Rejection rejection);
+  // Holds the proposal again, because the leader has no room for it yet.
+  void AwaitSpace(uint64_t sequence, uint64_t now_ms);
 
   // OnApplied() ends the proposal whose entry was applied. OnAppliedThrough() must be called after
   // it with the last applied entry. It holds the proposals again that can no longer be applied.
@@ -102,6 +104,7 @@ class PendingProposals {
     Leader leader;
     bool leader_lost = false;  // its leader has lost the leadership, as far as this node knows
     UnknownReason why = UnknownReason::kTimedOut;  // the reason to report if the deadline passes
+    DropReason why_held = DropReason::kNoLeader;   // the same while it is held
   };
 
   [[nodiscard]] uint64_t next_sequence() const { return first_sequence_ + ring_.size(); }

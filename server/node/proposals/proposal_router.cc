@@ -26,12 +26,20 @@ bool MustSurvive(const kv::Command& command) {
          !std::holds_alternative<kv::SessionCloseOp>(op);
 }
 
+bool IsOfCluster(const Proposal& proposal) {
+  const std::optional<kv::Command> command = kv::DecodeCommand(proposal.command.view());
+  return command.has_value() && command->origin.IsCluster();
+}
+
 }  // namespace
 
 void ProposalRouter::Add(std::span<Proposal> proposals, uint64_t now_ms) {
+  const bool is_disk_full = options_.is_disk_full();
   for (Proposal& proposal : proposals) {
     if (proposal.command.size() + kEnvelopeRoomBytes > options_.core->options().entry_bytes_max) {
       std::move(proposal.done)(Dropped{DropReason::kTooLarge});
+    } else if (is_disk_full && !IsOfCluster(proposal)) {
+      std::move(proposal.done)(Dropped{DropReason::kNoLeader});
     } else {
       pending_.Add(std::move(proposal), now_ms);
     }
@@ -103,6 +111,10 @@ Rejection ProposalRouter::Check(const Forward::Item& item) {
   if (!options_.is_time_confirmed() && kv::CountsFromNow(decode().operation))
     return Rejection::kTimeUnknown;
   if (options_.awaits_second_voter() && MustSurvive(decode())) return Rejection::kOneDisk;
+  if (!space_.TakeCredit(item.command.size())) {
+    const Rejection lack = space_.TakeReserve(decode(), item.command.size());
+    if (lack != Rejection::kNone) return lack;
+  }
   return fence_.Admit(item.check) ? Rejection::kNone : Rejection::kOutOfDate;
 }
 
@@ -117,6 +129,7 @@ void ProposalRouter::RefuseForward(NodeId from, const Forward& forward) {
 
 void ProposalRouter::OnStep() {
   const raft::Raft& core = *options_.core;
+  space_.OnStep();
   fence_.OnStep(core.log().last().index, core.role() == raft::Role::kLeader);
 }
 
@@ -152,6 +165,9 @@ void ProposalRouter::OnReply(const ForwardReply& reply, uint64_t now_ms) {
   for (const ForwardReply::Item& item : reply.items) {
     if (!item.index.IsNone()) {
       pending_.OnAppended(item.sequence, {item.index, reply.term});
+    } else if (item.rejection == Rejection::kAwaitsSpace) {
+      pending_.AwaitSpace(item.sequence, now_ms);
+      paused_until_ms_ = now_ms + kRefusedRetryMs;
     } else if (item.rejection != Rejection::kNone) {
       pending_.OnRejected(item.sequence, item.rejection);
     } else {
@@ -165,6 +181,7 @@ void ProposalRouter::OnReply(const ForwardReply& reply, uint64_t now_ms) {
 
 void ProposalRouter::OnLeaderChanged(NodeId old_leader, uint64_t now_ms) {
   paused_until_ms_ = 0;
+  space_.OnLeaderChanged(now_ms);
   if (old_leader.IsNone()) return;
   pending_.OnLeaderLost(old_leader, UnknownReason::kLeaderChanged, now_ms);
 }

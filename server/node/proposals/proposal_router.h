@@ -2,9 +2,9 @@
 //
 // Before each step, the node calls Submit(). On the leader, all proposals that wait then become one
 // batch for the core. A follower forwards them to the leader instead. The leader treats its
-// own proposals and forwarded ones alike: it checks them (CommandGate, WriteFence), puts them into
-// envelopes, and tells the proposer their indexes or why it has refused them. PendingProposals
-// decides their outcomes.
+// own proposals and forwarded ones alike: it checks them (CommandGate, SpaceAdmission, WriteFence),
+// puts them into envelopes, and tells the proposer their indexes or why it has refused them.
+// PendingProposals decides their outcomes.
 //
 // The node owns the router, and it belongs to the node role.
 #pragma once
@@ -25,6 +25,7 @@
 #include "server/node/messages/write_fence.h"
 #include "server/node/proposals/command_gate.h"
 #include "server/node/proposals/pending_proposals.h"
+#include "server/node/proposals/space_admission.h"
 
 namespace keel::node {
 
@@ -40,9 +41,13 @@ class ProposalRouter {
     std::function<kv::TimeStamp()> stamp;
     std::function<bool()> is_time_confirmed;
     std::function<bool()> awaits_second_voter;
+    // A full member applies nothing, so it would never learn the outcome of a client's write.
+    std::function<bool()> is_disk_full = [] { return false; };
   };
   explicit ProposalRouter(Options options)
-      : options_(std::move(options)), pending_(options_.pending) {}
+      : options_(std::move(options)),
+        pending_(options_.pending),
+        space_({options_.pending.self, options_.pending.election_timeout_ms}) {}
 
   // ---- this member's proposals ----
   void Add(std::span<Proposal> proposals, uint64_t now_ms);
@@ -65,6 +70,7 @@ class ProposalRouter {
                                                     uint64_t now_ms);
   // Tells the sender that the core did not get any of these commands and never will.
   void RefuseForward(NodeId from, const Forward& forward);
+  [[nodiscard]] SpaceAdmission& space() { return space_; }
 
   // ---- the core ----
   // Must be called after each step.
@@ -91,6 +97,7 @@ class ProposalRouter {
   const Options options_;
   PendingProposals pending_;
   CommandGate gate_;
+  SpaceAdmission space_;
   WriteFence fence_;
   std::map<uint64_t, Batch> batches_;  // the core has not returned their results yet
   uint64_t next_batch_ = 1;

@@ -67,6 +67,9 @@ void SnapshotReceiver::Discard() {
 // report it as written earlier.
 void SnapshotReceiver::AddNext() {
   if (adding_ || queue_.empty()) return;
+  if (!options_.take_room(queue_.front().size())) {
+    return OnAdded(transfer_, ResourceExhausted("the disk has no room"), /*complete=*/false);
+  }
   adding_ = true;
   options_.roles.transfer->Post(
       [this, transfer = transfer_, incoming = incoming_, bytes = queue_.front()] {

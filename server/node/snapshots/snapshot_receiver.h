@@ -29,6 +29,8 @@ class SnapshotReceiver {
     uint64_t abandoned_ms = 10'000;
     uint64_t give_up_ms = 3'600'000;  // after this long it has given up in any case
     std::function<void(NodeId, const SnapshotAck&)> answer;
+    // Returns whether the disk has room for a chunk of this size.
+    std::function<bool(uint64_t)> take_room = [](uint64_t) { return true; };
   };
   explicit SnapshotReceiver(Options options) : options_(std::move(options)) {}
 

@@ -5,6 +5,13 @@
 
 namespace keel::node {
 
+namespace {
+
+// A follower that is behind, and acknowledges nothing for this long, no longer advances.
+constexpr uint64_t kAdvancePauseMsMax = 3'000;
+
+}  // namespace
+
 LogRetention::LogRetention(const Options& options, LogSizes log)
     : options_(options),
       sizes_(std::move(log)),
@@ -38,6 +45,7 @@ Index LogRetention::FindFarBehind() const {
 
 void LogRetention::ForgetFollowers() {
   followers_.clear();
+  lagging_after_ = Index(UINT64_MAX);
   is_new_leader_ = true;
   far_behind_ = FindFarBehind();
 }
@@ -53,12 +61,19 @@ void LogRetention::TrackFollowers(std::span<const raft::Progress> peers, Index o
                                ? advance_to(std::max(needed_after_, base_))
                                : Consumer();
   needed_after_ = own;
+  lagging_after_ = Index(UINT64_MAX);
   for (const raft::Progress& peer : peers) {
     Consumer& follower = followers_.try_emplace(peer.id, unknown).first->second;
     // The core forgets the match of a follower that restarts, so the last position stays then.
     const bool follows_log = peer.state != raft::FlowState::kSnapshot && !peer.IsRebuilding() &&
                              !peer.match.IsNone() && peer.match >= base_;
-    if (follows_log && peer.match != follower.position) follower = advance_to(peer.match);
+    const bool has_advanced = follows_log && peer.match != follower.position;
+    if (has_advanced) follower = advance_to(peer.match);
+    if (has_advanced || peer.match >= own) follower.advances_until_ms = now_ms + kAdvancePauseMsMax;
+    if (follows_log && !peer.connection_broke && now_ms < follower.advances_until_ms &&
+        sizes_.BytesAfter(peer.match) < options_.lag_bytes_max) {
+      lagging_after_ = std::min(lagging_after_, peer.match);
+    }
     const uint64_t limit_bytes = now_ms < follower.catches_up_until_ms
                                      ? room_bytes_
                                      : std::min(room_bytes_, options_.kept_bytes_max);
@@ -71,7 +86,9 @@ void LogRetention::TrackFollowers(std::span<const raft::Progress> peers, Index o
 }
 
 bool LogRetention::BeginCheck(uint64_t now_ms) {
-  if (now_ms < checked_ms_ + options_.every_ms) return false;
+  const bool must_give_way =
+      sizes_.size_bytes() > std::max(room_bytes_, 2 * options_.kept_bytes_min);
+  if (now_ms < checked_ms_ + options_.every_ms / (must_give_way ? 10 : 1)) return false;
   checked_ms_ = now_ms;
   const uint64_t last_bytes = std::exchange(size_after_check_bytes_, sizes_.size_bytes());
   shrinks_to_bytes_ = last_bytes - std::min(last_bytes, options_.shrink_bytes_max);
@@ -93,15 +110,17 @@ void LogRetention::TrackArchive(Index archived, uint64_t now_ms) {
   archive_hold_bytes_ = now_ms < archive_.catches_up_until_ms ? UINT64_MAX : hold_bytes;
 }
 
-Index LogRetention::Target(Index durable) const {
-  Index needed = needed_after_;
+Index LogRetention::Target(Index durable, Index skipped) const {
+  Index needed = std::max(needed_after_, skipped);
   // All members keep these entries, because the next leader continues the archive.
   if (archive_hold_bytes_ != 0) {
     needed =
         std::min(needed, std::max(archive_.position, sizes_.LowestKeeping(archive_hold_bytes_)));
   }
-  return std::min({durable, std::max(needed, sizes_.LowestKeeping(room_bytes_)),
-                   sizes_.LowestKeeping(std::max(options_.kept_bytes_min, shrinks_to_bytes_))});
+  const Index kept_anyway =
+      sizes_.LowestKeeping(std::max(options_.kept_bytes_min, shrinks_to_bytes_));
+  return std::min({durable, lagging_after_, std::max(needed, sizes_.LowestKeeping(room_bytes_)),
+                   std::max(kept_anyway, skipped)});
 }
 
 }  // namespace keel::node

@@ -32,6 +32,9 @@ class LogRetention {
     uint64_t patience_ms = 0;
     // The log shrinks by at most this much in a period, because writes wait for the deletion.
     uint64_t shrink_bytes_max = uint64_t{256} << 20;
+    // However little room there is, a follower that still advances may lag by this much. Its own
+    // disk may be just as low, and then it could not take a snapshot.
+    uint64_t lag_bytes_max = 0;
   };
   LogRetention(const Options& options, LogSizes log);
 
@@ -54,7 +57,7 @@ class LogRetention {
   [[nodiscard]] Index needed_after() const { return needed_after_; }
   void SetNeededAfter(Index index) { needed_after_ = index; }
 
-  // Returns true once in each period.
+  // Returns true once in each period, and more often while the log exceeds its room.
   [[nodiscard]] bool BeginCheck(uint64_t now_ms);
   struct State {
     Index applied;
@@ -67,12 +70,15 @@ class LogRetention {
   // Must be called in each period. The archive has the entries up to `archived`.
   void TrackArchive(Index archived, uint64_t now_ms);
   // Returns the index up to which the log can be deleted, if the state has it up to `durable`.
-  [[nodiscard]] Index Target(Index durable) const;
+  // No member gets the entries up to `skipped` any more.
+  [[nodiscard]] Index Target(Index durable, Index skipped = {}) const;
+  [[nodiscard]] const LogSizes& sizes() const { return sizes_; }
 
  private:
   struct Consumer {
     Index position;  // it has, or is receiving, everything up to here
     uint64_t catches_up_until_ms = 0;
+    uint64_t advances_until_ms = 0;
   };
   [[nodiscard]] Index FindFarBehind() const;
 
@@ -85,6 +91,7 @@ class LogRetention {
   uint64_t size_after_check_bytes_;
   uint64_t shrinks_to_bytes_ = 0;  // the lowest size for this period
   Index needed_after_;
+  Index lagging_after_{UINT64_MAX};  // see lag_bytes_max
   Consumer archive_;
   uint64_t archive_hold_bytes_ = options_.archive_hold_bytes_max;
   std::map<NodeId, Consumer> followers_;  // empty unless this member leads

@@ -33,6 +33,9 @@ class LogSizes {
 
   [[nodiscard]] Index base() const { return marks_.front().index; }
   [[nodiscard]] uint64_t size_bytes() const { return marks_.back().offset - marks_.front().offset; }
+  [[nodiscard]] uint64_t BytesAfter(Index index) const {
+    return marks_.back().offset - OffsetAt(index);
+  }
   // Returns the lowest index that is followed by at most `size_bytes` of entries.
   [[nodiscard]] Index LowestKeeping(uint64_t size_bytes) const;
 

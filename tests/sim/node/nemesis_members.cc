@@ -119,9 +119,17 @@ bool Nemesis::StartFullDisk() {
   MemberSlot* slot = PickUp();
   if (slot == nullptr || simulation_->phases().IsUnderWay(sim::Phase::kDiskFull)) return false;
   simfs::SimulatedFileSystem& files = slot->member->files();
-  files.SetCapacity(files.UsedBytes() + 1 + prng_.Below(4'096));
+  const uint64_t left_bytes = 1 + prng_.Below(4'096);
+  files.SetCapacity(files.UsedBytes() + left_bytes);
+  // Half of the time, the member measures its disk before a write fails.
+  const bool is_measured = left_bytes % 2 == 0;
+  if (is_measured) {
+    node::Node& node = slot->member->node();
+    node.ReportDisk({left_bytes, 4'096, node.status().applied, /*is_low=*/true});
+  }
   const uint64_t key = slot->member->id().value();
-  Begin(FaultKind::kFullDisk, [this, &files, key] {
+  Begin(FaultKind::kFullDisk, [this, &files, key, slot, is_measured] {
+    if (is_measured && slot->member->IsUp()) slot->member->node().ReportDisk({});
     files.SetCapacity(0);
     simulation_->phases().End(sim::Phase::kDiskFull, key);
   });

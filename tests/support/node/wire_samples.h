@@ -71,6 +71,8 @@ inline std::vector<PeerMessage> EveryKind() {
   all.emplace_back(ChainHashes{{{Index(1024), UINT64_MAX}, {Index(UINT64_MAX), 0}}});
   CoreMessage heartbeat = Core(raft::HeartbeatRequest{Index(4), 5, raft::BootId(6), Index(7)});
   heartbeat.log_needed_after = Index(3);
+  heartbeat.disk = {8, 9, Index(2), true, true};
+  heartbeat.disk_need = DiskNeed::kNeeded;
   all.emplace_back(std::move(heartbeat));
   return all;
 }

@@ -248,7 +248,7 @@ def test_a_cluster_returns_to_the_moment_before_a_mistake(cluster):
 @pytest.mark.cluster(starts=False)
 def test_without_an_archive_writes_continue_until_there_is_a_gap(cluster):
     """While the archive is unavailable, writes succeed and the alarm is on. A full log then causes a gap."""
-    start(cluster, "--archive-hold-bytes=2000000", "--log-kept-bytes=1000000")
+    start(cluster, "--log-kept-bytes=2000000")
     one = cluster.members[0]
     wait_for("a put", lambda: one.put("early", "x"))
     wait_until_archived(cluster)

@@ -11,7 +11,7 @@ import grpc
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.calls import Client, describe, rpc
+from tests.support.calls import Client, describe, equal_hashes, rpc
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.load import Load
 
@@ -34,18 +34,20 @@ class SmallDiskCluster(Cluster):
     def __init__(self, program, **options):
         super().__init__(program, **options)
         self.small = self.members[0]
-        self.mount = self.directory / "disk"
-        self.mount.mkdir()
-        result = subprocess.run(
-            ["mount", "-t", "tmpfs", "-o", f"size={self.disk_bytes}", "keel-faults", str(self.mount)],
-            capture_output=True, text=True, check=False,
-        )
+        self.mount = self.mount_disk("disk", self.disk_bytes)
+        self.small.data_dir = self.mount / self.small.name
+        self.filler = self.mount / "filler"
+
+    def mount_disk(self, name, size_bytes):
+        mount = self.directory / name
+        mount.mkdir()
+        result = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size_bytes}", "keel-faults", str(mount)],
+                                capture_output=True, text=True, check=False)
         if result.returncode != 0:
             shutil.rmtree(self.directory)
             raise AssertionError(f"cannot mount a small disk: {result.stderr.strip()}")
-        self.cleanup.callback(subprocess.run, ["umount", self.mount], capture_output=True, check=False)
-        self.small.data_dir = self.mount / self.small.name
-        self.filler = self.mount / "filler"
+        self.cleanup.callback(subprocess.run, ["umount", mount], capture_output=True, check=False)
+        return mount
 
     def fill(self):
         """Uses up all free space on the disk."""
@@ -72,6 +74,17 @@ class SharedDiskCluster(SmallDiskCluster):
             member.data_dir = self.mount / member.name
 
 
+class UnequalDiskCluster(SmallDiskCluster):
+    """A cluster in which each member has a larger disk than the one before."""
+
+    disk_bytes = 128 << 20
+
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        for member, size_bytes in zip(self.others(self.small), (256 << 20, 384 << 20)):
+            member.data_dir = self.mount_disk(f"disk-{member.name}", size_bytes) / member.name
+
+
 def hand_over(leader, successor):
     """Moves the leadership with MoveLeader, as etcdctl does."""
     with Client([leader]) as client, Client([successor]) as other:
@@ -80,19 +93,19 @@ def hand_over(leader, successor):
     wait_for("another member leads", lambda: not leader.leads())
 
 
-def serve_while_full(cluster, load):
-    """Writes through the other members until the full disk has stopped its member."""
+def serve_while_full(cluster, load, before):
+    """Writes through the other members until the full disk has stopped its member, which must say why."""
     big = "v" * VALUE_BYTES
     with Client(cluster.others(cluster.small)) as client:
         def has_stopped():
             cluster.fill()  # the member frees space now and then
             client.put("disk", big)
-            return not cluster.small.is_running()
-        wait_for("the member with the full disk exits", has_stopped, PATIENCE_S, pause_s=0)
+            return not cluster.small.is_running() or "event=disk_full" in cluster.small.log()[before:]
+        wait_for("the member with the full disk stops", has_stopped, PATIENCE_S, pause_s=0)
     load.wait_writes(20)
-
-
-def demand_clear_words(cluster, before):
+    if cluster.small.is_running():
+        cluster.small.kill()
+        return
     said = cluster.small.log()[before:]
     assert "event=failed" in said and "No space left on device" in said, (
         f"the member did not log that its disk is full:\n{said[-2000:]}")
@@ -100,11 +113,8 @@ def demand_clear_words(cluster, before):
 
 @pytest.mark.cluster(make=SmallDiskCluster)
 def test_a_full_disk_stops_one_member_alone(cluster):
-    """The member with the full disk exits and logs the reason, and clients of the others see no
-    error. After space is free again, the member recovers.
-
-    In production a supervisor restarts a process that has exited. While the disk is full these
-    restarts fail, and they must not damage the data."""
+    """Other files take all the space. The member takes no more entries, or exits if a write fails first. Clients of the
+    others see no error. Restarts on the full disk damage nothing, and the member recovers when space is free again."""
     small = cluster.small
     rest = cluster.others(small)
     with Load(rest, writers=2, readers=1, pause_s=0.01) as load:
@@ -112,13 +122,11 @@ def test_a_full_disk_stops_one_member_alone(cluster):
         if small.leads():
             hand_over(small, rest[0])
         before = len(small.log())
-        serve_while_full(cluster, load)
-        demand_clear_words(cluster, before)
+        serve_while_full(cluster, load, before)
         for _ in range(3):
             before = len(small.log())
             small.start()
-            serve_while_full(cluster, load)
-            demand_clear_words(cluster, before)
+            serve_while_full(cluster, load, before)
         cluster.make_room()
         small.start()
         wait_for(f"{small.name} is healthy again", small.is_healthy, PATIENCE_S)
@@ -289,3 +297,99 @@ def test_a_flood_of_puts_does_not_fill_the_disk(cluster):
 @pytest.mark.heavy
 def test_a_flood_through_all_members_does_not_fill_the_disk(cluster):
     flood(cluster)
+
+
+def flood_with_transactions(cluster, through, make_request, count=256):
+    """Sends requests of a MiB, and checks after each reply that no disk is full. Returns the keys of the acknowledged requests."""
+    running, value = cluster.running(), CHOOSE.randbytes(1 << 20)
+    with Client(through) as client:
+        def send(number):
+            key = f"disk/{number}"
+            try:
+                client.kv.Txn(make_request(key.encode(), value), timeout=PATIENCE_S)
+            except grpc.RpcError as error:
+                # A change of the leader may leave the outcome open.
+                assert error.code() in (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.UNAVAILABLE), describe(error)
+                key = None
+            for member in running:
+                assert member.is_running(), f"{member.name} has exited"
+                assert shutil.disk_usage(member.data_dir).free > 0, f"the disk of {member.name} is full"
+            return key
+        with ThreadPoolExecutor(8) as pool:
+            return set(pool.map(send, range(count))) - {None}
+
+
+def large_put(key, value):
+    return rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=key, value=value))])
+
+
+def delete_with_large_compare(key, value):
+    return rpc.TxnRequest(compare=[rpc.Compare(key=b"missing", target=rpc.Compare.VALUE, value=value)],
+                          success=[rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key))])
+
+
+def make_leader(cluster, member):
+    if not member.leads():
+        hand_over(cluster.leader(), member)
+
+
+def wait_until_equal(cluster):
+    for member in cluster.members:
+        wait_for(f"{member.name} is healthy", member.is_healthy, 2 * PATIENCE_S)
+    wait_for("all members have the same data", lambda: equal_hashes(cluster.members, 0), PATIENCE_S)
+
+
+@pytest.mark.cluster(make=UnequalDiskCluster)
+@pytest.mark.heavy
+def test_a_flood_leaves_the_smallest_disk_behind_and_a_delete_brings_it_back(cluster):
+    """The smallest member leads at first. The others go on without it until the next disk is nearly full."""
+    rest = cluster.others(cluster.small)
+    make_leader(cluster, cluster.small)
+    keys = flood_with_transactions(cluster, rest, large_put)
+    wait_for("the smallest member is full", lambda: "event=disk_full" in cluster.small.log(), PATIENCE_S)
+    with Client([cluster.small]) as client:
+        assert client.status().header.revision < len(keys), "the smallest disk has stopped the cluster"
+    with Client(rest) as client:
+        assert keys <= client.keys("disk/"), "acknowledged writes are lost"
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
+    wait_until_equal(cluster)
+
+
+@pytest.mark.cluster(make=UnequalDiskCluster)
+@pytest.mark.heavy
+def test_with_a_member_down_no_flood_through_the_largest_disk_fills_the_smallest(cluster):
+    small, absent, large = cluster.members
+    make_leader(cluster, large)
+    absent.kill()
+    logged = flood_with_transactions(cluster, [large], delete_with_large_compare)
+    with Client([large]) as client:
+        assert logged, "nothing was admitted"
+        wait_for("the log for the absent member gives way", lambda: client.tries("between", "v", 5), PATIENCE_S)
+        keys = flood_with_transactions(cluster, [large], large_put)
+        keys_of_deletes = flood_with_transactions(cluster, [large, small], delete_with_large_compare, count=64)
+        print(f"  admitted {len(logged)} deletes, {len(keys)} puts, and then {len(keys_of_deletes)} deletes")
+        with Client([small]) as reader:
+            assert keys and keys <= reader.keys("disk/"), "acknowledged writes are lost"
+        delete(client, "disk/", "disk0")
+        wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
+    absent.start()
+    wait_until_equal(cluster)
+
+
+@pytest.mark.cluster(make=SmallDiskCluster, nodes=1)
+@pytest.mark.heavy
+def test_a_disk_full_of_keys_has_room_to_delete_them_all_at_once(cluster):
+    """A delete writes its keys again, so it needs far more space than its request."""
+    with Client(cluster.members) as client:
+        def is_refused():
+            puts = [rpc.PutRequest(key=b"disk/" + CHOOSE.randbytes(400), value=CHOOSE.randbytes(100)) for _ in range(128)]
+            try:
+                client.kv.Txn(rpc.TxnRequest(success=[rpc.RequestOp(request_put=put) for put in puts]), timeout=PATIENCE_S)
+            except grpc.RpcError as error:
+                assert error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED, describe(error)
+                return True
+            return False
+        wait_for("writes are refused", is_refused, PATIENCE_S, pause_s=0)
+        assert delete(client, "disk/", "disk0") > 0, "nothing was stored"
+        wait_until_writable(cluster, client)

@@ -250,7 +250,7 @@ def test_slow_listings_fail_no_restore(cluster):
     assert json.loads(restored.stdout)["revision"] == cluster.load.revision_of(30), "the restored revision"
 
 
-@pytest.mark.cluster(starts=False, extra=["--archive-hold-bytes=1000000", "--log-kept-bytes=1000000", "--log-level=debug"])
+@pytest.mark.cluster(starts=False, extra=["--log-kept-bytes=1000000", "--log-level=debug"])
 def test_the_first_base_may_take_longer_than_the_log_is_held(cluster):
     member, proxy = cluster.members[0], cluster.proxy
     proxy.choose_fault = lambda request: "hang" if request.does("put", "base") else None

@@ -195,6 +195,22 @@ TEST_F(KeyHistory, AChangeIsKeptWhileEitherLimitCoversIt) {
   EXPECT_EQ(start_after({"k/"}), 101U);
 }
 
+TEST_F(KeyHistory, TheSizeLimitDropsTheOldestRevisionsWhateverTheRuleSays) {
+  const auto count_kept = [&](const std::string& limit) {
+    Apply(SettingsOp{{{Setting::kMaxKeptHistoryBytes, SettingAction::kSet, limit}}});
+    const Revision newest = world_.store().state().revision;
+    Compact(newest);
+    return newest.value() -
+           HistoryExtent::Of(*world_.store().view(), {"k/1", ""}).value().start.revision.value();
+  };
+  Apply(KeepHistoryOp{"k/", 1'000'000, 1'000});
+  for (const int puts : {30, 1, 7}) {
+    for (int i = 0; i < puts; ++i) Apply(PutOp{.key = "k/1", .value = std::string(10'000, 'v')});
+    EXPECT_EQ(count_kept("105000"), 10U);
+  }
+  EXPECT_EQ(count_kept("35000"), 3U);
+}
+
 TEST_F(KeyHistory, RefusesOverlappingPrefixesAndTooManyOfThem) {
   const auto keep = [&](const std::string& prefix, uint64_t versions = 1) {
     return world_.Apply(KeepHistoryOp{.prefix = prefix, .versions = versions}).error;

@@ -74,7 +74,6 @@ const Example kExamples[] = {
     {"archive-daily-bases", "0", "-1"},
     {"read-only", "true", "2"},
     {"archive-rehearsal-interval", "0", "24"},
-    {"archive-hold-bytes", "1", "0"},
     {"restore-from", "/a", "s3:/bucket"},
     {"restore-to-time", "2026-11-21T12:00:00Z", "noon", "--restore-from=/a"},
     {"restore-to-revision", "7", "-1", "--restore-from=/a"},

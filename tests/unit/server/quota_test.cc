@@ -190,32 +190,6 @@ TEST(QuotaPlan, FreesWhatTheNewestRevisionHasDeletedEvenIfNothingSeemsToFit) {
   EXPECT_EQ(compactions, 2);
 }
 
-// Three members flood one disk for a minute, and no alarm comes.
-TEST(AllowanceAfter, KeepsAPartOfAnyDiskFree) {
-  for (const uint64_t total_bytes : {128 * kMiB, kGiB, 100 * kGiB}) {
-    DiskRoom disk{.available_bytes = total_bytes,
-                  .free_bytes_min = ShareDisk(total_bytes).free_bytes_min};
-    server_api::WriteAllowance allowance;
-    for (int poll = 0; poll < 2'400; ++poll) {
-      allowance.Renew(AllowanceAfter({.disk = disk, .next_in_us = 25'000}));
-      while (allowance.Take(kMiB)) {
-        disk.available_bytes -= 3 * kMiB;
-        ASSERT_GT(disk.available_bytes, disk.free_bytes_min / 4) << total_bytes;
-      }
-    }
-    EXPECT_TRUE(disk.IsLow()) << "the space must be usable";
-  }
-}
-
-TEST(AllowanceAfter, IsSmallUnderAnyAlarmButNeverZero) {
-  for (const uint64_t available_bytes : {uint64_t{0}, 100 * kGiB, UINT64_MAX}) {
-    const DiskRoom disk{.available_bytes = available_bytes, .free_bytes_min = kGiB};
-    const auto renewal = AllowanceAfter({.disk = disk, .next_in_us = 25'000, .is_full = true});
-    EXPECT_GT(renewal.added_bytes, 0);
-    EXPECT_LE(renewal.saved_bytes_max, static_cast<int64_t>(4 * kMiB));
-  }
-}
-
 TEST(QuotaPlan, DoesNothingWithoutLimits) {
   QuotaPlan plan;
   EXPECT_EQ(plan.Next({.size_bytes = 1'000 * kGiB, .live_bytes = kGiB, .revision = Revision(9)}),

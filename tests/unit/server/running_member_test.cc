@@ -3,14 +3,12 @@
 
 #include <map>
 #include <optional>
-#include <set>
 
 #include "api/keel/console.pb.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
 #include "server/backup/archive_metrics.h"
 #include "server/console_reports.h"
-#include "server/space/space_keepers.h"
 #include "server/telemetry/connection_failures.h"
 #include "server/telemetry/node_log.h"
 #include "server/telemetry/readiness.h"
@@ -27,7 +25,6 @@ class RunningMemberTest : public testing::Test, public node::MemberProber {
   void SetUp() override { ASSERT_TRUE(cluster_.RunUntilSettled() && cluster_.RunUntilEqual()); }
   void Probe(const node::MemberInfo& peer,
              OnceCallback<Result<node::MemberDescription>> done) override {
-    if (silent_.contains(peer.id)) return;
     if (!answers_.contains(peer.id)) return std::move(done)(Unavailable("no answer"));
     std::move(done)(answers_.at(peer.id));
   }
@@ -36,65 +33,10 @@ class RunningMemberTest : public testing::Test, public node::MemberProber {
   Config config_;
   node_test::SimCluster cluster_{node_test::SimCluster::Options()};
   std::map<NodeId, node::MemberDescription> answers_;
-  std::set<NodeId> silent_;
 };
-using SpaceKeepersTest = RunningMemberTest;
 using ConsoleReportsTest = RunningMemberTest;
 using ArchiveRunnerTest = RunningMemberTest;
 using ReadinessTest = RunningMemberTest;
-
-TEST_F(SpaceKeepersTest, OnlyOtherVotersWithRoomCountForTheQuorum) {
-  const auto have_quorum = [&] {
-    std::optional<bool> result;
-    CheckOtherDisks(cluster_.at(0).node().status(), this, [&](bool have) { result = have; });
-    return result;
-  };
-  answers_[id(0)] = {.member = id(0)};
-  answers_[id(1)] = {.member = id(1)};
-  EXPECT_EQ(have_quorum(), false);
-  answers_[id(2)] = {.member = id(2), .is_disk_low = true};
-  EXPECT_EQ(have_quorum(), false);
-  answers_[id(2)] = {.member = id(1)};  // another member has its address
-  EXPECT_EQ(have_quorum(), false);
-  answers_[id(2)] = {.member = id(2)};
-  EXPECT_EQ(have_quorum(), true);
-  silent_ = {id(1)};
-  EXPECT_EQ(have_quorum(), std::nullopt);
-  answers_[id(2)].is_disk_low = true;
-  EXPECT_EQ(have_quorum(), false) << "the missing reply cannot change the result";
-}
-
-// A member raises no alarm until it knows whether the others suffice.
-TEST_F(SpaceKeepersTest, AsksTheOthersAtOnceEachTimeTheDiskBecomesLow) {
-  simfs::SimulatedFileSystem files;
-  ASSERT_TRUE(files.CreateDirectory("/data").ok());
-  ASSERT_TRUE(
-      (*files.OpenWritable("/data/other", OpenMode::kCreateNew))->Preallocate(800'000).ok());
-  node_test::SimExecutor thread(&cluster_.world(), {});
-  server_api::WriteAllowance allowance;
-  int lows = 0;
-  int checks = 0;
-  Quota quota({.node = &cluster_.at(0).node(),
-               .executor = &thread,
-               .bulk = &thread,
-               .pool = &thread,
-               .files = &files,
-               .directories = {"/data"},
-               .on_disk_low = [&](bool is_low) { lows += is_low ? 1 : 0; },
-               .check_others =
-                   [&](const auto& done) {
-                     ++checks;
-                     done(true);
-                   },
-               .allowance = &allowance});
-  quota.Start();
-  for (const uint64_t capacity_bytes : {1'000'000, 1'300'000, 1'000'000}) {
-    files.SetCapacity(capacity_bytes);
-    cluster_.world().RunFor(100'000);
-  }
-  EXPECT_EQ(lows, 2);
-  EXPECT_EQ(checks, 2);
-}
 
 TEST_F(ConsoleReportsTest, WritesItsOwnReportAndFetchesTheOthers) {
   node_test::SimExecutor core(&cluster_.world(), {});

@@ -27,7 +27,14 @@ kv::SettingsOp SetTo(Setting id, const std::string& text) {
 
 TEST(Settings, HaveTheNamesAndDefaultsOfTheFlags) {
   for (const kv::SettingInfo& info : kv::kSettings) {
-    if (info.rule == kv::FlagRule::kNone) continue;
+    if (info.rule == kv::FlagRule::kNone) {
+      const std::map<Setting, uint64_t> defaults = {
+          {Setting::kMaxKeptHistoryBytes, kv::kKeptHistoryBytesDefault},
+          {Setting::kMaxSessionBytes, kv::SessionLimits().table_bytes_max},
+          {Setting::kMaxLeases, kv::kLeasesMaxDefault}};
+      EXPECT_EQ(info.default_text, std::to_string(defaults.at(info.id)));
+      continue;
+    }
     std::string name(info.name);
     std::ranges::replace(name, '-', '_');
     EXPECT_EQ(gflags::GetCommandLineFlagInfoOrDie(name.c_str()).default_value,
@@ -148,15 +155,13 @@ TEST_F(StaleSettingsTest, AFollowerDoesNotEnforceAnOldQuota) {
   idle.SetStalled(true);
   ASSERT_TRUE(files.CreateDirectory("/data").ok());
   files.SetCapacity(uint64_t{1} << 40);
-  server_api::WriteAllowance allowance;
   Quota quota({.node = &stale_->node(),
                .executor = &thread,
                .bulk = &idle,
                .pool = &thread,
                .bytes = 1,
                .files = &files,
-               .directories = {"/data"},
-               .allowance = &allowance});
+               .directories = {"/data"}});
   // The quota gets a measurement, and acts on it only after the change.
   stale_->SetApplyStalled(true);
   quota.Start();

@@ -229,7 +229,7 @@ TEST(NodeOptionsOf, ASmallDiskLimitsTheLogAndTheEngine) {
   Config config;
   config.data_dir = "/data";
   config.archive = "/archive";
-  config.log_kept_bytes = config.archive_hold_bytes = kDiskBytes;
+  config.log_kept_bytes = kDiskBytes;
   const node::NodeOptions options = NodeOptionsOf(config, &disk, &clock);
   EXPECT_EQ(options.log_kept_bytes_max, kDiskBytes / 8);
   EXPECT_EQ(options.archive_hold_bytes_max, kDiskBytes / 8);

@@ -9,7 +9,6 @@
 #include "api/keel/session.pb.h"
 #include "backup/etcd/bolt_reader.h"
 #include "kv/snapshot/snapshot_format.h"
-#include "server/api/call/write_allowance.h"
 #include "tests/support/api/api_cluster.h"
 
 namespace keel::api_test {
@@ -77,33 +76,7 @@ TEST(Maintenance, TheNospaceAlarmRefusesOnlyRequestsThatAddData) {
   EXPECT_TRUE(PutValue(&cluster, "k", "w").ok());
 }
 
-TEST(Maintenance, APutWaitsForItsAllowanceAndADeleteDoesNot) {
-  ApiCluster cluster;
-  server_api::WriteAllowance* const allowance = cluster.server(0).services().write_allowance();
-  allowance->Renew({.added_bytes = 0});
-  pb::PutRequest put;
-  put.set_key("k");
-  Stream leaving(&cluster, "/etcdserverpb.KV/Put", 0, {});
-  Stream waiting(&cluster, "/etcdserverpb.KV/Put", 0, {});
-  for (Stream* call : {&leaving, &waiting}) {
-    call->Send(put);
-    call->CloseWrites();
-  }
-  cluster.RunFor(100'000);
-  leaving.Cancel();
-  pb::DeleteRangeRequest remove;
-  remove.set_key("k");
-  const auto removed =
-      cluster.Call<pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", remove);
-  ASSERT_EQ(removed.status, Status());
-  EXPECT_FALSE(waiting.log().done);
-  allowance->Renew({.added_bytes = 1});
-  pb::PutResponse response;
-  ASSERT_TRUE(waiting.Next(&response));
-  EXPECT_EQ(response.header().revision(), removed.response.header().revision() + 1);
-}
-
-TEST(Maintenance, UnderTheAlarmPutsBeyondTheAllowanceStayOutOfTheLog) {
+TEST(Maintenance, WithoutRoomPutsStayOutOfTheLogAndASessionLearnsTheTruth) {
   ApiCluster cluster;
   const auto open = cluster.Call<api::OpenResponse>("/keel.api.Session/Open", api::OpenRequest());
   ApiCluster::PutOptions repeated;
@@ -111,19 +84,22 @@ TEST(Maintenance, UnderTheAlarmPutsBeyondTheAllowanceStayOutOfTheLog) {
   repeated.metadata.Add({"keel-sequence", "1"});
   repeated.metadata.Add({"keel-nonce", "7"});
   ASSERT_EQ(cluster.Put("k", "v", repeated).status, Status());
-  ASSERT_EQ(Alarm(&cluster, pb::AlarmRequest::ACTIVATE, pb::NOSPACE).status, Status());
+  for (size_t i = 0; i < cluster.size(); ++i) {
+    cluster.sim().at(i).node().ReportDisk({.reserve_bytes = 1 << 20, .is_low = true});
+  }
+  cluster.RunFor(1'000'000);
   const auto last_index = [&] {
     return cluster.Call<pb::StatusResponse>(kMaintenanceService + "Status", pb::StatusRequest())
         .response.raftindex();
   };
-  EXPECT_FALSE(cluster.Put("k", std::string(10'000, 'v')).status.ok());  // ends the allowance
   const uint64_t before = last_index();
   EXPECT_EQ(cluster.Put("k").status.message(), "etcdserver: mvcc: database space exceeded");
   EXPECT_TRUE(cluster.Put("k", "v", repeated)
                   .status.message()
                   .starts_with("etcdserver: too many requests"));
   EXPECT_EQ(last_index(), before);
-  cluster.server(0).services().write_allowance()->Renew({.added_bytes = 1});
+  ASSERT_EQ(Alarm(&cluster, pb::AlarmRequest::ACTIVATE, pb::NOSPACE).status, Status());
+  cluster.RunFor(100'000);
   EXPECT_EQ(cluster.Put("k", "v", repeated).status, Status()) << "it took effect before the alarm";
 }
 

@@ -90,5 +90,39 @@ TEST_F(CatchUpTest, AFullDiskEndsTheWaitForAMember) {
   EXPECT_TRUE(cluster_->world().RunUntil([&] { return LogLength(other) < 100; }, 5'000'000));
 }
 
+class FullMemberTest : public CatchUpTest {
+ protected:
+  // Fills the disk of the leader up to the floor of a member that is not needed.
+  void FallBehind(uint64_t reserve_bytes) {
+    SimCluster::Options options{.seed = 5};
+    options.node.log_kept_bytes_min = options.node.log_kept_bytes_max = 8 << 20;
+    cluster_.emplace(options);
+    ASSERT_TRUE(cluster_->RunUntilSettled() && cluster_->RunUntilEqual());
+    late_ = cluster_->Leader();
+    late_->node().ReportDisk({reserve_bytes / 2, reserve_bytes, Index(), true});
+    workload_.emplace(&*cluster_, Workload::Options{.clients = 2}).Start();
+    ASSERT_TRUE(cluster_->world().RunUntil([&] { return late_->node().status().is_disk_full; },
+                                           20'000'000));
+  }
+};
+
+TEST_F(FullMemberTest, HandsOverAndTakesNoEntriesUntilItHasRoom) {
+  ASSERT_NO_FATAL_FAILURE(FallBehind(/*reserve_bytes=*/8));
+  const Index last = late_->node().status().last;
+  ASSERT_TRUE(cluster_->world().RunUntil(
+      [&] { return cluster_->Leader()->node().status().commit > last + 500; }, 60'000'000));
+  EXPECT_EQ(late_->node().status().last, last);
+  late_->node().ReportDisk({});
+  ExpectToCatchUp(/*snapshots=*/0);
+  EXPECT_FALSE(late_->node().status().is_disk_full);
+}
+
+TEST_F(FullMemberTest, GetsASnapshotIfThatFitsIntoItsReserve) {
+  ASSERT_NO_FATAL_FAILURE(FallBehind(/*reserve_bytes=*/64 << 20));
+  workload_->Stop();
+  EXPECT_TRUE(cluster_->RunUntilEqual());
+  EXPECT_GT(cluster_->Leader()->node().sender().counts()[late_->id()].arrived, 0u);
+}
+
 }  // namespace
 }  // namespace keel::node_test

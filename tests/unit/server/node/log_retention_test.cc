@@ -65,6 +65,15 @@ TEST(LogRetention, OnlyTheDiskLimitsTheLogOfAMemberThatIsCatchingUp) {
   EXPECT_EQ(TargetFor(&retention, 50, now_ms), Index(901));
 }
 
+TEST(LogRetention, WithoutRoomAFollowerMayLagALittleWhileItAdvances) {
+  node::LogRetention retention({.kept_bytes_min = 9'950, .lag_bytes_max = 30'000},
+                               node::LogSizes({.last = kLogEnd, .size_bytes = 100'000}));
+  retention.SetRoom(0);
+  EXPECT_EQ(TargetFor(&retention, 600, 0), Index(901));
+  EXPECT_EQ(TargetFor(&retention, 800, 0), Index(800));
+  EXPECT_EQ(TargetFor(&retention, 800, 60'000), Index(901));
+}
+
 TEST(LogRetention, ANewLeaderWaitsForTheMemberThatTheLastOneWaitedFor) {
   node::LogRetention retention = RetentionOfLog();
   retention.SetNeededAfter(Index(600));

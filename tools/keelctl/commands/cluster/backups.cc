@@ -61,7 +61,7 @@ void CheckArchivers(const Survey& survey, std::vector<Finding>* findings) {
          .what = "the archive is behind: the oldest write that is not archived is " +
                  Fixed(each.metrics.ValueOr("keel_archive_exposure_seconds", 0), 1) + " s old",
          .meaning = "if the cluster is lost now, these writes cannot be restored; the log is "
-                    "kept for the archive up to --archive-hold-bytes",
+                    "kept for the archive up to --log-kept-bytes",
          .advice = "check the bucket or the directory, and look for " + read_log});
   }
 }

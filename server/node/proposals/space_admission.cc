@@ -1,0 +1,195 @@
+#include "server/node/proposals/space_admission.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "kv/command/txn.h"
+#include "raft/quorum.h"
+
+namespace keel::node {
+
+namespace {
+
+// The store writes small values again after the log, and members may share a disk. The next report
+// gives back what was not used.
+constexpr uint64_t kDiskBytesPerLogByte = 4;
+// About what the log adds to a command.
+constexpr uint64_t kLogBytesPerCommand = 96;
+
+constexpr int64_t kReserveCommandBytesMax = int64_t{64} << 10;
+constexpr uint64_t kReserveBytesPerMs = 256;
+
+// Within this time, all running members have measured their disks and reported that.
+constexpr uint64_t kReportsArriveMs = 500;
+// A handover that fails stops the writes for an election timeout.
+constexpr uint64_t kTimeoutsBetweenHandovers = 3;
+
+bool IsRefusedByAlarm(const kv::Operation& operation) {
+  if (const auto* txn = std::get_if<kv::TxnOp>(&operation)) return kv::Puts(*txn);
+  return std::holds_alternative<kv::PutOp>(operation) ||
+         std::holds_alternative<kv::LeaseGrantOp>(operation);
+}
+
+// Returns whether repeating the operation can make the store grow without a limit.
+bool StoresData(const kv::Operation& operation, bool has_alarm) {
+  if (const auto* auth = std::get_if<kv::AuthOp>(&operation)) {
+    return auth->action == kv::AuthAction::kUserAdd || auth->action == kv::AuthAction::kRoleAdd ||
+           auth->action == kv::AuthAction::kRoleGrantPermission;
+  }
+  // Under the alarm, a standby copies only deletes.
+  return std::holds_alternative<kv::CopyOp>(operation) ? !has_alarm : IsRefusedByAlarm(operation);
+}
+
+}  // namespace
+
+void SpaceAdmission::OnReport(NodeId member, const DiskReport& report, uint64_t now_ms) {
+  Member& known = members_[member];
+  known.report = report;
+  known.present_until_ms = now_ms + options_.election_timeout_ms;
+}
+
+void SpaceAdmission::OnPeerLost(NodeId member) {
+  if (members_.contains(member)) members_.at(member).present_until_ms = 0;
+}
+
+void SpaceAdmission::OnLeaderChanged(uint64_t now_ms) {
+  credit_bytes_ = DiskReport::kUnlimitedBytes;  // a follower's core refuses all commands
+  leads_since_ms_ = now_ms;
+  hands_over_at_ms_ = now_ms + kReportsArriveMs;
+  for (auto& [id, member] : members_) member.need = DiskNeed::kUnknown;
+}
+
+bool SpaceAdmission::HasQuorum(const raft::Config& config, const auto& counts) const {
+  const auto ballot_of = [&](NodeId voter) {
+    const auto found = members_.find(voter);
+    const bool is_present = found != members_.end() && found->second.can_commit;
+    return is_present && counts(voter, found->second.report) ? raft::Ballot::kYes
+                                                             : raft::Ballot::kNo;
+  };
+  return raft::CountVotes(config, ballot_of) == raft::VoteResult::kWon;
+}
+
+NodeId SpaceAdmission::Update(const Now& now) {
+  std::erase_if(members_, [&](const auto& one) { return now.config.Find(one.first) == nullptr; });
+  OnReport(options_.self, now.own, now.now_ms);
+  for (auto& [id, member] : members_) {
+    const auto peer = std::ranges::find(now.peers, id, &raft::Progress::id);
+    member.can_commit = now.now_ms < member.present_until_ms &&
+                        (peer == now.peers.end() || peer->health == raft::Health::kWhole);
+    const uint64_t room_bytes =
+        (member.report.RoomAbove(DiskFloor::kWrites) + kDiskBytesPerLogByte - 1) /
+        kDiskBytesPerLogByte;
+    member.credit_bytes =
+        room_bytes - std::min(room_bytes, now.log.BytesAfter(member.report.applied));
+  }
+  // Without a quorum, nobody knows which of the voters will come back.
+  const bool has_quorum = HasQuorum(now.config, [](NodeId, const DiskReport&) { return true; });
+  const auto credit_of = [this](NodeId voter) {
+    const auto found = members_.find(voter);
+    return found != members_.end() && found->second.can_commit ? found->second.credit_bytes : 0;
+  };
+  credit_bytes_ =
+      has_quorum ? raft::MajorityValue(now.config, credit_of) : DiskReport::kUnlimitedBytes;
+  is_out_of_space_ = false;
+  for (auto& [id, member] : members_) {
+    member.need = has_quorum ? FindNeed(now, id) : DiskNeed::kUnknown;
+    const bool is_needed = member.need == DiskNeed::kNeeded;
+    if (is_needed || id == options_.self || (!has_quorum && now.config.IsVoter(id))) {
+      credit_bytes_ = std::min(credit_bytes_, member.credit_bytes);
+    }
+    is_out_of_space_ |= is_needed && member.report.RoomAbove(DiskFloor::kWrites) == 0;
+  }
+  const uint64_t passed_ms = now.now_ms - std::exchange(updated_ms_, now.now_ms);
+  reserve_credit_bytes_ =
+      std::min(reserve_credit_bytes_ + static_cast<int64_t>(passed_ms * kReserveBytesPerMs),
+               kReserveCommandBytesMax);
+  credit_bytes_ -= std::min(credit_bytes_, unlogged_bytes_);
+  has_alarm_ = std::ranges::any_of(
+      now.alarms, [](const auto& alarm) { return alarm.first == kv::AlarmKind::kNoSpace; });
+  return ChooseSuccessor(now);
+}
+
+DiskNeed SpaceAdmission::FindNeed(const Now& now, NodeId id) const {
+  const auto is_other_with_room = [&](NodeId voter, const DiskReport& report) {
+    return voter != id && !report.is_low && !report.is_full;
+  };
+  if (!now.config.IsVoter(id) || HasQuorum(now.config, is_other_with_room)) return DiskNeed::kSpare;
+  // A needed member compacts the history, which cannot be undone. So wait for all reports.
+  const Member& member = members_.at(id);
+  if (!member.can_commit || now.now_ms < leads_since_ms_ + kReportsArriveMs) {
+    return DiskNeed::kUnknown;
+  }
+  // A member that has fallen behind for lack of room cannot apply the deletes that would end its
+  // alarm. So it counts only if there is no quorum without it.
+  const auto keeps_up = [&](NodeId voter, const DiskReport& report) {
+    const bool has_room = !report.is_full && report.RoomAbove(DiskFloor::kSpareMember) > 0;
+    return voter == options_.self || has_room ||
+           (report.applied >= now.log.base() &&
+            now.log.BytesAfter(report.applied) <= kShortBacklogBytes);
+  };
+  const bool is_needed = keeps_up(id, member.report) || !HasQuorum(now.config, keeps_up);
+  return is_needed ? DiskNeed::kNeeded : DiskNeed::kSpare;
+}
+
+// The wait avoids a useless handover when all disks become low together.
+NodeId SpaceAdmission::ChooseSuccessor(const Now& now) {
+  if (!now.own.is_low || NeedOf(options_.self) != DiskNeed::kSpare) {
+    hands_over_at_ms_ = std::max(hands_over_at_ms_, now.now_ms + kReportsArriveMs);
+  }
+  if (now.now_ms < hands_over_at_ms_) return {};
+  hands_over_at_ms_ = now.now_ms + kTimeoutsBetweenHandovers * options_.election_timeout_ms;
+  NodeId best;
+  for (const auto& [id, member] : members_) {
+    if (!member.can_commit || member.report.is_low || !now.config.IsVoter(id)) continue;
+    if (best.IsNone() || member.report.applied > members_.at(best).report.applied) best = id;
+  }
+  return best;
+}
+
+DiskNeed SpaceAdmission::NeedOf(NodeId member) const {
+  const auto found = members_.find(member);
+  return found == members_.end() ? DiskNeed::kUnknown : found->second.need;
+}
+
+Index SpaceAdmission::FindEntryToSkip(std::span<const raft::Progress> peers,
+                                      const std::function<uint64_t()>& state_bytes) const {
+  Index skipped;
+  for (const raft::Progress& peer : peers) {
+    const auto found = members_.find(peer.id);
+    if (found == members_.end()) continue;
+    const DiskReport& report = found->second.report;
+    if (report.is_full && report.is_low && state_bytes() < report.RoomAbove(DiskFloor::kLowest)) {
+      skipped = std::max(skipped, peer.match.Next());
+    }
+  }
+  return skipped;
+}
+
+bool SpaceAdmission::TakeCredit(uint64_t size_bytes) {
+  if (credit_bytes_ == 0) return false;
+  credit_bytes_ -= std::min(credit_bytes_, size_bytes + kLogBytesPerCommand);
+  unlogged_bytes_ += size_bytes + kLogBytesPerCommand;
+  return true;
+}
+
+Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_bytes) {
+  const bool stores_data = StoresData(command.operation, has_alarm_);
+  // No flood of clients may delay an alarm, a compaction or an expiry.
+  if (command.origin.IsCluster() && !stores_data) return Rejection::kNone;
+  const auto cost_bytes = static_cast<int64_t>(size_bytes + kLogBytesPerCommand);
+  const bool may_use_reserve = !stores_data && cost_bytes <= kReserveCommandBytesMax;
+  // Only the log can tell whether an earlier attempt in a session has taken effect. Under the alarm
+  // such a write stores nothing, so it may have what the deletes leave over.
+  const bool has_session = !command.origin.session.IsNone();
+  const bool may_ask_log = has_session && has_alarm_ && IsRefusedByAlarm(command.operation) &&
+                           reserve_credit_bytes_ - cost_bytes >= kReserveCommandBytesMax / 2;
+  if (may_ask_log || (may_use_reserve && reserve_credit_bytes_ > 0)) {
+    reserve_credit_bytes_ -= cost_bytes;
+    return Rejection::kNone;
+  }
+  if (may_use_reserve || !is_out_of_space_) return Rejection::kAwaitsSpace;
+  return has_session ? Rejection::kShortOfSpace : Rejection::kNoSpace;
+}
+
+}  // namespace keel::node

@@ -1,0 +1,92 @@
+// Lets a command into the leader's log only if it fits on the disks that the quorum needs.
+//
+// Each member reports its free space, and how much of the log that includes. The leader subtracts
+// all later entries, so an old report only makes it more careful. The smallest result among the
+// leader and the needed voters is the credit, from which each command is paid. Votes carry reports
+// too, so a new leader has those of a quorum.
+//
+// Without credit, small commands that store no data still pass at a low rate. They cannot use up
+// the reserve, because a member with a low disk deletes its log as soon as it is applied.
+//
+// This class decides and does no I/O. The ProposalRouter owns it, and it belongs to the node role.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <span>
+
+#include "kv/command/command.h"
+#include "kv/store/alarms.h"
+#include "raft/config.h"
+#include "raft/progress.h"
+#include "server/node/messages/disk_report.h"
+#include "server/node/messages/outcome.h"
+#include "server/node/storage/log_sizes.h"
+
+namespace keel::node {
+
+class SpaceAdmission {
+ public:
+  struct Options {
+    NodeId self;
+    uint64_t election_timeout_ms = 0;  // a member that is silent for this long is absent
+  };
+  explicit SpaceAdmission(const Options& options) : options_(options) {}
+
+  void OnReport(NodeId member, const DiskReport& report, uint64_t now_ms);
+  void OnPeerLost(NodeId member);
+  void OnLeaderChanged(uint64_t now_ms);
+
+  struct Now {
+    const raft::Config& config;
+    std::span<const raft::Progress> peers;
+    const LogSizes& log;
+    DiskReport own;
+    kv::Alarms::Raised alarms;
+    uint64_t now_ms = 0;
+  };
+  // Computes the credit anew. The leader calls it many times a second. Returns the member that
+  // should take over because this one's disk is low, or none.
+  [[nodiscard]] NodeId Update(const Now& now);
+  [[nodiscard]] DiskNeed NeedOf(NodeId member) const;
+  // Returns the first entry that a full member lacks, if it has room for a snapshot of this size
+  // instead. That is how it recovers after keys were deleted: the deletes are behind the entries
+  // that do not fit.
+  [[nodiscard]] Index FindEntryToSkip(std::span<const raft::Progress> peers,
+                                      const std::function<uint64_t()>& state_bytes) const;
+
+  // Pays for a command if any credit is left, so that no command is too large.
+  [[nodiscard]] bool TakeCredit(uint64_t size_bytes);
+  // Decides about a command for which TakeCredit() has failed.
+  [[nodiscard]] Rejection TakeReserve(const kv::Command& command, uint64_t size_bytes);
+  // The admitted commands are in the log now.
+  void OnStep() { unlogged_bytes_ = 0; }
+
+ private:
+  struct Member {
+    DiskReport report;
+    uint64_t present_until_ms = 0;
+    // Update() sets the rest.
+    bool can_commit = false;
+    uint64_t credit_bytes = 0;
+    DiskNeed need = DiskNeed::kUnknown;
+  };
+  // Counts the voters that can commit, and for which `counts(id, report)` is true.
+  [[nodiscard]] bool HasQuorum(const raft::Config& config, const auto& counts) const;
+  [[nodiscard]] DiskNeed FindNeed(const Now& now, NodeId id) const;
+  [[nodiscard]] NodeId ChooseSuccessor(const Now& now);
+
+  const Options options_;
+  std::map<NodeId, Member> members_;
+  uint64_t credit_bytes_ = DiskReport::kUnlimitedBytes;
+  uint64_t unlogged_bytes_ = 0;  // paid for, but not yet in the log
+  int64_t reserve_credit_bytes_ = 0;
+  bool is_out_of_space_ = false;  // a needed disk has no room, so waiting would not help
+  bool has_alarm_ = false;
+  uint64_t leads_since_ms_ = 0;
+  uint64_t updated_ms_ = 0;
+  uint64_t hands_over_at_ms_ = 0;
+};
+
+}  // namespace keel::node

@@ -1,0 +1,69 @@
+#include "server/node/storage/own_disk.h"
+
+#include <utility>
+#include <variant>
+
+namespace keel::node {
+
+namespace {
+
+// Without these pauses, the leader would send the same megabytes again and again.
+constexpr uint64_t kFullAppendPauseMs = 1'000;
+constexpr uint64_t kFullSnapshotPauseMs = 10'000;
+// The store writes small values and their keys again after the log.
+constexpr uint64_t kStoredBytesPerLogByte = 3;
+
+// A spare member that is full waits for its whole reserve. Otherwise it would creep up to its floor
+// between LevelDB's compactions, and leave no room for the next one.
+uint64_t RoomForEntries(const DiskReport& disk, DiskNeed need) {
+  if (need == DiskNeed::kNeeded) return disk.RoomAbove(DiskFloor::kLowest);
+  if (disk.is_full && disk.is_low) return 0;
+  return disk.RoomAbove(DiskFloor::kSpareMember) / kStoredBytesPerLogByte;
+}
+
+}  // namespace
+
+void OwnDisk::OnMeasured(const DiskReport& measured) {
+  const bool was_full = report_.is_full;
+  report_ = measured;
+  report_.is_full = was_full;
+  snapshot_bytes_ = 0;
+}
+
+void OwnDisk::SetNeed(DiskNeed need) {
+  if (std::exchange(need_, need) != need) drops_appends_until_ms_ = 0;
+}
+
+void OwnDisk::OnLeaderChanged(bool leads) {
+  SetNeed(DiskNeed::kUnknown);
+  if (leads) report_.is_full = false;
+}
+
+bool OwnDisk::TakeMessage(const raft::Message& message, const LogSizes& log, uint64_t now_ms) {
+  const auto* append = std::get_if<raft::AppendRequest>(&message.body);
+  if (append == nullptr) return true;
+  if (now_ms < drops_appends_until_ms_) return false;
+  if (append->entries.empty()) return true;
+  uint64_t size_bytes = 0;
+  for (const raft::Entry& entry : append->entries) size_bytes += raft::CostBytes(entry);
+  const uint64_t room_bytes = RoomForEntries(report_, need_);
+  // However little is left, the quorum must commit a new leader's first entry, and deletes.
+  const bool is_vital = need_ != DiskNeed::kSpare && size_bytes <= kShortBacklogBytes;
+  // Nothing may follow a repeated append, so dropping it could leave the member full for ever.
+  const bool is_new = log.BytesAfter(append->entries.back().index.Prev()) == 0;
+  report_.is_full =
+      is_new && !is_vital && log.BytesAfter(report_.applied) + size_bytes > room_bytes;
+  if (report_.is_full) drops_appends_until_ms_ = now_ms + kFullAppendPauseMs;
+  return !report_.is_full;
+}
+
+bool OwnDisk::TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms) {
+  if (now_ms < refuses_snapshots_until_ms_) return false;
+  snapshot_bytes_ += size_bytes;
+  if (snapshot_bytes_ <= report_.RoomAbove(DiskFloor::kLowest)) return true;
+  report_.is_full = true;
+  refuses_snapshots_until_ms_ = now_ms + kFullSnapshotPauseMs;
+  return false;
+}
+
+}  // namespace keel::node

@@ -1,0 +1,48 @@
+// The last measurement of this member's disk, and what the member may still take from its leader.
+//
+// The leader admits only what fits on the disks that the quorum needs
+// (server/node/proposals/space_admission.h). Any other member, such as a learner, protects itself:
+// it drops entries that do not fit, as if the network had lost them, and refuses such snapshots.
+// It is then *full*, and the leader's ordinary retries let it catch up when there is room again.
+//
+// This class decides and does no I/O. The node owns it, and it belongs to the node role.
+#pragma once
+
+#include <cstdint>
+
+#include "raft/message.h"
+#include "server/node/messages/disk_report.h"
+#include "server/node/storage/log_sizes.h"
+
+namespace keel::node {
+
+class OwnDisk {
+ public:
+  void OnMeasured(const DiskReport& measured);
+  void SetNeed(DiskNeed need);
+  void OnLeaderChanged(bool leads);
+
+  // Returns false for an append that the member must drop.
+  [[nodiscard]] bool TakeMessage(const raft::Message& message, const LogSizes& log,
+                                 uint64_t now_ms);
+  [[nodiscard]] bool TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms);
+  void OnSnapshotInstalled() { report_.is_full = false; }
+
+  // A member with a low disk leaves the leadership to others, as does one with another handicap.
+  void SetOtherHandicap(bool has_one) { has_other_handicap_ = has_one; }
+  [[nodiscard]] bool IsHandicapped() const { return report_.is_low || has_other_handicap_; }
+
+  [[nodiscard]] const DiskReport& report() const { return report_; }
+  [[nodiscard]] bool is_full() const { return report_.is_full; }
+  [[nodiscard]] DiskNeed need() const { return need_; }
+
+ private:
+  DiskReport report_;
+  DiskNeed need_ = DiskNeed::kUnknown;
+  bool has_other_handicap_ = false;
+  uint64_t snapshot_bytes_ = 0;  // taken since the measurement
+  uint64_t drops_appends_until_ms_ = 0;
+  uint64_t refuses_snapshots_until_ms_ = 0;
+};
+
+}  // namespace keel::node

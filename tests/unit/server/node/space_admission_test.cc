@@ -1,0 +1,158 @@
+#include "server/node/proposals/space_admission.h"
+
+#include <gtest/gtest.h>
+
+#include <map>
+
+#include "server/node/storage/own_disk.h"
+
+namespace keel::node {
+namespace {
+
+// Member 1 leads. Each disk has a reserve of 32 MiB, so writes end at 24 MiB.
+class SpaceAdmissionTest : public testing::Test {
+ protected:
+  static constexpr uint64_t kMiB = 1 << 20;
+
+  [[nodiscard]] DiskReport Free(uint64_t mib) const {
+    return {mib * kMiB, 32 * kMiB, last_, mib < 32};
+  }
+  NodeId Update(uint64_t after_ms = 500) {
+    now_ms_ += after_ms;
+    for (const auto& [id, report] : disks_) admission_.OnReport(NodeId(id), report, now_ms_);
+    return admission_.Update({config_, {}, log_, disks_.at(1), {}, now_ms_});
+  }
+  // Returns how many commands of a MiB are admitted.
+  int Flood(uint64_t after_ms = 500) {
+    Update(after_ms);
+    int count = 0;
+    for (; count < 1'000 && admission_.TakeCredit(kMiB); ++count)
+      log_.Append(last_ = last_.Next(), kMiB);
+    admission_.OnStep();
+    return count;
+  }
+  Rejection Ask(const kv::Operation& operation, uint64_t bytes = 100,
+                const kv::Origin& origin = {}) {
+    return admission_.TakeReserve({origin, operation}, bytes);
+  }
+  [[nodiscard]] DiskNeed NeedOf(uint64_t id) const { return admission_.NeedOf(NodeId(id)); }
+
+  raft::Config config_ = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
+  SpaceAdmission admission_{{.self = NodeId(1), .election_timeout_ms = 1'000}};
+  LogSizes log_{LogSizes::Start()};
+  Index last_;
+  uint64_t now_ms_ = 0;
+  std::map<uint64_t, DiskReport> disks_ = {{1, Free(4'000)}, {2, Free(424)}, {3, Free(64)}};
+};
+
+TEST_F(SpaceAdmissionTest, TheBestQuorumSetsTheLimitAndAnOldReportGivesNothingBack) {
+  EXPECT_EQ(Flood(), 100);
+  EXPECT_EQ(Flood(), 0);
+  EXPECT_EQ(Ask(kv::PutOp()), Rejection::kAwaitsSpace);
+  disks_[2] = Free(324);
+  EXPECT_EQ(Flood(), 75);
+}
+
+TEST_F(SpaceAdmissionTest, CommandsOnTheirWayToTheLogStayPaid) {
+  Update();
+  ASSERT_TRUE(admission_.TakeCredit(100 * kMiB));
+  EXPECT_EQ(Flood(), 0);
+}
+
+TEST_F(SpaceAdmissionTest, TheRoomOfASilentMemberDoesNotCount) {
+  Update();
+  EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);
+  disks_.erase(2);
+  EXPECT_EQ(Flood(1'000), 10);
+  EXPECT_EQ(NeedOf(3), DiskNeed::kNeeded);
+  disks_.erase(3);
+  EXPECT_EQ(Flood(1'000), 0) << "without a quorum, the smallest disk counts";
+}
+
+TEST_F(SpaceAdmissionTest, ANewLeaderLimitsWritesAtOnceButWaitsBeforeItBlamesADisk) {
+  disks_.erase(2);
+  EXPECT_EQ(Flood(0), 10);
+  EXPECT_EQ(NeedOf(3), DiskNeed::kUnknown);
+}
+
+TEST_F(SpaceAdmissionTest, ALearnerLimitsNothing) {
+  config_ = raft::Config::OfMembers(
+      {{.id = NodeId(1), .votes = true}, {.id = NodeId(3), .learns = true}});
+  EXPECT_EQ(Flood(), 994);
+  EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);
+}
+
+TEST_F(SpaceAdmissionTest, AMemberThatWasLeftBehindCountsOnlyAsTheLastResort) {
+  disks_[3] = Free(16);
+  EXPECT_EQ(Flood(), 100);
+  disks_[2] = Free(28);
+  EXPECT_EQ(Flood(), 1);
+  EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);
+  disks_.erase(2);
+  Update(1'000);
+  EXPECT_EQ(NeedOf(3), DiskNeed::kNeeded);
+}
+
+TEST_F(SpaceAdmissionTest, ALowLeaderHandsOverOnlyIfTheOthersHaveRoom) {
+  disks_[1] = disks_[3] = Free(24);
+  EXPECT_EQ(Update(), NodeId());
+  EXPECT_EQ(Ask(kv::PutOp()), Rejection::kNoSpace);
+  disks_[3] = Free(64);
+  EXPECT_EQ(Update(), NodeId(2));
+  EXPECT_EQ(Flood(), 0);
+  EXPECT_EQ(Ask(kv::PutOp()), Rejection::kAwaitsSpace);
+}
+
+TEST_F(SpaceAdmissionTest, TheReserveIsForSmallCommandsThatStoreNothingAndComesBack) {
+  disks_[2] = disks_[3] = Free(24);
+  EXPECT_EQ(Flood(), 0);
+  EXPECT_EQ(Ask(kv::LeaseGrantOp()), Rejection::kNoSpace);
+  EXPECT_EQ(Ask(kv::TxnOp(), kMiB), Rejection::kNoSpace);
+  EXPECT_EQ(Ask(kv::PutOp(), 100, {.session = kv::SessionId(1)}), Rejection::kShortOfSpace);
+  EXPECT_EQ(Ask(kv::SessionOpenOp()), Rejection::kNone);
+  for (int i = 0; i < 1'000; ++i) Ask(kv::DeleteRangeOp());
+  EXPECT_EQ(Ask(kv::DeleteRangeOp()), Rejection::kAwaitsSpace);
+  EXPECT_EQ(Ask(kv::CompactOp(), 100, kv::Origin::OfCluster()), Rejection::kNone);
+  Update(50);
+  EXPECT_EQ(Ask(kv::DeleteRangeOp()), Rejection::kNone);
+}
+
+using OwnDiskTest = SpaceAdmissionTest;
+
+TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
+  const auto takes = [&](DiskNeed need, const DiskReport& measured, size_t bytes) {
+    OwnDisk disk;
+    disk.OnMeasured(measured);
+    disk.SetNeed(need);
+    const raft::Entry entry{.index = Index(1), .payload = Payload::Of(std::string(bytes, 'v'))};
+    return disk.TakeMessage({.body = raft::AppendRequest{.entries = {entry}}}, log_, 0);
+  };
+  EXPECT_TRUE(takes(DiskNeed::kSpare, Free(20), kMiB));
+  EXPECT_FALSE(takes(DiskNeed::kSpare, Free(16), 1));
+  EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(16), kMiB));
+  EXPECT_FALSE(takes(DiskNeed::kNeeded, Free(4), kMiB));
+  EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(0), 100));
+}
+
+TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {
+  OwnDisk disk;
+  disk.SetNeed(DiskNeed::kSpare);
+  const raft::Message append{.body = raft::AppendRequest{.entries = {{.index = Index(1)}}}};
+  for (const uint64_t mib : {16, 30, 40}) {
+    disk.OnMeasured(Free(mib));
+    EXPECT_EQ(disk.TakeMessage(append, log_, now_ms_ += 1'000), mib == 40);
+  }
+}
+
+TEST_F(OwnDiskTest, ASnapshotEndsBeforeTheDiskIsFullAndIsTriedAgainLater) {
+  OwnDisk disk;
+  disk.OnMeasured(Free(16));
+  EXPECT_TRUE(disk.TakeSnapshotChunk(12 * kMiB, 0));
+  EXPECT_FALSE(disk.TakeSnapshotChunk(1, 0));
+  disk.OnMeasured(Free(16));
+  EXPECT_FALSE(disk.TakeSnapshotChunk(1, 1'000));
+  EXPECT_TRUE(disk.TakeSnapshotChunk(1, 10'000));
+}
+
+}  // namespace
+}  // namespace keel::node

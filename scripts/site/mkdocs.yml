@@ -77,6 +77,7 @@ nav:
           - Java: client/java/README.md
       - Operation:
           - keeld and its flags: docs/reference/operations.md
+          - Limits: docs/reference/limits.md
           - Members: docs/reference/membership.md
           - Security: docs/reference/security.md
           - Metrics: docs/reference/metrics.md

@@ -36,7 +36,7 @@ class Attack:
     messages: int = 1  # in each call
     result: str = OK  # of the writer's call; it shows that the request gets as far as it should
     in_session: bool = False
-    # Every lookup next to such a key copies it, once LevelDB has moved it to a table (docs/reference/operations.md). These attacks come last,
+    # Every lookup next to such a key copies it, once LevelDB has moved it to a table (docs/reference/limits.md). These attacks come last,
     # so that the cost of the others does not depend on that moment.
     leaves_long_key: bool = False
 

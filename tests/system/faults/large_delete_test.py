@@ -15,7 +15,7 @@ KEYS = 1_000_000
 ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 # Applied at once, the delete takes more than 300 MiB.
 MORE_MEMORY_MAX = 128 << 20
-# The member first tries the delete with two small budgets (server/api/services/proposer.h). These entries change nothing.
+# The member first tries the delete with two small budgets (server/api/limits/write_budget.h). These entries change nothing.
 ENTRIES = 3
 
 pytestmark = [pytest.mark.heavy, pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, "--max-txn-ops=1000"])]

@@ -187,7 +187,7 @@ void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
   }
   const bool is_heartbeat = std::holds_alternative<raft::HeartbeatRequest>(message.body);
   if (is_heartbeat && message.term >= core_.term()) disk_.SetNeed(wrapped->disk_need);
-  if (from == core_.leader() && !disk_.TakeMessage(message, retention_.sizes(), NowMs())) return;
+  if (from == core_.leader() && !disk_.TakeMessage(&message, retention_.sizes(), NowMs())) return;
   if (installation_.MayPassToCore(message)) steps_.Add(std::move(message));
 }
 
@@ -438,6 +438,7 @@ void Node::UpdateAdmission() {
   const NodeId successor = proposals_.space().Update(
       {core_.config(), core_.peers(), retention_.sizes(), disk_.report(), alarms(), NowMs()});
   disk_.SetNeed(proposals_.space().NeedOf(id()));
+  proposals_.LowerOrphanedAlarm(NowMs());
   if (!successor.IsNone()) steps_.Add(raft::TransferLeadership{successor});
 }
 

@@ -11,9 +11,10 @@ namespace keel::node {
 
 // How many eighths of a disk's reserve must stay free.
 enum class DiskFloor : uint8_t {
-  kWrites = 6,       // the leader admits only small commands that store no data
-  kSpareMember = 4,  // a member that the quorum does not need takes no more entries
-  kLowest = 1,       // no member takes a snapshot or a long backlog of entries
+  kWrites = 6,        // the leader admits only small commands that store no data
+  kSpareMember = 4,   // a member that the quorum does not need takes no more entries
+  kNeededMember = 2,  // no member takes a long backlog of entries
+  kLowest = 1,        // no member takes a snapshot
 };
 
 // A member that lacks no more of the log than this counts as up to date.

@@ -18,6 +18,8 @@ class CommandGate {
  public:
   // `version` is the newest one that both the cluster and this member's release allow.
   [[nodiscard]] Rejection Check(std::string_view command, uint32_t version);
+  // Returns RewrittenBytesMax of the last command that has passed.
+  [[nodiscard]] uint64_t rewritten_bytes() const { return rewritten_bytes_; }
 
  private:
   // The command keeps its memory for the next one, until this many bytes have passed through it.
@@ -25,6 +27,7 @@ class CommandGate {
 
   kv::Command decoded_;
   size_t decoded_bytes_ = 0;
+  uint64_t rewritten_bytes_ = 0;
 };
 
 }  // namespace keel::node

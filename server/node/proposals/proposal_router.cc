@@ -111,7 +111,7 @@ Rejection ProposalRouter::Check(const Forward::Item& item) {
   if (!options_.is_time_confirmed() && kv::CountsFromNow(decode().operation))
     return Rejection::kTimeUnknown;
   if (options_.awaits_second_voter() && MustSurvive(decode())) return Rejection::kOneDisk;
-  if (!space_.TakeCredit(item.command.size())) {
+  if (!space_.TakeCredit(item.command.size(), gate_.rewritten_bytes())) {
     const Rejection lack = space_.TakeReserve(decode(), item.command.size());
     if (lack != Rejection::kNone) return lack;
   }
@@ -127,9 +127,19 @@ void ProposalRouter::RefuseForward(NodeId from, const Forward& forward) {
   options_.transport->Send(from, Traffic::kBulk, std::move(reply));
 }
 
+void ProposalRouter::LowerOrphanedAlarm(uint64_t now_ms) {
+  const NodeId member = space_.TakeOrphanedAlarm();
+  if (member.IsNone()) return;
+  const kv::AlarmOp lower{.raise = false, .kind = kv::AlarmKind::kNoSpace, .member = member};
+  pending_.Add({.command = Payload::Of(kv::EncodeClusterCommand(lower)),
+                .essential = true,
+                .done = [](const ProposalOutcome&) {}},
+               now_ms);
+}
+
 void ProposalRouter::OnStep() {
   const raft::Raft& core = *options_.core;
-  space_.OnStep();
+  space_.OnStep(core.log().last().index);
   fence_.OnStep(core.log().last().index, core.role() == raft::Role::kLeader);
 }
 

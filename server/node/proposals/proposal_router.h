@@ -71,6 +71,8 @@ class ProposalRouter {
   // Tells the sender that the core did not get any of these commands and never will.
   void RefuseForward(NodeId from, const Forward& forward);
   [[nodiscard]] SpaceAdmission& space() { return space_; }
+  // Call it after SpaceAdmission::Update.
+  void LowerOrphanedAlarm(uint64_t now_ms);
 
   // ---- the core ----
   // Must be called after each step.

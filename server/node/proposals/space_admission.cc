@@ -22,6 +22,8 @@ constexpr uint64_t kReserveBytesPerMs = 256;
 
 // Within this time, all running members have measured their disks and reported that.
 constexpr uint64_t kReportsArriveMs = 500;
+// A member that only restarts keeps its alarm.
+constexpr uint64_t kOrphanedAlarmMs = 10'000;
 // A handover that fails stops the writes for an election timeout.
 constexpr uint64_t kTimeoutsBetweenHandovers = 3;
 
@@ -50,12 +52,15 @@ void SpaceAdmission::OnReport(NodeId member, const DiskReport& report, uint64_t 
 }
 
 void SpaceAdmission::OnPeerLost(NodeId member) {
-  if (members_.contains(member)) members_.at(member).present_until_ms = 0;
+  if (members_.contains(member))
+    members_.at(member).present_until_ms =
+        std::min(members_.at(member).present_until_ms, updated_ms_);
 }
 
 void SpaceAdmission::OnLeaderChanged(uint64_t now_ms) {
   credit_bytes_ = DiskReport::kUnlimitedBytes;  // a follower's core refuses all commands
   leads_since_ms_ = now_ms;
+  rewritten_ = {};
   hands_over_at_ms_ = now_ms + kReportsArriveMs;
   for (auto& [id, member] : members_) member.need = DiskNeed::kUnknown;
 }
@@ -73,6 +78,7 @@ bool SpaceAdmission::HasQuorum(const raft::Config& config, const auto& counts) c
 NodeId SpaceAdmission::Update(const Now& now) {
   std::erase_if(members_, [&](const auto& one) { return now.config.Find(one.first) == nullptr; });
   OnReport(options_.self, now.own, now.now_ms);
+  Index measured(UINT64_MAX);
   for (auto& [id, member] : members_) {
     const auto peer = std::ranges::find(now.peers, id, &raft::Progress::id);
     member.can_commit = now.now_ms < member.present_until_ms &&
@@ -80,9 +86,14 @@ NodeId SpaceAdmission::Update(const Now& now) {
     const uint64_t room_bytes =
         (member.report.RoomAbove(DiskFloor::kWrites) + kDiskBytesPerLogByte - 1) /
         kDiskBytesPerLogByte;
-    member.credit_bytes =
-        room_bytes - std::min(room_bytes, now.log.BytesAfter(member.report.applied));
+    const uint64_t unmeasured_bytes =
+        now.log.BytesAfter(member.report.applied) +
+        rewritten_.After(member.report.applied) / kDiskBytesPerLogByte;
+    member.credit_bytes = room_bytes - std::min(room_bytes, unmeasured_bytes);
+    if (member.can_commit && !member.report.is_full && member.report.reserve_bytes != 0)
+      measured = std::min(measured, member.report.applied);
   }
+  rewritten_.ForgetThrough(std::max(measured, now.log.base()));
   // Without a quorum, nobody knows which of the voters will come back.
   const bool has_quorum = HasQuorum(now.config, [](NodeId, const DiskReport&) { return true; });
   const auto credit_of = [this](NodeId voter) {
@@ -107,7 +118,22 @@ NodeId SpaceAdmission::Update(const Now& now) {
   credit_bytes_ -= std::min(credit_bytes_, unlogged_bytes_);
   has_alarm_ = std::ranges::any_of(
       now.alarms, [](const auto& alarm) { return alarm.first == kv::AlarmKind::kNoSpace; });
+  if (has_alarm_) FindOrphanedAlarm(now);
   return ChooseSuccessor(now);
+}
+
+void SpaceAdmission::FindOrphanedAlarm(const Now& now) {
+  const auto has_room = [](NodeId, const DiskReport& report) {
+    return report.reserve_bytes != 0 && !report.is_low && !report.is_full;
+  };
+  for (const auto& [kind, id] : now.alarms) {
+    if (kind != kv::AlarmKind::kNoSpace || now.config.Find(id) == nullptr) continue;
+    const uint64_t present_until_ms = members_.contains(id) ? members_.at(id).present_until_ms : 0;
+    const uint64_t since_ms = std::max({present_until_ms, leads_since_ms_, orphaned_at_ms_});
+    if (now.now_ms < since_ms + kOrphanedAlarmMs || !HasQuorum(now.config, has_room)) continue;
+    orphaned_alarm_ = id;
+    orphaned_at_ms_ = now.now_ms;
+  }
 }
 
 DiskNeed SpaceAdmission::FindNeed(const Now& now, NodeId id) const {
@@ -128,8 +154,12 @@ DiskNeed SpaceAdmission::FindNeed(const Now& now, NodeId id) const {
            (report.applied >= now.log.base() &&
             now.log.BytesAfter(report.applied) <= kShortBacklogBytes);
   };
-  const bool is_needed = keeps_up(id, member.report) || !HasQuorum(now.config, keeps_up);
-  return is_needed ? DiskNeed::kNeeded : DiskNeed::kSpare;
+  if (keeps_up(id, member.report)) return DiskNeed::kNeeded;
+  if (HasQuorum(now.config, keeps_up)) return DiskNeed::kSpare;
+  // A part of its backlog would commit nothing, and take the room that it needs to recover.
+  const bool fits =
+      now.log.BytesAfter(member.report.applied) < member.report.RoomAbove(DiskFloor::kNeededMember);
+  return fits ? DiskNeed::kNeeded : DiskNeed::kUnknown;
 }
 
 // The wait avoids a useless handover when all disks become low together.
@@ -166,11 +196,20 @@ Index SpaceAdmission::FindEntryToSkip(std::span<const raft::Progress> peers,
   return skipped;
 }
 
-bool SpaceAdmission::TakeCredit(uint64_t size_bytes) {
-  if (credit_bytes_ == 0) return false;
-  credit_bytes_ -= std::min(credit_bytes_, size_bytes + kLogBytesPerCommand);
-  unlogged_bytes_ += size_bytes + kLogBytesPerCommand;
+bool SpaceAdmission::TakeCredit(uint64_t size_bytes, uint64_t rewritten_bytes) {
+  if (credit_bytes_ <= rewritten_bytes / kDiskBytesPerLogByte) return false;
+  const uint64_t cost_bytes =
+      size_bytes + kLogBytesPerCommand + rewritten_bytes / kDiskBytesPerLogByte;
+  credit_bytes_ -= std::min(credit_bytes_, cost_bytes);
+  unlogged_bytes_ += cost_bytes;
+  unlogged_rewritten_bytes_ += rewritten_bytes;
   return true;
+}
+
+void SpaceAdmission::OnStep(Index last) {
+  unlogged_bytes_ = 0;
+  const uint64_t added_bytes = std::exchange(unlogged_rewritten_bytes_, 0);
+  if (added_bytes != 0) rewritten_.Add(last, rewritten_.After(last.Prev()) + added_bytes);
 }
 
 Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_bytes) {
@@ -184,7 +223,9 @@ Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_
   const bool has_session = !command.origin.session.IsNone();
   const bool may_ask_log = has_session && has_alarm_ && IsRefusedByAlarm(command.operation) &&
                            reserve_credit_bytes_ - cost_bytes >= kReserveCommandBytesMax / 2;
-  if (may_ask_log || (may_use_reserve && reserve_credit_bytes_ > 0)) {
+  // Large commands make no debt, so a flood of them cannot keep out an operator's small delete.
+  const bool is_paid = reserve_credit_bytes_ >= (cost_bytes > 1'024 ? cost_bytes : 0);
+  if (may_ask_log || (may_use_reserve && is_paid)) {
     reserve_credit_bytes_ -= cost_bytes;
     return Rejection::kNone;
   }

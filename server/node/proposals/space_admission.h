@@ -15,6 +15,7 @@
 #include <functional>
 #include <map>
 #include <span>
+#include <utility>
 
 #include "kv/command/command.h"
 #include "kv/store/alarms.h"
@@ -22,6 +23,7 @@
 #include "raft/progress.h"
 #include "server/node/messages/disk_report.h"
 #include "server/node/messages/outcome.h"
+#include "server/node/messages/rewritten_bytes.h"
 #include "server/node/storage/log_sizes.h"
 
 namespace keel::node {
@@ -56,12 +58,17 @@ class SpaceAdmission {
   [[nodiscard]] Index FindEntryToSkip(std::span<const raft::Progress> peers,
                                       const std::function<uint64_t()>& state_bytes) const;
 
-  // Pays for a command if any credit is left, so that no command is too large.
-  [[nodiscard]] bool TakeCredit(uint64_t size_bytes);
+  // Only a member itself lowers its NOSPACE alarm. Returns one that has long been absent while the
+  // others have room, or none.
+  [[nodiscard]] NodeId TakeOrphanedAlarm() { return std::exchange(orphaned_alarm_, {}); }
+
+  // Pays for a command if any credit is left, so that no request is too large. But the values that
+  // it may write again must fit.
+  [[nodiscard]] bool TakeCredit(uint64_t size_bytes, uint64_t rewritten_bytes = 0);
   // Decides about a command for which TakeCredit() has failed.
   [[nodiscard]] Rejection TakeReserve(const kv::Command& command, uint64_t size_bytes);
-  // The admitted commands are in the log now.
-  void OnStep() { unlogged_bytes_ = 0; }
+  // The admitted commands are in the log now, which ends at `last`.
+  void OnStep(Index last);
 
  private:
   struct Member {
@@ -75,12 +82,17 @@ class SpaceAdmission {
   // Counts the voters that can commit, and for which `counts(id, report)` is true.
   [[nodiscard]] bool HasQuorum(const raft::Config& config, const auto& counts) const;
   [[nodiscard]] DiskNeed FindNeed(const Now& now, NodeId id) const;
+  void FindOrphanedAlarm(const Now& now);
   [[nodiscard]] NodeId ChooseSuccessor(const Now& now);
 
   const Options options_;
   std::map<NodeId, Member> members_;
   uint64_t credit_bytes_ = DiskReport::kUnlimitedBytes;
   uint64_t unlogged_bytes_ = 0;  // paid for, but not yet in the log
+  uint64_t unlogged_rewritten_bytes_ = 0;
+  RewrittenBytes rewritten_;
+  NodeId orphaned_alarm_;
+  uint64_t orphaned_at_ms_ = 0;
   int64_t reserve_credit_bytes_ = 0;
   bool is_out_of_space_ = false;  // a needed disk has no room, so waiting would not help
   bool has_alarm_ = false;

@@ -3,6 +3,8 @@
 #include <utility>
 #include <variant>
 
+#include "server/node/messages/envelope.h"
+
 namespace keel::node {
 
 namespace {
@@ -16,7 +18,7 @@ constexpr uint64_t kStoredBytesPerLogByte = 3;
 // A spare member that is full waits for its whole reserve. Otherwise it would creep up to its floor
 // between LevelDB's compactions, and leave no room for the next one.
 uint64_t RoomForEntries(const DiskReport& disk, DiskNeed need) {
-  if (need == DiskNeed::kNeeded) return disk.RoomAbove(DiskFloor::kLowest);
+  if (need == DiskNeed::kNeeded) return disk.RoomAbove(DiskFloor::kNeededMember);
   if (disk.is_full && disk.is_low) return 0;
   return disk.RoomAbove(DiskFloor::kSpareMember) / kStoredBytesPerLogByte;
 }
@@ -28,6 +30,7 @@ void OwnDisk::OnMeasured(const DiskReport& measured) {
   report_ = measured;
   report_.is_full = was_full;
   snapshot_bytes_ = 0;
+  rewritten_.ForgetThrough(measured.applied);
 }
 
 void OwnDisk::SetNeed(DiskNeed need) {
@@ -39,8 +42,8 @@ void OwnDisk::OnLeaderChanged(bool leads) {
   if (leads) report_.is_full = false;
 }
 
-bool OwnDisk::TakeMessage(const raft::Message& message, const LogSizes& log, uint64_t now_ms) {
-  const auto* append = std::get_if<raft::AppendRequest>(&message.body);
+bool OwnDisk::TakeMessage(raft::Message* message, const LogSizes& log, uint64_t now_ms) {
+  auto* const append = std::get_if<raft::AppendRequest>(&message->body);
   if (append == nullptr) return true;
   if (now_ms < drops_appends_until_ms_) return false;
   if (append->entries.empty()) return true;
@@ -53,13 +56,37 @@ bool OwnDisk::TakeMessage(const raft::Message& message, const LogSizes& log, uin
   const bool is_new = log.BytesAfter(append->entries.back().index.Prev()) == 0;
   report_.is_full =
       is_new && !is_vital && log.BytesAfter(report_.applied) + size_bytes > room_bytes;
+  if (!report_.is_full && is_new) {
+    CutOffRewrites(append);
+    report_.is_full = append->entries.empty();
+  }
   if (report_.is_full) drops_appends_until_ms_ = now_ms + kFullAppendPauseMs;
   return !report_.is_full;
 }
 
+// The leader sends the rest again. By then a measurement shows what the others have really taken.
+void OwnDisk::CutOffRewrites(raft::AppendRequest* append) {
+  std::vector<raft::Entry>* const entries = &append->entries;
+  const uint64_t room_bytes = report_.RoomAbove(
+      need_ == DiskNeed::kSpare ? DiskFloor::kSpareMember : DiskFloor::kNeededMember);
+  kv::Command decoded;
+  for (auto entry = entries->begin(); entry != entries->end(); ++entry) {
+    if (report_.reserve_bytes == 0 || entry->kind != raft::EntryKind::kCommand) continue;
+    const auto envelope = DecodeEnvelope(entry->payload.view());
+    if (!envelope.has_value() || !kv::DecodeCommand(envelope->command, &decoded)) continue;
+    const uint64_t size_bytes = RewrittenBytesMax(decoded);
+    if (size_bytes == 0 || entry->index <= report_.applied) continue;
+    rewritten_.Add(entry->index, size_bytes);
+    // The leader has admitted the newest entries against this disk, and cannot commit without it.
+    if (need_ != DiskNeed::kSpare && entry->index > append->commit) continue;
+    if (rewritten_.After(report_.applied) > room_bytes)
+      return void(entries->erase(entry, entries->end()));
+  }
+}
+
 bool OwnDisk::TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms) {
   if (now_ms < refuses_snapshots_until_ms_) return false;
-  snapshot_bytes_ += size_bytes;
+  snapshot_bytes_ += 2 * size_bytes;  // LevelDB writes them to its log and then to a table
   if (snapshot_bytes_ <= report_.RoomAbove(DiskFloor::kLowest)) return true;
   report_.is_full = true;
   refuses_snapshots_until_ms_ = now_ms + kFullSnapshotPauseMs;

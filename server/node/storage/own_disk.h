@@ -12,6 +12,7 @@
 
 #include "raft/message.h"
 #include "server/node/messages/disk_report.h"
+#include "server/node/messages/rewritten_bytes.h"
 #include "server/node/storage/log_sizes.h"
 
 namespace keel::node {
@@ -22,9 +23,8 @@ class OwnDisk {
   void SetNeed(DiskNeed need);
   void OnLeaderChanged(bool leads);
 
-  // Returns false for an append that the member must drop.
-  [[nodiscard]] bool TakeMessage(const raft::Message& message, const LogSizes& log,
-                                 uint64_t now_ms);
+  // Returns false for an append that the member must drop. It may cut off the last entries.
+  [[nodiscard]] bool TakeMessage(raft::Message* message, const LogSizes& log, uint64_t now_ms);
   [[nodiscard]] bool TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms);
   void OnSnapshotInstalled() { report_.is_full = false; }
 
@@ -37,6 +37,9 @@ class OwnDisk {
   [[nodiscard]] DiskNeed need() const { return need_; }
 
  private:
+  void CutOffRewrites(raft::AppendRequest* append);
+
+  RewrittenBytes rewritten_;
   DiskReport report_;
   DiskNeed need_ = DiskNeed::kUnknown;
   bool has_other_handicap_ = false;

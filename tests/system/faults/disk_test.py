@@ -346,7 +346,6 @@ def test_a_flood_leaves_the_smallest_disk_behind_and_a_delete_brings_it_back(clu
     rest = cluster.others(cluster.small)
     make_leader(cluster, cluster.small)
     keys = flood_with_transactions(cluster, rest, large_put)
-    wait_for("the smallest member is full", lambda: "event=disk_full" in cluster.small.log(), PATIENCE_S)
     with Client([cluster.small]) as client:
         assert client.status().header.revision < len(keys), "the smallest disk has stopped the cluster"
     with Client(rest) as client:
@@ -375,6 +374,17 @@ def test_with_a_member_down_no_flood_through_the_largest_disk_fills_the_smallest
         wait_for("writes are accepted again", lambda: client.tries("after", "v", 5), PATIENCE_S)
     absent.start()
     wait_until_equal(cluster)
+
+
+@pytest.mark.cluster(make=UnequalDiskCluster)
+@pytest.mark.heavy
+def test_small_puts_that_keep_a_large_value_fill_no_disk(cluster):
+    large = cluster.members[2]
+    make_leader(cluster, large)
+    with Client([large], PATIENCE_S) as client:
+        client.kv.Put(rpc.PutRequest(key=b"disk/", value=CHOOSE.randbytes(1 << 20)), timeout=PATIENCE_S)
+    copy = rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=b"disk/", ignore_value=True))])
+    assert len(flood_with_transactions(cluster, [large], lambda _key, _value: copy)) > 50
 
 
 @pytest.mark.cluster(make=SmallDiskCluster, nodes=1)

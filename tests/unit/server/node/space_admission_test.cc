@@ -20,7 +20,7 @@ class SpaceAdmissionTest : public testing::Test {
   NodeId Update(uint64_t after_ms = 500) {
     now_ms_ += after_ms;
     for (const auto& [id, report] : disks_) admission_.OnReport(NodeId(id), report, now_ms_);
-    return admission_.Update({config_, {}, log_, disks_.at(1), {}, now_ms_});
+    return admission_.Update({config_, {}, log_, disks_.at(1), alarms_, now_ms_});
   }
   // Returns how many commands of a MiB are admitted.
   int Flood(uint64_t after_ms = 500) {
@@ -28,7 +28,7 @@ class SpaceAdmissionTest : public testing::Test {
     int count = 0;
     for (; count < 1'000 && admission_.TakeCredit(kMiB); ++count)
       log_.Append(last_ = last_.Next(), kMiB);
-    admission_.OnStep();
+    admission_.OnStep(last_);
     return count;
   }
   Rejection Ask(const kv::Operation& operation, uint64_t bytes = 100,
@@ -40,6 +40,7 @@ class SpaceAdmissionTest : public testing::Test {
   raft::Config config_ = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
   SpaceAdmission admission_{{.self = NodeId(1), .election_timeout_ms = 1'000}};
   LogSizes log_{LogSizes::Start()};
+  kv::Alarms::Raised alarms_;
   Index last_;
   uint64_t now_ms_ = 0;
   std::map<uint64_t, DiskReport> disks_ = {{1, Free(4'000)}, {2, Free(424)}, {3, Free(64)}};
@@ -90,6 +91,9 @@ TEST_F(SpaceAdmissionTest, AMemberThatWasLeftBehindCountsOnlyAsTheLastResort) {
   EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);
   disks_.erase(2);
   Update(1'000);
+  EXPECT_EQ(NeedOf(3), DiskNeed::kUnknown) << "its backlog does not fit";
+  disks_[3].applied = Index(last_.value() - 5);
+  Update();
   EXPECT_EQ(NeedOf(3), DiskNeed::kNeeded);
 }
 
@@ -117,6 +121,42 @@ TEST_F(SpaceAdmissionTest, TheReserveIsForSmallCommandsThatStoreNothingAndComesB
   EXPECT_EQ(Ask(kv::DeleteRangeOp()), Rejection::kNone);
 }
 
+TEST_F(SpaceAdmissionTest, LargeCommandsLeaveTheReserveToSmallOnes) {
+  disks_[2] = disks_[3] = Free(24);
+  Update();
+  for (int i = 0; i < 10; ++i) Ask(kv::TxnOp(), 60'000);
+  EXPECT_EQ(Ask(kv::DeleteRangeOp()), Rejection::kNone);
+}
+
+TEST_F(SpaceAdmissionTest, ValuesThatAreWrittenAgainStayPaidUntilAReportIncludesThem) {
+  Update();
+  ASSERT_TRUE(admission_.TakeCredit(10, 300 * kMiB));
+  log_.Append(last_ = last_.Next(), 10);
+  admission_.OnStep(last_);
+  Update();
+  EXPECT_FALSE(admission_.TakeCredit(10, 300 * kMiB));
+  disks_[2] = Free(424);
+  Update();
+  EXPECT_TRUE(admission_.TakeCredit(10, 300 * kMiB));
+}
+
+TEST_F(SpaceAdmissionTest, TheAlarmOfAnAbsentMemberEndsIfTheOthersHaveRoom) {
+  alarms_ = {{kv::AlarmKind::kNoSpace, NodeId(3)}};
+  const auto orphaned_after = [&](uint64_t ms) {
+    Update(ms);
+    return admission_.TakeOrphanedAlarm();
+  };
+  EXPECT_EQ(orphaned_after(60'000), NodeId());
+  disks_.erase(3);
+  admission_.OnPeerLost(NodeId(3));
+  EXPECT_EQ(orphaned_after(5'000), NodeId());
+  disks_[2] = Free(24);
+  EXPECT_EQ(orphaned_after(60'000), NodeId());
+  disks_[2] = Free(64);
+  EXPECT_EQ(orphaned_after(1), NodeId(3));
+  EXPECT_EQ(orphaned_after(1), NodeId());
+}
+
 using OwnDiskTest = SpaceAdmissionTest;
 
 TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
@@ -125,7 +165,8 @@ TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
     disk.OnMeasured(measured);
     disk.SetNeed(need);
     const raft::Entry entry{.index = Index(1), .payload = Payload::Of(std::string(bytes, 'v'))};
-    return disk.TakeMessage({.body = raft::AppendRequest{.entries = {entry}}}, log_, 0);
+    raft::Message append{.body = raft::AppendRequest{.entries = {entry}}};
+    return disk.TakeMessage(&append, log_, 0);
   };
   EXPECT_TRUE(takes(DiskNeed::kSpare, Free(20), kMiB));
   EXPECT_FALSE(takes(DiskNeed::kSpare, Free(16), 1));
@@ -137,17 +178,17 @@ TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
 TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {
   OwnDisk disk;
   disk.SetNeed(DiskNeed::kSpare);
-  const raft::Message append{.body = raft::AppendRequest{.entries = {{.index = Index(1)}}}};
+  raft::Message append{.body = raft::AppendRequest{.entries = {{.index = Index(1)}}}};
   for (const uint64_t mib : {16, 30, 40}) {
     disk.OnMeasured(Free(mib));
-    EXPECT_EQ(disk.TakeMessage(append, log_, now_ms_ += 1'000), mib == 40);
+    EXPECT_EQ(disk.TakeMessage(&append, log_, now_ms_ += 1'000), mib == 40);
   }
 }
 
 TEST_F(OwnDiskTest, ASnapshotEndsBeforeTheDiskIsFullAndIsTriedAgainLater) {
   OwnDisk disk;
   disk.OnMeasured(Free(16));
-  EXPECT_TRUE(disk.TakeSnapshotChunk(12 * kMiB, 0));
+  EXPECT_TRUE(disk.TakeSnapshotChunk(6 * kMiB, 0));
   EXPECT_FALSE(disk.TakeSnapshotChunk(1, 0));
   disk.OnMeasured(Free(16));
   EXPECT_FALSE(disk.TakeSnapshotChunk(1, 1'000));

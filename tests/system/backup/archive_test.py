@@ -259,7 +259,6 @@ def test_without_an_archive_writes_continue_until_there_is_a_gap(cluster):
     wait_for("the alarm is on", lambda: leader.metric("keel_archive_alarm") == 1)
     # Write more than the log may keep, so that members delete entries that were not archived.
     bulk = b"x" * 50_000
-    during = now_ms()
 
     def has_gap():
         with grpc.insecure_channel(one.endpoint) as channel:
@@ -272,7 +271,11 @@ def test_without_an_archive_writes_continue_until_there_is_a_gap(cluster):
                     pass
         return cluster.leader().metric("keel_archive_gaps_total") >= 1
     wait_for("members deleted entries that are not archived", has_gap, 60)
-    assert one.put("still", "serving"), "writes must succeed without an archive"
+    # An earlier moment may lie before the gap, because the leader still stores the entries that it has in memory.
+    during = now_ms()
+    wait_for("a later millisecond", lambda: now_ms() > during + 1)
+    for _ in range(10):
+        assert one.put("still", "serving"), "writes must succeed without an archive"
     os.rename(away, cluster.archive)
     wait_for("there is a new base", lambda: cluster.leader().metric("keel_archive_alarm") == 0, 60)
     wait_for("a put", lambda: one.put("later", "x"))

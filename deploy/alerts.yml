@@ -380,6 +380,15 @@ groups:
             {{ $labels.instance }} uses {{ humanizePercentage $value }} of its allowed files and
             sockets. Raise LimitNOFILE of its service, or find the client that opens so many
             connections (keel_client_connections).
+      - alert: KeelMemoryShort
+        expr: process_resident_memory_bytes{job=~".*keel.*"} / keel_memory_limit_bytes > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} uses {{ humanizePercentage $value }} of its memory limit. Give it
+            more memory, or find out what uses it (keel_memory_bytes).
       - alert: KeelCannotRestart
         expr: keel_start_check_failed == 1
         for: 2m

@@ -823,6 +823,29 @@ tests:
               summary: >-
                 bad uses 90% of its allowed files and sockets. Raise LimitNOFILE of its service, or
                 find the client that opens so many connections (keel_client_connections).
+  - name: KeelMemoryShort
+    interval: 1m
+    input_series:
+      - series: 'process_resident_memory_bytes{job="keel", instance="bad"}'
+        values: 900x30
+      - series: 'process_resident_memory_bytes{job="keel", instance="good"}'
+        values: 100x30
+      - series: 'keel_memory_limit_bytes{job="keel", instance="bad"}'
+        values: 1000x30
+      - series: 'keel_memory_limit_bytes{job="keel", instance="good"}'
+        values: 1000x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KeelMemoryShort
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: keel
+              instance: bad
+            exp_annotations:
+              summary: >-
+                bad uses 90% of its memory limit. Give it more memory, or find out what uses it
+                (keel_memory_bytes).
   - name: KeelCannotRestart
     interval: 1m
     input_series:

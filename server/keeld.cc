@@ -42,7 +42,7 @@ constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;  // systemd does not restart the member
 constexpr auto kLastLinesTimeout = std::chrono::seconds(5);
 constexpr uint64_t kFewFiles = 16'384;
-constexpr uint64_t kFewConnections = 8'000;
+constexpr uint64_t kFewConnections = 4'000;
 
 #ifdef KEEL_MUTANTS
 // Only in the build for the chaos tool: activates the bug that CHAOS_MUTANT names. Must run before

@@ -104,7 +104,7 @@ struct Check {
 constexpr Check kLocalRead = {"serializable_read", &Finding::reads_locally,
                               "this member's state could not be read in time"};
 constexpr Check kReadyChecks[] = {
-    {"leader", &Finding::has_leader, "this member knows no leader"},
+    {"leader", &Finding::has_leader, "this member knows no leader, or its disk is full"},
     {"linearizable_read", &Finding::reads, "no majority confirmed a read in time"},
     kLocalRead,
     {"data_corruption", &Finding::is_corrupt, "alarm activated: CORRUPT", false},
@@ -176,6 +176,8 @@ net::HttpResponse HealthResponse(const Finding& finding, const std::string& quer
     if (finding.is_unready) reason = "NOT SERVING: this member is starting, joining or stopping";
     if (!finding.reads) reason = "QGET ERROR: no linearizable read in time";
     if (!finding.has_leader) reason = "RAFT NO LEADER";
+    if (finding.is_disk_full)
+      reason = "DISK FULL: this member takes no entries: free space on its disk";
     if (finding.is_fenced) reason = "FENCED: another cluster has taken over";
   }
   return {.status = reason.empty() ? 200 : 503,
@@ -258,6 +260,7 @@ void Health::Poll(net::HttpCall call, Reach reach, Format format) {
   check->call = call;
   check->format = std::move(format);
   check->finding.has_leader = status.had_leader_lately;
+  check->finding.is_disk_full = status.is_disk_full;
   check->finding.is_learner =
       self != nullptr && self->learns && !status.membership->IsReadReplica(status.id);
   check->finding.is_unready = !environment_.is_ready();

@@ -32,6 +32,7 @@ struct Finding {
   bool reads = false;          // a linearizable read succeeded
   bool reads_locally = false;  // a read of this member's own state succeeded
   bool has_leader = false;
+  bool is_disk_full = false;
   bool is_corrupt = false;
   bool is_full = false;
   bool is_learner = false;

@@ -258,8 +258,8 @@ DEFINE_uint32(max_inflight_bytes, 8 << 20,
 DEFINE_validator(max_inflight_bytes,
                  [](const char* /*flag*/, uint32_t value) { return value > 0; });
 DEFINE_string(memory_limit, "",
-              "Requests: Most memory that this member uses, at least 256MiB, such as 2GiB; by "
-              "default the memory of its container or machine.");
+              "Requests: Most memory that this member uses, in bytes, MiB or GiB, at least "
+              "256MiB; by default and at most the memory of its container or machine.");
 DEFINE_validator(memory_limit, [](const char* /*flag*/, const std::string& text) {
   return text.empty() ||
          keel::kv::ParseSizeBytes(text) >= keel::server_api::MemoryShares::kLimitBytesMin;

@@ -39,6 +39,8 @@ void SpaceKeepers::AddTo(admin::Page* page) const {
       {"etcd_server_quota_backend_bytes",
        "Limit on the size of the state on disk in bytes; +Inf without a quota."},
       quota_bytes > 0 ? static_cast<double>(quota_bytes) : std::numeric_limits<double>::infinity());
+  page->Add({"keel_disk_full", "1 while this member takes no entries for lack of disk space."},
+            environment_.node->status().is_disk_full ? 1 : 0);
   const Result<DiskRoom> disk = FindScarcestDisk(environment_.disk, environment_.disk_directories,
                                                  environment_.node->view()->engine());
   if (disk.ok()) {

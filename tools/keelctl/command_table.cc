@@ -203,7 +203,7 @@ constexpr auto kSetupCommands = std::to_array<Command>({
      "<name> <value>",
      "Changes a setting on all members, without a restart",
      "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
-     "that address.\n",
+     "that address. Lowering archive-retention or max-kept-history-bytes deletes older data.\n",
      {},
      RunSettingsSet},
     {"settings reset",

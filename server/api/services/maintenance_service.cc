@@ -94,6 +94,7 @@ void AddErrors(const node::NodeStatus& status, const Raised& raised, pb::StatusR
   if (status.leader.IsNone()) {
     response->add_errors(std::string(StatusOf(ApiError::kNoLeader).message()));
   }
+  if (status.is_disk_full) response->add_errors("this member's disk is full: free space on it");
   for (const auto& alarm : raised) {
     pb::AlarmMember named;
     WriteAlarm(alarm, &named);
@@ -126,7 +127,8 @@ void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
       response.set_dbsizeinuse(bytes);
       response.set_dbsizequota(static_cast<int64_t>(context.view()->settings().NumberOr(
           kv::Setting::kQuotaBytes, context.options().quota_bytes)));
-      response.set_leader(status.leader.value());
+      // Clients avoid a member that names no leader.
+      if (!status.is_disk_full) response.set_leader(status.leader.value());
       response.set_raftindex(status.commit.value());
       response.set_raftterm(status.term.value());
       response.set_raftappliedindex(status.applied.value());

@@ -378,6 +378,19 @@ def test_with_a_member_down_no_flood_through_the_largest_disk_fills_the_smallest
 
 @pytest.mark.cluster(make=UnequalDiskCluster)
 @pytest.mark.heavy
+def test_keelctl_avoids_a_full_member_and_names_its_disk(cluster, keelctl):
+    small, _, large = cluster.members
+    make_leader(cluster, large)
+    (small.data_dir.parent / "other").write_bytes(bytes(shutil.disk_usage(small.data_dir).free - (14 << 20)))
+    wait_for("the member is full", lambda: large.put("k", "v") and small.metric("keel_disk_full") == 1, PATIENCE_S)
+    assert "DISK FULL" in small.fetch("/health", PATIENCE_S)[1]
+    with Client([small], PATIENCE_S) as client:
+        assert client.status().leader == 0, "clients choose among the members that name a leader"
+    wait_for("the doctor names the disk", lambda: "disk-full" in cluster.run_client(keelctl, "doctor", timeout_s=PATIENCE_S).stdout, PATIENCE_S)
+
+
+@pytest.mark.cluster(make=UnequalDiskCluster)
+@pytest.mark.heavy
 def test_small_puts_that_keep_a_large_value_fill_no_disk(cluster):
     large = cluster.members[2]
     make_leader(cluster, large)

@@ -168,6 +168,19 @@ TEST(Diagnosis, AnInfiniteQuotaCountsAsNoQuota) {
   EXPECT_EQ(QuotaBytes(Member(1, "etcd_server_quota_backend_bytes +Inf\n")), 0);
 }
 
+TEST(Diagnosis, ReportsAMemberThatIsShortOfDiskSpaceOrMemory) {
+  const auto names_with = [](const std::string& metrics) {
+    Survey survey = Healthy();
+    survey.members[1] = Member(2, metrics);
+    return NamesOf(survey, survey);
+  };
+  EXPECT_THAT(names_with("keel_disk_available_bytes 9\nkeel_disk_available_bytes_min 10\n"),
+              ElementsAre("disk-low"));
+  EXPECT_THAT(names_with("keel_disk_full 1\n"), ElementsAre("disk-full"));
+  EXPECT_THAT(names_with("process_resident_memory_bytes 9\nkeel_memory_limit_bytes 10\n"),
+              ElementsAre("memory-short"));
+}
+
 TEST(Diagnosis, ReportsAMemberThatIsFarBehindOrStuck) {
   Survey survey = Healthy();
   survey.members[1].status.set_raftappliedindex(1000);

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/commands/cluster/clocks.h"
+#include "tools/keelctl/commands/cluster/space.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -173,7 +174,8 @@ void CheckAlarms(const Case& c) {
   }
 }
 
-void CheckQuota(const Case& c) {
+void CheckSpace(const Case& c) {
+  for (Finding& each : DiagnoseSpace(c.after)) c.Find(std::move(each));
   for (const SurveyedMember& each : c.after.members) {
     const double quota = QuotaBytes(each);
     const double used = UsedBytes(each);
@@ -474,7 +476,7 @@ void CheckHistory(const Case& c) {
 
 constexpr std::array<void (*)(const Case&), 17> kChecks = {
     CheckQuorum,  CheckMembers,   CheckAlarms,  CheckDamage,  CheckHashes, CheckIdentity,
-    CheckNetwork, CheckLag,       CheckQuota,   CheckDisk,    CheckClocks, CheckElections,
+    CheckNetwork, CheckLag,       CheckSpace,   CheckDisk,    CheckClocks, CheckElections,
     CheckSize,    CheckResources, CheckStandby, CheckHistory, CheckBackups};
 
 }  // namespace

@@ -1,0 +1,41 @@
+#include "tools/keelctl/commands/cluster/space.h"
+
+#include <string>
+
+#include "tools/keelctl/text/go_text.h"
+#include "tools/keelctl/text/units.h"
+
+namespace keel::ctl {
+
+std::vector<Finding> DiagnoseSpace(const Survey& survey) {
+  std::vector<Finding> findings;
+  for (const SurveyedMember& each : survey.members) {
+    const double free_bytes = each.metrics.ValueOr("keel_disk_available_bytes", 0);
+    const double reserve_bytes = each.metrics.ValueOr("keel_disk_available_bytes_min", 0);
+    const bool is_full = each.metrics.ValueOr("keel_disk_full", 0) != 0;
+    if (is_full || free_bytes < reserve_bytes) {
+      findings.push_back(
+          {.severity = is_full ? Finding::Severity::kFault : Finding::Severity::kWarning,
+           .name = is_full ? "disk-full" : "disk-low",
+           .what = "member " + each.name() + " has " + HumanEstimate(free_bytes) +
+                   " of free disk space, and needs a reserve of " + HumanEstimate(reserve_bytes),
+           .meaning = is_full ? "it takes no writes and does not help to commit, as if it were down"
+                              : "soon writes are refused, or the others go on without it",
+           .advice = "free space on its disk or enlarge it; or delete keys, then run `keelctl "
+                     "compaction REVISION` and `keelctl defrag --cluster`"});
+    }
+    const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
+    const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);
+    if (limit_bytes == 0 || used_bytes < 0.8 * limit_bytes) continue;
+    findings.push_back(
+        {.severity = Finding::Severity::kWarning,
+         .name = "memory-short",
+         .what = "member " + each.name() + " uses " + HumanEstimate(used_bytes) + " of its " +
+                 HumanEstimate(limit_bytes) + " of memory",
+         .meaning = "it empties its caches, and refuses its largest clients",
+         .advice = "the metric keel_memory_bytes shows what uses it; give the member more memory"});
+  }
+  return findings;
+}
+
+}  // namespace keel::ctl

@@ -14,6 +14,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import Client, describe, equal_hashes, rpc
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.load import Load
+from tests.support.settings import program_path
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 
@@ -378,7 +379,7 @@ def test_with_a_member_down_no_flood_through_the_largest_disk_fills_the_smallest
 
 @pytest.mark.cluster(make=UnequalDiskCluster)
 @pytest.mark.heavy
-def test_keelctl_avoids_a_full_member_and_names_its_disk(cluster, keelctl):
+def test_keelctl_avoids_a_full_member_and_names_its_disk(cluster):
     small, _, large = cluster.members
     make_leader(cluster, large)
     (small.data_dir.parent / "other").write_bytes(bytes(shutil.disk_usage(small.data_dir).free - (14 << 20)))
@@ -386,7 +387,7 @@ def test_keelctl_avoids_a_full_member_and_names_its_disk(cluster, keelctl):
     assert "DISK FULL" in small.fetch("/health", PATIENCE_S)[1]
     with Client([small], PATIENCE_S) as client:
         assert client.status().leader == 0, "clients choose among the members that name a leader"
-    wait_for("the doctor names the disk", lambda: "disk-full" in cluster.run_client(keelctl, "doctor", timeout_s=PATIENCE_S).stdout, PATIENCE_S)
+    wait_for("the doctor names the disk", lambda: "disk-full" in cluster.run_client(program_path("keelctl"), "doctor", timeout_s=PATIENCE_S).stdout, PATIENCE_S)
 
 
 @pytest.mark.cluster(make=UnequalDiskCluster)

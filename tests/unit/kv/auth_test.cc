@@ -52,8 +52,9 @@ TEST_F(AuthTest, AUserMayHaveAsManyLeasesAsAreStillFree) {
   EXPECT_EQ(grant(3, "bob"), KvError::kNone);
   EXPECT_EQ(grant(4, "bob"), KvError::kTooManyLeases);
   EXPECT_EQ(grant(4, "root"), KvError::kNone);
-  EXPECT_EQ(world_.Apply(LeaseRevokeOp{.ids = {LeaseId(1), LeaseId(4)}}, Root()).error,
-            KvError::kNone);
+  for (const uint64_t id : {1, 4}) {
+    EXPECT_EQ(world_.Apply(LeaseRevokeOp{.ids = {LeaseId(id)}}, Root()).error, KvError::kNone);
+  }
   EXPECT_EQ(world_.Apply(LeaseGrantOp{.id = LeaseId(7), .ttl_s = 9}, As("ann")).error,
             KvError::kNone);
   EXPECT_EQ(world_.Apply(LeaseGrantOp{.id = LeaseId(8), .ttl_s = 9}, As("ann")).error,

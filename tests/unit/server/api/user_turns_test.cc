@@ -18,7 +18,7 @@ namespace pb = etcdserverpb;
 
 class UserTurns : public AuthTest {
  protected:
-  UserTurns() : AuthTest({.memory = {.clients_bytes_max = 480'000}}) {
+  UserTurns() : AuthTest({.memory = {.clients_bytes_max = 4'800'000}}) {
     for (const char* key : {"a1", "a2", "a3"}) {
       EXPECT_TRUE(cluster_.Put(key, std::string(10'000, 'v'), {.metadata = ann_}).status.ok());
     }
@@ -86,7 +86,7 @@ TEST_F(UserTurns, ALargeWriteThatIsDeniedDoesNotEnterTheLog) {
 
 TEST_F(UserTurns, TheNamesOfElectionsCountForTheUsersMemory) {
   v3electionpb::CampaignRequest request;  // also a valid LeaderRequest
-  request.set_name(std::string(10'000, 'a'));
+  request.set_name(std::string(100'000, 'a'));
   const auto start = [&](const std::string& method, const net::Metadata& user) {
     auto call = std::make_unique<Stream>(&cluster_, "/v3electionpb.Election/" + method, 0, user);
     call->Send(request);

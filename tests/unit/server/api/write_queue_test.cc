@@ -31,7 +31,7 @@ class WriteQueueTest : public ContextTest {
   }
 
   std::unique_ptr<server_api::WriteQueue> writes_ =
-      std::make_unique<server_api::WriteQueue>(context_);
+      std::make_unique<server_api::WriteQueue>(context_, nullptr);
   std::vector<Result<node::Applied>> results_;
   const std::shared_ptr<int> token_ = std::make_shared<int>();  // each callback has a copy
 };

@@ -2,7 +2,6 @@
 
 #include <string>
 
-#include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {

@@ -1,6 +1,7 @@
 #include "server/node/messages/rewritten_bytes.h"
 
 #include <algorithm>
+#include <string_view>
 #include <variant>
 
 #include "kv/command/txn.h"
@@ -8,21 +9,47 @@
 
 namespace keel::node {
 
+namespace {
+
+// A table has up to eight indexes of three fields of 512 bytes. The key of an entry is stored
+// twice, and once more while LevelDB moves it to a table.
+uint64_t IndexBytesMax(size_t key_bytes, size_t row_bytes) {
+  return 8 * 3 * (32 + key_bytes + std::min<uint64_t>(row_bytes, 3 * 512));
+}
+
+bool MayBeRow(std::string_view value) {
+  const size_t first = value.find_first_not_of(" \t\r\n");
+  return first != std::string_view::npos && value[first] == '{';
+}
+
+}  // namespace
+
 uint64_t RewrittenBytesMax(const kv::Command& command) {
   constexpr uint64_t kValueBytesMax = uint64_t{16} << 20;
   uint64_t values = 0;
   uint64_t rows = 0;
-  if (const auto* put = std::get_if<kv::PutOp>(&command.operation)) values = put->ignore_value;
+  uint64_t index_bytes = 0;
+  const auto count_put = [&](const kv::PutOp* put) {
+    if (put == nullptr) return;
+    values += put->ignore_value ? 1 : 0;
+    if (MayBeRow(put->value)) index_bytes += IndexBytesMax(put->key.size(), put->value.size());
+  };
+  count_put(std::get_if<kv::PutOp>(&command.operation));
   if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) {
     kv::ForEachOperation(*txn, [&](const kv::RequestOp& op) {
-      values += std::holds_alternative<kv::PutOp>(op) && std::get<kv::PutOp>(op).ignore_value;
-      rows += std::holds_alternative<kv::UpdateOp>(op) || std::holds_alternative<kv::ClaimOp>(op) ||
-              std::holds_alternative<kv::SettleOp>(op);
+      count_put(std::get_if<kv::PutOp>(&op));
+      if (const auto* insert = std::get_if<kv::InsertOp>(&op))
+        index_bytes += IndexBytesMax(insert->id.size(), insert->value.size());
+      const auto* update = std::get_if<kv::UpdateOp>(&op);
+      if (update != nullptr) index_bytes += IndexBytesMax(update->id.size(), kv::kRowBytesMax);
+      if (update != nullptr || std::holds_alternative<kv::ClaimOp>(op) ||
+          std::holds_alternative<kv::SettleOp>(op))
+        ++rows;
     });
   }
   const uint64_t budget_bytes = command.budget_bytes == 0 ? UINT64_MAX : command.budget_bytes;
-  return std::min(values * kValueBytesMax + rows * kv::kRowBytesMax,
-                  budget_bytes / (values == 0 ? kv::kParseCostBytes : 1));
+  return index_bytes + std::min(values * kValueBytesMax + rows * kv::kRowBytesMax,
+                                budget_bytes / (values == 0 ? kv::kParseCostBytes : 1));
 }
 
 void RewrittenBytes::Add(Index index, uint64_t size_bytes) {

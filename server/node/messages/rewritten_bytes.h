@@ -1,7 +1,9 @@
 // Estimates the disk space that commands take beyond their size in the log.
 //
 // A put that keeps its value, or an update of a row, has a few bytes and writes a whole value
-// again. It must read that value first, so its budget bounds what it can write.
+// again. It must read that value first, so its budget bounds what it can write. A row is written
+// again in the entries of its indexes. The node does not know the tables, so any JSON object counts
+// as a row.
 #pragma once
 
 #include <cstdint>

@@ -15,6 +15,8 @@ from tests.support.calls import Client, describe, equal_hashes, rpc
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.load import Load
 from tests.support.settings import program_path
+from tests.system.faults.calls import KV, call
+from tests.system.faults.costs import EIGHT_INDEXES, TABLES, json_row, table, txn
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 
@@ -399,6 +401,23 @@ def test_small_puts_that_keep_a_large_value_fill_no_disk(cluster):
         client.kv.Put(rpc.PutRequest(key=b"disk/", value=CHOOSE.randbytes(1 << 20)), timeout=PATIENCE_S)
     copy = rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=b"disk/", ignore_value=True))])
     assert len(flood_with_transactions(cluster, [large], lambda _key, _value: copy)) > 50
+
+
+@pytest.mark.cluster(make=SmallDiskCluster)
+@pytest.mark.heavy
+def test_a_backlog_of_rows_with_many_indexes_does_not_fill_the_disk(cluster):
+    """Ten megabytes of rows become more than the small disk holds."""
+    large = cluster.others(cluster.small)[0]
+    make_leader(cluster, large)
+    call(large, TABLES + "Create", table(b"rows", EIGHT_INDEXES))
+    cluster.small.stop()
+    for first in range(0, 7_000, 100):
+        call(large, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/rows/%d" % number, value=json_row(
+            **{name: CHOOSE.randbytes(250).hex() for name in "abc"})) for number in range(first, first + 100))))
+    cluster.small.start()
+    wait_for("the member has used its room", lambda: "event=disk_low" in cluster.small.log(), PATIENCE_S)
+    wait_for("it takes no more entries", lambda: cluster.small.metric("keel_disk_full") == 1, PATIENCE_S)
+    assert cluster.small.last_index() < large.last_index() and cluster.small.stop() == 0
 
 
 @pytest.mark.cluster(make=SmallDiskCluster, nodes=1)

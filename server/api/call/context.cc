@@ -40,9 +40,9 @@ RequestLimits Context::limits(const kv::ReadView& now) const {
           settings.NumberOr(kv::Setting::kMaxRequestBytes, options_.max_request_bytes),
       .key_bytes_max = settings.NumberOr(kv::Setting::kMaxKeyBytes, options_.max_key_bytes),
       .txn_ops_max = settings.NumberOr(kv::Setting::kMaxTxnOps, options_.max_txn_ops),
-      .txn_read_bytes_max =
-          std::min(settings.NumberOr(kv::Setting::kMaxTxnReadBytes, options_.max_txn_read_bytes),
-                   options_.memory.write_budget_bytes),
+      .txn_read_bytes_max = settings.NumberOr(
+          kv::Setting::kMaxTxnReadBytes,
+          std::min(options_.max_txn_read_bytes, options_.memory.write_budget_bytes)),
       .may_grant_lease = now.lease_count() < settings.leases_max(),
       .has_memory_for_long_keys = memory().room_bytes() >= options_.memory.clients_bytes_max / 2};
 }

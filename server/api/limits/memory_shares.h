@@ -18,8 +18,8 @@ struct MemoryShares {
   uint64_t limit_bytes = 4'096 * kMebibyte;
   // The rest is the reserve for heartbeats, renewals, probes and apply, which never ask for memory.
   uint64_t target_bytes = limit_bytes - std::min(limit_bytes / 2, limit_bytes / 4 + 32 * kMebibyte);
-  // The reply of a write exists twice in that reserve. The log entry carries this budget to the
-  // others.
+  // The reply of a write exists twice in that reserve. This lowers the default of
+  // max-txn-read-bytes; the log entry carries it to the other members.
   uint64_t write_budget_bytes = limit_bytes / 8;
 
   // ---- clients ----

@@ -24,7 +24,7 @@ struct MemoryShares {
 
   // ---- clients ----
   // On a large machine, the kernel's page cache makes better use of the rest.
-  uint64_t clients_bytes_max = std::min(limit_bytes / 2, 1'024 * kMebibyte + limit_bytes / 16);
+  uint64_t clients_bytes_max = std::min(limit_bytes / 8 * 3, 1'024 * kMebibyte + limit_bytes / 16);
   uint64_t clients_bytes_min = clients_bytes_max / 4;
   uint64_t idle_connections_bytes = limit_bytes / 4;
   uint64_t announced_requests_bytes =
@@ -35,7 +35,7 @@ struct MemoryShares {
   uint64_t finished_replies_bytes = connection_bytes / 2;  // on their way to the client threads
   // One reply that must be complete in memory, and the events of one revision for one watcher.
   uint64_t reply_bytes = std::min(limit_bytes / 16, 256 * kMebibyte);
-  uint64_t revision_bytes = clients_bytes_max / 8;
+  uint64_t revision_bytes = clients_bytes_max / 6;
 
   // ---- caches ----
   // The value cache and the Bloom filters each add a quarter of this.

@@ -178,9 +178,10 @@ void LongScans::End(Iterator at, Status status) {
   if (std::exchange(awaits_memory_, false)) {
     context_->client_thread().Post(alive_.Guard([this] { ForEachScan(&LongScans::Continue); }));
   }
-  // Freeing many keys takes too long for the client thread.
+  // Freeing many keys takes too long for the client thread. The workers have a low priority, so on
+  // a busy machine they would keep memory that no longer counts.
   if (running.work != nullptr && running.held_bytes > kSmallHeldBytesMax) {
-    workers_.front().executor->Post(
+    context_->pool().Post(
         [context = context_, work = std::move(running.work)]() mutable { work.reset(); });
   }
   status.ok() ? running.reply.Finish() : running.reply.Fail(std::move(status));

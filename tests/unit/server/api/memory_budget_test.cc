@@ -68,7 +68,7 @@ TEST_F(MemoryBudgetTest, FreePagesGoFirstThenCachesAndThenTheRoomOfClients) {
   size_t rest = 0;
   bool is_short = false;
   server_api::MemoryMonitor monitor(
-      {.shares = {.limit_bytes = 1'000, .target_bytes = 750},
+      {.shares = {.limit_bytes = 1'000, .target_bytes = 750, .clients_bytes_max = 500},
        .budget = budget_,
        .executor = &executor,
        .process_bytes = [&] { return free + cheap + costly + rest + budget_->used_bytes(); },

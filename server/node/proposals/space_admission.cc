@@ -11,9 +11,9 @@ namespace keel::node {
 
 namespace {
 
-// The store writes small values again after the log, and members may share a disk. The next report
-// gives back what was not used.
-constexpr uint64_t kDiskBytesPerLogByte = 4;
+// The store writes small values again after the log, and several members may share a disk and
+// create their reserve files on it. The next report gives back what was not used.
+constexpr uint64_t kDiskBytesPerLogByte = 16;
 // About what the log adds to a command.
 constexpr uint64_t kLogBytesPerCommand = 96;
 

@@ -276,16 +276,20 @@ def flood(cluster):
     members, writers, value = cluster.members, 12, CHOOSE.randbytes(1 << 20)
 
     def write(writer):
-        with Client([members[writer % len(members)]]) as client:
+        member = members[writer % len(members)]
+        with Client([member]) as client:
             for number in range(2 * cluster.disk_bytes // len(value) // writers):
                 try:
                     client.kv.Put(rpc.PutRequest(key=f"disk/{writer}/{number}".encode(), value=value), timeout=PATIENCE_S)
                 except grpc.RpcError as error:
-                    if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED:
+                    # On a shared disk, the others can take a member's room. It then answers like one without a leader.
+                    is_left_behind = len(members) > 1 and error.code() == grpc.StatusCode.UNAVAILABLE and error.details().startswith("etcdserver:")
+                    if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED and not is_left_behind:
                         raise AssertionError(f"a put was neither accepted nor refused: {describe(error)}") from error
+                assert shutil.disk_usage(cluster.mount).free > 0, "the disk is full"
     with ThreadPoolExecutor(writers) as pool:
         list(pool.map(write, range(writers)))
-    with Client(members) as client:
+    with Client([cluster.leader()]) as client:
         delete(client, "disk/", "disk0")
         wait_until_writable(cluster, client)
 

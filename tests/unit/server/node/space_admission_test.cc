@@ -47,11 +47,11 @@ class SpaceAdmissionTest : public testing::Test {
 };
 
 TEST_F(SpaceAdmissionTest, TheBestQuorumSetsTheLimitAndAnOldReportGivesNothingBack) {
-  EXPECT_EQ(Flood(), 100);
+  EXPECT_EQ(Flood(), 25);
   EXPECT_EQ(Flood(), 0);
   EXPECT_EQ(Ask(kv::PutOp()), Rejection::kAwaitsSpace);
   disks_[2] = Free(324);
-  EXPECT_EQ(Flood(), 75);
+  EXPECT_EQ(Flood(), 19);
 }
 
 TEST_F(SpaceAdmissionTest, CommandsOnTheirWayToTheLogStayPaid) {
@@ -64,7 +64,7 @@ TEST_F(SpaceAdmissionTest, TheRoomOfASilentMemberDoesNotCount) {
   Update();
   EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);
   disks_.erase(2);
-  EXPECT_EQ(Flood(1'000), 10);
+  EXPECT_EQ(Flood(1'000), 3);
   EXPECT_EQ(NeedOf(3), DiskNeed::kNeeded);
   disks_.erase(3);
   EXPECT_EQ(Flood(1'000), 0) << "without a quorum, the smallest disk counts";
@@ -72,20 +72,20 @@ TEST_F(SpaceAdmissionTest, TheRoomOfASilentMemberDoesNotCount) {
 
 TEST_F(SpaceAdmissionTest, ANewLeaderLimitsWritesAtOnceButWaitsBeforeItBlamesADisk) {
   disks_.erase(2);
-  EXPECT_EQ(Flood(0), 10);
+  EXPECT_EQ(Flood(0), 3);
   EXPECT_EQ(NeedOf(3), DiskNeed::kUnknown);
 }
 
 TEST_F(SpaceAdmissionTest, ALearnerLimitsNothing) {
   config_ = raft::Config::OfMembers(
       {{.id = NodeId(1), .votes = true}, {.id = NodeId(3), .learns = true}});
-  EXPECT_EQ(Flood(), 994);
+  EXPECT_EQ(Flood(), 249);
   EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);
 }
 
 TEST_F(SpaceAdmissionTest, AMemberThatWasLeftBehindCountsOnlyAsTheLastResort) {
   disks_[3] = Free(16);
-  EXPECT_EQ(Flood(), 100);
+  EXPECT_EQ(Flood(), 25);
   disks_[2] = Free(28);
   EXPECT_EQ(Flood(), 1);
   EXPECT_EQ(NeedOf(3), DiskNeed::kSpare);

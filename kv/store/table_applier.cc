@@ -13,7 +13,6 @@ namespace {
 constexpr size_t kTablesMax = 1'000;
 constexpr size_t kTablesOfUsersMax = 900;  // so that no user can take them all from root
 // A step handles up to 256 rows, and fewer if they are large.
-constexpr size_t kTableStepBytes = size_t{1} << 20;
 constexpr size_t kTableStepBytesPerRow = kTableStepBytes / 256;
 constexpr size_t kDeletedEntriesPerStep = 1'024;
 

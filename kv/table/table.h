@@ -20,6 +20,8 @@ namespace keel::kv {
 inline constexpr std::string_view kDefinedPrefix = "__keel/tables/defined/";
 inline constexpr std::string_view kDroppedPrefix = "__keel/tables/dropped/";
 inline constexpr size_t kRowBytesMax = size_t{1} << 20;
+// A step that builds indexes ends when it has read this many bytes of rows.
+inline constexpr size_t kTableStepBytes = size_t{1} << 20;
 // In the budget of a command, parsing a byte costs as much as copying this many.
 inline constexpr uint64_t kParseCostBytes = 4;
 

@@ -11,10 +11,12 @@ namespace keel::node {
 
 namespace {
 
-// A table has up to eight indexes of three fields of 512 bytes. The key of an entry is stored
-// twice, and once more while LevelDB moves it to a table.
+// The key of an index entry is stored twice, and once more while LevelDB moves it to a table.
+constexpr uint64_t kCopiesOfIndexEntry = 3;
+
+// A table has up to eight indexes of three fields of 512 bytes.
 uint64_t IndexBytesMax(size_t key_bytes, size_t row_bytes) {
-  return 8 * 3 * (32 + key_bytes + std::min<uint64_t>(row_bytes, 3 * 512));
+  return 8 * kCopiesOfIndexEntry * (32 + key_bytes + std::min<uint64_t>(row_bytes, 3 * 512));
 }
 
 bool MayBeRow(std::string_view value) {
@@ -24,7 +26,14 @@ bool MayBeRow(std::string_view value) {
 
 }  // namespace
 
+bool IsTableStep(const kv::Operation& operation) {
+  const auto* table = std::get_if<kv::TableOp>(&operation);
+  return table != nullptr && table->action == kv::TableAction::kStep;
+}
+
 uint64_t RewrittenBytesMax(const kv::Command& command) {
+  // An entry is about as large as the parts of its row that it repeats.
+  if (IsTableStep(command.operation)) return kCopiesOfIndexEntry * kv::kTableStepBytes;
   constexpr uint64_t kValueBytesMax = uint64_t{16} << 20;
   uint64_t values = 0;
   uint64_t rows = 0;

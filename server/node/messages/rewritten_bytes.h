@@ -15,6 +15,8 @@
 
 namespace keel::node {
 
+// Such a command builds or deletes a part of an index.
+[[nodiscard]] bool IsTableStep(const kv::Operation& operation);
 [[nodiscard]] uint64_t RewrittenBytesMax(const kv::Command& command);
 
 // Adds up such bytes of the entries that a measurement of a disk may not include yet. It belongs to

@@ -39,8 +39,9 @@ bool StoresData(const kv::Operation& operation, bool has_alarm) {
     return auth->action == kv::AuthAction::kUserAdd || auth->action == kv::AuthAction::kRoleAdd ||
            auth->action == kv::AuthAction::kRoleGrantPermission;
   }
-  // Under the alarm, a standby copies only deletes.
-  return std::holds_alternative<kv::CopyOp>(operation) ? !has_alarm : IsRefusedByAlarm(operation);
+  // Under the alarm, a standby copies only deletes, and a step only deletes index entries.
+  if (std::holds_alternative<kv::CopyOp>(operation) || IsTableStep(operation)) return !has_alarm;
+  return IsRefusedByAlarm(operation);
 }
 
 }  // namespace

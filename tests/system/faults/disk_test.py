@@ -409,15 +409,25 @@ def test_small_puts_that_keep_a_large_value_fill_no_disk(cluster):
 
 @pytest.mark.cluster(make=SmallDiskCluster)
 @pytest.mark.heavy
-def test_a_backlog_of_rows_with_many_indexes_does_not_fill_the_disk(cluster):
-    """Ten megabytes of rows become more than the small disk holds."""
+@pytest.mark.parametrize("backlog", ["rows", "new indexes"])
+def test_a_backlog_of_many_index_entries_does_not_fill_the_disk(cluster, backlog):
+    """Ten megabytes of rows become more than the small disk holds. The steps that build indexes have only a few bytes."""
     large = cluster.others(cluster.small)[0]
     make_leader(cluster, large)
-    call(large, TABLES + "Create", table(b"rows", EIGHT_INDEXES))
+
+    def put_rows():
+        for first in range(0, 7_000, 100):
+            call(large, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/rows/%d" % number, value=json_row(
+                **{name: CHOOSE.randbytes(250).hex() for name in "abc"})) for number in range(first, first + 100))))
+    if backlog == "new indexes":
+        put_rows()
+        wait_until_equal(cluster)
     cluster.small.stop()
-    for first in range(0, 7_000, 100):
-        call(large, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/rows/%d" % number, value=json_row(
-            **{name: CHOOSE.randbytes(250).hex() for name in "abc"})) for number in range(first, first + 100))))
+    call(large, TABLES + "Create", table(b"rows", EIGHT_INDEXES))
+    if backlog == "rows":
+        put_rows()
+    entries = rpc.RangeRequest(key=b"__keel/tables/index/", range_end=b"__keel/tables/index0", count_only=True)
+    wait_for("all entries exist", lambda: rpc.RangeResponse.FromString(call(large, KV + "Range", entries)).count == 56_000, 3 * PATIENCE_S)
     cluster.small.start()
     wait_for("the member has used its room", lambda: "event=disk_low" in cluster.small.log(), PATIENCE_S)
     wait_for("it takes no more entries", lambda: cluster.small.metric("keel_disk_full") == 1, PATIENCE_S)

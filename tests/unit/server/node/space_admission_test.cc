@@ -121,6 +121,16 @@ TEST_F(SpaceAdmissionTest, TheReserveIsForSmallCommandsThatStoreNothingAndComesB
   EXPECT_EQ(Ask(kv::DeleteRangeOp()), Rejection::kNone);
 }
 
+TEST_F(SpaceAdmissionTest, TheReserveBuildsNoIndexButDeletesOne) {
+  const kv::TableOp step{.action = kv::TableAction::kStep};
+  disks_[2] = disks_[3] = Free(24);
+  Update();
+  EXPECT_EQ(Ask(step, 100, kv::Origin::OfCluster()), Rejection::kNoSpace);
+  alarms_ = {{kv::AlarmKind::kNoSpace, NodeId(3)}};
+  Update();
+  EXPECT_EQ(Ask(step, 100, kv::Origin::OfCluster()), Rejection::kNone);
+}
+
 TEST_F(SpaceAdmissionTest, LargeCommandsLeaveTheReserveToSmallOnes) {
   disks_[2] = disks_[3] = Free(24);
   Update();

@@ -268,7 +268,14 @@ Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& comman
     if (txn != nullptr && !FindComputedWrites(*txn).empty()) return outcome;
   }
   outcome.revision = state_.revision;
-  sessions_.SaveOutcome(command.origin, outcome, SessionScope());
+  // The few bytes of a delete must not store a large reply on a full disk.
+  if (IsFull() && outcome.error == KvError::kNone &&
+      EncodeOutcome(outcome).size() > SessionTable::kSmallAnswerBytes) {
+    const Outcome dropped{.error = KvError::kSessionAnswerDropped, .revision = outcome.revision};
+    sessions_.SaveOutcome(command.origin, dropped, SessionScope());
+  } else {
+    sessions_.SaveOutcome(command.origin, outcome, SessionScope());
+  }
   return outcome;
 }
 

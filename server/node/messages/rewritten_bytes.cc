@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "kv/command/txn.h"
+#include "kv/session/session_table.h"
 #include "kv/table/table.h"
 
 namespace keel::node {
@@ -24,28 +25,40 @@ bool MayBeRow(std::string_view value) {
   return first != std::string_view::npos && value[first] == '{';
 }
 
-}  // namespace
-
-bool IsTableStep(const kv::Operation& operation) {
-  const auto* table = std::get_if<kv::TableOp>(&operation);
-  return table != nullptr && table->action == kv::TableAction::kStep;
+// This leaves out puts.
+bool ReturnsData(const kv::RequestOp& op) {
+  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return remove->prev_kv;
+  if (const auto* update = std::get_if<kv::UpdateOp>(&op)) return update->returns_row;
+  return std::holds_alternative<kv::RangeRequest>(op) || std::holds_alternative<kv::QueryOp>(op) ||
+         std::holds_alternative<kv::ClaimOp>(op);
 }
 
+}  // namespace
+
 uint64_t RewrittenBytesMax(const kv::Command& command) {
+  const auto* table = std::get_if<kv::TableOp>(&command.operation);
   // An entry is about as large as the parts of its row that it repeats.
-  if (IsTableStep(command.operation)) return kCopiesOfIndexEntry * kv::kTableStepBytes;
+  if (table != nullptr && table->action == kv::TableAction::kStep) {
+    return kCopiesOfIndexEntry * kv::kTableStepBytes;
+  }
   constexpr uint64_t kValueBytesMax = uint64_t{16} << 20;
   uint64_t values = 0;
   uint64_t rows = 0;
   uint64_t index_bytes = 0;
+  bool returns_data = false;
   const auto count_put = [&](const kv::PutOp* put) {
     if (put == nullptr) return;
     values += put->ignore_value ? 1 : 0;
+    returns_data |= put->prev_kv;
     if (MayBeRow(put->value)) index_bytes += IndexBytesMax(put->key.size(), put->value.size());
   };
   count_put(std::get_if<kv::PutOp>(&command.operation));
+  if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&command.operation)) {
+    returns_data = remove->prev_kv;
+  }
   if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) {
     kv::ForEachOperation(*txn, [&](const kv::RequestOp& op) {
+      returns_data |= ReturnsData(op);
       count_put(std::get_if<kv::PutOp>(&op));
       if (const auto* insert = std::get_if<kv::InsertOp>(&op))
         index_bytes += IndexBytesMax(insert->id.size(), insert->value.size());
@@ -56,9 +69,13 @@ uint64_t RewrittenBytesMax(const kv::Command& command) {
         ++rows;
     });
   }
+  // The command pays for each new index entry, and for each value that it reads.
   const uint64_t budget_bytes = command.budget_bytes == 0 ? UINT64_MAX : command.budget_bytes;
-  return index_bytes + std::min(values * kValueBytesMax + rows * kv::kRowBytesMax,
-                                budget_bytes / (values == 0 ? kv::kParseCostBytes : 1));
+  const bool stores_reply = returns_data && !command.origin.session.IsNone();
+  return kCopiesOfIndexEntry * std::min(index_bytes / kCopiesOfIndexEntry, budget_bytes) +
+         std::min(values * kValueBytesMax + rows * kv::kRowBytesMax,
+                  budget_bytes / (values == 0 ? kv::kParseCostBytes : 1)) +
+         (stores_reply ? 2 * kv::SessionLimits().answer_bytes_max : 0);
 }
 
 void RewrittenBytes::Add(Index index, uint64_t size_bytes) {

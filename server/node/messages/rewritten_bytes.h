@@ -3,7 +3,7 @@
 // A put that keeps its value, or an update of a row, has a few bytes and writes a whole value
 // again. It must read that value first, so its budget bounds what it can write. A row is written
 // again in the entries of its indexes. The node does not know the tables, so any JSON object counts
-// as a row.
+// as a row. A session stores the reply of a write, so one that returns data counts too.
 #pragma once
 
 #include <cstdint>
@@ -15,8 +15,6 @@
 
 namespace keel::node {
 
-// Such a command builds or deletes a part of an index.
-[[nodiscard]] bool IsTableStep(const kv::Operation& operation);
 [[nodiscard]] uint64_t RewrittenBytesMax(const kv::Command& command);
 
 // Adds up such bytes of the entries that a measurement of a disk may not include yet. It belongs to

@@ -22,6 +22,7 @@ constexpr uint64_t kReserveBytesPerMs = 256;
 
 // Within this time, all running members have measured their disks and reported that.
 constexpr uint64_t kReportsArriveMs = 500;
+constexpr uint64_t kStuckMs = 5'000;
 // A member that only restarts keeps its alarm.
 constexpr uint64_t kOrphanedAlarmMs = 10'000;
 // A handover that fails stops the writes for an election timeout.
@@ -34,20 +35,23 @@ bool IsRefusedByAlarm(const kv::Operation& operation) {
 }
 
 // Returns whether repeating the operation can make the store grow without a limit.
-bool StoresData(const kv::Operation& operation, bool has_alarm) {
+bool StoresData(const kv::Operation& operation, uint64_t rewritten_bytes, bool has_alarm) {
   if (const auto* auth = std::get_if<kv::AuthOp>(&operation)) {
     return auth->action == kv::AuthAction::kUserAdd || auth->action == kv::AuthAction::kRoleAdd ||
            auth->action == kv::AuthAction::kRoleGrantPermission;
   }
-  // Under the alarm, a standby copies only deletes, and a step only deletes index entries.
-  if (std::holds_alternative<kv::CopyOp>(operation) || IsTableStep(operation)) return !has_alarm;
-  return IsRefusedByAlarm(operation);
+  // Under the alarm, a standby copies only deletes, no index is built, and sessions keep only small
+  // replies.
+  const bool stores_without_alarm =
+      std::holds_alternative<kv::CopyOp>(operation) || rewritten_bytes != 0;
+  return IsRefusedByAlarm(operation) || (stores_without_alarm && !has_alarm);
 }
 
 }  // namespace
 
 void SpaceAdmission::OnReport(NodeId member, const DiskReport& report, uint64_t now_ms) {
   Member& known = members_[member];
+  if (!report.is_full || report.applied != known.report.applied) known.advanced_ms = now_ms;
   known.report = report;
   known.present_until_ms = now_ms + options_.election_timeout_ms;
 }
@@ -97,12 +101,16 @@ NodeId SpaceAdmission::Update(const Now& now) {
   rewritten_.ForgetThrough(std::max(measured, now.log.base()));
   // Without a quorum, nobody knows which of the voters will come back.
   const bool has_quorum = HasQuorum(now.config, [](NodeId, const DiskReport&) { return true; });
-  const auto credit_of = [this](NodeId voter) {
-    const auto found = members_.find(voter);
-    return found != members_.end() && found->second.can_commit ? found->second.credit_bytes : 0;
+  const auto of_quorum = [&](const auto& bytes_of) -> uint64_t {
+    if (!has_quorum) return DiskReport::kUnlimitedBytes;
+    return raft::MajorityValue(now.config, [&](NodeId voter) -> uint64_t {
+      const auto found = members_.find(voter);
+      return found != members_.end() && found->second.can_commit ? bytes_of(found->second) : 0;
+    });
   };
-  credit_bytes_ =
-      has_quorum ? raft::MajorityValue(now.config, credit_of) : DiskReport::kUnlimitedBytes;
+  const auto room_of = [](const Member& one) { return one.report.RoomAbove(DiskFloor::kWrites); };
+  credit_bytes_ = of_quorum([](const Member& one) { return one.credit_bytes; });
+  room_bytes_ = of_quorum(room_of);
   is_out_of_space_ = false;
   for (auto& [id, member] : members_) {
     member.need = has_quorum ? FindNeed(now, id) : DiskNeed::kUnknown;
@@ -110,7 +118,11 @@ NodeId SpaceAdmission::Update(const Now& now) {
     if (is_needed || id == options_.self || (!has_quorum && now.config.IsVoter(id))) {
       credit_bytes_ = std::min(credit_bytes_, member.credit_bytes);
     }
-    is_out_of_space_ |= is_needed && member.report.RoomAbove(DiskFloor::kWrites) == 0;
+    // A leader with a low disk hands over if the others have room, so its own room may not count.
+    if (is_needed || (id == options_.self && !now.own.is_low)) {
+      room_bytes_ = std::min(room_bytes_, room_of(member));
+    }
+    is_out_of_space_ |= is_needed && room_of(member) == 0;
   }
   const uint64_t passed_ms = now.now_ms - std::exchange(updated_ms_, now.now_ms);
   reserve_credit_bytes_ =
@@ -190,7 +202,9 @@ Index SpaceAdmission::FindEntryToSkip(std::span<const raft::Progress> peers,
     const auto found = members_.find(peer.id);
     if (found == members_.end()) continue;
     const DiskReport& report = found->second.report;
-    if (report.is_full && report.is_low && state_bytes() < report.RoomAbove(DiskFloor::kLowest)) {
+    // With room to spare, it usually goes on after its next measurement, which costs less.
+    const bool is_stuck = report.is_low || updated_ms_ >= found->second.advanced_ms + kStuckMs;
+    if (report.is_full && is_stuck && state_bytes() < report.RoomAbove(DiskFloor::kLowest)) {
       skipped = std::max(skipped, peer.match.Next());
     }
   }
@@ -214,7 +228,8 @@ void SpaceAdmission::OnStep(Index last) {
 }
 
 Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_bytes) {
-  const bool stores_data = StoresData(command.operation, has_alarm_);
+  const uint64_t rewritten_bytes = RewrittenBytesMax(command);
+  const bool stores_data = StoresData(command.operation, rewritten_bytes, has_alarm_);
   // No flood of clients may delay an alarm, a compaction or an expiry.
   if (command.origin.IsCluster() && !stores_data) return Rejection::kNone;
   const auto cost_bytes = static_cast<int64_t>(size_bytes + kLogBytesPerCommand);
@@ -230,7 +245,11 @@ Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_
     reserve_credit_bytes_ -= cost_bytes;
     return Rejection::kNone;
   }
-  if (may_use_reserve || !is_out_of_space_) return Rejection::kAwaitsSpace;
+  if (may_use_reserve) return Rejection::kAwaitsSpace;
+  // A waiting command holds up its member's others, so one that can never fit must not wait.
+  if (!is_out_of_space_) {
+    return rewritten_bytes <= room_bytes_ ? Rejection::kAwaitsSpace : Rejection::kShortOfSpace;
+  }
   return has_session ? Rejection::kShortOfSpace : Rejection::kNoSpace;
 }
 

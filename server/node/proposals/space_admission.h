@@ -74,6 +74,7 @@ class SpaceAdmission {
   struct Member {
     DiskReport report;
     uint64_t present_until_ms = 0;
+    uint64_t advanced_ms = 0;  // when it last applied an entry, or was not full
     // Update() sets the rest.
     bool can_commit = false;
     uint64_t credit_bytes = 0;
@@ -88,7 +89,8 @@ class SpaceAdmission {
   const Options options_;
   std::map<NodeId, Member> members_;
   uint64_t credit_bytes_ = DiskReport::kUnlimitedBytes;
-  uint64_t unlogged_bytes_ = 0;  // paid for, but not yet in the log
+  uint64_t room_bytes_ = DiskReport::kUnlimitedBytes;  // on disk, once all entries are measured
+  uint64_t unlogged_bytes_ = 0;                        // paid for, but not yet in the log
   uint64_t unlogged_rewritten_bytes_ = 0;
   RewrittenBytes rewritten_;
   NodeId orphaned_alarm_;

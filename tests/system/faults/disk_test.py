@@ -16,7 +16,7 @@ from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.load import Load
 from tests.support.settings import program_path
 from tests.system.faults.calls import KV, call
-from tests.system.faults.costs import EIGHT_INDEXES, TABLES, json_row, table, txn
+from tests.system.faults.costs import EIGHT_INDEXES, TABLES, Attack, json_row, nest, open_session, table, txn, update
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 
@@ -432,6 +432,35 @@ def test_a_backlog_of_many_index_entries_does_not_fill_the_disk(cluster, backlog
     wait_for("the member has used its room", lambda: "event=disk_low" in cluster.small.log(), PATIENCE_S)
     wait_for("it takes no more entries", lambda: cluster.small.metric("keel_disk_full") == 1, PATIENCE_S)
     assert cluster.small.last_index() < large.last_index() and cluster.small.stop() == 0
+
+
+@pytest.mark.cluster(make=SmallDiskCluster)
+@pytest.mark.parametrize("revision", [0, 1])
+def test_a_write_that_only_might_be_huge_leaves_no_member_behind(cluster, revision):
+    """The updates never run. A range at a named revision gives the write its full budget at once."""
+    large = cluster.others(cluster.small)[0]
+    make_leader(cluster, large)
+    updates = rpc.RequestOp(request_txn=nest([update(b"rows", number, b"") for number in range(8_000)]))
+    unused = txn(updates, rpc.RangeRequest(key=b"a", range_end=b"b", revision=revision))
+    call(large, "/keel.api.KV/Txn", txn(rpc.PutRequest(key=b"disk/"), failure=unused.success))
+    wait_until_equal(cluster)
+
+
+@pytest.mark.cluster(make=SmallDiskCluster, nodes=1)
+@pytest.mark.heavy
+def test_the_replies_that_sessions_store_do_not_fill_a_full_disk(cluster):
+    request = txn(rpc.DeleteRangeRequest(key=b"missing"), rpc.RangeRequest(key=b"value"))
+    with Client(cluster.members, PATIENCE_S) as client:
+        client.kv.Put(rpc.PutRequest(key=b"value", value=CHOOSE.randbytes(60_000)), timeout=PATIENCE_S)
+        put_until_refused(client)
+        wait_for("the alarm is raised", lambda: rpc.NOSPACE in alarms(cluster), PATIENCE_S)
+        for _ in range(60):
+            session = open_session(cluster.small, Attack("", b"", in_session=True), [("user", "any")])
+            for sequence in range(1, 16):
+                numbers = [("keel-session", str(session)), ("keel-sequence", str(sequence)), ("keel-nonce", "7")]
+                assert client.kv.Txn(request, timeout=PATIENCE_S, metadata=numbers).responses[1].response_range.kvs
+        delete(client, "disk/", "disk0")
+        wait_until_writable(cluster, client)
 
 
 @pytest.mark.cluster(make=SmallDiskCluster, nodes=1)

@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "server/node/messages/envelope.h"
 #include "server/node/storage/own_disk.h"
 
 namespace keel::node {
@@ -167,6 +168,42 @@ TEST_F(SpaceAdmissionTest, TheAlarmOfAnAbsentMemberEndsIfTheOthersHaveRoom) {
   EXPECT_EQ(orphaned_after(1), NodeId());
 }
 
+TEST_F(SpaceAdmissionTest, AReplyThatASessionStoresNeedsRoomOrTheAlarm) {
+  const kv::DeleteRangeOp remove{.prev_kv = true};
+  const kv::Origin session{.session = kv::SessionId(1)};
+  disks_[2] = disks_[3] = Free(24);
+  Update();
+  EXPECT_EQ(Ask(remove), Rejection::kNone);
+  EXPECT_EQ(Ask(remove, 100, session), Rejection::kShortOfSpace);
+  alarms_ = {{kv::AlarmKind::kNoSpace, NodeId(3)}};
+  Update();
+  EXPECT_EQ(Ask(remove, 100, session), Rejection::kNone);
+}
+
+kv::Command ManyUpdates(uint64_t budget_bytes) {
+  const kv::TxnOp txn{.failure = std::vector<kv::RequestOp>(20'000, kv::UpdateOp())};
+  return {.operation = txn, .budget_bytes = budget_bytes};
+}
+
+TEST_F(SpaceAdmissionTest, TheBudgetBoundsAnEstimateAndOneThatNeverFitsDoesNotWait) {
+  EXPECT_LT(RewrittenBytesMax(ManyUpdates(64 << 10)), kMiB);
+  Flood();
+  EXPECT_EQ(admission_.TakeReserve(ManyUpdates(64 * kMiB), 100), Rejection::kAwaitsSpace);
+  EXPECT_EQ(admission_.TakeReserve(ManyUpdates(256 * kMiB), 100), Rejection::kShortOfSpace);
+}
+
+TEST_F(SpaceAdmissionTest, AFullMemberWithRoomGetsASnapshotOnlyIfItIsStuck) {
+  const raft::Progress peer{.id = NodeId(3), .match = Index(7)};
+  const auto skipped_after = [&](uint64_t ms) {
+    Update(ms);
+    return admission_.FindEntryToSkip({&peer, 1}, [] { return kMiB; });
+  };
+  Update();
+  disks_[3].is_full = true;
+  EXPECT_EQ(skipped_after(1'000), Index());
+  EXPECT_EQ(skipped_after(5'000), Index(8));
+}
+
 using OwnDiskTest = SpaceAdmissionTest;
 
 TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
@@ -183,6 +220,28 @@ TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
   EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(16), kMiB));
   EXPECT_FALSE(takes(DiskNeed::kNeeded, Free(4), kMiB));
   EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(0), 100));
+}
+
+TEST_F(OwnDiskTest, ANeededMemberTakesOneEntryWhateverItsEstimate) {
+  const std::string command = kv::EncodeCommand(ManyUpdates(64 * kMiB));
+  const std::vector<Envelope> envelopes(2, {.command = command});
+  const std::vector<Payload> payloads = EncodeEnvelopes(envelopes);
+  const auto count_taken = [&](DiskNeed need) -> size_t {
+    OwnDisk disk;
+    disk.OnMeasured(Free(100));
+    disk.SetNeed(need);
+    raft::AppendRequest append{.commit = Index(2)};
+    for (const Payload& payload : payloads) {
+      append.entries.push_back({.index = Index(append.entries.size() + 1),
+                                .kind = raft::EntryKind::kCommand,
+                                .payload = payload});
+    }
+    raft::Message message{.body = append};
+    if (!disk.TakeMessage(&message, log_, 0)) return 0;
+    return std::get<raft::AppendRequest>(message.body).entries.size();
+  };
+  EXPECT_EQ(count_taken(DiskNeed::kSpare), 0U);
+  EXPECT_EQ(count_taken(DiskNeed::kNeeded), 1U);
 }
 
 TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {

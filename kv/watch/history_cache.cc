@@ -24,7 +24,8 @@ constexpr uint64_t kUnusedRevisionsMax = 100'000;
 }  // namespace
 
 // All changes of the revisions [begin, end). It does not change after Load. If its last revision is
-// too large for the memory, it stays empty, and each reader passes over the disk.
+// too large for the memory, it keeps only its first and last key, and each reader of keys between
+// them passes over the disk.
 class HistoryCache::Chunk {
  public:
   // Reads from `begin` on, until it has `limits.bytes_max` or reaches `end`.
@@ -48,6 +49,8 @@ class HistoryCache::Chunk {
       if (size_bytes() <= limits.revision_bytes_max) continue;
       is_on_disk_ = true;
       end_ = changes->revision().Next();
+      for (const Change& each : changes_) Widen(KeyOf(each));
+      while (changes.Next() && changes->revision() < end_) Widen(changes->change().key);
       changes_.clear();
       keys_.clear();
       break;
@@ -61,8 +64,9 @@ class HistoryCache::Chunk {
 
   [[nodiscard]] Revision begin() const { return begin_; }
   [[nodiscard]] Revision end() const { return end_; }
+  [[nodiscard]] bool is_on_disk() const { return is_on_disk_; }
   [[nodiscard]] size_t size_bytes() const {
-    return kChunkOverheadBytes + keys_.size() +
+    return kChunkOverheadBytes + keys_.size() + lowest_.size() + highest_.size() +
            changes_.size() * (sizeof(Change) + 2 * sizeof(uint32_t));
   }
 
@@ -75,6 +79,7 @@ class HistoryCache::Chunk {
       ForEachInMemory(keys, from, visit);
       return {};
     }
+    if (keys.begin > highest_ || (keys.begin < lowest_ && !keys.Contains(lowest_))) return {};
     const auto iterator = view.Iterate(/*fill_cache=*/false);
     ChangeIterator changes(iterator.get(), from);
     while (changes.Next() && changes->revision() < end_) {
@@ -115,6 +120,11 @@ class HistoryCache::Chunk {
   [[nodiscard]] std::string_view KeyOf(const Change& change) const {
     return {keys_.data() + change.key_offset, change.key_bytes};
   }
+  // No key is empty.
+  void Widen(std::string_view key) {
+    if (lowest_.empty() || key < lowest_) lowest_ = key;
+    if (key > highest_) highest_ = key;
+  }
   void Sort() {
     by_key_.resize(changes_.size());
     std::iota(by_key_.begin(), by_key_.end(), 0);
@@ -126,6 +136,8 @@ class HistoryCache::Chunk {
   const Revision begin_;
   Revision end_;
   bool is_on_disk_ = false;
+  std::string lowest_;  // these two are set only for a chunk on disk
+  std::string highest_;
   std::vector<Change> changes_;  // in the order of the history
   std::string keys_;
   std::vector<uint32_t> by_key_;  // positions in changes_, in the order of their keys
@@ -167,7 +179,7 @@ Status HistoryCache::Read(const ReadView& view, Revision from, size_t bytes_max,
     KEEL_ASSIGN_OR_RETURN(const std::shared_ptr<const Chunk> chunk, ChunkAt(view, from));
     *next = std::min(chunk->end(), view.revision().Next());
     KEEL_RETURN_IF_ERROR(chunk->ForEach(view, keys, from, add));
-    passed_bytes += chunk->size_bytes();
+    passed_bytes += chunk->is_on_disk() ? bytes_max_ : chunk->size_bytes();
     from = *next;
   } while (status.ok() && !is_full && from <= view.revision() &&
            passed_bytes < bytes_max_ / kChunksPerCache);

@@ -23,12 +23,6 @@ void SerialTasks::Leave(const std::string& key) {
   next.thread->Post(std::move(next.task));
 }
 
-bool SerialTasks::HasWaiters(const std::string& key) const {
-  const MutexLock lock(&mutex_);
-  const auto queue = waiters_.find(key);
-  return queue != waiters_.end() && !queue->second.empty();
-}
-
 void SerialTasks::Clear() {
   std::map<std::string, std::list<Waiter>> dropped;
   const MutexLock lock(&mutex_);

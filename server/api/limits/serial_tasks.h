@@ -1,6 +1,6 @@
 // Runs tasks that have the same key one at a time, each on the client thread that has added it.
 //
-// Any client thread may use it. Its users limit how many tasks can wait.
+// Any thread may use it. Its users limit how many tasks can wait.
 #pragma once
 
 #include <list>
@@ -19,7 +19,6 @@ class SerialTasks {
   // Runs `task` in its turn: now, or later on `thread`. Each turn must end with a call of Leave.
   void Run(const std::string& key, ClientThread* thread, Task task);
   void Leave(const std::string& key);
-  [[nodiscard]] bool HasWaiters(const std::string& key) const;
   // Drops all waiting tasks, at shutdown.
   void Clear();
 
@@ -29,7 +28,7 @@ class SerialTasks {
     Task task;
   };
 
-  mutable Mutex mutex_;
+  Mutex mutex_;
   // Has an entry for each key whose turn is taken.
   std::map<std::string, std::list<Waiter>> waiters_ KEEL_GUARDED_BY(mutex_);
 };

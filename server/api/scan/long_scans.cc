@@ -25,6 +25,8 @@ constexpr uint64_t kScanCheckUs = 100'000;
 // After this time without progress a scan leaves the admission queue, and after this it fails.
 constexpr uint64_t kScanParkUs = kUsPerSecond;
 constexpr uint64_t kScanStallUs = 120 * kUsPerSecond;
+// It fails this early if it holds memory beyond its share, because others may be waiting for that.
+constexpr uint64_t kOversizedScanStallUs = 5 * kUsPerSecond;
 
 }  // namespace
 
@@ -114,8 +116,7 @@ uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleS
 Status LongScans::CountSlice(uint64_t id, Running* running) {
   const bool is_new = running->memory.size_bytes() == 0;
   const bool is_overdrawn = context_->memory().IsOverdrawn(Account::kScans);
-  const bool may_fail =
-      is_new || (is_overdrawn && !running->has_output && shared_->privileged_id != id);
+  const bool may_fail = is_new || (is_overdrawn && !running->has_output);
   running->has_output |= !running->outbox.empty();
   const size_t before_bytes = std::exchange(running->held_bytes, running->work->held_bytes());
   const size_t grown_bytes = running->held_bytes - std::min(running->held_bytes, before_bytes);
@@ -125,6 +126,9 @@ Status LongScans::CountSlice(uint64_t id, Running* running) {
   const size_t size_bytes =
       kScanOverheadBytes + 2 * (running->held_bytes + std::max(running->outbox_bytes, later_bytes));
   running->next_bytes = size_bytes + (running->has_output ? 0 : 2 * grown_bytes);
+  // If the excess of this one scan counted, the smallest consumers would be refused for it. The
+  // monitor sees it all the same.
+  if (shared_->privileged_id == id) return {};
   if (may_fail) return running->memory.TryResize(size_bytes, is_overdrawn ? 0 : kNewScanBytes);
   running->memory.Resize(size_bytes);
   return {};
@@ -209,7 +213,16 @@ void LongScans::Check(uint64_t id) {
                                    : "the client has not read its reply for two minutes"));
   }
   if (waited_us < kScanParkUs) return;
-  if (shared_->privileged_id == id) shared_->privileged_id = 0;  // its client does not read
+  if (shared_->privileged_id == id && running.held_bytes <= kSmallHeldBytesMax) {
+    running.memory.Resize(running.next_bytes);
+    shared_->privileged_id = 0;  // its client does not read
+  }
+  const bool is_oversized =
+      shared_->privileged_id == id || context_->memory().IsOverdrawn(Account::kScans);
+  if (is_oversized && !running.outbox.empty() && waited_us >= kOversizedScanStallUs) {
+    return End(at, TooManyRequests("this client does not read its reply, and other reads need "
+                                   "that memory: read replies at once, or ask for smaller pages"));
+  }
   if (std::exchange(running.is_parked, true)) return;
   if (Status why = running.reply.LeaveAdmission(running.reply.consumer()); !why.ok())
     End(at, std::move(why));

@@ -46,7 +46,7 @@ class LongScans {
   // The scans of all client threads share this.
   struct Shared {
     std::atomic<uint64_t> last_id = 0;
-    std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow beyond the budget
+    std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow outside the budget
   };
   class Owner {
    public:

@@ -69,14 +69,15 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                .shared = &shared->schemas}),
       proposer(context, &schemas, &shared->user_turns),
       scans(std::make_unique<ScanQueue>(context, &reads, environment.scans, &shared->scans)),
-      watches(std::make_shared<WatchDispatcher>(context)) {}
+      watches(std::make_shared<WatchDispatcher>(context, shared->watch_pulls)) {}
 
 void ServiceParts::Close() {
   context->client_thread().Close();
   reads.Close();
   writes.Close();
   calls.Close();
-  for (SerialTasks* tasks : {&shared->login_attempts, &shared->login_hashes, &shared->user_turns}) {
+  for (SerialTasks* tasks : {&shared->login_attempts, &shared->login_hashes, &shared->user_turns,
+                             shared->watch_pulls.get()}) {
     tasks->Clear();
   }
   shared->schemas.tree_turn.Clear();

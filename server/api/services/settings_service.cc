@@ -59,6 +59,12 @@ Status CheckSettingValue(const kv::SettingInfo& info, const std::string& text) {
                          DescribeValues(info));
 }
 
+std::string DefaultTextOf(const kv::SettingInfo& info, const Context& context) {
+  if (info.id != kv::Setting::kMaxTxnReadBytes) return std::string(info.default_text);
+  return std::to_string(std::min(*kv::ParseSizeBytes(info.default_text),
+                                 context.options().memory.write_budget_bytes));
+}
+
 void SendSettings(const kv::ReadView& view, const std::vector<std::string>& unreached,
                   const Reply& reply) {
   const auto& flags = reply.context().options().setting_flags;
@@ -69,7 +75,8 @@ void SendSettings(const kv::ReadView& view, const std::vector<std::string>& unre
     const bool has_flag = flags.contains(info.id);
     added->set_name(std::string(info.name));
     if (has_flag) added->set_flag(flags.at(info.id));
-    added->set_value(view.settings().TextOr(info.id, has_flag ? added->flag() : info.default_text));
+    added->set_value(view.settings().TextOr(
+        info.id, has_flag ? added->flag() : DefaultTextOf(info, reply.context())));
     added->set_is_stored(view.settings().Find(info.id) != nullptr);
   }
   for (const std::string& name : unreached) response.add_unreached_voters(name);
@@ -124,7 +131,7 @@ void ResetSetting(const PartsPtr& parts, const api::ResetSettingRequest& message
   if (!info.ok()) return reply.Fail(info.status());
   const auto action =
       (*info)->rule == kv::FlagRule::kEtcd ? kv::SettingAction::kErase : kv::SettingAction::kSet;
-  ChangeSetting(parts, {(*info)->id, action, std::string((*info)->default_text)}, caller.origin,
+  ChangeSetting(parts, {(*info)->id, action, DefaultTextOf(**info, reply.context())}, caller.origin,
                 reply);
 }
 

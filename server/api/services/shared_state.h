@@ -29,6 +29,7 @@ struct SharedState {
   const std::shared_ptr<RateLimiter> rate_limiter;
   const std::shared_ptr<SlowRequests> slow_requests;
   const std::shared_ptr<MemoryBudget> memory;
+  const std::shared_ptr<SerialTasks> watch_pulls = std::make_shared<SerialTasks>();
 
   CallGate::Shared calls;
   SchemaGate::Shared schemas;

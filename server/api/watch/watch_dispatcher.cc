@@ -9,6 +9,8 @@ namespace keel::server_api {
 
 namespace {
 
+constexpr char kPullTurn[] = "pull";
+
 // A pull also holds the events that its watcher has filtered out.
 size_t PulledBytes(const kv::Pulled& pulled) {
   size_t size_bytes = EventsBytesMax(pulled.revisions);
@@ -18,8 +20,9 @@ size_t PulledBytes(const kv::Pulled& pulled) {
 
 }  // namespace
 
-WatchDispatcher::WatchDispatcher(ContextPtr context)
+WatchDispatcher::WatchDispatcher(ContextPtr context, std::shared_ptr<SerialTasks> turns)
     : context_(std::move(context)),
+      turns_(std::move(turns)),
       encoder_({.fragment_bytes = context_->options().max_request_bytes}) {}
 
 // A running pull holds a reference to the dispatcher, so none is running here.
@@ -156,26 +159,17 @@ void WatchDispatcher::PullRecent() {
     FinishPull(recent_pulls_.front(), kv::Pulled());
     recent_pulls_.pop_front();
   }
-  std::vector<std::pair<kv::WatcherId, size_t>> batch;
+  Batch batch;
   for (size_t i = 0; i < std::min(recent_pulls_.size(), kBatchPullsMax); ++i) {
     batch.emplace_back(recent_pulls_[i], entries_.at(recent_pulls_[i]).pull_bytes_max);
   }
   if (batch.empty()) return;
-  context_->pool().Post([self = shared_from_this(), batch = std::move(batch)] {
-    std::vector<Result<kv::Pulled>> results;
-    size_t size_bytes = 0;
-    for (const auto& [watcher, bytes_max] : batch) {
-      results.push_back(self->hub().Pull(watcher, *self->context_->view(), bytes_max));
-      if (results.back().ok()) size_bytes += PulledBytes(*results.back());
-      if (size_bytes >= kTurnBytes) break;
+  PullInTurn(std::move(batch), [this](Results results) {
+    for (Result<kv::Pulled>& pulled : results) {
+      FinishPull(recent_pulls_.front(), std::move(pulled));
+      recent_pulls_.pop_front();
     }
-    self->context_->client_thread().Post([self, results = std::move(results)]() mutable {
-      for (Result<kv::Pulled>& pulled : results) {
-        self->FinishPull(self->recent_pulls_.front(), std::move(pulled));
-        self->recent_pulls_.pop_front();
-      }
-      self->PullRecent();
-    });
+    PullRecent();
   });
 }
 
@@ -190,15 +184,42 @@ void WatchDispatcher::PullNextOld() {
 }
 
 void WatchDispatcher::StartPull(kv::WatcherId watcher) {
-  const size_t bytes_max = entries_.at(watcher).pull_bytes_max;
-  context_->pool().Post([self = shared_from_this(), watcher, bytes_max] {
-    auto pulled = std::make_unique<Result<kv::Pulled>>(
-        self->hub().Pull(watcher, *self->context_->view(), bytes_max));
-    self->context_->client_thread().Post([self, watcher, pulled = std::move(pulled)] {
-      // The watcher's next pull joins the others before one of them is chosen.
-      self->FinishPull(watcher, std::move(*pulled));
-      self->old_pull_ = kv::WatcherId();
-      self->PullNextOld();
+  PullInTurn({{watcher, entries_.at(watcher).pull_bytes_max}}, [this, watcher](Results results) {
+    // The watcher's next pull joins the others before one of them is chosen.
+    FinishPull(watcher, std::move(results.front()));
+    old_pull_ = kv::WatcherId();
+    PullNextOld();
+  });
+}
+
+void WatchDispatcher::PullInTurn(Batch batch, OnceCallback<Results> done) {
+  Task pull = [self = shared_from_this(), batch = std::move(batch),
+               done = std::move(done)]() mutable { self->PullBatch(batch, std::move(done)); };
+  turns_->Run(kPullTurn, &context_->client_thread(),
+              [context = context_, pull = std::move(pull)]() mutable {
+                context->pool().Post(std::move(pull));
+              });
+}
+
+// Runs on the pool.
+void WatchDispatcher::PullBatch(const Batch& batch, OnceCallback<Results> done) {
+  const uint64_t until_us = context_->clock().MonotonicUs() + kBatchUs;
+  Results results;
+  size_t size_bytes = 0;
+  for (const auto& [watcher, bytes_max] : batch) {
+    results.push_back(hub().Pull(watcher, *context_->view(), bytes_max));
+    if (results.back().ok()) size_bytes += PulledBytes(*results.back());
+    if (size_bytes >= kTurnBytes || context_->clock().MonotonicUs() >= until_us) break;
+  }
+  const bool is_large = size_bytes >= kTurnBytes;
+  if (!is_large) turns_->Leave(kPullTurn);
+  context_->client_thread().Post([self = shared_from_this(), results = std::move(results),
+                                  done = std::move(done), is_large]() mutable {
+    std::move(done)(std::move(results));
+    if (!is_large) return;
+    // This passes through the queues behind the encoding and its delivery to a connection.
+    self->context_->pool().Post([self] {
+      self->context_->client_thread().Post([self] { self->turns_->Leave(kPullTurn); });
     });
   });
 }

@@ -4,7 +4,8 @@
 //
 // Events count towards the limit on memory only when they reach a connection, and a later task
 // enforces that limit. So the dispatcher bounds what is read and encoded in between. Neither bound
-// waits for a client.
+// waits for a client. Nobody knows the size of a read from disk in advance, and the memory has room
+// for only one large revision. So the dispatchers of all client threads read in turns.
 //
 // The dispatcher owns the registrations in the hub. A watcher that is being read on the pool is
 // removed only after that read. The dispatcher is shared by all objects that may still refer to a
@@ -22,6 +23,7 @@
 #include "base/mutex.h"
 #include "kv/watch/watch_hub.h"
 #include "server/api/call/context.h"
+#include "server/api/limits/serial_tasks.h"
 #include "server/api/watch/pull_order.h"
 #include "server/api/watch/watch_encoder.h"
 
@@ -50,7 +52,7 @@ class WatchTarget {
 class WatchDispatcher final : public kv::WatchListener,
                               public std::enable_shared_from_this<WatchDispatcher> {
  public:
-  explicit WatchDispatcher(ContextPtr context);
+  WatchDispatcher(ContextPtr context, std::shared_ptr<SerialTasks> turns);
   ~WatchDispatcher() override;
 
   [[nodiscard]] const ContextPtr& context() const { return context_; }
@@ -89,6 +91,7 @@ class WatchDispatcher final : public kv::WatchListener,
   // A turn, or a batch of pulls, ends with the pull that reaches this size.
   static constexpr size_t kTurnBytes = size_t{4} << 20;
   static constexpr size_t kBatchPullsMax = 64;
+  static constexpr uint64_t kBatchUs = 2'000;
 
   // One huge response on the pool stops no other watcher, but thousands must not queue there.
   [[nodiscard]] bool is_pool_full() const { return pool_encodings_ >= 4; }
@@ -97,10 +100,16 @@ class WatchDispatcher final : public kv::WatchListener,
   void PostPump();
   void PullRecent();
   void PullNextOld();
+  // Pulls some watchers of the batch, at least the first one. Calls `done` on the client thread.
+  using Batch = std::vector<std::pair<kv::WatcherId, size_t>>;
+  using Results = std::vector<Result<kv::Pulled>>;
+  void PullInTurn(Batch batch, OnceCallback<Results> done);
+  void PullBatch(const Batch& batch, OnceCallback<Results> done);
   void StartPull(kv::WatcherId watcher);
   void FinishPull(kv::WatcherId watcher, Result<kv::Pulled> pulled);
 
   const ContextPtr context_;
+  const std::shared_ptr<SerialTasks> turns_;
   WatchEncoder encoder_;
   std::unordered_map<kv::WatcherId, Entry, Hash> entries_;
   std::deque<std::pair<WatchTarget*, std::weak_ptr<void>>> to_pump_;

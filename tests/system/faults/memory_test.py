@@ -11,6 +11,7 @@ from tests.support import http2
 from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, field
+from tests.support.settings import program_path
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, WATCH, call, log_in
 from tests.system.faults.costs import BY_VALUE, LARGE, LONG, MANY, Attack, encode_calls, prepare, txn, watch
 from tests.system.faults.storm import encode_table, send_at_once
@@ -84,6 +85,15 @@ def test_large_ranges_on_hundreds_of_connections(cluster, door):
 
 
 @SMALLEST
+def test_the_settings_show_the_limit_that_holds_and_take_no_size_without_its_unit(cluster):
+    def settings(*words):
+        return cluster.run_client(program_path("keelctl"), "settings", *words, timeout_s=TIMEOUT_S)
+    for words in (["list"], ["reset", "max-txn-read-bytes"]):
+        assert re.search(f"max-txn-read-bytes +{32 * MIB} ", settings(*words).stdout)
+    assert "add a unit" in settings("set", "max-kept-history-bytes", "256").stderr
+
+
+@SMALLEST
 def test_idle_streams_count_too(cluster):
     head = http2.request_head(WATCH)
     frames = b"".join(http2.frame(http2.HEADERS, http2.END_HEADERS, stream, head) for stream in range(1, 10_000, 2))
@@ -120,6 +130,40 @@ def test_a_large_revision_for_thousands_of_streams(cluster):
     assert member.metric("etcd_debugging_mvcc_events_total", TIMEOUT_S) < 100 * 6_000, "it encodes more than the client takes"
     client.close()
     check_limit(cluster, 256)
+
+
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB", "--client-threads=8"))
+@pytest.mark.parametrize("door", ["gRPC", "JSON"])
+def test_the_largest_revision_for_watchers_on_all_client_threads(cluster, door):
+    member, = cluster.members
+    put_large_values(member, 23)
+    again = txn(*(rpc.PutRequest(key=b"data/large/%d" % number, ignore_value=True) for number in range(23)))
+    revision = rpc.TxnResponse.FromString(call(member, KV + "Txn", again)).header.revision
+    create = b'{"create_request": {"key": "ZA==", "range_end": "ZQ==", "prev_kv": true, "start_revision": %d}}' % revision
+    frames = (encode_calls(WATCH, Attack("", watch(**LARGE, start_revision=revision, prev_kv=True)), [], 1) if door == "gRPC" else
+              http2.json_calls("/v3/watch", create, 1))
+    clients = [hold_open(cluster, frames) for _ in range(16)]
+    wait_for("all events are read", lambda: member.metric("etcd_debugging_mvcc_events_total", TIMEOUT_S) == 16 * 23, 5 * TIMEOUT_S)
+    for client in clients:
+        client.close()
+    check_limit(cluster, 512)
+
+
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB", CHEAP_PASSWORDS))
+def test_a_user_who_reads_no_sorted_list_gets_no_list_of_another_refused(cluster):
+    member, = cluster.members
+    put_keys(member, [b"%05d" % number for number in range(12_000)], b"v" * 2_000)
+    for command in ("user add root:root", "user grant-role root root", "user add ann:ann", "user grant-role ann root", "auth enable"):
+        assert cluster.etcdctl(*command.split()).returncode == 0, command
+    ann, root = log_in(member, "ann"), log_in(member, "root")
+    for _ in range(8):
+        hold_open(cluster, encode_calls(KV + "Range", Attack("", BY_VALUE), ann, 1))
+    small = rpc.RangeRequest(key=MANY["key"], range_end=MANY["key"] + b"01500", sort_target=rpc.RangeRequest.VALUE)
+
+    def has_ended_a_list():
+        assert rpc.RangeResponse.FromString(call(member, KV + "Range", small, root)).count == 1_500
+        return re.search(r'grpc_code="ResourceExhausted",grpc_method="Range".* [1-9]', member.fetch("/metrics", TIMEOUT_S)[1])
+    wait_for("the member ends an unread list", has_ended_a_list, TIMEOUT_S, pause_s=0.2)
 
 
 @SMALLEST

@@ -238,6 +238,8 @@ void Quota::Act(const QuotaPlan::Now& now) {
   event.Number("size_bytes", now.size_bytes);
   if (now.limits == SizeLimits()) {
     event.Word("quota_bytes", "none");
+  } else if (bytes_ == 0 || now.limits.quota_bytes < bytes_) {
+    event.Word("limit", "disk").Number("available_bytes", disk_.available_bytes);
   } else {
     event.Number("quota_bytes", now.limits.quota_bytes);
   }

@@ -107,7 +107,8 @@ void NodeLog::LogHandover(const raft::Raft& core, const raft::Output& out) {
     if (is_transfer_requested_ || !std::holds_alternative<raft::TimeoutNow>(message.body)) continue;
     KEEL_LOG(kInfo, "leader_handover")
         .Id("to", message.to)
-        .Text("reason", core.IsStateIntact() ? "that member has a higher --leader-priority"
+        .Text("reason", core.IsStateIntact() ? "that member has a higher --leader-priority, or "
+                                               "this one has a low disk or cannot write the archive"
                                              : "this member's store is damaged");
   }
 }

@@ -14,8 +14,8 @@ extraArgs: []
 # More variables, such as [{name: HTTPS_PROXY, value: "http://proxy:3128"}].
 extraEnv: []
 
-# The volume of each member. Plan for twice the size of the data and 1 GiB of log. Rehearsals of a
-# restore need 1.5 times the size of the data as free space.
+# The volume of each member. Plan for three times the size of the data and 1 GiB of log, or ask
+# `keelctl plan`. Rehearsals of a restore need 1.5 times the size of the data as free space.
 storage:
   size: 10Gi
   className: ""  # by default the default class of the cluster

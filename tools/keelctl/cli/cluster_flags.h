@@ -60,7 +60,7 @@ inline constexpr std::array<Flag, 12> kPlanFlags = {{
     {"compression", 0, FlagKind::kText, "1",
      "size on disk divided by size of the data (0.5: half)"},
     {"growth", 0, FlagKind::kText, "0", "growth of the write rate per month, in percent"},
-    {"disk", 0, FlagKind::kText, "100GB", "disk size of a member"},
+    {"disk", 0, FlagKind::kText, "100GB", "disk size of a member, if there is no cluster to ask"},
     {"horizon", 0, FlagKind::kDuration, "365d", "how far to look ahead"},
     {"members", 0, FlagKind::kInteger, "3", "number of members, if there is no cluster to ask"},
 }};

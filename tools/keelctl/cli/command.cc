@@ -6,6 +6,7 @@
 
 #include "base/fs/read_file.h"
 #include "base/text.h"
+#include "keel/types.h"
 #include "net/tls/issue.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -110,6 +111,10 @@ ExitCode Context::Fail(const Status& status) const {
     words += ": no reply in time";
     if (leaderless != std::string_view::npos) words += status.message().substr(leaderless);
     words += " (run keelctl doctor to find out why)";
+    if (client::IsOutcomeUnknown(status)) {
+      words +=
+          "; the command may still take effect, and long work needs a longer --command-timeout";
+    }
   }
   return Fail(NeverSent(status) ? ExitCode::kBadConnection : ExitCode::kError, words);
 }

@@ -413,6 +413,13 @@ TEST(Forecast, OverwritesNeedALimitedAmountOfSpace) {
   EXPECT_GT(NeedsAfter(workload, 3600).state_bytes, NeedsAfter(workload, 0).state_bytes);
 }
 
+TEST(Forecast, SmallValuesNeedRoomToBeDeleted) {
+  const Needs small = NeedsAfter({.keys = 1e8, .value_bytes = 100}, 0);
+  EXPECT_GT(small.disk_bytes(), 3 * small.state_bytes);
+  const Needs large = NeedsAfter({.keys = 1e8, .value_bytes = 10'000}, 0);
+  EXPECT_LT(large.disk_bytes(), 1.1 * large.state_bytes);
+}
+
 TEST(Forecast, PredictsWhenNewKeysFillTheDisk) {
   const Workload workload{.puts_per_second = 1000, .new_keys_part = 1};
   const auto full = FullAfter(workload, 100e9, 365 * 86400.0);

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "api/keel/admin.pb.h"
+#include "base/numbers.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/output/json.h"
@@ -63,6 +64,14 @@ ExitCode RunSettingsSet(Context& context) {
   api::SetSettingRequest request;
   request.set_name(context.words()[0]);
   request.set_new_value(context.words()[1]);
+  // A forgotten unit would delete nearly all of that history at once.
+  if (request.name() == "max-kept-history-bytes" &&
+      ParseNumber<uint64_t>(request.new_value()).value_or(UINT64_MAX) < (1 << 20)) {
+    return context.Fail(ExitCode::kBadArguments,
+                        request.new_value() +
+                            " bytes would leave almost no kept history: add a unit, "
+                            "as in 256MiB, or write 1KiB if you want so little");
+  }
   Limits limits;
   if (request.name() == "archive") {
     if (const Status led = context.calls().AwaitLeader(); !led.ok()) return context.Fail(led);

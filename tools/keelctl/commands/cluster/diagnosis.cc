@@ -166,10 +166,9 @@ void CheckAlarms(const Case& c) {
       c.Find({.name = "alarm-nospace",
               .what = "member " + Hex(alarm.memberid()) + " has raised NOSPACE",
               .meaning = "writes that need space are refused; deletes still work",
-              .advice = "delete keys (`keelctl tree` shows which are large), compact, defragment, "
-                        "shorten kept history (`keelctl history keep`), "
-                        "free disk space or raise quota-backend-bytes; then `keelctl alarm "
-                        "disarm`"});
+              .advice = "delete keys (`keelctl tree` shows which are large), lower the setting "
+                        "max-kept-history-bytes, free disk space, or raise quota-backend-bytes if "
+                        "it is set; the alarm then ends by itself, unless a client has raised it"});
     }
   }
 }
@@ -197,7 +196,9 @@ void CheckLag(const Case& c) {
   if (leader == nullptr) return;
   const auto head = static_cast<double>(leader->status.raftappliedindex());
   for (const SurveyedMember& each : c.after.members) {
-    if (!each.answers || &each == leader) continue;
+    // CheckSpace names the cause of a full member's lag.
+    if (!each.answers || &each == leader || each.metrics.ValueOr("keel_disk_full", 0) != 0)
+      continue;
     const double behind = head - static_cast<double>(each.status.raftappliedindex());
     const SurveyedMember* earlier = c.Earlier(each);
     // A member that makes no progress while the leader does is worse than one that is far behind.

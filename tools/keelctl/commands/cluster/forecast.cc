@@ -9,6 +9,9 @@ namespace {
 constexpr double kMonthSeconds = 30 * 86400.0;
 // Segments are created in advance, and some are kept for members that are slightly behind.
 constexpr double kSegmentBytes = 64.0 * 1024 * 1024;
+// The reserve also grows by twice the size of the records, because a delete writes them again.
+constexpr double kReserveBytesMin = 256.0 * 1024 * 1024;
+constexpr double kReserveBytesMax = 1024.0 * 1024 * 1024;
 // Each put is written to the log, to LevelDB's log, to a table, and again by compactions.
 constexpr double kWriteAmplification = 8;
 constexpr double kMemoryFixedBytes = 40.0 * 1024 * 1024;
@@ -43,6 +46,10 @@ Needs NeedsAfter(const Workload& workload, double seconds) {
   const double version_bytes = workload.key_bytes + workload.value_bytes + kVersionOverheadBytes;
   const double data = (needs.keys + superseded) * version_bytes;
   needs.state_bytes = data * workload.compression;
+  const bool is_value_in_record = workload.value_bytes <= std::min(128 + workload.key_bytes, 256.0);
+  const double record_bytes = version_bytes - (is_value_in_record ? 0 : workload.value_bytes);
+  needs.reserve_bytes = std::clamp(needs.state_bytes / 20, kReserveBytesMin, kReserveBytesMax) +
+                        2 * needs.state_bytes * record_bytes / version_bytes;
   const double rate = RateAt(workload, seconds);
   const double entry_bytes = workload.key_bytes + workload.value_bytes + kMessageOverheadBytes;
   needs.log_bytes = (workload.puts_per_second > 0 ? 3 : 2) * kSegmentBytes;

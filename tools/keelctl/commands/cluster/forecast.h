@@ -28,10 +28,11 @@ struct Needs {
   double keys = 0;
   double state_bytes = 0;               // the files of the store
   double log_bytes = 0;                 // the segments of the log
+  double reserve_bytes = 0;             // must stay free (docs/reference/limits.md, Disk space)
   double memory_bytes = 0;              // approximate resident memory
   double network_bytes_per_second = 0;  // sent by the leader
   double disk_bytes_per_second = 0;     // written by one member
-  [[nodiscard]] double disk_bytes() const { return state_bytes + log_bytes; }
+  [[nodiscard]] double disk_bytes() const { return state_bytes + log_bytes + reserve_bytes; }
 };
 
 // The size of a version in addition to the key and the value: two records. Their copies of the key

@@ -3,6 +3,7 @@
 #include <array>
 #include <chrono>
 #include <cmath>
+#include <optional>
 
 #include "base/numbers.h"
 #include "tools/keelctl/calls/interrupt.h"
@@ -114,6 +115,18 @@ Status FillFromCluster(Context& context, const SurveyedMember& source, double vo
   return {};
 }
 
+// Other files may share a disk, so only a member's own and the free space count.
+std::optional<double> FindSmallestDisk(const Survey& survey) {
+  std::optional<double> smallest;
+  for (const SurveyedMember& each : survey.members) {
+    const double free_bytes = each.metrics.ValueOr("keel_disk_available_bytes", -1);
+    if (free_bytes < 0) continue;
+    const double bytes = free_bytes + each.metrics.ValueOr("etcd_mvcc_db_total_size_in_bytes", 0);
+    smallest = std::min(bytes, smallest.value_or(bytes));
+  }
+  return smallest;
+}
+
 std::string When(double seconds) { return seconds == 0 ? "now" : "in " + HumanSeconds(seconds); }
 
 std::string AsText(const Workload& workload, double disk_bytes, double horizon) {
@@ -122,14 +135,14 @@ std::string AsText(const Workload& workload, double disk_bytes, double horizon) 
       Fixed(workload.value_bytes, 0) + " bytes, " + Fixed(workload.puts_per_second, 1) +
       " puts/s (" + Fixed(100 * workload.new_keys_part, 0) + "% new keys), history of " +
       HumanSeconds(workload.history_seconds) + ", " + Fixed(workload.members, 0) + " members\n\n";
-  Table table{
-      .heading = {"WHEN", "KEYS", "STATE", "LOG", "DISK", "MEMORY", "LEADER SENDS", "DISK WRITES"}};
+  Table table{.heading = {"WHEN", "KEYS", "STATE", "LOG", "RESERVE", "DISK", "MEMORY",
+                          "LEADER SENDS", "DISK WRITES"}};
   for (const double moment : kMoments) {
     if (moment > horizon) break;
     const Needs needs = NeedsAfter(workload, moment);
     table.rows.push_back({When(moment), HumanCount(needs.keys), HumanEstimate(needs.state_bytes),
-                          HumanEstimate(needs.log_bytes), HumanEstimate(needs.disk_bytes()),
-                          HumanEstimate(needs.memory_bytes),
+                          HumanEstimate(needs.log_bytes), HumanEstimate(needs.reserve_bytes),
+                          HumanEstimate(needs.disk_bytes()), HumanEstimate(needs.memory_bytes),
                           HumanEstimate(needs.network_bytes_per_second) + "/s",
                           HumanEstimate(needs.disk_bytes_per_second) + "/s"});
   }
@@ -139,12 +152,13 @@ std::string AsText(const Workload& workload, double disk_bytes, double horizon) 
          (full ? *full == 0 ? " is too small now" : " is full in " + HumanSeconds(*full)
                : " is not full within " + HumanSeconds(horizon)) +
          "\n";
-  // Include space for merging tables, for a snapshot that is received while the old state still
-  // exists, and a reserve. The kernel's cache needs memory too.
+  // A member may receive a snapshot while its old state still exists, and that may use the reserve.
+  // The kernel's cache needs memory too.
   const Needs end = NeedsAfter(workload, horizon);
   return out + "advice for " + HumanSeconds(horizon) + ": disk " +
-         HumanEstimate(2 * end.state_bytes + end.log_bytes) + ", memory " +
-         HumanEstimate(4 * end.memory_bytes) + ", network " +
+         HumanEstimate(end.state_bytes + end.log_bytes +
+                       std::max(end.state_bytes, end.reserve_bytes)) +
+         ", memory " + HumanEstimate(4 * end.memory_bytes) + ", network " +
          HumanEstimate(4 * end.network_bytes_per_second) + "/s for each member\n";
 }
 
@@ -158,6 +172,7 @@ std::string AsJson(const Workload& workload, double disk_bytes, double horizon) 
                     .Real("keys", needs.keys)
                     .Real("stateBytes", needs.state_bytes)
                     .Real("logBytes", needs.log_bytes)
+                    .Real("reserveBytes", needs.reserve_bytes)
                     .Real("memoryBytes", needs.memory_bytes)
                     .Real("networkBytesPerSecond", needs.network_bytes_per_second)
                     .Real("diskBytesPerSecond", needs.disk_bytes_per_second)
@@ -181,7 +196,7 @@ std::string AsJson(const Workload& workload, double disk_bytes, double horizon) 
 ExitCode RunPlan(Context& context) {
   auto workload = GivenWorkload(context);
   if (!workload.ok()) return context.Fail(ExitCode::kBadArguments, workload.status().message());
-  const auto disk = BytesOf(context, "disk");
+  auto disk = BytesOf(context, "disk");
   if (!disk.ok()) return context.Fail(ExitCode::kBadArguments, disk.status().message());
   const bool all_given = workload->keys > 0 && workload->puts_per_second > 0 &&
                          workload->value_bytes > 0 && !context.flags().IsSet("measure");
@@ -192,6 +207,7 @@ ExitCode RunPlan(Context& context) {
       const Status status =
           FillFromCluster(context, *source, static_cast<double>(survey->voters()), &*workload);
       if (!status.ok()) return context.Fail(status);
+      if (!context.flags().IsSet("disk")) *disk = FindSmallestDisk(*survey).value_or(*disk);
     } else if (workload->puts_per_second == 0) {
       return context.Fail(survey.ok() ? Unavailable("no member returned its metrics")
                                       : survey.status());

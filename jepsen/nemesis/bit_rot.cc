@@ -82,7 +82,7 @@ class BitRot final : public Fault {
       what_ += " " + std::to_string(offset);
     }
     scrubs_ = prng->OneIn(2);
-    return file.good() ? Effect::kConfirmed : Effect::kNothing;
+    return file.good() ? Effect::kConfirmed : Effect::kAttempted;
   }
 
   // A hash makes the node read all its values. Its result does not matter.

@@ -7,7 +7,7 @@ namespace {
 
 constexpr uint64_t kMoveTimeoutUs = 1'500'000;
 
-// If other faults prevent the transfer, it is counted as a fault without effect.
+// Other faults may prevent the transfer. Even then it can stop the writes for a while.
 class Transfer final : public Fault {
  public:
   Result<Effect> Start(FaultContext* arena, Prng* prng) override {
@@ -27,7 +27,7 @@ class Transfer final : public Fault {
          .timeout_us = kMoveTimeoutUs,
          .metadata = {}},
         request);
-    if (!answer.ok()) return Effect::kNothing;
+    if (!answer.ok()) return Effect::kAttempted;
     return Effect::kConfirmed;  // the server replies when the new leader is elected
   }
 

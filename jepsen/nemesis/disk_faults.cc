@@ -122,7 +122,7 @@ class RefusingDisk : public Fault {
       if (Grows(arena, CounterOf(control), before)) return Effect::kConfirmed;
     }
     KEEL_RETURN_IF_ERROR(Stop(arena));  // the server made no such call in time
-    return Effect::kNothing;
+    return Effect::kAttempted;
   }
 
   Status Stop(FaultContext* arena) override {
@@ -165,7 +165,7 @@ class SlowDisk final : public Fault {
     control->slow_sync_us = slow_us;
     if (Grows(arena, control->slowed_syncs, before)) return Effect::kConfirmed;
     control->slow_sync_us = 0;
-    return Effect::kNothing;
+    return Effect::kAttempted;
   }
 
   Status Stop(FaultContext* arena) override {

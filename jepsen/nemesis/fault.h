@@ -3,7 +3,9 @@
 // A fault lasts from the call of Start until the call of Stop. Both return when the fault has
 // confirmed its effect. An error means that the expected effect is missing, and it ends the run. If
 // there is nothing to do, for example because the cluster has no leader, Start returns kNothing,
-// which the nemesis counts. Use faults on the main thread only.
+// which the nemesis counts. If Start has acted but cannot tell with what effect, it returns
+// kAttempted, and the history records that. Stop follows only kConfirmed. Use faults on the main
+// thread only.
 #pragma once
 
 #include <functional>
@@ -25,7 +27,7 @@
 
 namespace keel::jepsen {
 
-enum class Effect : uint8_t { kConfirmed, kNothing };
+enum class Effect : uint8_t { kConfirmed, kAttempted, kNothing };
 
 // The cluster, its network and the state that all faults of a run share.
 class FaultContext {

@@ -206,9 +206,9 @@ class Replace final : public Fault {
     arena->AddDeferredTask({.what = "replacing the member " + what_,
                             .work = [replacement = replacement_] { return replacement->Go(); }});
     if (replacement_->is_removed()) return Effect::kConfirmed;
-    // the removal has an unknown outcome, so the deferred task finishes the replacement
+    // The removal has an unknown outcome, so the deferred task finishes the replacement.
     replacement_->LetReturn();
-    return Effect::kNothing;
+    return Effect::kAttempted;
   }
 
   Status Stop(FaultContext* /*arena*/) override {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <utility>
 
 namespace keel::jepsen {
 namespace {
@@ -28,6 +29,10 @@ void Nemesis::LogNotes() {
   for (std::string& note : arena_->TakeNotes()) {
     Note("note", note, NowNs());
     notes_.push_back(std::move(note));
+  }
+  if (!arena_->deferred_tasks().empty()) return;
+  for (const std::string& attempt : std::exchange(open_attempts_, {})) {
+    Note("stop-" + attempt, "", NowNs());
   }
 }
 
@@ -109,22 +114,21 @@ Status Nemesis::Run(std::vector<PlannedFault> schedule) {
     if (!effect.ok()) return effect.status().WithContext(plan.kind);
     if (*effect == Effect::kConfirmed) continue;
     const auto now_ms = std::chrono::duration_cast<milliseconds>(steady_clock::now() - began);
-    Postpone(plan, next, static_cast<uint64_t>(now_ms.count()));
+    const bool is_postponed = Postpone(plan, next, static_cast<uint64_t>(now_ms.count()));
+    if (!is_postponed && *effect == Effect::kNothing) tallies_[plan.kind].nothing++;
   }
   return {};
 }
 
-void Nemesis::Postpone(PlannedFault plan, size_t next, uint64_t now_ms) {
+bool Nemesis::Postpone(PlannedFault plan, size_t next, uint64_t now_ms) {
   plan.begin_ms = now_ms + kBetweenTries.count();
   plan.seed = Prng(plan.seed).Next();
-  if (plan.begin_ms + kWorthwhile.count() > plan.end_ms) {
-    tallies_[plan.kind].nothing++;
-    return;
-  }
+  if (plan.begin_ms + kWorthwhile.count() > plan.end_ms) return false;
   const auto place =
       std::find_if(schedule_.begin() + static_cast<std::ptrdiff_t>(next), schedule_.end(),
                    [&](const PlannedFault& later) { return later.begin_ms > plan.begin_ms; });
   schedule_.insert(place, std::move(plan));
+  return true;
 }
 
 Result<Effect> Nemesis::Begin(const PlannedFault& plan, steady_clock::time_point ends_at) {
@@ -134,8 +138,19 @@ Result<Effect> Nemesis::Begin(const PlannedFault& plan, steady_clock::time_point
   auto fault = entry->make();
   const auto before = steady_clock::now();
   const int64_t began_ns = NowNs();
+  const size_t tasks_before = arena_->deferred_tasks().size();
   auto effect = fault->Start(arena_, &prng);
   if (!effect.ok() || *effect == Effect::kNothing) return effect;
+  if (*effect == Effect::kAttempted) {
+    const std::string attempt = "attempted-" + plan.kind;
+    Note("start-" + attempt, fault->what(), began_ns);
+    if (arena_->deferred_tasks().size() > tasks_before) {
+      open_attempts_.insert(attempt);
+    } else {
+      Note("stop-" + attempt, "", NowNs());
+    }
+    return effect;
+  }
   tallies_[plan.kind].confirmed++;
   // The fault may affect clients before its effect is confirmed, so it counts from its beginning.
   Note("start-" + plan.kind, fault->what(), began_ns);

@@ -7,6 +7,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,7 +27,8 @@ class Nemesis {
   // Ends all faults. Fails if the deferred tasks make no progress for `patience`.
   Status Heal(std::chrono::milliseconds patience = std::chrono::minutes(1));
 
-  // Returns the events of the process :nemesis: start-KIND, stop-KIND and note.
+  // Returns the events of the process :nemesis: start-KIND, stop-KIND and note. The KIND of an
+  // unconfirmed fault begins with "attempted-".
   [[nodiscard]] const std::vector<Event>& events() const { return events_; }
   [[nodiscard]] const std::vector<std::string>& notes() const { return notes_; }
   // Returns the :time from which the printed times count.
@@ -48,8 +50,8 @@ class Nemesis {
 
   // Starts a fault, which ends at `ends_at` or earlier.
   Result<Effect> Begin(const PlannedFault& plan, std::chrono::steady_clock::time_point ends_at);
-  // Schedules a fault that had nothing to do for another attempt, if enough of its time is left.
-  void Postpone(PlannedFault plan, size_t next, uint64_t now_ms);
+  // Schedules an unconfirmed fault again. Returns false if too little of its time is left.
+  [[nodiscard]] bool Postpone(PlannedFault plan, size_t next, uint64_t now_ms);
   [[nodiscard]] std::vector<Active>::iterator FirstToEnd();
   Status WaitUntil(std::chrono::steady_clock::time_point due);
   Status FinishDeferredTasks(std::chrono::milliseconds patience);
@@ -63,6 +65,7 @@ class Nemesis {
   const int64_t began_ns_;
   std::vector<PlannedFault> schedule_;
   std::vector<Active> active_;
+  std::set<std::string> open_attempts_;  // they last until the deferred tasks are done
   std::vector<Event> events_;
   std::vector<std::string> notes_;
   std::map<std::string, Tally> tallies_;

@@ -152,7 +152,7 @@ class SnapshotRestore final : public Fault {
     if (!saved.ok()) return saved.status();
     if (!*saved) {
       std::filesystem::remove_all(directory, error);
-      return Effect::kNothing;
+      return Effect::kAttempted;
     }
     auto restored = std::make_shared<Restored>(arena, directory, **std::move(saved));
     KEEL_RETURN_IF_ERROR(restored->Start(keelctl));

@@ -66,7 +66,7 @@ class HugeDelete final : public Fault {
     const auto reply = arena->SendRequest<etcdserverpb::DeleteRangeResponse>(
         {.node = *leader, .path = "/etcdserverpb.KV/DeleteRange", .timeout_us = kTimeoutUs},
         request);
-    if (!reply.ok() && CertainlyNotDone(reply.status())) return Effect::kNothing;
+    if (!reply.ok() && CertainlyNotDone(reply.status())) return Effect::kAttempted;
     what_ = reply.ok() ? std::to_string(reply->deleted()) + " keys" : reply.status().ToString();
     return Effect::kConfirmed;
   }

@@ -47,6 +47,27 @@ TEST_F(NemesisTest, RecordsTheStartOfAFaultAndItsNotes) {
   }));
 }
 
+// A fake node never syncs, so nothing confirms that its disk is slow.
+TEST_F(NemesisTest, RecordsAFaultWhoseEffectIsUnknown) {
+  MakeDirectory();
+  auto shims = Shims::Make({.directory = directory_, .library = "/dev/null", .nodes = 3});
+  ASSERT_TRUE(shims.ok()) << shims.status();
+  StartIn(Target::kKeel,
+          [](size_t) { return std::vector{std::string(kStopModeVariable) + "=polite"}; });
+  Client client(cluster_->network(), cluster_->size(), 1);
+  FaultContext arena(cluster_.get(), &client, shims->get(), Sleep);
+  Nemesis nemesis(&arena);
+  const Status ran =
+      nemesis.Run({{.kind = "slow-disk", .begin_ms = 0, .end_ms = 4'000, .seed = 1}});
+  cluster_->network()->Stop();
+  client.Close();
+
+  ASSERT_TRUE(ran.ok()) << ran;
+  ASSERT_GE(nemesis.events().size(), 2U);
+  EXPECT_EQ(nemesis.events()[0].f, "start-attempted-slow-disk");
+  EXPECT_EQ(nemesis.events()[1].f, "stop-attempted-slow-disk");
+}
+
 TEST_F(NemesisTest, WaitsForADeferredTaskOnlyWhileItMakesProgress) {
   Start(Target::kEtcd, "stubborn");
   Client client(cluster_->network(), cluster_->size(), 1);

@@ -10,7 +10,7 @@ Makes the files that users download, with their SBOMs and SHA256SUMS, in build/r
 empties that folder. It publishes nothing, and needs neither root nor Docker. The parts are:
 
   debs     the Debian packages keel-server, keel-client, keel-sandbox and libkeel-dev
-  tarball  the programs with their libraries, for other Linux systems
+  tarball  the programs with their libraries, for other Linux systems, and the same as a wheel
   image    the container image
   arm64    the tarball and the image for arm64, by a cross compiler
   chart    the Helm chart

@@ -84,16 +84,16 @@ Status Cluster::BeginNetwork() {
   }
   std::vector<Network::NodePorts> proxies;
   if (options_.attached.empty()) {
-    // Each node needs three ports. The fourth is a spare, because the claim may contain the fixed
-    // client ports.
+    // Each node needs four ports. With fixed client ports the fourth is a spare, because the claim
+    // may contain those.
     KEEL_ASSIGN_OR_RETURN(claim_, PortClaim::Make(4 * size()));
     std::vector<uint16_t> free = claim_->ports();
     const uint16_t first = options_.first_client_port;
     std::erase_if(free, [&](uint16_t port) { return port >= first && port < first + size(); });
     for (size_t i = 0; i < size(); i++) {
       ports_.push_back({.peer = free[3 * i], .client = free[3 * i + 1]});
-      proxies.push_back(
-          {.peer = free[3 * i + 2], .client = static_cast<uint16_t>(first == 0 ? 0 : first + i)});
+      const auto client = static_cast<uint16_t>(first == 0 ? free[3 * size() + i] : first + i);
+      proxies.push_back({.peer = free[3 * i + 2], .client = client});
     }
   }
   for (const net::Address& address : options_.attached) {

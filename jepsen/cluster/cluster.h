@@ -46,7 +46,7 @@ class Cluster {
     // harm them.
     std::vector<net::Address> attached;
     // With proxies, clients reach the first node at this port and the others at the next ones. If
-    // it is 0, the system chooses the ports.
+    // it is 0, the cluster takes free ports.
     uint16_t first_client_port = 0;
     // Whether the servers get neither the environment of the tool nor the signals of its terminal.
     bool is_isolated = false;

@@ -23,8 +23,11 @@ DEFINE_string(port, "2391",
               "N: the client port of n1, which also selects the sandbox; the other members have "
               "the next ports. KEEL_SANDBOX_PORT changes the default");
 DEFINE_string(timeout, "30s", "TIME: how long a command waits for a leader or a recovery");
-DEFINE_uint64(nodes, 3, "N: start 3 or 5 members");
+DEFINE_uint64(nodes, 3, "N: start 1, 3 or 5 members");
 DEFINE_bool(detach, false, "start in the background, and return when the cluster serves");
+DEFINE_bool(fixture, false,
+            "for test fixtures: take free ports, print only the endpoints when the cluster "
+            "serves, and stop when the standard input ends");
 DEFINE_string(server, "", "PROGRAM: start this server instead of the keeld beside this tool");
 DEFINE_bool(clients, false, "also cut or delay the links to the clients");
 DEFINE_bool(one_way, false, "cut or delay only the data from A to B");
@@ -57,7 +60,7 @@ struct CommandEntry {
 };
 
 constexpr std::array<CommandEntry, 14> kCommands = {{
-    {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,server",
+    {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,fixture,server",
      "Run a cluster until Ctrl-C or stop. FLAGS go to keeld."},
     {"stop", "", 0, 0, "", "Stop the members and delete their data."},
     {"status", "", 0, 0, "json", "Show the members, their roles and the faults."},
@@ -149,8 +152,12 @@ Result<std::chrono::milliseconds> ParseTime(const std::string& text) {
 }
 
 Result<std::string> Start(uint16_t port, const Words& server_flags, const std::string& program) {
-  if (FLAGS_nodes != 3 && FLAGS_nodes != 5) {
-    return InvalidArgument("--nodes must be 3 or 5, not " + std::to_string(FLAGS_nodes));
+  if (FLAGS_nodes != 1 && FLAGS_nodes != 3 && FLAGS_nodes != 5) {
+    return InvalidArgument("--nodes must be 1, 3 or 5, not " + std::to_string(FLAGS_nodes));
+  }
+  if (FLAGS_fixture && (FLAGS_detach || flags::IsGiven("port"))) {
+    return InvalidArgument("--fixture chooses its own ports and stays attached: leave out " +
+                           std::string(FLAGS_detach ? "--detach" : "--port"));
   }
   std::error_code error;
   const auto beside =
@@ -161,11 +168,12 @@ Result<std::string> Start(uint16_t port, const Words& server_flags, const std::s
     return FailedPrecondition("there is no program " + server +
                               ": install keel-server, or name keeld with --server");
   }
-  const SandboxOptions options{.port = port,
+  const SandboxOptions options{.port = FLAGS_fixture ? uint16_t{0} : port,
                                .nodes = FLAGS_nodes,
                                .server = server,
                                .server_flags = server_flags,
-                               .program = program};
+                               .program = program,
+                               .is_fixture = FLAGS_fixture};
   if (FLAGS_detach) return DetachSandbox(options);
   KEEL_RETURN_IF_ERROR(ServeSandbox(options));
   return std::string();

@@ -51,6 +51,9 @@ Status RunRandomFaults(const RemoteSandbox& sandbox, RandomSchedule::Options opt
                        milliseconds time) {
   KEEL_ASSIGN_OR_RETURN(const std::string endpoints, RunRemotely(sandbox, "endpoints"));
   options.nodes = SplitList(endpoints).size();
+  if (options.nodes == 1) {
+    return FailedPrecondition("a random schedule needs 3 or 5 members, and this sandbox has one");
+  }
   KEEL_ASSIGN_OR_RETURN(RandomSchedule schedule, RandomSchedule::Make(options));
   const Result<ControlSocket> lock = ListenForControl(sandbox.port, "-random");
   if (lock.status().code() == Code::kAlreadyExists) {

@@ -1,6 +1,7 @@
 #include "jepsen/sandbox/serve.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -12,6 +13,7 @@
 #include <cstdio>
 #include <functional>
 #include <optional>
+#include <utility>
 
 #include "base/process/ports.h"
 #include "base/process/spawn.h"
@@ -47,6 +49,12 @@ void RaiseDescriptorLimit() {
   ::setrlimit(RLIMIT_NOFILE, &limit);
 }
 
+bool HasInputEnded() {
+  pollfd input{.fd = STDIN_FILENO, .events = POLLIN, .revents = 0};
+  std::array<char, 256> ignored{};
+  return ::poll(&input, 1, 0) > 0 && ::read(STDIN_FILENO, ignored.data(), ignored.size()) <= 0;
+}
+
 Result<ControlSocket> ClaimPorts(const SandboxOptions& options) {
   Result<ControlSocket> listener = ListenForControl(options.port);
   if (listener.status().code() == Code::kAlreadyExists) {
@@ -76,6 +84,7 @@ Status AwaitFirstLeader(Cluster* cluster, Sandbox* sandbox, Interrupt* interrupt
 }
 
 std::string MakeGreeting(const SandboxOptions& options, Cluster* cluster, Sandbox* sandbox) {
+  if (options.is_fixture) return EndpointsOf(cluster);
   const std::string port = std::to_string(options.port);
   return *sandbox->Execute("status") + "\n\nEndpoints:  " + EndpointsOf(cluster) +
          "\nConsole:    http://127.0.0.1:" + port + "/console" +
@@ -84,9 +93,11 @@ std::string MakeGreeting(const SandboxOptions& options, Cluster* cluster, Sandbo
 }
 
 // Returns the connection of the command `stop`, or nothing after a signal.
-std::optional<ControlSocket> ExecuteCommands(const ControlSocket& listener, Sandbox* sandbox,
+std::optional<ControlSocket> ExecuteCommands(const SandboxOptions& options,
+                                             const ControlSocket& listener, Sandbox* sandbox,
                                              Interrupt* interrupt) {
   while (interrupt->Sleep(std::chrono::milliseconds(0))) {
+    if (options.is_fixture && HasInputEnded()) break;
     std::optional<ControlSocket> caller = AcceptControl(listener, kServePollInterval);
     for (const std::string& note : sandbox->TakeExits()) PrintEvent(note);
     if (!caller) continue;
@@ -106,7 +117,11 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
   // This comes first, so that its helper process inherits no socket.
   KEEL_ASSIGN_OR_RETURN(const auto directory, TempDirectory::Start("keel-sandbox"));
   Interrupt interrupt;
-  KEEL_ASSIGN_OR_RETURN(const ControlSocket listener, ClaimPorts(options));
+  std::optional<ControlSocket> listener;
+  if (options.port != 0) {
+    KEEL_ASSIGN_OR_RETURN(ControlSocket claimed, ClaimPorts(options));
+    listener.emplace(std::move(claimed));
+  }
   RaiseDescriptorLimit();
   // The user's variables, such as KEEL_ARCHIVE, are meant for another cluster.
   KEEL_ASSIGN_OR_RETURN(const auto cluster, Cluster::Start({.program = options.server,
@@ -115,10 +130,15 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
                                                             .first_client_port = options.port,
                                                             .is_isolated = true,
                                                             .flags = options.server_flags}));
+  if (!listener) {
+    KEEL_ASSIGN_OR_RETURN(ControlSocket claimed,
+                          ListenForControl(cluster->network()->PortsOf(0).client));
+    listener.emplace(std::move(claimed));
+  }
   Sandbox sandbox(cluster.get());
   KEEL_RETURN_IF_ERROR(AwaitFirstLeader(cluster.get(), &sandbox, &interrupt));
   if (!on_ready(MakeGreeting(options, cluster.get(), &sandbox))) return Cancelled("interrupted");
-  return ExecuteCommands(listener, &sandbox, &interrupt);
+  return ExecuteCommands(options, *listener, &sandbox, &interrupt);
 }
 
 Status Serve(const SandboxOptions& options, const OnReady& on_ready) {
@@ -144,10 +164,11 @@ void LeaveCaller(int kept_descriptor) {
 }  // namespace
 
 Status ServeSandbox(const SandboxOptions& options) {
-  return Serve(options, [](const std::string& greeting) {
-    std::printf("%s, or Ctrl-C\n\n", greeting.c_str());
+  return Serve(options, [&](const std::string& greeting) {
+    std::printf("%s%s\n", greeting.c_str(), options.is_fixture ? "" : ", or Ctrl-C\n");
     std::fflush(stdout);
-    return true;
+    // A fixture reads no more, so further lines would fill its pipe.
+    return !options.is_fixture || std::freopen("/dev/null", "w", stdout) != nullptr;
   });
 }
 

@@ -14,11 +14,13 @@
 namespace keel::jepsen {
 
 struct SandboxOptions {
-  uint16_t port = 0;  // the client port of the first member
+  uint16_t port = 0;  // the client port of the first member; 0: any free ports
   size_t nodes = 0;
   std::string server;
   std::vector<std::string> server_flags;
   std::string program;  // the name under which the user has called this tool
+  // A fixture prints only its endpoints. It stops at the end of its input, and so with its test.
+  bool is_fixture = false;
 };
 
 // Prints how to use the cluster once it serves, and then each fault. Returns after a signal or the

@@ -98,6 +98,7 @@ Result<size_t> Survey::FindLeader() const {
 
 Result<size_t> Survey::FindFollower() const {
   KEEL_ASSIGN_OR_RETURN(const size_t leader, FindLeader());
+  if (is_running_.size() == 1) return InvalidArgument("a sandbox with one member has no follower");
   // The leader reaches a majority, so there is one.
   size_t node = 0;
   while (node == leader || !is_running_[node] || !links_->AreConnected(leader, node)) node++;

@@ -1,4 +1,4 @@
-"""Makes the tarball and its SBOM: the programs, with all their libraries except glibc and libgcc_s."""
+"""Makes the tarball, its SBOM and a wheel of it: the programs, with all their libraries except glibc and libgcc_s."""
 
 import pathlib
 import tempfile
@@ -7,6 +7,7 @@ from scripts.packaging import glibc
 from scripts.packaging.common import COPYRIGHT, ROOT, Archive, project_version, run
 from scripts.packaging.programs import PACKAGE_OF, Program, download_packages, needed_libraries
 from scripts.packaging.sbom import write_sbom
+from scripts.packaging.wheel import write_programs_wheel
 
 TEXTS = ("LICENSE", "CHANGELOG.md", "deploy/keeld.service", "deploy/keeld.flags")
 README = """Keel {version}, for Linux with glibc 2.34 or later
@@ -79,3 +80,4 @@ def write_tarball(output, architecture):
         tarball.add(f"{top}/{path.name}", path.read_bytes())
     tarball.add(f"{top}/README", README.format(version=project_version()).encode())
     tarball.write_compressed(output / f"{top}.tar.gz")
+    write_programs_wheel(output, output / f"{top}.tar.gz", architecture)

@@ -12,13 +12,16 @@ import sys
 import pytest
 
 import keel
+from keel.pytest_plugin import keel_cluster, keel_member  # noqa: F401
 from tests.support.cluster import ENVIRONMENT, Cluster
 from tests.support.settings import BIN
+
+os.environ.setdefault("KEEL_BIN", str(BIN))
 
 
 @pytest.fixture(scope="session")
 def keeld():
-    return pathlib.Path(os.environ.get("KEEL_BIN", BIN), "keeld")
+    return pathlib.Path(os.environ["KEEL_BIN"], "keeld")
 
 
 @pytest.fixture(scope="module")

@@ -215,7 +215,7 @@ def test_mistakes_get_clear_errors_and_change_nothing(sandbox):
                              ("cut", "want cut A [B]"), ("cut n1 n1", "both ends"), ("freeze clients", "only members"),
                              ("split all", "separate no members"), ("bridge n1,n2", "one member"), ("delay 50", "such as 50ms"),
                              ("delay 1h", "up to 10s"), ("kill n1 --one-way", "not of kill"), ("explode", "unknown command"),
-                             ("start --nodes 4", "3 or 5"), ("start 5", "wrong arguments"), ("status --port 80", "invalid port"),
+                             ("start --nodes 4", "1, 3 or 5"), ("start 5", "wrong arguments"), ("status --port 80", "invalid port"),
                              ("unfreeze n1", "use heal"),
                              ("start --election-timeout=500", "follow --"), ("restart -- --leader-priority=5", "want restart MEMBERS"),
                              ("random --faults flood", "choose from"), ("random --time soon", "invalid time"), ("", "name a command")):

@@ -4,9 +4,11 @@ The Debian packages, the images and the tarballs also have tests of their own.""
 import contextlib
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
+import tempfile
 import urllib.request
 
 import pytest
@@ -17,6 +19,7 @@ from tests.support.cluster import Cluster
 from tests.support.pages import shell_blocks
 from tests.support.ports import free_ports
 from tests.support.settings import ROOT
+from tests.system.docs.partitions_test import partition_test
 from tests.system.kubernetes import programs
 from tests.system.release.tools import RELEASE, VERSION, make_release, run
 
@@ -72,6 +75,18 @@ def test_a_python_program_uses_the_wheel(folder):
     with Cluster(install_tarball(folder) / "bin" / "keeld", nodes=1) as cluster:
         output = run(folder / "venv/bin/python", "-I", "-c", PYTHON_PROGRAM, cluster.members[0].endpoint)
     assert output == f"{VERSION} hello\n"
+
+
+def test_the_wheels_are_enough_for_a_partition_test_without_root(folder):
+    with tempfile.TemporaryDirectory(prefix="keel_wheels_") as home:
+        run("/usr/bin/python3", "-m", "venv", home)
+        follow_documentation(folder, ".whl", PATH=f"{home}/bin:{os.environ['PATH']}")
+        run(f"{home}/bin/pip", "install", "pytest")
+        pathlib.Path(home, "test_checkout.py").write_text(partition_test(is_fixed=True), encoding="utf-8")
+        shutil.chown(home, "nobody")
+        as_nobody = {"cwd": home, "user": "nobody", "env": {"HOME": home, "PATH": "/usr/bin"}}
+        assert "1 passed" in run(f"{home}/bin/pytest", "test_checkout.py", **as_nobody)
+        assert VERSION in run(f"{home}/bin/keeld", "--version", **as_nobody)
 
 
 def fetch_config(application, port):

@@ -4,6 +4,7 @@ The tests run programs that use the library and check the results themselves (lo
 
 import contextlib
 import itertools
+import os
 import random
 import re
 import signal
@@ -142,7 +143,14 @@ def run_tests(cluster, pattern, **env):
 # Some checks ask who leads, so a busy machine must not cause an election.
 @pytest.mark.cluster(extra=["--election-timeout=5000"])
 def test_the_whole_api_works_with_healthy_members(cluster):
-    run_tests(cluster, "-Sharding.*:UndoModel.*:RefusedCertificate.*")
+    run_tests(cluster, "-Sharding.*:UndoModel.*:RefusedCertificate.*:SandboxTest.*")
+
+
+def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():
+    folder = os.path.dirname(program_path("keel-sandbox"))
+    with Program("client_live_test", "--gtest_filter=SandboxTest.*", env={"KEEL_BIN": folder}) as program:
+        program.expect_success()
+        assert "[  PASSED  ] 1 test" in program.output
 
 
 @pytest.mark.cluster(make=lambda _: Cluster(program_path("etcd"), nodes=1))

@@ -1,0 +1,84 @@
+"""Tests keel.testing, and the fixtures for pytest."""
+
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import keel
+from keel.testing import Sandbox, SandboxError
+from tests.support.adaptive_timeout import wait_for
+
+PATIENT = {"timeout": 120, "connect_timeout": 120}
+
+
+def is_running(process):
+    try:
+        return ") Z " not in pathlib.Path(f"/proc/{process}/stat").read_text()
+    except OSError:
+        return False
+
+
+def find_processes(status):
+    return [member["pid"] for member in json.loads(status)["members"]]
+
+
+@pytest.mark.parametrize("fault", ["cut", "freeze", "kill"])
+def test_a_write_goes_to_the_next_leader(keel_cluster, fault):
+    client, leader = keel_cluster.client(**PATIENT), keel_cluster.run("leader")
+    getattr(keel_cluster, fault)(leader)
+    assert client.add("orders") == 1
+    assert keel_cluster.run("leader") != leader
+    keel_cluster.heal()
+
+
+def test_a_single_member_comes_back_with_its_data(keel_member):
+    client = keel_member.client(**PATIENT)
+    client.put("order", "paid")
+    keel_member.kill("n1")
+    with pytest.raises(keel.UnavailableError):
+        client.get("order", timeout=0.2)
+    keel_member.heal()
+    assert client.get("order") == "paid"
+    with pytest.raises(SandboxError, match="has no follower"):
+        keel_member.freeze("follower")
+
+
+def test_sandboxes_side_by_side_share_nothing_and_leave_nothing():
+    def use(_):
+        with Sandbox(members=1) as sandbox:
+            assert sandbox.client(**PATIENT).add("orders") == 1
+            sandbox.freeze("n1")
+            return find_processes(sandbox.run("status --json"))[0]
+
+    with ThreadPoolExecutor(4) as pool:
+        assert not any(map(is_running, pool.map(use, range(4))))
+
+
+def test_the_members_end_if_the_test_is_killed(environment):
+    program = (
+        "import keel.testing; sandbox = keel.testing.Sandbox();"
+        "print(sandbox.run('status --json'), flush=True); input()"
+    )
+    environment = {**environment, "KEEL_BIN": os.environ["KEEL_BIN"]}
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen([sys.executable, "-c", program], env=environment, **pipes) as test:
+        members = find_processes(test.stdout.readline())
+        assert all(map(is_running, members))
+        test.send_signal(signal.SIGKILL)
+    wait_for("the members have ended", lambda: not any(map(is_running, members)))
+
+
+def test_a_failed_start_says_why(monkeypatch):
+    with pytest.raises(SandboxError, match="1, 3 or 5"):
+        Sandbox(members=2)
+    with pytest.raises(SandboxError, match="no-such-flag"):
+        Sandbox(members=1, flags=["--no-such-flag"])
+    monkeypatch.setenv("KEEL_BIN", "/nowhere")
+    with pytest.raises(SandboxError, match="install the wheel"):
+        Sandbox()

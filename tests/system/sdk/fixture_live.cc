@@ -1,0 +1,27 @@
+// Tests the fixture for GoogleTest, which starts its own cluster.
+#include <functional>
+#include <string>
+
+#include "keel/kv.h"
+#include "keel/testing.h"
+
+namespace keel::client {
+namespace {
+
+TEST_F(SandboxTest, AWriteSurvivesEachFaultOfTheLeader) {
+  ASSERT_EQ(endpoints().size(), 3U);
+  Kv kv(client({.timeout = std::chrono::minutes(2)}));
+  const auto write_during = [&](const std::function<void()>& fault) {
+    const std::string leader = RunCommand("leader");
+    fault();
+    EXPECT_TRUE(kv.Put("order/1", "paid").ok());
+    EXPECT_NE(RunCommand("leader"), leader);
+    Heal();
+  };
+  write_during([&] { Freeze("leader"); });
+  write_during([&] { Cut("leader"); });
+  write_during([&] { Kill("leader"); });
+}
+
+}  // namespace
+}  // namespace keel::client

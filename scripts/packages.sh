@@ -23,7 +23,7 @@ readonly PACKAGES_CONFORMANCE="nghttp2-client pkg-config golang-go golang-etcd-s
 # and Kubernetes run in network namespaces.
 readonly PACKAGES_CURRENT="python3-venv iproute2"
 # The tests of the client libraries. A JDK and Maven may also come from elsewhere.
-readonly PACKAGES_CLIENTS="python3-venv python3-flask uwsgi-plugin-python3"
+readonly PACKAGES_CLIENTS="python3-venv python3-flask uwsgi-plugin-python3 python3-gunicorn python3-gevent"
 readonly PACKAGES_PATRONI="postgresql"
 # Programs whose packages would start a server are not installed, but unpacked into this directory.
 readonly TOOLS_DIRECTORY="build/tools"

@@ -17,6 +17,7 @@ from typing import Any
 from .. import _proto as pb
 from .._errors import ClosedError, OutcomeUnknownError, UnavailableError, UnsupportedError
 from .._settings import Settings
+from . import greenlets
 from .call import Call, Retrier
 from .discovery import Discovery
 from .failure import Failure, Outcome
@@ -108,6 +109,11 @@ class Engine:
     def _begin(self, waiter: Waiter, call: Call) -> None:
         if self.thread.is_inherited:
             raise self.closed_error()
+        if not self.thread.is_greenlet and greenlets.are_active():
+            raise UnsupportedError(
+                "this client was used before gevent patched the process: call "
+                "gevent.monkey.patch_all() first, and do not give gunicorn --preload"
+            )
         self._used_at = call.began
         if not self._reserve(call):
             if not self.post(self._take_over, call, None):
@@ -118,7 +124,7 @@ class Engine:
         self._direct[call] = attempt, member
         if not self._is_ticking:
             self.post(self.wake)
-        if waiter.blocks:
+        if waiter.blocks and not self.thread.is_greenlet:
             attempt.run()
             self._end_direct(call, attempt)
         else:

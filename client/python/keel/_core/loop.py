@@ -8,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Coroutine
 from typing import Any, Callable
 
-from . import fork
+from . import fork, greenlets
 from .waiting import Signal
 
 
@@ -16,9 +16,10 @@ class LoopThread:
     """Runs functions and tasks until `stop`, and then calls `on_stop`. Any thread may post."""
 
     def __init__(self, on_stop: Callable[[], Awaitable[None]]) -> None:
+        self.is_greenlet = greenlets.prepare()
         # A forked child would share an epoll object with its parent, and could change it.
-        selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
-        self.loop = asyncio.SelectorEventLoop(selector)
+        poll = getattr(selectors, "PollSelector", selectors.SelectSelector)
+        self.loop = asyncio.SelectorEventLoop(None if self.is_greenlet else poll())
         self.stopped = Signal()
         self._on_stop = on_stop
         self._process = fork.check_process()
@@ -60,7 +61,10 @@ class LoopThread:
         self._thread.join()
 
     def _run(self) -> None:
-        asyncio.set_event_loop(self.loop)
+        if self.is_greenlet:
+            greenlets.isolate_event_loop()
+        else:
+            asyncio.set_event_loop(self.loop)
         try:
             self.loop.run_forever()
             self.loop.run_until_complete(self._wind_down())

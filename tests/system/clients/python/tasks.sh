@@ -39,7 +39,7 @@ case $task in
     "$python" -m pytest --quiet "$library/tests" "$@"
     ;;
   lint)
-    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gunicorn pydantic pytest
+    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gevent gunicorn pydantic pytest
     tools=$out/newest/bin
     for command in "format --check" check; do
       "$tools/ruff" $command --quiet --no-cache --config "$library/pyproject.toml" \

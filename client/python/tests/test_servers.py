@@ -1,0 +1,77 @@
+"""Runs shop.py in each kind of server, and freezes the leader under it."""
+
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+import sys
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support.cluster import ENVIRONMENT
+
+HERE = pathlib.Path(__file__).parent
+GUNICORN = f"{sys.executable} -m gunicorn --timeout=0 --bind=fd://FD"
+SERVERS = {
+    "gunicorn": f"{GUNICORN} --preload --workers=2 --threads=4 shop",
+    "gevent": f"{GUNICORN} --worker-class=gevent shop",
+    "uWSGI": "uwsgi_python3 --master --need-app --processes=2 --threads=4 --wsgi-file=shop.py "
+    "--disable-logging --http-socket=fd://FD",
+    "asyncio": f"{sys.executable} shop.py FD",
+}
+
+
+@pytest.fixture(params=SERVERS)
+def url(request, keel_cluster, tmp_path):
+    variables = {
+        "HOME": str(tmp_path),
+        "KEELCTL_ENDPOINTS": keel_cluster.endpoints,
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "PYTHONPATH": str(HERE.parent),
+    }
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        server = subprocess.Popen(
+            SERVERS[request.param].replace("FD", str(listener.fileno())).split(),
+            cwd=HERE,
+            env={**ENVIRONMENT, **variables},
+            stdin=subprocess.DEVNULL,
+            pass_fds=[listener.fileno()],
+            start_new_session=True,
+        )
+    yield address
+    os.killpg(server.pid, signal.SIGKILL)
+    server.wait()
+
+
+def test_a_frozen_leader_loses_no_order_and_hangs_no_request(keel_cluster, url):
+    def order(name):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"{url}/{name}", timeout=180) as reply:
+            return int(reply.read())
+
+    with ThreadPoolExecutor(20) as pool:
+        numbers = list(pool.map(order, range(20)))
+        keel_cluster.freeze("leader")
+        numbers += pool.map(order, range(20, 60))
+    assert sorted(numbers) == list(range(1, 61))
+    keel_cluster.heal()
+    client = keel_cluster.client(timeout=120, connect_timeout=120)
+    assert client.get_many([f"orders/{name}" for name in range(60)], int) == numbers
+
+
+def test_a_client_that_is_older_than_the_patches_of_gevent_says_so(run_python):
+    program = """
+import keel, os, pytest
+client = keel.Client(connect_timeout=120)
+client.get("key")
+from gevent import monkey
+monkey.patch_all(ssl=False)
+with pytest.raises(keel.UnsupportedError, match="patch_all"):
+    client.get("key")
+os._exit(0)
+"""
+    run_python("-W", "ignore", "-c", program)

@@ -19,8 +19,8 @@
     <!-- The root of the repository. The build generates its messages from the folder api there. -->
     <keel.root>${project.basedir}/../..</keel.root>
     <keel.output>${project.basedir}/target</keel.output>
-    <!-- All parts of gRPC must have one version. This is jetcd's, so a program can use both. -->
-    <grpc.version>1.76.3</grpc.version>
+    <!-- All parts of gRPC must have one version. jetcd 0.8.7 has this one too. -->
+    <grpc.version>1.82.0</grpc.version>
     <!-- Code that Protobuf 3.25 has generated also runs with Protobuf 4, but not the reverse. -->
     <protobuf.version>3.25.9</protobuf.version>
     <jackson.version>2.21.9</jackson.version>

@@ -42,6 +42,13 @@
   </dependencyManagement>
 
   <dependencies>
+    <!-- Many applications have it too. It comes first, so that the tests get its version of gRPC. -->
+    <dependency>
+      <groupId>io.etcd</groupId>
+      <artifactId>jetcd-core</artifactId>
+      <version>0.8.7</version>
+      <scope>test</scope>
+    </dependency>
     <dependency>
       <groupId>keel</groupId>
       <artifactId>keel-client</artifactId>
@@ -85,6 +92,11 @@
     <dependency>
       <groupId>org.springframework.cloud</groupId>
       <artifactId>spring-cloud-starter-loadbalancer</artifactId>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-test</artifactId>
       <scope>test</scope>
     </dependency>
     <dependency>

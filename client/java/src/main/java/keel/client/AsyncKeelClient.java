@@ -42,7 +42,7 @@ public final class AsyncKeelClient {
 
   /** Reads many keys, as {@link KeelClient#getAll(List)} does. */
   public CompletableFuture<List<Optional<KeyValue>>> getAll(List<? extends CharSequence> keys) {
-    return caller.startBlocking(() -> client.getAll(keys), unused -> {});
+    return startQueued(timed -> timed.getAll(keys));
   }
 
   /** Reads the first page of a range, as {@link KeelClient#page(Range)} does. */
@@ -106,11 +106,11 @@ public final class AsyncKeelClient {
   }
 
   /**
-   * Runs a function in a transaction, on a thread of its own, as {@link
-   * KeelClient#transact(Function)} does.
+   * Runs a function in a transaction, as {@link KeelClient#transact(Function)} does. At most 64
+   * such functions run at a time, on threads of the client. Further ones wait within their timeout.
    */
   public <T> CompletableFuture<T> transact(Function<? super Transaction, T> function) {
-    return caller.startBlocking(() -> client.transact(function), unused -> {});
+    return startQueued(timed -> timed.transact(function));
   }
 
   /** Reads a row, as {@link KeelClient#get(Table, Object)} does. */
@@ -120,7 +120,7 @@ public final class AsyncKeelClient {
 
   /** Reads many rows, as {@link KeelClient#getAll(Table, List)} does. */
   public <T> CompletableFuture<List<Optional<T>>> getAll(Table<T> table, List<?> ids) {
-    return caller.startBlocking(() -> client.getAll(table, ids), unused -> {});
+    return startQueued(timed -> timed.getAll(table, ids));
   }
 
   /** Reads a page of rows, as {@link KeelClient#query} does. */
@@ -158,7 +158,7 @@ public final class AsyncKeelClient {
 
   /** Reads and changes a row, as {@link KeelClient#modify} does. */
   public <T> CompletableFuture<T> modify(Table<T> table, Object id, UnaryOperator<T> change) {
-    return caller.startBlocking(() -> client.modify(table, id, change), unused -> {});
+    return startQueued(timed -> timed.modify(table, id, change));
   }
 
   /** Deletes a row, as {@link KeelClient#delete(Table, Object)} does. */
@@ -203,7 +203,7 @@ public final class AsyncKeelClient {
 
   /** Watches a range, as {@link KeelClient#watch(Range, WatchOptions)} does. */
   public CompletableFuture<Watch<Event>> watch(Range range, WatchOptions options) {
-    return caller.startBlocking(() -> client.watch(range, options), Watch::close);
+    return caller.startQueued(timed -> EventSource.open(timed, range, options), Watch::close);
   }
 
   /** Gets a lease, as {@link KeelClient#lease(Duration)} does. */
@@ -251,6 +251,10 @@ public final class AsyncKeelClient {
 
   /** Reads the leader of an election, as {@link KeelClient#leader(CharSequence)} does. */
   public CompletableFuture<Optional<KeyValue>> leader(CharSequence election) {
-    return caller.startBlocking(() -> client.leader(election), unused -> {});
+    return startQueued(timed -> timed.leader(election));
+  }
+
+  private <T> CompletableFuture<T> startQueued(Function<KeelClient, T> call) {
+    return caller.startQueued(timed -> call.apply(new KeelClient(timed)), unused -> {});
   }
 }

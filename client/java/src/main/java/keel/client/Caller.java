@@ -2,11 +2,15 @@ package keel.client;
 
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import keel.client.internal.Dispatcher;
+import keel.client.internal.Time;
 
 /** Runs operations with one timeout, and either waits for them or returns futures. */
 record Caller(
@@ -69,27 +73,63 @@ record Caller(
   }
 
   /**
+   * Like {@link #startBlocking}, for work that ends at its timeout. Such calls share a limited
+   * number of threads. The time in their queue counts, so the work gets a caller with the rest.
+   */
+  <T> CompletableFuture<T> startQueued(Function<Caller, T> work, Consumer<? super T> discard) {
+    long endUs = Time.nowUs() + timeoutUs;
+    var turn = new CompletableFuture<Void>().orTimeout(timeoutUs, TimeUnit.MICROSECONDS);
+    Supplier<T> inTime =
+        () -> {
+          if (!turn.complete(null)) {
+            throw noThreadInTime();
+          }
+          return work.apply(withTimeoutUs(Math.max(1, endUs - Time.nowUs())));
+        };
+    // A callback that waits for another such call must not take one of their threads.
+    CompletableFuture<T> result = startOn(threads::runCall, inTime, threads::runCallback, discard);
+    turn.exceptionally(
+        late -> {
+          threads.runCallback(() -> result.completeExceptionally(noThreadInTime()));
+          return null;
+        });
+    return result;
+  }
+
+  private KeelException noThreadInTime() {
+    return new KeelException.Unavailable(
+        "the call has not started within %d ms, because %d earlier ones are still running"
+            .formatted(timeoutUs / 1000, Threads.CALL_THREADS_MAX));
+  }
+
+  /**
    * Runs blocking work on a thread of its own. A cancellation interrupts it, and a result that
    * comes too late goes to {@code discard}.
    */
   <T> CompletableFuture<T> startBlocking(Supplier<T> work, Consumer<? super T> discard) {
+    return startOn(threads::runBlocking, work, Runnable::run, discard);
+  }
+
+  private <T> CompletableFuture<T> startOn(
+      Executor worker, Supplier<T> work, Executor callbacks, Consumer<? super T> discard) {
     var result = new CompletableFuture<T>();
     var outcome = new CompletableFuture<T>();
     // The interrupt must reach only the work, and not the callbacks that follow it.
     var task = new FutureTask<Void>(() -> complete(outcome, work), null);
     result.whenComplete((value, error) -> task.cancel(true));
-    threads.runBlocking(
+    worker.execute(
         () -> {
           task.run();
           Thread.interrupted();
-          outcome.whenComplete(
+          outcome.whenCompleteAsync(
               (value, error) -> {
                 if (error != null) {
                   result.completeExceptionally(error);
                 } else if (!result.complete(value)) {
                   discard.accept(value);
                 }
-              });
+              },
+              callbacks);
         });
     return result;
   }

@@ -4,7 +4,10 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.ForkJoinWorkerThread;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 
 /**
  * The threads on which a client runs the application's code, so that it never blocks the transport.
@@ -12,6 +15,7 @@ import java.util.concurrent.RejectedExecutionException;
  */
 final class Threads {
   private static final int CALLBACK_THREADS_MIN = 8;
+  static final int CALL_THREADS_MAX = 64;
 
   private final ClassLoader loader = Thread.currentThread().getContextClassLoader();
   // This pool adds a thread for each one that waits for a future, as a blocking call does.
@@ -23,10 +27,27 @@ final class Threads {
           true);
   private final ExecutorService workers =
       Executors.newCachedThreadPool(task -> prepare(new Thread(task), "keel-worker"));
+  private final ThreadPoolExecutor calls =
+      new ThreadPoolExecutor(
+          CALL_THREADS_MAX,
+          CALL_THREADS_MAX,
+          1,
+          TimeUnit.MINUTES,
+          new LinkedBlockingQueue<>(),
+          task -> prepare(new Thread(task), "keel-call"));
+
+  Threads() {
+    calls.allowCoreThreadTimeOut(true);
+  }
 
   /** Runs a short task, such as the completion of a future. */
   void runCallback(Runnable task) {
     run(callbacks, task);
+  }
+
+  /** Runs a blocking call that has a timeout. It waits while many others run. */
+  void runCall(Runnable task) {
+    run(calls, task);
   }
 
   /** Runs a task that may block for any time. */
@@ -38,6 +59,7 @@ final class Threads {
   void close() {
     callbacks.shutdown();
     workers.shutdown();
+    calls.shutdown();
   }
 
   private static void run(ExecutorService executor, Runnable task) {

@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.function.Function;
 import java.util.regex.Pattern;
 
@@ -39,6 +40,9 @@ final class Values {
 
   ByteString encode(Object value) {
     Objects.requireNonNull(value, "the value is null: use delete to remove a key");
+    if (value instanceof Optional<?> optional) {
+      return encode(optional.orElseThrow(Values::emptyOptionalError));
+    }
     if (value instanceof CharSequence text) {
       return Key.bytesOf(text);
     }
@@ -120,6 +124,10 @@ final class Values {
 
   private JsonCodec jsonCodec() {
     return (JsonCodec) (codec instanceof JsonCodec ? codec : JsonCodec.DEFAULT);
+  }
+
+  private static KeelException emptyOptionalError() {
+    return new KeelException.InvalidArgument("the Optional is empty: use delete to remove a key");
   }
 
   private static KeelException encodeError(Object value, IOException error) {

@@ -13,6 +13,8 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import keel.client.internal.Time;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /**
  * Delivers changes once and in order, also across failures of members. Read them with a loop, with
@@ -33,6 +35,7 @@ import keel.client.internal.Time;
  * @param <T> the type of a change
  */
 public final class Watch<T> implements Iterable<T>, AutoCloseable {
+  private static final Logger LOG = LoggerFactory.getLogger(Watch.class);
   private static final long BUFFER_BYTES_MAX = 4 << 20;
 
   private final Threads threads;
@@ -67,7 +70,7 @@ public final class Watch<T> implements Iterable<T>, AutoCloseable {
 
   /**
    * Passes each change to the listener, one at a time, on a thread of the client. The listener may
-   * block. If it throws an exception, the watch ends with it.
+   * block. If it throws an exception, the watch ends with it. An end by an error is also logged.
    *
    * @return a future that completes after the last call of the listener: normally if the watch was
    *     closed, and otherwise with its error
@@ -178,6 +181,10 @@ public final class Watch<T> implements Iterable<T>, AutoCloseable {
         listener.accept(change);
       }
     } catch (Throwable e) {
+      // Few programs look at the future.
+      if (!(e instanceof KeelException.Closed)) {
+        LOG.warn("A watch has ended with an error, and its listener gets no more changes", e);
+      }
       listening.completeExceptionally(e);
     }
   }

@@ -13,8 +13,12 @@ import io.grpc.Status;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
+import java.util.stream.Stream;
 import keel.client.config.ConfigOptions;
 import keel.client.config.RawConfig;
 import keel.client.internal.api.ClaimRequest;
@@ -68,6 +72,27 @@ class RetriesTest {
     assertEquals("2/1", third.ticket());
     third.reply(DONE);
     put.join();
+  }
+
+  @Test
+  void transactionsInAnOutageShareFewThreadsAndEndAtTheirTimeout() throws Exception {
+    Set<Thread> threads = ConcurrentHashMap.newKeySet();
+    Function<Transaction, Object> write =
+        txn -> {
+          threads.add(Thread.currentThread());
+          txn.put("k", "v");
+          return null;
+        };
+    var patient = keel.withTimeout(Duration.ofHours(1)).async();
+    var waiting = Stream.generate(() -> patient.transact(write)).limit(500).toList();
+    for (int i = 0; i < Threads.CALL_THREADS_MAX; i++) {
+      member.next("Txn");
+    }
+    var brief = keel.withTimeout(Duration.ofMillis(50)).async();
+    assertFails(KeelException.Unavailable.class, brief.transact(write));
+    assertEquals(Threads.CALL_THREADS_MAX, threads.size());
+    keel.close();
+    waiting.forEach(each -> assertFails(KeelException.class, each));
   }
 
   @Test

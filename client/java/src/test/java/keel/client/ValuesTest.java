@@ -14,6 +14,7 @@ import java.util.ArrayList;
 import java.util.Date;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import org.junit.jupiter.api.Test;
 
@@ -32,6 +33,12 @@ class ValuesTest {
     String json = "{\"at\":\"1970-01-01T00:00:00Z\",\"items\":[1,2],\"user\":\"Zoë 😀\"}";
     assertEquals(json, values.encode(order).toStringUtf8());
     assertEquals(order, decode(json.replace("}", ",\"newer\":1}"), Order.class));
+  }
+
+  @Test
+  void anOptionalIsStoredAsItsValue() {
+    assertEquals("text", values.encode(Optional.of("text")).toStringUtf8());
+    assertThrows(KeelException.InvalidArgument.class, () -> values.encode(Optional.empty()));
   }
 
   static class Charge {

@@ -6,17 +6,23 @@ import java.util.Objects;
 import keel.client.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.boot.availability.AvailabilityChangeEvent;
+import org.springframework.boot.availability.ReadinessState;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.cloud.client.discovery.event.InstanceRegisteredEvent;
 import org.springframework.cloud.client.serviceregistry.AutoServiceRegistration;
 import org.springframework.cloud.commons.util.InetUtils;
 import org.springframework.context.ApplicationContext;
+import org.springframework.context.ApplicationListener;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.core.env.Environment;
 
-/** Registers the application after its web server has started, and until just before it stops. */
-final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle {
+/** Registers the application while its web server runs and it is ready to accept traffic. */
+final class AutoRegistration
+    implements AutoServiceRegistration,
+        SmartLifecycle,
+        ApplicationListener<AvailabilityChangeEvent<ReadinessState>> {
   private static final Logger LOG = LoggerFactory.getLogger(AutoRegistration.class);
 
   private final ApplicationContext context;
@@ -25,6 +31,7 @@ final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle 
   private final KeelRegistration registration;
   private volatile Duration shutdownDelay;
   private volatile boolean isRunning;
+  private boolean isReady;
 
   /** The properties under {@code keel.discovery}. */
   record Options(
@@ -51,7 +58,7 @@ final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle 
   }
 
   @Override
-  public void start() {
+  public synchronized void start() {
     Environment environment = context.getEnvironment();
     Binder binder = Binder.get(environment);
     Options options = binder.bindOrCreate("keel.discovery", Options.class);
@@ -70,6 +77,29 @@ final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle 
     describe(service, host.contains(":") && !host.startsWith("[") ? "[" + host + "]" : host, port);
     registration.setSecure(usesTls(binder));
     registration.getMetadata().put(KeelDiscoveryClient.WEIGHT, Integer.toString(options.weight()));
+    shutdownDelay = options.shutdownDelay();
+    isRunning = true;
+    if (isReady) {
+      register();
+    }
+  }
+
+  @Override
+  public synchronized void onApplicationEvent(AvailabilityChangeEvent<ReadinessState> event) {
+    boolean wasReady = isReady;
+    isReady = event.getState() == ReadinessState.ACCEPTING_TRAFFIC;
+    if (!isRunning || isReady == wasReady) {
+      return;
+    }
+    if (isReady) {
+      register();
+    } else {
+      registry.deregister(registration);
+    }
+  }
+
+  private void register() {
+    String service = registration.getServiceId();
     try {
       registry.register(registration);
     } catch (KeelException.Denied e) {
@@ -77,8 +107,6 @@ final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle 
           "cannot register under services/%s/: grant that, or set keel.discovery.register=false: %s"
               .formatted(service, e.getMessage()));
     }
-    shutdownDelay = options.shutdownDelay();
-    isRunning = true;
     String address = registration.getInstanceId();
     if (registry.wasAccepted(registration)) {
       LOG.info("Registered {} as an instance of {}", address, service);
@@ -89,7 +117,7 @@ final class AutoRegistration implements AutoServiceRegistration, SmartLifecycle 
   }
 
   @Override
-  public void stop() {
+  public synchronized void stop() {
     isRunning = false;
     registry.deregister(registration);
     // Callers need a moment to hear of that, and the web server refuses them as soon as it stops.

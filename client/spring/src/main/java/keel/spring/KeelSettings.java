@@ -1,6 +1,7 @@
 package keel.spring;
 
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -21,6 +22,7 @@ record KeelSettings(
     String instance,
     Map<String, String> labels,
     Path cacheDirectory,
+    Duration timeout,
     boolean etcdLocks) {
 
   static KeelSettings bind(Binder binder) {
@@ -35,6 +37,7 @@ record KeelSettings(
             bindText(binder, "keel.instance"),
             bindLabels(binder),
             bindPath(binder, "keel.cache-directory"),
+            binder.bind("keel.timeout", Duration.class).orElse(null),
             binder.bind("keel.etcd-locks", Boolean.class).orElse(false));
     if ((settings.certificate == null) != (settings.key == null)) {
       throw new IllegalArgumentException("set both keel.tls.certificate and keel.tls.key, or none");
@@ -59,6 +62,9 @@ record KeelSettings(
     }
     if (user != null) {
       builder.login(user, password);
+    }
+    if (timeout != null) {
+      builder.timeout(timeout);
     }
     return builder.build();
   }

@@ -18,6 +18,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.availability.AvailabilityChangeEvent;
+import org.springframework.boot.availability.ReadinessState;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
@@ -99,6 +101,12 @@ class DiscoveryIT {
         var status = Json.parse(get(http, "info")).path("keel").path("orders/");
         assertEquals(version, status.path("version").asText());
         assertEquals("false", status.path("fromCache").asText());
+
+        AvailabilityChangeEvent.publish(app, ReadinessState.REFUSING_TRAFFIC);
+        Member.await(() -> member.client.get("services/orders/" + address).isEmpty());
+        AvailabilityChangeEvent.publish(app, ReadinessState.ACCEPTING_TRAFFIC);
+        Member.await(() -> discovery.getInstances("orders").size() == 1);
+        Member.await(() -> member.client.get("services/orders/" + address).isPresent());
 
         checkWeights(member.client, discovery, app.getBean(LoadBalancerClient.class));
         String bad = member.release("orders/", "server/tomcat/threads/max=many");

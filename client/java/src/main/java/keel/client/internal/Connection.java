@@ -15,6 +15,8 @@ import java.net.InetSocketAddress;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 
 /**
  * The channel to one endpoint. A channel that cannot connect is replaced: gRPC would wait up to two
@@ -29,6 +31,13 @@ final class Connection {
   // grpc-java accepts no shorter interval.
   private static final long KEEPALIVE_INTERVAL_S = 10;
   private static final long KEEPALIVE_TIMEOUT_S = 3;
+  // In grpc-java 1.82 this logger prints a debugging line into the output of every program.
+  private static final Logger TCP_METRICS_LOG =
+      Logger.getLogger("io.grpc.netty.shaded.io.grpc.netty.TcpMetrics");
+
+  static {
+    TCP_METRICS_LOG.setLevel(Level.WARNING);
+  }
 
   private final Endpoint endpoint;
   private final Loop loop;

@@ -14,12 +14,15 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import keel.client.KeelException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /**
  * The core of a client. It owns the loop and the parts that all calls share, and checks the running
  * calls and watches at each tick. Any thread may call the public methods.
  */
 public final class Dispatcher {
+  private static final Logger LOG = LoggerFactory.getLogger(Dispatcher.class);
   static final long TICK_US = Hedging.DELAY_US_MIN / 2;
   // With only watches open, a tick has nothing to do but to start their probes.
   private static final long IDLE_TICK_US = 100_000;
@@ -33,7 +36,7 @@ public final class Dispatcher {
   /** Any thread may ask for its length. */
   public final Outage outage = new Outage();
 
-  final Loop loop = new Loop();
+  final Loop loop = new Loop(this::onLoopFailure);
   final Hedging hedging = new Hedging();
   final Members members;
   final Discovery discovery;
@@ -49,6 +52,7 @@ public final class Dispatcher {
   private Future<?> tick;
   private long tickDueUs;
   private boolean hasSkippedTick;
+  private String loggedFailure;
 
   /** A call, a watch or a lease. */
   interface Task {
@@ -203,8 +207,8 @@ public final class Dispatcher {
     }
     tasks.add(task);
     long nowUs = Time.nowUs();
-    discovery.onUse(nowUs);
     scheduleTick(nowUs, TICK_US);
+    discovery.onUse(nowUs);
     return true;
   }
 
@@ -249,6 +253,24 @@ public final class Dispatcher {
               "the client has 100,000 calls or 256 MiB of requests in progress: wait for some"));
     } else if (add(call)) {
       call.start();
+    }
+  }
+
+  /** The failed step may have left any task without its next one, so all of them end. */
+  private void onLoopFailure(Throwable cause) {
+    String text = Errors.explainOwnFailure(cause);
+    if (!text.equals(loggedFailure)) {
+      loggedFailure = text;
+      LOG.error("All running calls, watches and leases end, because {}", text, cause);
+    }
+    for (Task task : List.copyOf(tasks)) {
+      // Each has a step of its own, in case it fails too.
+      loop.post(
+          () -> {
+            if (tasks.remove(task)) {
+              task.fail(new KeelException(text, cause));
+            }
+          });
     }
   }
 

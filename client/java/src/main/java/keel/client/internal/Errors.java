@@ -96,6 +96,14 @@ final class Errors {
     };
   }
 
+  /** Describes an exception in the client's own code or in its libraries. */
+  static String explainOwnFailure(Throwable cause) {
+    return cause instanceof LinkageError
+        ? "the libraries on the class path do not fit together: give all of io.grpc one version, by"
+            + (" importing io.grpc:grpc-bom (" + cause + ")")
+        : "the client has failed unexpectedly (" + cause + ")";
+  }
+
   /** Returns why TLS has failed for good, or null if the error is of another kind. */
   static String explainTls(Status status) {
     if (findCause(status, NotSslRecordException.class) != null) {
@@ -124,6 +132,9 @@ final class Errors {
       return "the host name is unknown";
     }
     String text = textOf(status).lines().findFirst().orElse("");
+    if (findCause(status, LinkageError.class) != null) {
+      return explainOwnFailure(findCause(status, LinkageError.class));
+    }
     if (status.getCause() != null) {
       text = String.valueOf(status.getCause().getMessage());
     }

@@ -50,7 +50,9 @@ final class Exchange extends ClientCall.Listener<byte[]> {
 
   void cancel() {
     end(Status.CANCELLED);
-    call.cancel("the client needs no reply", null);
+    if (call != null) {
+      call.cancel("the client needs no reply", null);
+    }
   }
 
   /** Ends the exchange with DEADLINE_EXCEEDED. */

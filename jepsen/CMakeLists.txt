@@ -3,6 +3,7 @@
 # both. cluster/ starts servers and controls their network, and shim/ controls their disks and
 # clocks. workload/ contains the clients, nemesis/ the faults, and chaos/ the program keel-jepsen.
 # sandbox/ is the program keel-sandbox, with which users break a cluster under their own programs.
+# porcupine/ is a program in Go, which CMake does not build.
 foreach(folder history checker report keel_check shim cluster workload nemesis chaos sandbox)
   add_subdirectory(${folder})
 endforeach()

@@ -3,6 +3,7 @@
 help_chaos() {
   cat <<'HELP'
 Usage: ./run chaos [FLAGS]
+       ./run chaos --porcupine [DIR]
 
 Injects many faults at once into a cluster of real processes on this machine, and checks the replies
 to its clients (docs/design/chaos.md). The histories and a report go to build/chaos/.
@@ -17,12 +18,22 @@ to its clients (docs/design/chaos.md). The histories and a report go to build/ch
   --target etcd      Test Debian's etcd in the same way.
   --flags            Build keel-jepsen and list all its flags, faults and workloads.
 
+With --porcupine it starts no cluster. Instead, the checker Porcupine judges the counters, tables and
+queues of the last run, or of the one in DIR. That needs Go.
+
 Exit codes: 0 no anomaly, 1 an anomaly or an unknown verdict, 2 invalid command line, 3 the run
 itself failed, 130 it was interrupted.
 HELP
 }
 
+judge_with_porcupine() {
+  command -v go >/dev/null || ensure_packages go
+  (cd jepsen/porcupine && GOWORK=off go build -buildvcs=false -o "${KEEL_ROOT}/build/bin/keel-porcupine" .)
+  exec build/bin/keel-porcupine "${1:-build/chaos}"
+}
+
 command_chaos() {
+  if [[ "${1:-}" == --porcupine ]]; then judge_with_porcupine "${@:2}"; fi
   local -a out=(--out build/chaos)
   local argument
   local -a servers=(keeld keelctl)

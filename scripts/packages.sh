@@ -75,6 +75,7 @@ packages_of() {
       command -v javac >/dev/null || say "default-jdk-headless"
       command -v mvn >/dev/null || say "maven"
       ;;
+    go) say "golang-go" ;;
     patroni) say "${PACKAGES_PATRONI}" ;;
     chaos) say "${PACKAGES_CHAOS}" ;;
     shop) ;;  # its programs are only unpacked

@@ -37,8 +37,9 @@ bool ReturnsData(const kv::RequestOp& op) {
 
 uint64_t RewrittenBytesMax(const kv::Command& command) {
   const auto* table = std::get_if<kv::TableOp>(&command.operation);
-  // An entry is about as large as the parts of its row that it repeats.
-  if (table != nullptr && table->action == kv::TableAction::kStep) {
+  // An index entry is about as large as the parts of its row that it repeats. A definition makes
+  // the first step itself.
+  if (table != nullptr && table->action != kv::TableAction::kDrop) {
     return kCopiesOfIndexEntry * kv::kTableStepBytes;
   }
   constexpr uint64_t kValueBytesMax = uint64_t{16} << 20;

@@ -18,6 +18,8 @@ constexpr uint64_t kDiskBytesPerLogByte = 16;
 constexpr uint64_t kLogBytesPerCommand = 96;
 
 constexpr int64_t kReserveCommandBytesMax = int64_t{64} << 10;
+// Members judge an entry by its estimate even under the alarm, when it writes nothing.
+constexpr uint64_t kReserveRewrittenBytesMax = uint64_t{4} << 20;
 constexpr uint64_t kReserveBytesPerMs = 256;
 
 // Within this time, all running members have measured their disks and reported that.
@@ -63,7 +65,8 @@ void SpaceAdmission::OnPeerLost(NodeId member) {
 }
 
 void SpaceAdmission::OnLeaderChanged(uint64_t now_ms) {
-  credit_bytes_ = DiskReport::kUnlimitedBytes;  // a follower's core refuses all commands
+  // A follower's core refuses all commands.
+  credit_bytes_ = room_bytes_ = DiskReport::kUnlimitedBytes;
   leads_since_ms_ = now_ms;
   rewritten_ = {};
   hands_over_at_ms_ = now_ms + kReportsArriveMs;
@@ -121,6 +124,10 @@ NodeId SpaceAdmission::Update(const Now& now) {
     // A leader with a low disk hands over if the others have room, so its own room may not count.
     if (is_needed || (id == options_.self && !now.own.is_low)) {
       room_bytes_ = std::min(room_bytes_, room_of(member));
+    }
+    // An estimate can be far too high, so no single one may leave a healthy member behind.
+    if (member.can_commit && !member.report.is_low && !member.report.is_full) {
+      room_bytes_ = std::min(room_bytes_, member.report.RoomAbove(DiskFloor::kSpareMember));
     }
     is_out_of_space_ |= is_needed && room_of(member) == 0;
   }
@@ -212,7 +219,9 @@ Index SpaceAdmission::FindEntryToSkip(std::span<const raft::Progress> peers,
 }
 
 bool SpaceAdmission::TakeCredit(uint64_t size_bytes, uint64_t rewritten_bytes) {
-  if (credit_bytes_ <= rewritten_bytes / kDiskBytesPerLogByte) return false;
+  if (rewritten_bytes > room_bytes_ || credit_bytes_ <= rewritten_bytes / kDiskBytesPerLogByte) {
+    return false;
+  }
   const uint64_t cost_bytes =
       size_bytes + kLogBytesPerCommand + rewritten_bytes / kDiskBytesPerLogByte;
   credit_bytes_ -= std::min(credit_bytes_, cost_bytes);
@@ -233,11 +242,14 @@ Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_
   // No flood of clients may delay an alarm, a compaction or an expiry.
   if (command.origin.IsCluster() && !stores_data) return Rejection::kNone;
   const auto cost_bytes = static_cast<int64_t>(size_bytes + kLogBytesPerCommand);
-  const bool may_use_reserve = !stores_data && cost_bytes <= kReserveCommandBytesMax;
+  const bool is_small =
+      cost_bytes <= kReserveCommandBytesMax && rewritten_bytes <= kReserveRewrittenBytesMax;
+  const bool may_use_reserve = !stores_data && is_small;
   // Only the log can tell whether an earlier attempt in a session has taken effect. Under the alarm
   // such a write stores nothing, so it may have what the deletes leave over.
   const bool has_session = !command.origin.session.IsNone();
-  const bool may_ask_log = has_session && has_alarm_ && IsRefusedByAlarm(command.operation) &&
+  const bool may_ask_log = has_session && has_alarm_ && is_small &&
+                           IsRefusedByAlarm(command.operation) &&
                            reserve_credit_bytes_ - cost_bytes >= kReserveCommandBytesMax / 2;
   // Large commands make no debt, so a flood of them cannot keep out an operator's small delete.
   const bool is_paid = reserve_credit_bytes_ >= (cost_bytes > 1'024 ? cost_bytes : 0);

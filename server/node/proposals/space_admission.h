@@ -89,7 +89,7 @@ class SpaceAdmission {
   const Options options_;
   std::map<NodeId, Member> members_;
   uint64_t credit_bytes_ = DiskReport::kUnlimitedBytes;
-  uint64_t room_bytes_ = DiskReport::kUnlimitedBytes;  // on disk, once all entries are measured
+  uint64_t room_bytes_ = DiskReport::kUnlimitedBytes;  // the most that one command may write again
   uint64_t unlogged_bytes_ = 0;                        // paid for, but not yet in the log
   uint64_t unlogged_rewritten_bytes_ = 0;
   RewrittenBytes rewritten_;

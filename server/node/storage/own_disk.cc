@@ -79,11 +79,8 @@ void OwnDisk::CutOffRewrites(raft::AppendRequest* append) {
     rewritten_.Add(entry->index, size_bytes);
     // The leader has admitted the newest entries against this disk, and cannot commit without it.
     if (need_ != DiskNeed::kSpare && entry->index > append->commit) continue;
-    // An estimate can be far too high. No later measurement would let this one entry pass, and
-    // without it the cluster stands still.
-    const uint64_t unmeasured_bytes = rewritten_.After(report_.applied);
-    if (need_ == DiskNeed::kNeeded && unmeasured_bytes == size_bytes && room_bytes != 0) continue;
-    if (unmeasured_bytes > room_bytes) return void(entries->erase(entry, entries->end()));
+    if (rewritten_.After(report_.applied) > room_bytes)
+      return void(entries->erase(entry, entries->end()));
   }
 }
 

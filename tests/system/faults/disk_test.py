@@ -435,14 +435,24 @@ def test_a_backlog_of_many_index_entries_does_not_fill_the_disk(cluster, backlog
 
 
 @pytest.mark.cluster(make=SmallDiskCluster)
-@pytest.mark.parametrize("revision", [0, 1])
-def test_a_write_that_only_might_be_huge_leaves_no_member_behind(cluster, revision):
+def test_a_write_that_only_might_be_huge_leaves_no_member_behind(cluster):
     """The updates never run. A range at a named revision gives the write its full budget at once."""
     large = cluster.others(cluster.small)[0]
     make_leader(cluster, large)
     updates = rpc.RequestOp(request_txn=nest([update(b"rows", number, b"") for number in range(8_000)]))
-    unused = txn(updates, rpc.RangeRequest(key=b"a", range_end=b"b", revision=revision))
-    call(large, "/keel.api.KV/Txn", txn(rpc.PutRequest(key=b"disk/"), failure=unused.success))
+
+    def write(revision):
+        unused = txn(updates, rpc.RangeRequest(key=b"a", range_end=b"b", revision=revision))
+        try:
+            return call(large, "/keel.api.KV/Txn", txn(rpc.PutRequest(key=b"disk/"), failure=unused.success))
+        except grpc.RpcError as error:
+            assert "a disk is nearly full" in error.details(), describe(error)
+            return None
+    assert write(revision=0)
+    wait_for("the leader refuses a write that the small disk would not take", lambda: not write(revision=1), PATIENCE_S)
+    cluster.small.stop()
+    wait_for("an absent member does not count", lambda: write(revision=1), PATIENCE_S)
+    cluster.small.start()
     wait_until_equal(cluster)
 
 

@@ -4,7 +4,6 @@
 
 #include <map>
 
-#include "server/node/messages/envelope.h"
 #include "server/node/storage/own_disk.h"
 
 namespace keel::node {
@@ -126,6 +125,8 @@ TEST_F(SpaceAdmissionTest, TheReserveBuildsNoIndexButDeletesOne) {
   const kv::TableOp step{.action = kv::TableAction::kStep};
   disks_[2] = disks_[3] = Free(24);
   Update();
+  EXPECT_EQ(Ask(kv::TableOp{.action = kv::TableAction::kCreate}), Rejection::kNoSpace);
+  EXPECT_EQ(Ask(kv::TableOp{.action = kv::TableAction::kDrop}), Rejection::kNone);
   EXPECT_EQ(Ask(step, 100, kv::Origin::OfCluster()), Rejection::kNoSpace);
   alarms_ = {{kv::AlarmKind::kNoSpace, NodeId(3)}};
   Update();
@@ -140,6 +141,7 @@ TEST_F(SpaceAdmissionTest, LargeCommandsLeaveTheReserveToSmallOnes) {
 }
 
 TEST_F(SpaceAdmissionTest, ValuesThatAreWrittenAgainStayPaidUntilAReportIncludesThem) {
+  disks_[3] = Free(20);
   Update();
   ASSERT_TRUE(admission_.TakeCredit(10, 300 * kMiB));
   log_.Append(last_ = last_.Next(), 10);
@@ -187,6 +189,9 @@ kv::Command ManyUpdates(uint64_t budget_bytes) {
 
 TEST_F(SpaceAdmissionTest, TheBudgetBoundsAnEstimateAndOneThatNeverFitsDoesNotWait) {
   EXPECT_LT(RewrittenBytesMax(ManyUpdates(64 << 10)), kMiB);
+  Update();
+  EXPECT_FALSE(admission_.TakeCredit(100, 50 * kMiB)) << "it would leave member 3 behind";
+  disks_[3] = Free(20);
   Flood();
   EXPECT_EQ(admission_.TakeReserve(ManyUpdates(64 * kMiB), 100), Rejection::kAwaitsSpace);
   EXPECT_EQ(admission_.TakeReserve(ManyUpdates(256 * kMiB), 100), Rejection::kShortOfSpace);
@@ -220,28 +225,6 @@ TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
   EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(16), kMiB));
   EXPECT_FALSE(takes(DiskNeed::kNeeded, Free(4), kMiB));
   EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(0), 100));
-}
-
-TEST_F(OwnDiskTest, ANeededMemberTakesOneEntryWhateverItsEstimate) {
-  const std::string command = kv::EncodeCommand(ManyUpdates(64 * kMiB));
-  const std::vector<Envelope> envelopes(2, {.command = command});
-  const std::vector<Payload> payloads = EncodeEnvelopes(envelopes);
-  const auto count_taken = [&](DiskNeed need) -> size_t {
-    OwnDisk disk;
-    disk.OnMeasured(Free(100));
-    disk.SetNeed(need);
-    raft::AppendRequest append{.commit = Index(2)};
-    for (const Payload& payload : payloads) {
-      append.entries.push_back({.index = Index(append.entries.size() + 1),
-                                .kind = raft::EntryKind::kCommand,
-                                .payload = payload});
-    }
-    raft::Message message{.body = append};
-    if (!disk.TakeMessage(&message, log_, 0)) return 0;
-    return std::get<raft::AppendRequest>(message.body).entries.size();
-  };
-  EXPECT_EQ(count_taken(DiskNeed::kSpare), 0U);
-  EXPECT_EQ(count_taken(DiskNeed::kNeeded), 1U);
 }
 
 TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {

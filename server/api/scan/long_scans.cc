@@ -58,7 +58,7 @@ void LongScans::Add(const Reply& reply, std::unique_ptr<ScanWork> work) {
     reply.Send(std::move(output.pieces.front()));
     return owner_->OnEnded(reply);
   }
-  const uint64_t id = ++shared_->last_id;
+  const uint64_t id = ++last_id_;
   running_.emplace(
       id, Running{.reply = reply, .memory = context_->Reserve(Account::kScans, reply.consumer())});
   reply.call().SetOnWritable(alive_.Guard([this, id] { Continue(id); }));
@@ -78,7 +78,7 @@ void LongScans::OnSlice(uint64_t id, std::unique_ptr<ScanWork> work) {
   }
   running.progress_us = context_->clock().MonotonicUs();
   running.work = std::move(work);
-  if (Status why = CountSlice(id, &running); !why.ok()) return End(at, std::move(why));
+  if (Status why = CountSlice(&running); !why.ok()) return End(at, std::move(why));
   if (output.message_bytes != 0) running.reply.call().BeginParts(output.message_bytes);
   Continue(id);
 }
@@ -92,10 +92,9 @@ void LongScans::Continue(uint64_t id) {
   if (!running.reply.IsWanted()) return End(at, Cancelled("the client left during the read"));
   if (running.work->has_ended()) {
     if (running.outbox.empty()) End(at, Status());
-  } else if (running.outbox_bytes < LimitFactor() * kOutboxBytesMax) {
-    const Result<bool> has_memory = ReserveNextSlice(id, &running);
-    if (!has_memory.ok()) return End(at, has_memory.status());
-    if (*has_memory) PostSlice(id, &running);
+  } else if (running.outbox_bytes < LimitFactor() * kOutboxBytesMax &&
+             ReserveNextSlice(id, &running)) {
+    PostSlice(id, &running);
   }
 }
 
@@ -113,7 +112,7 @@ uint64_t LongScans::LimitFactor() const { return running_.size() == 1 ? kSingleS
 
 // A scan that does not fit is refused at its start, and later waits. A reply cannot fail cleanly
 // once it has begun, so its first output also reserves for the later.
-Status LongScans::CountSlice(uint64_t id, Running* running) {
+Status LongScans::CountSlice(Running* running) {
   const bool is_new = running->memory.size_bytes() == 0;
   const bool is_overdrawn = context_->memory().IsOverdrawn(Account::kScans);
   const bool may_fail = is_new || (is_overdrawn && !running->has_output);
@@ -128,22 +127,40 @@ Status LongScans::CountSlice(uint64_t id, Running* running) {
   running->next_bytes = size_bytes + (running->has_output ? 0 : 2 * grown_bytes);
   // If the excess of this one scan counted, the smallest consumers would be refused for it. The
   // monitor sees it all the same.
-  if (shared_->privileged_id == id) return {};
+  if (running->privileged_since_us.has_value()) return {};
   if (may_fail) return running->memory.TryResize(size_bytes, is_overdrawn ? 0 : kNewScanBytes);
   running->memory.Resize(size_bytes);
   return {};
 }
 
 // If all growing scans waited, none would ever end and free its memory.
-Result<bool> LongScans::ReserveNextSlice(uint64_t id, Running* running) {
-  if (shared_->privileged_id == id) return true;
-  const Status fits = running->memory.TryResize(running->next_bytes);
-  if (fits.ok()) return true;
-  if (shared_->privileged_id == 0 && context_->memory().IsOverdrawn(Account::kScans)) return fits;
-  uint64_t none = 0;
-  if (shared_->privileged_id.compare_exchange_strong(none, id)) return true;
+bool LongScans::ReserveNextSlice(uint64_t id, Running* running) {
+  running->is_short = !running->privileged_since_us.has_value() &&
+                      !running->memory.TryResize(running->next_bytes).ok();
+  if (!running->is_short) return true;
   awaits_memory_ = true;
+  if (std::exchange(running->awaits_privilege, true)) return false;
+  const std::string& consumer = running->reply.consumer();
+  const auto on_turn = [this, context = context_, id, consumer] {
+    context->client_thread().Post([this, id, consumer] { OnPrivilege(id, consumer); });
+  };
+  if (shared_->privilege.TakeOrWait(consumer, on_turn)) on_turn();
   return false;
+}
+
+void LongScans::OnPrivilege(uint64_t id, const std::string& consumer) {
+  const auto at = running_.find(id);
+  if (at != running_.end()) at->second.awaits_privilege = false;
+  if (at == running_.end() || !at->second.is_short) return shared_->privilege.Leave(consumer, 0);
+  at->second.privileged_since_us = context_->clock().MonotonicUs();
+  Continue(id);
+}
+
+void LongScans::GiveUpPrivilege(Running* running) {
+  if (const auto since_us = std::exchange(running->privileged_since_us, std::nullopt)) {
+    shared_->privilege.Leave(running->reply.consumer(),
+                             context_->clock().MonotonicUs() - *since_us);
+  }
 }
 
 void LongScans::ForEachScan(void (LongScans::*visit)(uint64_t id)) {
@@ -177,7 +194,7 @@ void LongScans::PostSlice(uint64_t id, Running* running) {
 
 void LongScans::End(Iterator at, Status status) {
   Running running = std::move(at->second);
-  if (shared_->privileged_id == at->first) shared_->privileged_id = 0;
+  GiveUpPrivilege(&running);
   running_.erase(at);
   if (std::exchange(awaits_memory_, false)) {
     context_->client_thread().Post(alive_.Guard([this] { ForEachScan(&LongScans::Continue); }));
@@ -213,12 +230,12 @@ void LongScans::Check(uint64_t id) {
                                    : "the client has not read its reply for two minutes"));
   }
   if (waited_us < kScanParkUs) return;
-  if (shared_->privileged_id == id && running.held_bytes <= kSmallHeldBytesMax) {
+  if (running.privileged_since_us.has_value() && running.held_bytes <= kSmallHeldBytesMax) {
     running.memory.Resize(running.next_bytes);
-    shared_->privileged_id = 0;  // its client does not read
+    GiveUpPrivilege(&running);  // its client does not read
   }
   const bool is_oversized =
-      shared_->privileged_id == id || context_->memory().IsOverdrawn(Account::kScans);
+      running.privileged_since_us.has_value() || context_->memory().IsOverdrawn(Account::kScans);
   if (is_oversized && !running.outbox.empty() && waited_us >= kOversizedScanStallUs) {
     return End(at, TooManyRequests("this client does not read its reply, and other reads need "
                                    "that memory: read replies at once, or ask for smaller pages"));

@@ -8,10 +8,11 @@
 // Belongs to the client thread, which must be closed before this object is destroyed.
 #pragma once
 
-#include <atomic>
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -45,8 +46,7 @@ class LongScans {
  public:
   // The scans of all client threads share this.
   struct Shared {
-    std::atomic<uint64_t> last_id = 0;
-    std::atomic<uint64_t> privileged_id = 0;  // the scan that may grow outside the budget
+    FairTurn privilege;  // of the one scan that may grow outside the budget
   };
   class Owner {
    public:
@@ -73,6 +73,9 @@ class LongScans {
     uint64_t progress_us = 0;
     size_t next_bytes = 0;  // the reservation that it needs for its next slice
     bool has_output = false;
+    bool is_short = false;  // it lacks the memory for its next slice
+    bool awaits_privilege = false;
+    std::optional<uint64_t> privileged_since_us = {};
     bool is_parked = false;  // it has left the admission queue
   };
   struct Worker {
@@ -86,9 +89,11 @@ class LongScans {
   void Continue(uint64_t id);
   void Flush(Running* running);
   [[nodiscard]] uint64_t LimitFactor() const;
-  [[nodiscard]] Status CountSlice(uint64_t id, Running* running);
+  [[nodiscard]] Status CountSlice(Running* running);
   // Returns false if the scan must wait for memory.
-  [[nodiscard]] Result<bool> ReserveNextSlice(uint64_t id, Running* running);
+  [[nodiscard]] bool ReserveNextSlice(uint64_t id, Running* running);
+  void OnPrivilege(uint64_t id, const std::string& consumer);
+  void GiveUpPrivilege(Running* running);
   void ForEachScan(void (LongScans::*visit)(uint64_t id));
   void PostSlice(uint64_t id, Running* running);
   void End(Iterator at, Status status);
@@ -100,6 +105,7 @@ class LongScans {
   Shared* const shared_;
   std::vector<Worker> workers_;
   std::map<uint64_t, Running> running_;
+  uint64_t last_id_ = 0;
   bool is_checking_ = false;
   bool awaits_memory_ = false;  // some scan does
   net::LifetimeToken alive_;

@@ -81,6 +81,7 @@ void ServiceParts::Close() {
     tasks->Clear();
   }
   shared->schemas.tree_turn.Clear();
+  shared->scans.privilege.Clear();
   shared->workers->Close();
   scans.reset();
   watches.reset();

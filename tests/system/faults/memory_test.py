@@ -149,21 +149,23 @@ def test_the_largest_revision_for_watchers_on_all_client_threads(cluster, door):
     check_limit(cluster, 512)
 
 
-@pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB", CHEAP_PASSWORDS))
+@pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB", CHEAP_PASSWORDS, "--auth-token-ttl=3600"))
 def test_a_user_who_reads_no_sorted_list_gets_no_list_of_another_refused(cluster):
     member, = cluster.members
     put_keys(member, [b"%05d" % number for number in range(12_000)], b"v" * 2_000)
     for command in ("user add root:root", "user grant-role root root", "user add ann:ann", "user grant-role ann root", "auth enable"):
         assert cluster.etcdctl(*command.split()).returncode == 0, command
     ann, root = log_in(member, "ann"), log_in(member, "root")
-    for _ in range(8):
+    for _ in range(40):
         hold_open(cluster, encode_calls(KV + "Range", Attack("", BY_VALUE), ann, 1))
     small = rpc.RangeRequest(key=MANY["key"], range_end=MANY["key"] + b"01500", sort_target=rpc.RangeRequest.VALUE)
 
     def has_ended_a_list():
-        assert rpc.RangeResponse.FromString(call(member, KV + "Range", small, root)).count == 1_500
+        assert rpc.RangeResponse.FromString(call(member, KV + "Range", small, root, 5 * TIMEOUT_S)).count == 1_500
         return re.search(r'grpc_code="ResourceExhausted",grpc_method="Range".* [1-9]', member.fetch("/metrics", TIMEOUT_S)[1])
-    wait_for("the member ends an unread list", has_ended_a_list, TIMEOUT_S, pause_s=0.2)
+    wait_for("the member ends an unread list", has_ended_a_list, 5 * TIMEOUT_S, pause_s=0.2)
+    # This one must exceed the account too. If it waited for all of Ann's, it would fail after two minutes.
+    assert rpc.RangeResponse.FromString(call(member, KV + "Range", BY_VALUE, root, 5 * TIMEOUT_S)).count == 12_000
 
 
 @SMALLEST

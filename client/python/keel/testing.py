@@ -18,6 +18,7 @@ import importlib.util
 import os
 import pathlib
 import subprocess
+import weakref
 from collections.abc import Iterable
 from typing import Any
 
@@ -37,6 +38,12 @@ def _find_program() -> str:
     if (wheel := importlib.util.find_spec("keel_sandbox")) and wheel.origin:
         return str(pathlib.Path(wheel.origin).parent / "bin" / "keel-sandbox")
     return "keel-sandbox"
+
+
+# A forked child that kept these open would keep the sandboxes running.
+_inputs: weakref.WeakSet[Any] = weakref.WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: [each.close() for each in _inputs])
 
 
 class Sandbox:
@@ -69,6 +76,7 @@ class Sandbox:
                 "package keel-sandbox, or set KEEL_BIN to the folder of the program"
             ) from None
         assert self._process.stdout is not None
+        _inputs.add(self._process.stdin)
         try:
             self.endpoints: str = self._process.stdout.readline().strip()
             if not self.endpoints.startswith("127."):
@@ -109,7 +117,7 @@ class Sandbox:
     def close(self) -> None:
         """Closes the clients, stops the members, and deletes their data."""
         with self._process, contextlib.ExitStack() as stack:
-            # A forked child may hold the input open, so its end is not enough.
+            # A child that C code has forked may hold the input open, so its end is not enough.
             stack.callback(self._process.terminate)
             self._clients.close()
 

@@ -1,4 +1,4 @@
-"""A small shop for test_servers.py: a WSGI application, and with `python shop.py FD` one on asyncio.
+"""A small shop for test_servers.py: a WSGI application, or with `python shop.py FD` an asyncio one.
 
 A request for /NAME takes an order. It replies with its number once a watch has seen the order."""
 

@@ -62,8 +62,8 @@ def test_sandboxes_side_by_side_share_nothing_and_leave_nothing():
 
 def test_the_members_end_if_the_test_is_killed(environment):
     program = (
-        "import keel.testing; sandbox = keel.testing.Sandbox();"
-        "print(sandbox.run('status --json'), flush=True); input()"
+        "import keel.testing, os; sandbox = keel.testing.Sandbox();"
+        "os.fork() and print(sandbox.run('status --json'), flush=True); os.read(0, 1)"
     )
     environment = {**environment, "KEEL_BIN": os.environ["KEEL_BIN"]}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
@@ -71,7 +71,8 @@ def test_the_members_end_if_the_test_is_killed(environment):
         members = find_processes(test.stdout.readline())
         assert all(map(is_running, members))
         test.send_signal(signal.SIGKILL)
-    wait_for("the members have ended", lambda: not any(map(is_running, members)))
+        # Its child still runs.
+        wait_for("the members have ended", lambda: not any(map(is_running, members)))
 
 
 def test_a_failed_start_says_why(monkeypatch):

@@ -63,6 +63,26 @@ def test_a_frozen_leader_loses_no_order_and_hangs_no_request(keel_cluster, url):
     assert client.get_many([f"orders/{name}" for name in range(60)], int) == numbers
 
 
+def test_under_gevent_a_child_does_not_take_the_wake_ups_of_its_parent(run_python):
+    program = """
+from gevent import monkey
+monkey.patch_all()
+import keel, os, signal, time
+client = keel.Client(timeout=60, connect_timeout=60)
+client.get("key")
+if (child := os.fork()) == 0:
+    time.sleep(300)
+    os._exit(0)
+try:
+    for _ in range(12):
+        time.sleep(0.3)  # An idle client has no timer that would wake it anyway.
+        client.watch("key").close()
+finally:
+    os.kill(child, signal.SIGKILL)
+"""
+    run_python("-W", "ignore", "-c", program)
+
+
 def test_a_client_that_is_older_than_the_patches_of_gevent_says_so(run_python):
     program = """
 import keel, os, pytest

@@ -9,9 +9,12 @@ from __future__ import annotations
 import asyncio
 import functools
 import importlib
+import os
+import selectors
 import sys
+import threading
 import weakref
-from typing import Any
+from typing import Any, cast
 
 from .._errors import UnsupportedError
 
@@ -40,6 +43,22 @@ def prepare() -> bool:
 @functools.cache
 def _prepare_grpc() -> None:
     importlib.import_module("grpc.experimental.gevent").init_gevent()
+
+
+def make_selector() -> selectors.BaseSelector:
+    """Unlike a thread, a greenlet survives a fork. This selector stops its event loop in the child,
+    which would otherwise read the parent's wake-ups."""
+    selector: Any = selectors.DefaultSelector()
+    select, process = selector.select, os.getpid()
+
+    def select_in_parent(timeout: float | None = None) -> Any:
+        ready = select(timeout)
+        if os.getpid() != process:
+            threading.Event().wait()
+        return ready
+
+    selector.select = select_in_parent
+    return cast(selectors.BaseSelector, selector)
 
 
 class _RunningLoops:

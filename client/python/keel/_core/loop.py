@@ -19,7 +19,8 @@ class LoopThread:
         self.is_greenlet = greenlets.prepare()
         # A forked child would share an epoll object with its parent, and could change it.
         poll = getattr(selectors, "PollSelector", selectors.SelectSelector)
-        self.loop = asyncio.SelectorEventLoop(None if self.is_greenlet else poll())
+        selector = greenlets.make_selector() if self.is_greenlet else poll()
+        self.loop = asyncio.SelectorEventLoop(selector)
         self.stopped = Signal()
         self._on_stop = on_stop
         self._process = fork.check_process()

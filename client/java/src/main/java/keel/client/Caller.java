@@ -20,6 +20,8 @@ record Caller(
     Values values,
     boolean etcdLocks,
     long timeoutUs) {
+  private static final long QUEUED_CALL_US_MIN = 2_000_000;
+
   Caller withTimeoutUs(long otherTimeoutUs) {
     return new Caller(dispatcher, threads, leases, values, etcdLocks, otherTimeoutUs);
   }
@@ -78,7 +80,9 @@ record Caller(
    */
   <T> CompletableFuture<T> startQueued(Function<Caller, T> work, Consumer<? super T> discard) {
     long endUs = Time.nowUs() + timeoutUs;
-    var turn = new CompletableFuture<Void>().orTimeout(timeoutUs, TimeUnit.MICROSECONDS);
+    // A write that starts at the last moment would end with an unknown outcome.
+    long waitUs = timeoutUs - Math.min(timeoutUs / 2, QUEUED_CALL_US_MIN);
+    var turn = new CompletableFuture<Void>().orTimeout(waitUs, TimeUnit.MICROSECONDS);
     Supplier<T> inTime =
         () -> {
           if (!turn.complete(null)) {
@@ -96,10 +100,10 @@ record Caller(
     return result;
   }
 
-  private KeelException noThreadInTime() {
+  private static KeelException noThreadInTime() {
     return new KeelException.Unavailable(
-        "the call has not started within %d ms, because %d earlier ones are still running"
-            .formatted(timeoutUs / 1000, Threads.CALL_THREADS_MAX));
+        "the call has not started in time, because %d earlier ones are still running"
+            .formatted(Threads.CALL_THREADS_MAX));
   }
 
   /**

@@ -15,6 +15,7 @@ import java.util.concurrent.TimeUnit;
  */
 final class Threads {
   private static final int CALLBACK_THREADS_MIN = 8;
+  private static final String CALL_THREAD = "keel-call";
   static final int CALL_THREADS_MAX = 64;
 
   private final ClassLoader loader = Thread.currentThread().getContextClassLoader();
@@ -34,7 +35,7 @@ final class Threads {
           1,
           TimeUnit.MINUTES,
           new LinkedBlockingQueue<>(),
-          task -> prepare(new Thread(task), "keel-call"));
+          task -> prepare(new Thread(task), CALL_THREAD));
 
   Threads() {
     calls.allowCoreThreadTimeOut(true);
@@ -47,7 +48,8 @@ final class Threads {
 
   /** Runs a blocking call that has a timeout. It waits while many others run. */
   void runCall(Runnable task) {
-    run(calls, task);
+    // A transaction's function may wait for such a call, which then must not wait for its thread.
+    run(Thread.currentThread().getName().equals(CALL_THREAD) ? workers : calls, task);
   }
 
   /** Runs a task that may block for any time. */

@@ -17,6 +17,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Phaser;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import keel.client.config.ConfigOptions;
@@ -93,6 +94,21 @@ class RetriesTest {
     assertEquals(Threads.CALL_THREADS_MAX, threads.size());
     keel.close();
     waiting.forEach(each -> assertFails(KeelException.class, each));
+  }
+
+  @Test
+  void transactionsThatWaitForOtherAsynchronousCallsDoNotBlockEachOther() {
+    var async = keel.withTimeout(Duration.ofHours(1)).async();
+    var allRun = new Phaser(Threads.CALL_THREADS_MAX);
+    Function<Transaction, Object> outer =
+        txn -> {
+          allRun.arriveAndAwaitAdvance();
+          return async.transact(inner -> "done").join();
+        };
+    Stream.generate(() -> async.transact(outer))
+        .limit(Threads.CALL_THREADS_MAX)
+        .toList()
+        .forEach(each -> assertEquals("done", each.join()));
   }
 
   @Test

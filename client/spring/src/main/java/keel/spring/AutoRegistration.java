@@ -81,6 +81,8 @@ final class AutoRegistration
     isRunning = true;
     if (isReady) {
       register();
+    } else {
+      LOG.info("The application registers in Keel when it is ready, after its runners have ended");
     }
   }
 

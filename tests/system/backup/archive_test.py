@@ -150,6 +150,9 @@ def check_points(cluster, model, writer, count, seed):
 
     with Probe(cluster) as probe:
         times = sorted(set(probe.ask("times")["times"]))
+        # A restore refuses a moment before the first key.
+        first_put_ms = min(moment for moment, revision in acknowledged if revision > 1)
+        with_keys = [each for each in times[1:-1] if each > first_put_ms + 1]
         for number in range(count):
             if number % 3 == 0:
                 wanted = prng.choice(revisions[1:])
@@ -157,8 +160,8 @@ def check_points(cluster, model, writer, count, seed):
                 assert got.get("revision") == wanted, f"revision {wanted}: {got}"
             else:
                 # Pick a moment within a millisecond of a commit, or any other one.
-                at = prng.choice(times[1:-1])
-                moment = at + prng.choice((-1, 0, 1)) if number % 3 == 1 else prng.randint(times[1], times[-1])
+                at = prng.choice(with_keys)
+                moment = at + prng.choice((-1, 0, 1)) if number % 3 == 1 else prng.randint(with_keys[0], times[-1])
                 got = probe.ask(f"time {moment}")
                 assert "revision" in got, f"time {moment}: {got}"
                 assert got["timeMs"] <= moment, f"time {moment}: {got}"

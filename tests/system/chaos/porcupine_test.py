@@ -22,8 +22,8 @@ def test_real_histories_pass_and_one_wrong_reply_does_not(tmp_path):
     verdict = judge(tmp_path / "real")
     assert verdict.returncode == 0 and verdict.stdout.count(": linearizable") == 3, verdict.stdout + verdict.stderr
     # The first acknowledged order and insert get another number, and the last read finds a finished task undone.
-    for name, history, pattern, wrong in (("counters", "orders", r"(:ok, :f :order, :key 0, :value \[)", r"\g<1>9"),
-                                          ("tables", "tables", r"(:ok, :f :insert, :key 0, :value )", r"\g<1>9"),
+    for name, history, pattern, wrong in (("counters", "orders", r"(:ok, :f :order, :key \d+, :value \[)", r"\g<1>9"),
+                                          ("tables", "tables", r"(:ok, :f :insert, :key \d+, :value )", r"\g<1>9"),
                                           ("queues", "tables", r"(?s)(.*:orders \[[^\n]*?\[\d+ \d+ )[01]\]", r"\g<1>2]")):
         path = shutil.copytree(tmp_path / "real", tmp_path / name) / f"{history}.edn"
         path.write_text(re.sub(pattern, wrong, path.read_text(encoding="utf-8"), count=1), encoding="utf-8")

@@ -19,9 +19,9 @@ async function find(text) {
   await search.press(text.at(-1));
 }
 await find('--rate-limits');
-await page.locator('.md-search-result a[href*="limits.html"][href$="#rate-limits"]').waitFor();
-await find('grantedTTL');
 // The theme folds a result with a low score away, and the scores depend on all other pages.
+await page.locator('.md-search-result a[href*="limits.html"][href$="#rate-limits"]').waitFor({ state: 'attached' });
+await find('grantedTTL');
 await page.locator('.md-search-result a[href*="grpc/lease.html"][href*="LeaseTimeToLiveResponse"]').dispatchEvent('click');
 await page.getByRole('cell', { name: 'the TTL after each renewal' }).waitFor();
 

@@ -18,8 +18,8 @@ to its clients (docs/design/chaos.md). The histories and a report go to build/ch
   --target etcd      Test Debian's etcd in the same way.
   --flags            Build keel-jepsen and list all its flags, faults and workloads.
 
-With --porcupine it starts no cluster. Instead, the checker Porcupine judges the counters, tables and
-queues of the last run, or of the one in DIR. That needs Go.
+With --porcupine it starts no cluster. Instead, the checker Porcupine judges the counters, tables
+and queues of the last run, or of the one in DIR. That needs Go.
 
 Exit codes: 0 no anomaly, 1 an anomaly or an unknown verdict, 2 invalid command line, 3 the run
 itself failed, 130 it was interrupted.

@@ -39,7 +39,13 @@ func (c *Client) call(ctx context.Context, m method, request, reply message) err
 	if err != nil {
 		return errorf(ErrInvalidArgument, "%w", err)
 	}
-	if encoded, err = c.callEncoded(ctx, m, encoded); err != nil {
+	onEnd := func(error) {}
+	if c.config.Observer != nil {
+		ctx, onEnd = c.config.Observer(ctx, m.path[1:])
+	}
+	encoded, err = c.callEncoded(ctx, m, encoded)
+	onEnd(err)
+	if err != nil {
 		return err
 	}
 	if err := unmarshal(encoded, reply); err != nil {

@@ -2,6 +2,7 @@ package keel
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"os"
 	"strconv"
@@ -45,9 +46,16 @@ type Config struct {
 	// them with etcd's clients. No other key may then begin with NAME/.
 	EtcdLocks bool
 
+	// Observer, if set, sees each call. The package keelotel has one for OpenTelemetry.
+	Observer Observer
+
 	// Only the environment can set these.
 	requiresTLS, skipsVerification bool
 }
+
+// An Observer runs before a call of a method such as "etcdserverpb.KV/Put". The call and all its
+// retries use the context that it returns, and then the function gets the result.
+type Observer func(ctx context.Context, method string) (context.Context, func(error))
 
 // variable returns the value of one of keelctl's settings in the environment.
 func variable(name string) string {

@@ -32,6 +32,7 @@ class Call:
     def __init__(self, method: Method[Any], request: bytes, timeout_s: float) -> None:
         self.method = method
         self.request = request
+        self.metadata: tuple[tuple[str, str], ...] = ()
         self.timeout_s = timeout_s
         self.began = time.monotonic()
         self.session: Session | None = None

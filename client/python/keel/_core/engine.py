@@ -29,6 +29,7 @@ from .members import Member, Members
 from .methods import AUTHENTICATE, OPEN_SESSION, Method, Reply
 from .session import Session
 from .silence import TICK_S, SilenceDetector
+from .telemetry import find_telemetry
 from .tls import TlsFiles
 from .transport import Attempt, Connection, Connector
 from .waiting import ASYNCIO, SharedTask, Signal, Waiter, backoff_s
@@ -56,6 +57,7 @@ class Engine:
             self.members.set_listed(member.address for member in parent.members.all)
             self.members.cluster_id = parent.members.cluster_id
         self.hedging = Hedging()
+        self._telemetry = find_telemetry()
         self.discovery: Discovery = Discovery(
             self, bool(parent and parent.discovery.connected.is_set)
         )
@@ -86,6 +88,13 @@ class Engine:
         self, waiter: Waiter, method: Method[Reply], request: pb.Message, timeout_s: float
     ) -> Reply:
         call = Call(method, request.SerializeToString(), timeout_s)
+        # The engine's tasks inherit the trace of the request that has started them, but outlive it.
+        if self._telemetry is None or self.thread.is_current:
+            return await self._complete(waiter, call, method)
+        with self._telemetry.observe(method.path) as call.metadata:
+            return await self._complete(waiter, call, method)
+
+    async def _complete(self, waiter: Waiter, call: Call, method: Method[Reply]) -> Reply:
         try:
             self._begin(waiter, call)
             if not call.done.is_set:
@@ -140,7 +149,7 @@ class Engine:
         return session is not None and call.join_session(session)
 
     def make_attempt(self, call: Call, member: Member) -> Attempt:
-        metadata = () if call.method is AUTHENTICATE else self.login.metadata
+        metadata = () if call.method is AUTHENTICATE else self.login.metadata + call.metadata
         if call.session is not None:
             metadata += call.session.describe(call.sequence, call.nonce)
         connection = self.connector.connect(member.address)

@@ -37,6 +37,10 @@ class LoopThread:
         """Whether the thread runs in the process from which this one was forked."""
         return self._process != fork.check_process()
 
+    @property
+    def is_current(self) -> bool:
+        return threading.get_ident() == self._thread.ident
+
     def post(self, function: Callable[..., object], *arguments: object) -> bool:
         """Runs the function on the thread. Returns False if it is too late for that."""
         if self.is_inherited:

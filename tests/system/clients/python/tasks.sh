@@ -39,7 +39,7 @@ case $task in
     "$python" -m pytest --quiet "$library/tests" "$@"
     ;;
   lint)
-    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gevent gunicorn pydantic pytest
+    install newest --upgrade "$library" grpcio protobuf mypy 'ruff==0.17.8' gevent gunicorn opentelemetry-sdk pydantic pytest
     tools=$out/newest/bin
     for command in "format --check" check; do
       "$tools/ruff" $command --quiet --no-cache --config "$library/pyproject.toml" \
@@ -48,7 +48,7 @@ case $task in
     "$tools/mypy" --strict --cache-dir "$out/mypy" "$library/keel"
     # These use the installed library, with the newest grpcio and protobuf.
     "$tools/python" -m pytest --quiet --override-ini pythonpath=../.. \
-      "$library"/tests/{test_*,with_pydantic,under_gunicorn}.py
+      "$library"/tests/{test_*,with_*,under_gunicorn}.py
     ;;
   *)
     echo "unknown task $task: want build, driver, build-examples, example, build-app, app, check or lint" >&2

@@ -10,6 +10,7 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import keel.client.internal.Dispatcher;
+import keel.client.internal.Request;
 import keel.client.internal.Time;
 
 /** Runs operations with one timeout, and either waits for them or returns futures. */
@@ -19,18 +20,38 @@ record Caller(
     OpenLeases leases,
     Values values,
     boolean etcdLocks,
-    long timeoutUs) {
+    long timeoutUs,
+    CallObserver observer) {
   private static final long QUEUED_CALL_US_MIN = 2_000_000;
 
   Caller withTimeoutUs(long otherTimeoutUs) {
-    return new Caller(dispatcher, threads, leases, values, etcdLocks, otherTimeoutUs);
+    return new Caller(dispatcher, threads, leases, values, etcdLocks, otherTimeoutUs, observer);
+  }
+
+  Caller withObserver(CallObserver other) {
+    return new Caller(dispatcher, threads, leases, values, etcdLocks, timeoutUs, other);
+  }
+
+  private Dispatcher.Pending submit(Request request, CompletableFuture<Void> end) {
+    String traceparent = observer == null ? null : observer.onCall(request.rpc().fullName(), end);
+    return dispatcher.submit(request, timeoutUs, traceparent);
+  }
+
+  // The observer is the application's code, which must not run on the loop.
+  private static void tellObserver(Dispatcher.Pending ended, CompletableFuture<Void> end) {
+    ended
+        .reply()
+        .handle(
+            (reply, error) ->
+                error == null ? end.complete(null) : end.completeExceptionally(error));
   }
 
   <T> T call(Operation<T> operation) {
     if (Thread.currentThread().isInterrupted()) {
       throw interrupted();
     }
-    Dispatcher.Pending pending = dispatcher.submit(operation.request(), timeoutUs);
+    var end = new CompletableFuture<Void>();
+    Dispatcher.Pending pending = submit(operation.request(), end);
     byte[] reply;
     try {
       reply = getOrThrow(pending.reply());
@@ -40,6 +61,8 @@ record Caller(
       pending.reply().handle((result, error) -> null).join();
       Thread.currentThread().interrupt();
       reply = await(pending.reply());
+    } finally {
+      tellObserver(pending, end);
     }
     return operation.decode().apply(reply);
   }
@@ -52,7 +75,8 @@ record Caller(
     } catch (KeelException e) {
       return CompletableFuture.failedFuture(e);
     }
-    Dispatcher.Pending pending = dispatcher.submit(operation.request(), timeoutUs);
+    var end = new CompletableFuture<Void>();
+    Dispatcher.Pending pending = submit(operation.request(), end);
     var result = new CompletableFuture<T>();
     result.whenComplete(
         (value, error) -> {
@@ -64,6 +88,7 @@ record Caller(
         .reply()
         .whenCompleteAsync(
             (reply, error) -> {
+              tellObserver(pending, end);
               if (error != null) {
                 result.completeExceptionally(error);
               } else {
@@ -83,12 +108,13 @@ record Caller(
     // A write that starts at the last moment would end with an unknown outcome.
     long waitUs = timeoutUs - Math.min(timeoutUs / 2, QUEUED_CALL_US_MIN);
     var turn = new CompletableFuture<Void>().orTimeout(waitUs, TimeUnit.MICROSECONDS);
+    Caller later = observer == null ? this : withObserver(observer.forAnotherThread());
     Supplier<T> inTime =
         () -> {
           if (!turn.complete(null)) {
             throw noThreadInTime();
           }
-          return work.apply(withTimeoutUs(Math.max(1, endUs - Time.nowUs())));
+          return work.apply(later.withTimeoutUs(Math.max(1, endUs - Time.nowUs())));
         };
     // A callback that waits for another such call must not take one of their threads.
     CompletableFuture<T> result = startOn(threads::runCall, inTime, threads::runCallback, discard);

@@ -59,6 +59,11 @@ public final class KeelClient implements AutoCloseable {
         caller.withTimeoutUs(Time.toUs(Expiry.checkPositive("timeout", timeout))));
   }
 
+  /** Returns a view of this client whose calls the observer sees. Closing one closes both. */
+  public KeelClient withObserver(CallObserver observer) {
+    return new KeelClient(caller.withObserver(observer));
+  }
+
   /**
    * Returns for how long the calls of this client have found the cluster unavailable. It is zero
    * after an answer, and ten seconds after the last failure. Configs, registrations and resolvers

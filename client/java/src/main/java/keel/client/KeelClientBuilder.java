@@ -110,7 +110,8 @@ public final class KeelClientBuilder {
             new OpenLeases(),
             new Values(codec),
             etcdLocks,
-            Time.toUs(timeout)));
+            Time.toUs(timeout),
+            null));
   }
 
   Settings toSettings(Map<String, String> environment) {

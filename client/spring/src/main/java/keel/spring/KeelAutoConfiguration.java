@@ -1,8 +1,11 @@
 package keel.spring;
 
+import io.micrometer.observation.ObservationRegistry;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import keel.client.KeelClient;
+import keel.spring.MicrometerObserver.LateRegistry;
+import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.boot.actuate.info.InfoContributor;
@@ -27,8 +30,14 @@ public class KeelAutoConfiguration {
 
   @Bean(destroyMethod = "")
   @ConditionalOnMissingBean
-  static KeelClient keelClient(KeelConnection connection) {
-    return connection.client();
+  static KeelClient keelClient(KeelConnection connection, LateRegistry registry) {
+    return connection.client().withObserver(new MicrometerObserver(registry, null));
+  }
+
+  @Bean
+  @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+  static LateRegistry keelObservationRegistry(ObjectProvider<ObservationRegistry> registries) {
+    return new LateRegistry(registries);
   }
 
   @Bean

@@ -36,7 +36,7 @@ class FailoverIT {
   @EnableAutoConfiguration
   static class Orders {}
 
-  private ConfigurableApplicationContext run() {
+  static ConfigurableApplicationContext run(KeelSandbox cluster) {
     return new SpringApplicationBuilder(Orders.class)
         .properties(
             "keel.endpoints=" + cluster.endpoints(),
@@ -53,7 +53,7 @@ class FailoverIT {
   @Test
   void aFrozenLeaderLosesNoOrderAndAListenerThatThrowsIsLogged(CapturedOutput output)
       throws InterruptedException {
-    try (var app = run()) {
+    try (var app = run(cluster)) {
       KeelClient keel = app.getBean(KeelClient.class);
       assertEquals(Duration.ofMinutes(2), app.getBean(KeelConnection.class).settings().timeout());
       // On a busy machine, the first connection may take longer than a new client waits.

@@ -16,11 +16,14 @@ final class Call implements Dispatcher.Task {
   private static final int ATTEMPT_DOUBLINGS_MAX = 4;
   // After so many internal errors, or refusals of a fresh token, no further attempt will succeed.
   private static final int STUBBORN_FAILURES_MAX = 3;
+  private static final Metadata.Key<String> TRACEPARENT =
+      Metadata.Key.of("traceparent", Metadata.ASCII_STRING_MARSHALLER);
 
   final Request request;
   final CompletableFuture<byte[]> reply = new CompletableFuture<>();
 
   private final Dispatcher dispatcher;
+  private final String traceparent;
   private final Dispatcher.Patience patience;
   private final long startedUs = Time.nowUs();
   private final List<Attempt> running = new ArrayList<>(2);
@@ -54,7 +57,8 @@ final class Call implements Dispatcher.Task {
   }
 
   /** Any thread may construct a call. */
-  Call(Dispatcher dispatcher, Request request, long timeoutUs) {
+  Call(Dispatcher dispatcher, Request request, long timeoutUs, String traceparent) {
+    this.traceparent = traceparent;
     this.dispatcher = dispatcher;
     this.request = request;
     this.patience = dispatcher.new Patience(timeoutUs);
@@ -155,6 +159,9 @@ final class Call implements Dispatcher.Task {
         request.kind() == Request.Kind.LOGIN ? new Metadata() : dispatcher.login.newMetadata();
     if (ticket != null) {
       ticket.addTo(metadata);
+    }
+    if (traceparent != null) {
+      metadata.put(TRACEPARENT, traceparent);
     }
     var attempt = new Attempt(member);
     running.add(attempt);

@@ -115,7 +115,12 @@ public final class Dispatcher {
 
   /** Starts a call. */
   public Pending submit(Request request, long callTimeoutUs) {
-    var call = new Call(this, request, callTimeoutUs);
+    return submit(request, callTimeoutUs, null);
+  }
+
+  /** Starts a call whose attempts carry this header, unless it is null. */
+  public Pending submit(Request request, long callTimeoutUs, String traceparent) {
+    var call = new Call(this, request, callTimeoutUs, traceparent);
     if (!loop.post(() -> start(call))) {
       call.reply.completeExceptionally(Errors.closed());
     }

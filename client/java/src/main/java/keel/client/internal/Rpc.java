@@ -38,6 +38,11 @@ public enum Rpc {
 
   final MethodDescriptor<byte[], byte[]> method;
 
+  /** Returns a name such as etcdserverpb.KV/Put. */
+  public String fullName() {
+    return method.getFullMethodName();
+  }
+
   Rpc(String name) {
     var bytes = new BytesMarshaller();
     method =

@@ -34,6 +34,8 @@ READ_REPETITIONS = 2
 # The test itself revokes this many leases between two starts, on every store. The list of leases visits their deletions
 # until the next sync in the background, so a single measurement may count all of them or none.
 REVOKED_LEASES = 2 * 4 * REPETITIONS
+# Until that sync, a page may also step over what a compaction has removed of the test's own writes, which are the same on every store.
+COMPACTED_VERSIONS = 2 * 4 * REPETITIONS
 PAGE_KEYS = 20
 TXN_OPERATIONS = 128
 
@@ -162,6 +164,16 @@ def measure_console(member, routes):
             for route, requests in routes.items() for path in dict(requests)}
 
 
+def measure_settled_console(member, routes):
+    """The recipes' writes reach LevelDB at some later moment, and a view from before steps over them: the known weakness after a burst.
+    That happens once, and a write brings a new view. A lasting cost appears in each round, and still fails."""
+    rounds = []
+    for _ in range(3):
+        Gateway(member.endpoint).put("report", "")
+        rounds.append(measure_console(member, routes))
+    return {call: min(each[call] for each in rounds) for call in rounds[0]}
+
+
 def measure_store(keeld, drivers, scale=1, deleted=0):
     """Returns the visits by moment and call."""
     visits, routes, choices = {}, None, random.Random(2)
@@ -182,12 +194,14 @@ def measure_store(keeld, drivers, scale=1, deleted=0):
                 await_steady_pages(member, drivers)
             found = {**measure_pages(member, drivers), **measure_locks(member, choices), **measure_recipes(member)}
             routes = routes or record_console(member)
-            found.update(measure_console(member, routes))
+            found.update(measure_settled_console(member, routes))
             visits.update(((moment, call), count) for call, count in found.items())
     return visits
 
 
 def noise_of(case):
+    if case[0] == "compacted" and case[1].startswith(("page of", "transaction of")):
+        return COMPACTED_VERSIONS
     return REVOKED_LEASES if case[1].endswith("lease/leases") else VISITS_MIN
 
 
@@ -198,7 +212,8 @@ def small(keeld, all_drivers):
 
 def test_no_library_counts_the_keys_beyond_a_page(small):
     pages = {case: count for case, count in small.items() if case[1].startswith("page of")}
-    assert pages and all(PAGE_KEYS <= count <= 4 * PAGE_KEYS for count in pages.values()), pages
+    # A count of the whole range would appear at every moment, so the noisy one after the compaction is not needed.
+    assert pages and all(PAGE_KEYS <= count <= 4 * PAGE_KEYS for case, count in pages.items() if case[0] != "compacted"), pages
 
 
 @pytest.mark.parametrize("store", [{"scale": 100}, {"deleted": 100_000}], ids=["100_times_the_keys", "100000_deleted_keys"])

@@ -1,15 +1,12 @@
 """Runs shop.py in each kind of server, and freezes the leader under it."""
 
-import os
 import pathlib
-import signal
-import socket
-import subprocess
 import sys
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from serving import serve
 
 from tests.support.cluster import ENVIRONMENT
 
@@ -32,19 +29,8 @@ def url(request, keel_cluster, tmp_path):
         "PYTHONDONTWRITEBYTECODE": "1",
         "PYTHONPATH": str(HERE.parent),
     }
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        address = f"http://127.0.0.1:{listener.getsockname()[1]}"
-        server = subprocess.Popen(
-            SERVERS[request.param].replace("FD", str(listener.fileno())).split(),
-            cwd=HERE,
-            env={**ENVIRONMENT, **variables},
-            stdin=subprocess.DEVNULL,
-            pass_fds=[listener.fileno()],
-            start_new_session=True,
-        )
-    yield address
-    os.killpg(server.pid, signal.SIGKILL)
-    server.wait()
+    with serve(SERVERS[request.param].split(), HERE, {**ENVIRONMENT, **variables}) as address:
+        yield address
 
 
 def test_a_frozen_leader_loses_no_order_and_hangs_no_request(keel_cluster, url):

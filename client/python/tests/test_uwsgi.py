@@ -2,14 +2,13 @@
 
 import os
 import signal
-import socket
-import subprocess
 import sys
 import sysconfig
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from serving import serve
 
 from tests.support.adaptive_timeout import wait_for
 from tests.support.settings import ROOT
@@ -52,20 +51,11 @@ def url(client, environment, tmp_path, flags):
     (tmp_path / "shop.py").write_text(APPLICATION)
     # uWSGI embeds the system's Python, which cannot load the packages of another version.
     paths = [str(LIBRARY), sysconfig.get_path("platlib") if sys.base_prefix == "/usr" else ""]
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        address = f"http://127.0.0.1:{listener.getsockname()[1]}"
-        command = ["uwsgi_python3", "--master", "--need-app", "--disable-logging", *flags]
-        server = subprocess.Popen(
-            [*command, "--wsgi-file=shop.py", f"--http-socket=fd://{listener.fileno()}"],
-            cwd=tmp_path,
-            env={**environment, "HOME": str(tmp_path), "PYTHONPATH": ":".join(paths)},
-            stdin=subprocess.DEVNULL,
-            pass_fds=[listener.fileno()],
-            start_new_session=True,
-        )
-    yield address
-    os.killpg(server.pid, signal.SIGKILL)
-    server.wait()
+    command = ["uwsgi_python3", "--master", "--need-app", "--disable-logging", *flags]
+    command += ["--wsgi-file=shop.py", "--http-socket=fd://FD"]
+    variables = {**environment, "HOME": str(tmp_path), "PYTHONPATH": ":".join(paths)}
+    with serve(command, tmp_path, variables) as address:
+        yield address
 
 
 def fetch(url, path):

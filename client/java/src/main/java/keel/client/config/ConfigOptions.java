@@ -2,9 +2,12 @@ package keel.client.config;
 
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import keel.client.KeelException;
 import keel.client.internal.live.FirstContact;
 
@@ -26,6 +29,7 @@ public final class ConfigOptions<T> {
   final Class<T> type;
   Consumer<? super T> check = value -> {};
   Consumer<? super ConfigVersion<T>> onChange = version -> {};
+  Supplier<? extends Collection<String>> needsRestart = List::of;
   String instance;
   Map<String, String> labels;
   Path cacheDirectory;
@@ -67,6 +71,17 @@ public final class ConfigOptions<T> {
    */
   public ConfigOptions<T> onChange(Consumer<? super ConfigVersion<T>> onChange) {
     this.onChange = Objects.requireNonNull(onChange);
+    return this;
+  }
+
+  /**
+   * Sets the source of the names of the settings that the program has accepted, but applies only at
+   * its next start. A release does not count the instance as running its version while there are
+   * any. The supplier is called for the first report and after each change, and must neither block
+   * nor throw. The report has the first 20 names in sorted order, each cut to 200 bytes.
+   */
+  public ConfigOptions<T> needsRestart(Supplier<? extends Collection<String>> names) {
+    this.needsRestart = Objects.requireNonNull(names);
     return this;
   }
 

@@ -57,11 +57,16 @@ final class Judge<T> {
   static String toReason(Throwable error) {
     String message = error.getMessage();
     boolean isSelfExplaining = error instanceof Exception && message != null && !message.isBlank();
-    var bytes = ByteBuffer.allocate(REASON_BYTES_MAX);
+    return truncate(isSelfExplaining ? message : error.toString(), REASON_BYTES_MAX);
+  }
+
+  /** Cuts a text between two characters, so that it has at most this size in UTF-8. */
+  static String truncate(String text, int sizeBytesMax) {
+    var bytes = ByteBuffer.allocate(sizeBytesMax);
     UTF_8
         .newEncoder()
         .onMalformedInput(CodingErrorAction.REPLACE)
-        .encode(CharBuffer.wrap(isSelfExplaining ? message : error.toString()), bytes, true);
+        .encode(CharBuffer.wrap(text), bytes, true);
     return new String(bytes.array(), 0, bytes.position(), UTF_8);
   }
 

@@ -2,6 +2,7 @@ package keel.client.config;
 
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.time.Duration;
+import java.util.Collection;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
@@ -9,6 +10,7 @@ import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 import keel.client.Event;
 import keel.client.KeelClient;
 import keel.client.KeelException;
@@ -47,11 +49,14 @@ public final class LiveConfig<T> implements AutoCloseable {
   // A release reaches all instances at once, so each waits a random time before it reads.
   private static final long PAUSE_MS_MIN = 20;
   private static final long PAUSE_MS_MAX = 200;
+  private static final int RESTART_NAMES_MAX = 20;
+  private static final int RESTART_NAME_BYTES_MAX = 200;
 
   private final KeelClient keel;
   private final String prefix;
   private final Identity identity;
   private final Consumer<? super ConfigVersion<T>> onChange;
+  private final Supplier<? extends Collection<String>> needsRestart;
   private final boolean checksEachChange;
   private final LastGood lastGood;
   private final Worker worker;
@@ -59,7 +64,10 @@ public final class LiveConfig<T> implements AutoCloseable {
   private final Judge<T> judge;
   private volatile ConfigVersion<T> current;
   private volatile Rejection rejected;
-  private volatile KeptKey report;
+  // The monitor guards the following fields. The text of the report is null until the config
+  // follows.
+  private String reportText;
+  private KeptKey report;
   // The first version is saved at the start. This is null if the cluster has not offered it.
   private Offer firstOffer;
   private boolean isClosed;
@@ -78,6 +86,7 @@ public final class LiveConfig<T> implements AutoCloseable {
     this.prefix = prefix;
     identity = Identity.of(options, System.getenv());
     onChange = options.onChange;
+    needsRestart = options.needsRestart;
     checksEachChange = options.checksEachChange;
     lastGood = new LastGood(new CacheFile(options.cacheDirectory, "config", prefix));
     worker = new Worker("the config " + prefix);
@@ -106,7 +115,23 @@ public final class LiveConfig<T> implements AutoCloseable {
 
   /** Saves, reports and follows a prepared config. It does nothing after a start or a close. */
   public synchronized void start() {
-    if (report != null || isClosed) {
+    follow();
+    if (report == null && !isClosed) {
+      report =
+          new KeptKey(
+              keel,
+              "the report under " + INSTANCES + prefix,
+              lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
+              reportText);
+    }
+  }
+
+  /**
+   * Saves and follows a prepared config, but does not report it until {@link #start}. This is for
+   * an application that needs the changes while its start may still fail.
+   */
+  public synchronized void follow() {
+    if (reportText != null || isClosed) {
       return;
     }
     if (firstOffer != null) {
@@ -115,13 +140,8 @@ public final class LiveConfig<T> implements AutoCloseable {
     } else if (current.fromCache()) {
       LOG.warn("The config {} begins with version {}", prefix, current);
     }
-    report =
-        new KeptKey(
-            keel,
-            "the report under " + INSTANCES + prefix,
-            lease -> INSTANCES + prefix + "@" + Long.toHexString(lease),
-            makeReport());
-    worker.start("keel-config", this::runRound, report::close);
+    reportText = makeReport();
+    worker.start("keel-config", this::runRound, this::closeReport);
   }
 
   /** Returns the version that this instance runs. It never blocks, and works after a close too. */
@@ -233,7 +253,7 @@ public final class LiveConfig<T> implements AutoCloseable {
           .flatMap(offer -> accept(offer, lastGood.isPromotedFromCache()))
           .ifPresent(this::adopt);
     }
-    report.set(makeReport());
+    setReport(makeReport());
     worker.clearWakeups();
     var next = WatchOptions.fromRevision(reading.revision() + 1);
     try (Watch<Event> keys = keel.watch(Range.prefix(prefix), next);
@@ -293,6 +313,34 @@ public final class LiveConfig<T> implements AutoCloseable {
     }
   }
 
+  private synchronized void setReport(String text) {
+    reportText = text;
+    if (report != null) {
+      report.set(text);
+    }
+  }
+
+  private void closeReport() {
+    KeptKey started;
+    synchronized (this) {
+      isClosed = true;
+      started = report;
+    }
+    if (started != null) {
+      started.close();
+    }
+  }
+
+  /** Returns the names in the order and within the limits of a report. */
+  static List<String> limitRestartNames(Collection<String> names) {
+    return names.stream()
+        .map(name -> Judge.truncate(name, RESTART_NAME_BYTES_MAX))
+        .distinct()
+        .sorted()
+        .limit(RESTART_NAMES_MAX)
+        .toList();
+  }
+
   private String makeReport() {
     ObjectNode json = Json.newObject().put("prefix", prefix).put("instance", identity.name());
     json.set("labels", Json.fromLabels(identity.labels()));
@@ -301,6 +349,10 @@ public final class LiveConfig<T> implements AutoCloseable {
       json.putObject("rejected")
           .put("version", rejected.version())
           .put("reason", rejected.reason());
+    }
+    List<String> names = limitRestartNames(needsRestart.get());
+    if (!names.isEmpty()) {
+      names.forEach(json.putArray("needs_restart")::add);
     }
     return json.toString();
   }

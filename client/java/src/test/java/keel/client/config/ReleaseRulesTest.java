@@ -7,7 +7,10 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.ByteBuffer;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.stream.IntStream;
 import keel.client.KeelException;
 import keel.client.internal.live.Json;
 import org.junit.jupiter.api.Test;
@@ -43,6 +46,14 @@ class ReleaseRulesTest {
   @Test
   void aLabelWithoutAValueIsRefused() {
     assertThrows(KeelException.InvalidArgument.class, () -> identify("zone"));
+  }
+
+  @Test
+  void theNamesThatNeedARestartAreSortedAndLimited() {
+    assertEquals(
+        List.of("a", "€".repeat(66)), LiveConfig.limitRestartNames(List.of("€".repeat(99), "a")));
+    List<String> names = IntStream.range(10, 40).mapToObj(i -> "name" + i).toList();
+    assertEquals(names.subList(0, 20), LiveConfig.limitRestartNames(Set.copyOf(names)));
   }
 
   @Test

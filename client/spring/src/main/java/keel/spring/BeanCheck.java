@@ -3,13 +3,8 @@ package keel.spring;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Map;
-import java.util.Objects;
-import java.util.Optional;
 import java.util.Set;
-import java.util.TreeSet;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.aop.scope.ScopedProxyUtils;
@@ -73,75 +68,6 @@ final class BeanCheck {
     }
   }
 
-  /** Throws {@link NeedsRestart} if the change concerns a record that some bean would keep. */
-  void checkFrozenBeans(KeelImport changed, PropertySet next, PropertySet running) {
-    for (PropertiesBean bean : propertiesBeans) {
-      Optional<String> frozen = explainFrozen(bean);
-      if (frozen.isEmpty()) {
-        continue;
-      }
-      Map<String, String> old = readValues(bean, changed, running);
-      Set<String> names = findChanges(old, readValues(bean, changed, next));
-      // A value such as ${random.int} differs each time.
-      names.removeAll(findChanges(old, readValues(bean, changed, running)));
-      if (!names.isEmpty()) {
-        throw new NeedsRestart(
-            String.join(", ", names) + " cannot change, because " + frozen.get());
-      }
-    }
-  }
-
-  /** Call it when the singletons exist. */
-  void warnOfFrozenBeans() {
-    for (PropertiesBean bean : propertiesBeans) {
-      explainFrozen(bean)
-          .ifPresent(
-              reason ->
-                  LOG.warn(
-                      "Keel rejects each change of {} until a restart, because {}",
-                      bean.type().getName(),
-                      reason));
-    }
-  }
-
-  /** Returns why a refresh cannot replace an immutable bean everywhere, and the remedy. */
-  private Optional<String> explainFrozen(PropertiesBean bean) {
-    if (!bean.isImmutable() || isOfSpring(bean.type())) {
-      return Optional.empty();
-    }
-    if (isSingleton(bean.name())) {
-      return Optional.of("the refresh scope is off: remove spring.cloud.refresh.enabled=false");
-    }
-    String holders =
-        Stream.of(context.getBeanFactory().getDependentBeans(bean.name()))
-            .filter(this::isSingleton)
-            .collect(Collectors.joining(" and "));
-    String advice =
-        "%1$s is injected directly into %2$s: inject ObjectProvider<%1$s> there and call"
-            + " getObject() for each use, or add @RefreshScope";
-    return holders.isEmpty()
-        ? Optional.empty()
-        : Optional.of(advice.formatted(bean.type().getSimpleName(), holders));
-  }
-
-  private boolean isSingleton(String name) {
-    ConfigurableListableBeanFactory beans = context.getBeanFactory();
-    return beans.containsBeanDefinition(name) && beans.getMergedBeanDefinition(name).isSingleton();
-  }
-
-  private Map<String, String> readValues(
-      PropertiesBean bean, KeelImport changed, PropertySet properties) {
-    ConfigurableEnvironment environment = newEnvironment(changed, properties);
-    return bean.readValues(trial.newBinder(environment), environment);
-  }
-
-  private static Set<String> findChanges(Map<String, String> old, Map<String, String> next) {
-    Set<String> names = new TreeSet<>(old.keySet());
-    names.addAll(next.keySet());
-    names.removeIf(name -> Objects.equals(old.get(name), next.get(name)));
-    return names;
-  }
-
   private Set<Problem> findProblems(KeelImport changed, PropertySet properties) {
     ConfigurableEnvironment environment = newEnvironment(changed, properties);
     Binder binder = trial.newBinder(environment);
@@ -165,9 +91,13 @@ final class BeanCheck {
         environment.getPropertySources().addLast(source);
       }
     }
-    var spare = new KeelPropertySource(changed.source.getName(), changed, properties);
-    for (PropertySource<?> source : List.of(spare, spare.newJsonView())) {
-      environment.getPropertySources().replace(source.getName(), source);
+    // The other imports get spare sources too, so that the reads of a trial are not recorded.
+    for (KeelImport each : KeelImport.findAll(context.getEnvironment())) {
+      PropertySet version = each == changed ? properties : each.source.get();
+      var spare = new KeelPropertySource(each.source.getName(), each, version, new SettingReads());
+      for (PropertySource<?> source : List.of(spare, spare.newJsonView())) {
+        environment.getPropertySources().replace(source.getName(), source);
+      }
     }
     ConfigurationPropertySources.attach(environment);
     return environment;

@@ -9,6 +9,8 @@ import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.MapConfigurationPropertySource;
 import org.springframework.boot.logging.LogLevel;
+import org.springframework.boot.logging.LoggerGroup;
+import org.springframework.boot.logging.LoggerGroups;
 import org.springframework.boot.logging.LoggingSystem;
 import org.springframework.core.env.Environment;
 
@@ -47,7 +49,8 @@ final class EarlyProperties {
   }
 
   /** Unlike Spring Cloud, this also resets a level whose property was removed. */
-  static void changeLogLevels(Map<String, LogLevel> before, Map<String, LogLevel> after) {
+  static void changeLogLevels(
+      Map<String, LogLevel> before, Map<String, LogLevel> after, LoggerGroups groups) {
     if (before.equals(after)) {
       return;
     }
@@ -55,7 +58,15 @@ final class EarlyProperties {
     Map<String, LogLevel> levels = new HashMap<>();
     before.keySet().forEach(name -> levels.put(name, isRoot(name) ? LogLevel.INFO : null));
     levels.putAll(after);
-    levels.forEach((name, level) -> logging.setLogLevel(isRoot(name) ? null : name, level));
+    levels.forEach(
+        (name, level) -> {
+          LoggerGroup group = groups.get(name);
+          if (group != null && group.hasMembers()) {
+            group.configureLogLevel(level, logging::setLogLevel);
+          } else {
+            logging.setLogLevel(isRoot(name) ? null : name, level);
+          }
+        });
   }
 
   private static boolean isRoot(String logger) {

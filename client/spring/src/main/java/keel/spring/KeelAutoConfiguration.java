@@ -2,6 +2,7 @@ package keel.spring;
 
 import io.micrometer.observation.ObservationRegistry;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import keel.client.KeelClient;
 import keel.spring.MicrometerObserver.LateRegistry;
@@ -55,10 +56,14 @@ public class KeelAutoConfiguration {
   }
 
   @Bean
-  static BeanFactoryPostProcessor keelImmutableProperties(ConfigurableEnvironment environment) {
-    return KeelImport.findAll(environment).isEmpty()
-        ? beans -> {}
-        : Refresher::moveImmutableBeansToScope;
+  static BeanFactoryPostProcessor keelRefreshSetup(ConfigurableEnvironment environment) {
+    List<KeelImport> imports = KeelImport.findAll(environment);
+    return beans -> {
+      if (!imports.isEmpty()) {
+        imports.forEach(each -> each.reads.observe(beans));
+        Refresher.moveImmutableBeansToScope(beans);
+      }
+    };
   }
 
   @Bean

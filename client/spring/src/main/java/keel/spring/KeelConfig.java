@@ -2,6 +2,7 @@ package keel.spring;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.TreeSet;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import keel.client.KeelClient;
@@ -12,7 +13,8 @@ import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.InitializingBean;
 import org.springframework.beans.factory.config.BeanPostProcessor;
-import org.springframework.boot.context.event.ApplicationReadyEvent;
+import org.springframework.boot.availability.AvailabilityChangeEvent;
+import org.springframework.boot.availability.ReadinessState;
 import org.springframework.context.ApplicationEvent;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -39,6 +41,7 @@ public final class KeelConfig
   private final KeelClient keel;
   private final BeanDefaults defaults;
   private final List<KeelImport> imports;
+  private final RestartCheck restartCheck;
   private final CountDownLatch startEnded = new CountDownLatch(1);
   // It lets the imports change one at a time, so that each is checked against the others.
   private final Object changeLock = new Object();
@@ -54,15 +57,23 @@ public final class KeelConfig
    * @param candidate whether that is the candidate of a release
    * @param fromCache whether it comes from the local disk, and the cluster has not confirmed it yet
    * @param rejected the version on offer that the application has refused, or null
+   * @param needsRestart the sorted names of the settings of {@code version} that take effect only
+   *     at the next start
    */
   public record Status(
-      String prefix, String version, boolean candidate, boolean fromCache, Rejection rejected) {}
+      String prefix,
+      String version,
+      boolean candidate,
+      boolean fromCache,
+      Rejection rejected,
+      List<String> needsRestart) {}
 
   KeelConfig(ConfigurableApplicationContext context, KeelClient keel, BeanDefaults defaults) {
     this.defaults = defaults;
     this.context = context;
     this.keel = keel;
     imports = KeelImport.findAll(context.getEnvironment());
+    restartCheck = new RestartCheck(context);
   }
 
   /** Returns the state of each import, the one with the highest precedence first. */
@@ -86,7 +97,7 @@ public final class KeelConfig
       return;
     }
     check = new BeanCheck(context, defaults);
-    refresher = new Refresher(context, check);
+    refresher = new Refresher(context, check, restartCheck);
     try {
       loadAll();
     } catch (RuntimeException e) {
@@ -101,11 +112,13 @@ public final class KeelConfig
     if (imports.isEmpty()) {
       return;
     }
-    if (event instanceof ApplicationReadyEvent ready && ready.getApplicationContext() == context) {
-      start();
+    if (event instanceof AvailabilityChangeEvent<?> change
+        && change.getState() == ReadinessState.ACCEPTING_TRAFFIC
+        && event.getSource() == context) {
+      follow();
+      imports.forEach(KeelImport::report);
     } else if (event instanceof ContextRefreshedEvent && event.getSource() == context) {
-      check.warnOfFrozenBeans();
-      var timer = new Thread(this::startDespiteRunners, "keel-start");
+      var timer = new Thread(this::followDespiteRunners, "keel-start");
       timer.setDaemon(true);
       timer.start();
     } else if (event instanceof ContextClosedEvent && event.getSource() == context) {
@@ -120,21 +133,24 @@ public final class KeelConfig
     imports.forEach(KeelImport::close);
   }
 
-  /**
-   * Only a successful start shows that the versions are good, so they are saved and reported now.
-   */
-  private synchronized void start() {
+  /** Only a successful start shows that the versions are good, so they are saved now. */
+  private synchronized void follow() {
     if (startEnded.getCount() > 0) {
       startEnded.countDown();
-      imports.forEach(KeelImport::start);
+      // The start may have read settings from a preview that was then rejected or replaced.
+      imports.forEach(each -> each.setNeedsRestart(restartCheck.findSettings(each)));
+      imports.forEach(KeelImport::follow);
     }
   }
 
-  // An application is never ready if one of its runners does its whole work.
-  private void startDespiteRunners() {
+  // A runner may do the whole work of the application, so it gets the changes. But it may also
+  // still fail the start, so the report waits.
+  private void followDespiteRunners() {
     try {
-      startEnded.await(RUNNERS_WAIT_S, TimeUnit.SECONDS);
-      start();
+      if (!startEnded.await(RUNNERS_WAIT_S, TimeUnit.SECONDS)) {
+        LOG.info("The application reports its config to Keel when its runners have ended");
+        follow();
+      }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -171,6 +187,7 @@ public final class KeelConfig
                   }
                 });
         refresher.changeEnvironment(each, first);
+        each.reads.recordFrameworkSettings(first);
         return pending.remove(each);
       } catch (KeelException.InvalidArgument | KeelException.Unavailable e) {
         failures.add(e);
@@ -194,20 +211,22 @@ public final class KeelConfig
   private void checkAndApply(KeelImport changed, PropertySet next) {
     PropertySet running = changed.source.get();
     check.check(changed, next, running);
-    check.checkFrozenBeans(changed, next, running);
     try {
       refresher.refresh(changed, next);
     } catch (RuntimeException e) {
-      LOG.warn("The refresh with {} has failed, and is taken back", changed.source.getName(), e);
+      LOG.warn(
+          "The refresh with {} has failed, and is taken back; the changed settings are {}",
+          changed.source.getName(),
+          new TreeSet<>(running.findChanges(next)),
+          e);
       try {
         refresher.refresh(changed, running);
       } catch (RuntimeException again) {
         LOG.error("The refresh with the last good version has failed too", again);
       }
-      if (e instanceof NeedsRestart) {
-        throw e;
-      }
       throw new IllegalArgumentException("the refresh failed: " + Problem.describeFailure(e));
+    } finally {
+      changed.setNeedsRestart(restartCheck.findSettings(changed));
     }
   }
 }

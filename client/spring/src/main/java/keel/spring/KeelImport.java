@@ -2,30 +2,42 @@ package keel.spring;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
+import java.util.SortedMap;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 import keel.client.KeelClient;
 import keel.client.KeelException;
 import keel.client.config.ConfigOptions;
 import keel.client.config.ConfigVersion;
 import keel.client.config.LiveConfig;
 import keel.client.config.RawConfig;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
 import org.springframework.core.env.ConfigurableEnvironment;
 
 /** The state of one imported prefix, from its preview to the end of the application. */
 final class KeelImport {
+  private static final Logger LOG = LoggerFactory.getLogger(KeelImport.class);
   private static final Duration SECOND_WAIT = Duration.ofSeconds(1);
   private static final Duration NO_WAIT = Duration.ofMillis(1);
 
   final KeelPropertySource source;
+  final SettingReads reads = new SettingReads();
+  // These settings were removed, but the named bean could not return to its default.
+  final Map<ConfigurationPropertyName, String> failedResets = new ConcurrentHashMap<>();
   private final KeelResource resource;
   private final FailedStarts failedStarts;
   private ConfigVersion<RawConfig> previewed;
   private boolean hasFoundOutage;
   private volatile LiveConfig<RawConfig> live;
+  private volatile List<String> needsRestart = List.of();
 
   private KeelImport(KeelResource resource) {
     this.resource = resource;
-    source = new KeelPropertySource(resource.toString(), this, PropertySet.EMPTY);
+    source = new KeelPropertySource(resource.toString(), this, PropertySet.EMPTY, reads);
     failedStarts = new FailedStarts(settings().cacheDirectory(), resource.prefix);
   }
 
@@ -67,10 +79,11 @@ final class KeelImport {
 
   /**
    * Loads the config with the complete check, and returns its first properties. After {@link
-   * #start}, the check is called for each change, and must apply the version that it accepts.
+   * #follow}, the check is called for each change, and must apply the version that it accepts.
    */
   PropertySet load(KeelClient keel, Consumer<PropertySet> check) {
-    ConfigOptions<RawConfig> options = newOptions(check).checkEachChange();
+    ConfigOptions<RawConfig> options =
+        newOptions(check).checkEachChange().needsRestart(() -> needsRestart);
     // The preview may have waited for the cluster already.
     if (hasFoundOutage) {
       options.startTimeout(SECOND_WAIT);
@@ -79,10 +92,37 @@ final class KeelImport {
     return parse(live.current().raw());
   }
 
-  /** Saves, reports and follows the config, now that the application has started with it. */
-  void start() {
+  /** Saves and follows the config, now that the beans have been created with it. */
+  void follow() {
+    reads.endStart();
     failedStarts.clear();
+    live.follow();
+  }
+
+  /** Begins to report the config, now that the application is ready. */
+  void report() {
     live.start();
+  }
+
+  /**
+   * Sets the settings for the next report, and warns of them if they are not the same as before.
+   */
+  void setNeedsRestart(SortedMap<String, String> keeperBySetting) {
+    List<String> names = List.copyOf(keeperBySetting.keySet());
+    if (names.equals(needsRestart)) {
+      return;
+    }
+    needsRestart = names;
+    if (names.isEmpty()) {
+      LOG.info("The config {} no longer needs a restart", resource.prefix);
+    } else {
+      LOG.warn(
+          "Restart the application to apply these settings of the config {}: {}",
+          resource.prefix,
+          names.stream()
+              .map(name -> name + " (read by " + keeperBySetting.get(name) + ")")
+              .collect(Collectors.joining(", ")));
+    }
   }
 
   KeelConfig.Status status() {
@@ -92,7 +132,8 @@ final class KeelImport {
         current.version(),
         current.isCandidate(),
         current.fromCache(),
-        live.rejected().orElse(null));
+        live.rejected().orElse(null),
+        needsRestart);
   }
 
   /** Makes the next start reject the running version, if it can take another one. */

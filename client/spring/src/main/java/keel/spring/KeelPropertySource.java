@@ -22,10 +22,12 @@ final class KeelPropertySource extends EnumerablePropertySource<KeelImport> {
   // The name of the String field that this thread is binding. The binder passes no type to sources.
   private static final ThreadLocal<ConfigurationPropertyName> TEXT_FIELD = new ThreadLocal<>();
 
+  private final SettingReads reads;
   private volatile PropertySet properties;
 
-  KeelPropertySource(String name, KeelImport owner, PropertySet properties) {
+  KeelPropertySource(String name, KeelImport owner, PropertySet properties, SettingReads reads) {
     super(name, owner);
+    this.reads = reads;
     this.properties = properties;
   }
 
@@ -44,12 +46,12 @@ final class KeelPropertySource extends EnumerablePropertySource<KeelImport> {
 
   @Override
   public boolean containsProperty(String name) {
-    return properties.values().containsKey(name);
+    return read(name).values().containsKey(name);
   }
 
   @Override
   public Object getProperty(String name) {
-    PropertySet running = properties;
+    PropertySet running = read(name);
     ConfigurationPropertyName field = TEXT_FIELD.get();
     String json = field != null && field.toString().equals(name) ? running.json().get(field) : null;
     return json != null ? json : running.values().get(name);
@@ -96,6 +98,12 @@ final class KeelPropertySource extends EnumerablePropertySource<KeelImport> {
         super.onFinish(name, target, context, result);
       }
     };
+  }
+
+  private PropertySet read(String name) {
+    PropertySet running = properties;
+    reads.record(name, running);
+    return running;
   }
 
   // For @Value, a list is text with commas.

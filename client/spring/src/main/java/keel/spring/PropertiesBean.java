@@ -3,9 +3,7 @@ package keel.spring;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.Constructor;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Collectors;
 import org.springframework.beans.BeanInstantiationException;
@@ -18,7 +16,6 @@ import org.springframework.boot.context.properties.bind.BindHandler;
 import org.springframework.boot.context.properties.bind.BindMethod;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
-import org.springframework.boot.context.properties.bind.BoundPropertiesTrackingBindHandler;
 import org.springframework.boot.context.properties.bind.UnboundConfigurationPropertiesException;
 import org.springframework.boot.context.properties.bind.handler.IgnoreErrorsBindHandler;
 import org.springframework.boot.context.properties.bind.handler.IgnoreTopLevelConverterNotFoundBindHandler;
@@ -28,9 +25,7 @@ import org.springframework.boot.context.properties.bind.validation.ValidationBin
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
 import org.springframework.boot.context.properties.source.UnboundElementsSourceFilter;
 import org.springframework.core.ResolvableType;
-import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
-import org.springframework.util.ObjectUtils;
 import org.springframework.validation.FieldError;
 import org.springframework.validation.ObjectError;
 import org.springframework.validation.Validator;
@@ -90,24 +85,7 @@ record PropertiesBean(
 
   /** Returns nothing if only the application knows how to create the bean. */
   Optional<Object> bindCopy(Binder binder, List<Validator> validators) {
-    return bindCopy(binder, newHandler(BindHandler.DEFAULT, validators));
-  }
-
-  /** Returns the properties that the bean takes, with their placeholders resolved. */
-  Map<String, String> readValues(Binder binder, Environment environment) {
-    Map<String, String> values = new HashMap<>();
-    var tracker =
-        new BoundPropertiesTrackingBindHandler(
-            property ->
-                values.put(
-                    property.getName().toString(),
-                    environment.resolvePlaceholders(
-                        ObjectUtils.nullSafeToString(property.getValue()))));
-    bindCopy(binder, newHandler(tracker, List.of()));
-    return values;
-  }
-
-  private Optional<Object> bindCopy(Binder binder, BindHandler handler) {
+    BindHandler handler = newHandler(validators);
     Bindable<Object> target = Bindable.of(ResolvableType.forClass(type));
     target = target.withAnnotations(new Annotation[] {annotation});
     if (isImmutable) {
@@ -133,8 +111,8 @@ record PropertiesBean(
     }
   }
 
-  private BindHandler newHandler(BindHandler parent, List<Validator> validators) {
-    BindHandler handler = new IgnoreTopLevelConverterNotFoundBindHandler(parent);
+  private BindHandler newHandler(List<Validator> validators) {
+    BindHandler handler = new IgnoreTopLevelConverterNotFoundBindHandler();
     if (annotation.ignoreInvalidFields()) {
       handler = new IgnoreErrorsBindHandler(handler);
     }

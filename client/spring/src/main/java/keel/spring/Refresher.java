@@ -11,10 +11,12 @@ import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.BeanUtils;
 import org.springframework.beans.BeanWrapper;
 import org.springframework.beans.BeanWrapperImpl;
+import org.springframework.beans.BeansException;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
+import org.springframework.boot.logging.LoggerGroups;
 import org.springframework.cloud.context.environment.EnvironmentChangeEvent;
 import org.springframework.cloud.context.scope.refresh.RefreshScope;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -26,10 +28,12 @@ final class Refresher {
 
   private final ConfigurableApplicationContext context;
   private final BeanCheck check;
+  private final RestartCheck restartCheck;
 
-  Refresher(ConfigurableApplicationContext context, BeanCheck check) {
+  Refresher(ConfigurableApplicationContext context, BeanCheck check, RestartCheck restartCheck) {
     this.context = context;
     this.check = check;
+    this.restartCheck = restartCheck;
   }
 
   /**
@@ -55,7 +59,9 @@ final class Refresher {
     var levels = EarlyProperties.findLogLevels(context.getEnvironment());
     changed.source.set(next);
     EarlyProperties.changeLogLevels(
-        levels, EarlyProperties.findLogLevels(context.getEnvironment()));
+        levels,
+        EarlyProperties.findLogLevels(context.getEnvironment()),
+        context.getBeanProvider(LoggerGroups.class).getIfUnique(LoggerGroups::new));
   }
 
   void refresh(KeelImport changed, PropertySet next) {
@@ -65,6 +71,7 @@ final class Refresher {
     }
     changeEnvironment(changed, next);
     resetRemoved(
+        changed,
         names.stream()
             .filter(name -> !next.values().containsKey(name))
             .map(PropertySet::relax)
@@ -88,25 +95,34 @@ final class Refresher {
    * Spring Cloud binds over the old values, so a removed key would keep its effect. An instance
    * would then still run a part of an aborted candidate.
    */
-  private void resetRemoved(List<ConfigurationPropertyName> removed) {
+  private void resetRemoved(KeelImport changed, List<ConfigurationPropertyName> removed) {
     Binder binder = check.trial.newBinder(context.getEnvironment());
     for (PropertiesBean bean : check.propertiesBeans) {
       var names = removed.stream().filter(bean.prefix()::isAncestorOf).toList();
       Object live = context.getBeanFactory().getSingleton(bean.name());
-      if (names.isEmpty() || live == null || bean.isImmutable()) {
+      if (names.isEmpty()
+          || live == null
+          || bean.isImmutable()
+          || !restartCheck.isRebound(bean.name())) {
         continue;
       }
       Object target = Objects.requireNonNullElse(AopProxyUtils.getSingletonTarget(live), live);
       int depth = bean.prefix().getNumberOfElements();
       Object copy = bean.bindCopy(binder, List.of()).orElse(null);
       for (ConfigurationPropertyName name : names) {
-        if (!reset(target, copy, name.subName(depth)) && !BeanCheck.isOfSpring(bean.type())) {
-          throw new NeedsRestart(
-              "%s cannot return to its default in the bean %s: keep the key, or give the bean a"
-                      .formatted(name, bean.name())
-                  + " getter for it and a constructor without arguments");
+        if (!tryReset(target, copy, name.subName(depth))) {
+          changed.failedResets.put(name, bean.name());
         }
       }
+    }
+  }
+
+  // A setter may refuse the default. A rejection would then block every version without the key.
+  private static boolean tryReset(Object live, Object copy, ConfigurationPropertyName path) {
+    try {
+      return reset(live, copy, path);
+    } catch (BeansException | UnsupportedOperationException e) {
+      return false;
     }
   }
 

@@ -27,6 +27,8 @@ public final class StartupListener implements ApplicationListener<SpringApplicat
   public void onApplicationEvent(SpringApplicationEvent event) {
     if (event instanceof ApplicationEnvironmentPreparedEvent prepared) {
       environment = prepared.getEnvironment();
+      // An earlier recording would see Spring Cloud read all settings in search of encrypted ones.
+      KeelImport.findAll(environment).forEach(each -> each.reads.beginStart());
       if (environment.getProperty("keel.discovery.enabled", Boolean.class, true)) {
         environment.getPropertySources().addLast(new MapPropertySource("keelDefaults", DEFAULTS));
       }

@@ -18,6 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
 import org.springframework.boot.availability.ReadinessState;
 import org.springframework.boot.context.properties.bind.Binder;
@@ -34,7 +35,7 @@ import org.springframework.web.client.RestClient;
 @Timeout(value = 300, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class DiscoveryIT {
   @Configuration(proxyBeanMethods = false)
-  @EnableAutoConfiguration
+  @EnableAutoConfiguration(exclude = DataSourceAutoConfiguration.class)
   static class Orders {
     @Bean
     @LoadBalanced
@@ -101,6 +102,10 @@ class DiscoveryIT {
         var status = Json.parse(get(http, "info")).path("keel").path("orders/");
         assertEquals(version, status.path("version").asText());
         assertEquals("false", status.path("fromCache").asText());
+        String next = member.release("orders/", "keel/discovery/weight=5", "greeting=hi");
+        assertEquals(List.of("keel.discovery.weight"), member.awaitNeedsRestart("orders/", next));
+        status = Json.parse(get(http, "info")).path("keel").path("orders/");
+        assertEquals("[\"keel.discovery.weight\"]", status.path("needsRestart").toString());
 
         AvailabilityChangeEvent.publish(app, ReadinessState.REFUSING_TRAFFIC);
         Member.await(() -> member.client.get("services/orders/" + address).isEmpty());

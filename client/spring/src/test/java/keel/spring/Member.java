@@ -156,6 +156,17 @@ final class Member implements AutoCloseable {
     await(() -> report(prefix).path("version").asText().equals(version));
   }
 
+  /** Waits until the instance has taken this version, and returns what needs a restart. */
+  List<String> awaitNeedsRestart(String prefix, String version) throws InterruptedException {
+    await(() -> report(prefix).findValuesAsText("version").contains(version));
+    JsonNode report = report(prefix);
+    assertEquals(version, report.path("version").asText(), report.toString());
+    List<String> names = new ArrayList<>();
+    report.path("needs_restart").forEach(name -> names.add(name.asText()));
+    assertEquals(!names.isEmpty(), report.has("needs_restart"));
+    return names;
+  }
+
   @Override
   public void close() {
     client.close();

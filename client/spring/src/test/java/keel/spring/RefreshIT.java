@@ -60,8 +60,9 @@ class RefreshIT {
               "limits/per-user={\"bob@example.com\": 5}",
               "limits/burst/maxSize=9",
               "limits/rules={\"allow\": [1.10]}",
+              "logging/level/sql=debug",
               "logging/level/shop=debug");
-      member.awaitVersion("a/", candidate);
+      assertEquals(List.of(), member.awaitNeedsRestart("a/", candidate));
       assertEquals("hi [1, 2] db2", greeter.greet());
       assertEquals(
           new Shop.Database(
@@ -72,16 +73,18 @@ class RefreshIT {
       assertEquals("{\"allow\": [1.10]}", limits.getRules());
       assertEquals(limits.getRules(), app.getBeanFactory().resolveEmbeddedValue("${limits.rules}"));
       assertEquals(50, app.getBean(Shop.Burst.class).getMaxSize());
+      assertTrue(LoggerFactory.getLogger("org.hibernate.SQL").isDebugEnabled());
       assertTrue(LoggerFactory.getLogger("shop").isDebugEnabled());
       assertTrue(app.getBean(KeelConfig.class).status().get(0).candidate());
 
       member.abort("a/");
-      member.awaitVersion("a/", promoted);
+      assertEquals(List.of(), member.awaitNeedsRestart("a/", promoted));
       assertEquals("hello [] db1", greeter.greet());
       assertEquals(List.of(7, 3), List.of(limits.getRate(), limits.getBurst().getMaxSize()));
       assertEquals(Map.of("ann", 1), limits.getPerUser());
       assertNull(limits.getRules());
       assertEquals(5, app.getBean(Shop.Burst.class).getMaxSize());
+      assertFalse(LoggerFactory.getLogger("org.hibernate.SQL").isDebugEnabled());
       assertFalse(LoggerFactory.getLogger("shop").isDebugEnabled());
     }
     assertTrue(member.report("a/").isMissingNode());
@@ -126,6 +129,10 @@ class RefreshIT {
           member.awaitRejection("c/", version));
       assertEquals("hello [] null", app.getBean(Shop.Greeter.class).greet());
       assertEquals(7, app.getBean(Shop.Limits.class).getRate());
+
+      String good = member.release("c/", "greeting=good", "limits/rate=9");
+      assertEquals(List.of(), member.awaitNeedsRestart("c/", good));
+      assertEquals("good [] null", app.getBean(Shop.Greeter.class).greet());
     }
   }
 }

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.autoconfigure.AutoConfigurationPackage;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.autoconfigure.context.PropertyPlaceholderAutoConfiguration;
 import org.springframework.boot.context.properties.ConfigurationProperties;
@@ -25,6 +26,7 @@ import org.springframework.validation.annotation.Validated;
 
 /** An application with each kind of bean that takes config. It is small, so that it starts fast. */
 @Configuration(proxyBeanMethods = false)
+@AutoConfigurationPackage
 @ImportAutoConfiguration({
   KeelAutoConfiguration.class,
   PropertyPlaceholderAutoConfiguration.class,

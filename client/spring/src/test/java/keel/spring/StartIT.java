@@ -20,6 +20,8 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.beans.factory.BeanCreationException;
 import org.springframework.boot.ApplicationRunner;
+import org.springframework.boot.availability.AvailabilityChangeEvent;
+import org.springframework.boot.availability.ReadinessState;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
@@ -46,9 +48,11 @@ class StartIT {
   @Import(Shop.class)
   static class WithRunner {
     static final AtomicReference<ApplicationRunner> RUNNER = new AtomicReference<>();
+    static final AtomicReference<ConfigurableApplicationContext> CONTEXT = new AtomicReference<>();
 
     @Bean
-    ApplicationRunner runner() {
+    ApplicationRunner runner(ConfigurableApplicationContext context) {
+      CONTEXT.set(context);
       return RUNNER.get();
     }
   }
@@ -165,10 +169,24 @@ class StartIT {
   }
 
   @Test
-  void anApplicationWhoseRunnerGoesOnIsReportedToo() {
+  void anApplicationWhoseRunnerGoesOnFollowsChangesAndReportsOnlyWhenItIsReady() {
     member.write("k/", "greeting=hello");
-    String version = member.release("k/", "greeting=hi");
-    runWith("keel:k/", arguments -> member.awaitVersion("k/", version)).close();
+    ApplicationRunner runner =
+        arguments -> {
+          ConfigurableApplicationContext app = WithRunner.CONTEXT.get();
+          KeelConfig config = app.getBean(KeelConfig.class);
+          String last = null;
+          for (String greeting : List.of("hi", "hey")) {
+            String version = member.release("k/", "greeting=" + greeting);
+            Member.await(() -> config.status().get(0).version().equals(version));
+            last = version;
+          }
+          assertEquals("hey [] null", greet(app));
+          assertTrue(member.report("k/").isMissingNode());
+          AvailabilityChangeEvent.publish(app, ReadinessState.ACCEPTING_TRAFFIC);
+          member.awaitVersion("k/", last);
+        };
+    runWith("keel:k/", runner).close();
     assertTrue(hasCachedConfig());
   }
 

@@ -109,8 +109,12 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 		queuedBytes = to.uploadBytes.Add(size)
 		defer to.uploadBytes.Add(-size)
 	}
+	conn := to.conn
+	if m == methodProbe {
+		conn = to.probeConn
+	}
 	sentAt := time.Now()
-	a.err = to.conn.Invoke(ctx, m.path, request, &a.reply, grpc.Peer(&server))
+	a.err = conn.Invoke(ctx, m.path, request, &a.reply, grpc.Peer(&server))
 	now := time.Now()
 	a.outcome, a.took = outcomeOf(a.err, server.Addr != nil), now.Sub(sentAt)
 	if a.err == nil {

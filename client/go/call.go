@@ -29,7 +29,7 @@ type call struct {
 	moves     int // how often the call has left a silent member
 
 	lastFailure                *attempt
-	setbacks, timeouts         int
+	setbacks                   int
 	immediateRetries, backoffs int
 }
 

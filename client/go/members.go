@@ -23,6 +23,8 @@ type member struct {
 	conn *grpc.ClientConn
 	// A member limits the streams of a connection, so watches must not use up those of the calls.
 	watchConn *grpc.ClientConn
+	// On the other connections, a probe would wait behind large messages.
+	probeConn *grpc.ClientConn
 	isSeed    bool // The application has named this address.
 	// uploadBytes is the size of the uploads in flight.
 	uploadBytes atomic.Int64
@@ -46,8 +48,11 @@ type member struct {
 }
 
 func (m *member) close() {
-	m.conn.Close()
-	m.watchConn.Close()
+	for _, conn := range []*grpc.ClientConn{m.conn, m.watchConn, m.probeConn} {
+		if conn != nil {
+			conn.Close()
+		}
+	}
 }
 
 func (m *member) isVoter() bool { return m.isVerified && !m.isLearner }
@@ -259,7 +264,7 @@ func (p *pool) describe(failure *attempt, since time.Time) string {
 	if failure != nil {
 		text += "; the last failure: " + failure.String()
 	}
-	// A member without a leader holds a request for longer than most attempts last.
+	// A member without a leader may hold a request until the call times out.
 	if len(leaderless) > 0 {
 		text += "; these members answer but have no leader: " + strings.Join(leaderless, ", ")
 	}

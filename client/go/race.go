@@ -3,15 +3,6 @@ package keel
 import (
 	"context"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-)
-
-// An attempt that may be repeated ends after this time, and the next one gets twice as long.
-const (
-	attemptTimeout      = 2 * time.Second
-	attemptDoublingsMax = 4
 )
 
 // About this many late calls of a client are looked after within half of the delay.
@@ -76,13 +67,14 @@ func (r *race) supervise(first *member) {
 	defer r.client.lateCalls.Add(-1)
 	ticker := time.NewTicker(r.tickInterval())
 	defer ticker.Stop()
-	verdict := r.onTick()
+	r.onTick()
+	var verdict *attempt
 	for verdict == nil {
 		select {
 		case a := <-r.ends:
 			verdict = r.onEnd(a)
 		case <-ticker.C:
-			verdict = r.onTick()
+			r.onTick()
 			ticker.Reset(r.tickInterval())
 		}
 	}
@@ -132,18 +124,16 @@ func (r *race) onEnd(a *attempt) *attempt {
 	return a
 }
 
-// onTick looks after the late attempts. It returns a verdict if all of them have run out of time.
-func (r *race) onTick() *attempt {
+// onTick looks after the late attempts. They have no time limit of their own, because a slow request
+// would be just as slow at the next member.
+func (r *race) onTick() {
 	c := r.client
 	if r.ctx.Err() != nil {
-		return nil
+		return
 	}
 	c.noteUse()
-	var newest, stuck *member
+	var stuck *member
 	for m, attempt := range r.running {
-		if newest == nil || attempt.sentAt.After(r.running[newest].sentAt) {
-			newest = m
-		}
 		if attempt.isReplaced {
 			continue
 		}
@@ -154,28 +144,9 @@ func (r *race) onTick() *attempt {
 			stuck = m
 		}
 	}
-	if !r.isRepeatable() {
-		return nil
-	}
-	sentAt := r.running[newest].sentAt
-	if limit := attemptTimeout<<min(r.timeouts, attemptDoublingsMax) + r.method.waitAfter(sentAt); time.Since(sentAt) >= limit {
-		return r.timeOut(newest, limit)
-	}
-	if r.deferred == nil {
+	if r.isRepeatable() && r.deferred == nil {
 		r.addAttempt(stuck)
 	}
-	return nil
-}
-
-func (r *race) timeOut(m *member, limit time.Duration) *attempt {
-	if r.deferred != nil {
-		return r.deferred
-	}
-	r.timeouts++
-	a := &attempt{member: m, outcome: unknown, err: status.Errorf(codes.Unavailable, "no reply within %v", limit)}
-	r.client.pool.onEnd(a)
-	r.client.onFailure(a)
-	return a
 }
 
 // addAttempt replaces the attempt at a silent member, or else hedges the call once. The earlier

@@ -17,6 +17,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// The dial option cannot probe a member, so only this time limit lets it leave a silent one.
+const attemptTimeout = 2 * time.Second
+
 // SafeRetries returns a dial option for etcd's clientv3. With it, a put, delete or transaction, and
 // the grant or revocation of a lease, is repeated until its context ends if a member fails or the
 // reply is lost, and the cluster executes it only once:

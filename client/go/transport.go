@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// This is below attemptTimeout, so that an attempt learns why it has no connection.
+	// This is below askTimeout, so that the client learns why it has no connection.
 	connectTimeout = 1800 * time.Millisecond
 	// gRPC allows no shorter interval.
 	keepaliveInterval = 10 * time.Second
@@ -40,16 +40,15 @@ type dialer struct {
 }
 
 func (d *dialer) newMember(at endpoint) (*member, error) {
-	conn, err := d.dial(at)
-	if err != nil {
-		return nil, err
+	m := &member{endpoint: at}
+	for _, conn := range []**grpc.ClientConn{&m.conn, &m.watchConn, &m.probeConn} {
+		var err error
+		if *conn, err = d.dial(at); err != nil {
+			m.close()
+			return nil, err
+		}
 	}
-	watchConn, err := d.dial(at)
-	if err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return &member{endpoint: at, conn: conn, watchConn: watchConn}, nil
+	return m, nil
 }
 
 // dial returns a channel to one member, which connects when it is used.

@@ -14,8 +14,12 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A watch gives up after the members have refused it this many times in a row.
-const watchRefusalsMax = 5
+const (
+	// A watch gives up after the members have refused it this many times in a row.
+	watchRefusalsMax = 5
+	// The stream of an idle watch has no messages, so it counts as working after this time.
+	streamWorksAfter = 2 * time.Second
+)
 
 // An Event is one change of a key.
 type Event struct {
@@ -307,8 +311,7 @@ func (w *Watcher) onFailure(err error) error {
 		w.moves++
 	}
 	a := stream.end(err)
-	// The stream of an idle watch may have worked without any message.
-	if time.Since(stream.openedAt) > attemptTimeout {
+	if time.Since(stream.openedAt) > streamWorksAfter {
 		w.failures, w.refusals = 0, 0
 	}
 	w.lastFailure = a

@@ -47,10 +47,10 @@ func TestATaskIsClaimedFailedAndFinished(t *testing.T) {
 	succeeds(t, second.Finish(background, client))
 }
 
-func TestAClaimWaitsLongerThanAnAttemptAndTheTimeout(t *testing.T) {
+func TestAClaimWaitsLongerThanTheTimeout(t *testing.T) {
 	queue := newQueue[int](t, newClient(t, Config{}))
-	client := newClient(t, Config{Timeout: attemptTimeout})
-	must(queue.Enqueue(background, newClient(t, Config{}), 7, Delay(attemptTimeout+time.Second/2)))
+	client := newClient(t, Config{Timeout: 2 * time.Second})
+	must(queue.Enqueue(background, newClient(t, Config{}), 7, Delay(2500*time.Millisecond)))
 	equal(t, must(queue.Claim(background, client, ClaimOptions{Wait: patience})).Body, 7)
 }
 

@@ -29,7 +29,6 @@ client::Options OptionsOf(Network* network, size_t nodes, uint64_t seed) {
   options.discover = false;
   options.seed = seed;
   // Calls in this test have short timeouts, and nodes fail often, so a retry must start soon.
-  options.attempt_timeout = milliseconds(500);
   options.backoff_max = milliseconds(250);
   return options;
 }

@@ -38,6 +38,10 @@ struct Dispatcher::Call {
   [[nodiscard]] bool MayRunTwice() const {
     return spec.retry == Retry::kRead || once.sequence != 0;
   }
+  // A write that does no harm when it is repeated may also leave a silent member.
+  [[nodiscard]] bool MayMove() const {
+    return MayRunTwice() || (spec.retry == Retry::kIdempotent && spec.length != Length::kUnlimited);
+  }
   [[nodiscard]] uint64_t UploadBytes() const {
     return request_bytes < Hedging::kUploadBytesMin ? 0 : request_bytes;
   }

@@ -109,8 +109,10 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
   if (call->deadline_us != 0) options.timeout_us = call->deadline_us - now_us;
   const uint64_t limit_us = ToUs(options_.attempt_timeout)
                             << std::min(call->attempt_timeouts, kAttemptTimeoutsCounted);
-  if (IsRepeatable(call->spec.retry) && call->spec.length != Length::kUnlimited && limit_us != 0 &&
-      call->spec.route.kind != Route::Kind::kEndpoint) {
+  // A slow request would be just as slow at the next member. So the limit is only for a client
+  // without probes, which has no other way to leave a silent member.
+  if (ToUs(options_.hedge_delay_min) == 0 && limit_us != 0 && IsRepeatable(call->spec.retry) &&
+      call->spec.length != Length::kUnlimited && call->spec.route.kind != Route::Kind::kEndpoint) {
     const uint64_t whole_us = limit_us + call->spec.wait_us;
     if (options.timeout_us == 0 || options.timeout_us > whole_us) options.timeout_us = whole_us;
   }
@@ -146,7 +148,7 @@ bool Dispatcher::CheckLateCalls() {
       silence_detector_.OnLateCall(attempt.endpoint, attempt.sent_us);
     }
     const bool has_time = call->deadline_us == 0 || now_us < call->deadline_us;
-    if (is_late && has_time && call->MayRunTwice() && !call->deferred) late.push_back(call.get());
+    if (is_late && has_time && call->MayMove() && !call->deferred) late.push_back(call.get());
   }
   // The budget goes to the calls that have waited longest.
   std::ranges::sort(late, {}, &Call::number);
@@ -156,6 +158,7 @@ bool Dispatcher::CheckLateCalls() {
 
 bool Dispatcher::MayHedge(const Call& call) {
   if (call.is_hedged || call.spec.length != Length::kShort || !hedging_.HasBudget()) return false;
+  if (!call.MayRunTwice()) return false;
   return std::ranges::none_of(call.running, [this](const Attempt& attempt) {
     return !attempt.is_replaced && silence_detector_.IsTransferring(attempt.endpoint);
   });
@@ -369,7 +372,7 @@ void Dispatcher::GiveUp(Call* call) {
                       " ms from " + pool_.Names();
   const Status& failure = call->last_failure.ok() ? last_failure_ : call->last_failure;
   if (!failure.ok()) words += "; the last failure: " + failure.ToString();
-  // A member without a leader holds a request for longer than most attempts last.
+  // A member without a leader may hold a request until the call times out.
   std::string leaderless;
   for (const auto& endpoint : pool_.endpoints()) {
     if (endpoint->leaderless_at_us <= call->begun_us) continue;

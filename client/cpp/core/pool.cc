@@ -199,6 +199,13 @@ net::Channel* EndpointPool::ChannelOf(Endpoint* endpoint) {
   return endpoint->channel.get();
 }
 
+net::Channel* EndpointPool::ProbeChannelOf(Endpoint* endpoint) {
+  if (endpoint->probe_channel == nullptr) {
+    endpoint->probe_channel = environment_.make_channel(endpoint->name);
+  }
+  return endpoint->probe_channel.get();
+}
+
 void EndpointPool::OnAnswered(Endpoint* endpoint, uint64_t latency_us) {
   endpoint->failures = 0;
   endpoint->refuses_tls = false;
@@ -235,7 +242,10 @@ std::string EndpointPool::Names() const {
 }
 
 void EndpointPool::CloseChannels() {
-  for (const auto& endpoint : endpoints_) endpoint->channel.reset();
+  for (const auto& endpoint : endpoints_) {
+    endpoint->channel.reset();
+    endpoint->probe_channel.reset();
+  }
 }
 
 }  // namespace keel::client

@@ -10,7 +10,7 @@ namespace keel::client {
 
 namespace {
 
-// A probe may wait behind the 1 MiB of a connection's window, which takes 4.2 s at 2 Mbit/s.
+// A link may queue the 1 MiB of a window ahead of a probe, which takes 4.2 s at 2 Mbit/s.
 constexpr uint64_t kProbeTimeoutUs = 5'000'000;
 // The longest gap within a message. A full link loses packets, and TCP resends them after 200 ms.
 constexpr uint64_t kMessageGapUs = 500'000;
@@ -181,7 +181,7 @@ void SilenceDetector::Probe(Endpoint* endpoint, uint64_t now_us) {
   member.probed_us = now_us;
   etcdserverpb::MemberListRequest request;
   request.set_linearizable(true);
-  net::CallUnary(environment_.pool->ChannelOf(endpoint),
+  net::CallUnary(environment_.pool->ProbeChannelOf(endpoint),
                  {.path = "/etcdserverpb.Cluster/MemberList",
                   .metadata = environment_.credentials(),
                   .timeout_us = kProbeTimeoutUs},

@@ -6,9 +6,10 @@
 // one of them answers and it still does not. So nobody is silent during an election, or while all
 // members are slow. A silent member is used again once it answers a probe in time.
 //
-// On a slow link the probe waits behind the payload of its connection. So it is not late while data
-// arrives that may be ahead of it, and it gets more time behind large requests. Newer data does not
-// count, because a member without a majority still serves serializable reads.
+// Probes have their own connection, so they do not wait for a whole large message. They still wait
+// in the queue of a slow link. So a probe is not late while data arrives that may be ahead of it,
+// and it gets more time behind large requests. Newer data does not count, because a member without
+// a majority still serves serializable reads.
 //
 // The detector has no timer unless a call or a watch is open. It belongs to the client's executor.
 #pragma once

@@ -13,7 +13,6 @@ import math
 import threading
 import time
 from collections.abc import Awaitable, Coroutine
-from dataclasses import replace
 from typing import Any, Callable, Generic, TypeVar
 
 from . import _errors as errors
@@ -53,7 +52,7 @@ async def claim(
             queue=queue.name, duration_ms=duration_ms, wait_ms=math.ceil(1000 * round_s)
         )
         timeout_s = round_s + engine.settings.timeout_s
-        reply = await engine.call(waiter, replace(CLAIM, wait_s=round_s), request, timeout_s)
+        reply = await engine.call(waiter, CLAIM, request, timeout_s)
         if reply.HasField("task"):
             return Task(queue, reply.task)
         if time.monotonic() >= deadline:

@@ -5,6 +5,7 @@ that take the majority away end long before the libraries' timeout."""
 
 import contextlib
 import http.client
+import struct
 import subprocess
 
 import pytest
@@ -12,10 +13,12 @@ import pytest
 from tests.support.sandbox import Sandbox
 from tests.support.settings import OPTIONS, program_path
 from tests.system.clients.direct import Gateway
+from tests.system.clients.drivers import for_each
 from tests.system.clients.workload import Workload
 
 SOAK_S = 300
 COMPACTION_INTERVAL_S = 5
+SLOW_SYNC_AT = 8  # in ShimControl (jepsen/shim/control.h)
 
 
 @pytest.fixture
@@ -43,6 +46,31 @@ def test_kills_and_partitions_cause_no_error_and_no_anomaly(sandbox, drivers):
 
 def test_silent_members_cause_no_error_and_no_anomaly(sandbox, drivers):
     survive(sandbox, drivers, ["freeze n1", "freeze n2", "freeze n3"])
+
+
+@pytest.mark.cluster(starts=False)
+def test_calls_and_watches_leave_a_member_whose_disk_is_stalled(cluster, drivers):
+    """The member still answers pings. Neither a large put nor a list is hedged, so only the probes can help them."""
+    def work(driver):
+        revision = clients[driver].put(key=f"{driver.name}/k", value="x" * 100_000)["revision"]
+        assert [int(kv["version"]) for kv in clients[driver].list(prefix=f"{driver.name}/")["kvs"]] == [2], "executions of the puts"
+        watches[driver.name].await_revision(revision)
+
+    for member in cluster.members:
+        member.data_dir.with_suffix(".control").write_bytes(bytes(4096))
+        member.runner = ["env", f"LD_PRELOAD={program_path('libkeel-chaos.so')}", f"CHAOS_DATA={member.data_dir}",
+                         f"CHAOS_CONTROL={member.data_dir}.control"]
+    cluster.start()
+    leader = cluster.leader()
+    with contextlib.ExitStack() as stack:
+        clients = {driver: stack.enter_context(driver.connect(leader.endpoint)) for driver in drivers}
+        for_each(drivers, lambda driver: clients[driver].put(key=f"{driver.name}/k", value=""))
+        watches = {driver.name: stack.enter_context(clients[driver].create("watch", key=f"{driver.name}/k")) for driver in drivers}
+        with open(f"{leader.data_dir}.control", "r+b") as control:
+            control.seek(SLOW_SYNC_AT)
+            control.write(struct.pack("Q", 1_000_000_000))
+        for_each(drivers, work)
+        assert not leader.leads(), "the stall has had an effect"
 
 
 @pytest.mark.slow

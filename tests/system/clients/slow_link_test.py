@@ -1,4 +1,4 @@
-"""Tests a client whose link is so slow that its probes wait behind large values."""
+"""Tests a client whose link is so slow that one large value takes many seconds. The link must carry that value only once."""
 
 import threading
 import time
@@ -7,11 +7,14 @@ import pytest
 
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.proxy import Proxy
+from tests.system.clients.direct import Gateway
 from tests.system.clients.drivers import for_each
 
-BYTES_PER_S = 1_000_000
-VALUE = "x" * 1_000_000
-COUNT = 3
+# The value takes seven seconds, which is longer than a probe may wait.
+BYTES_PER_S = 200_000
+VALUE = "x" * 1_400_000
+# A client gives distant members more time, so a busy machine makes none of them look silent.
+DELAY_S = 0.1
 
 
 class Direction:
@@ -30,12 +33,12 @@ class Direction:
 
 
 class DistantCluster(Cluster):
-    """Three members that advertise the addresses of proxies, so that clients reach them only over one slow link."""
+    """Members that advertise the addresses of proxies, so that clients reach them only over one slow link."""
 
-    def __init__(self, program):
-        super().__init__(program, extra=[STEADY_LEADER])
+    def __init__(self, program, nodes):
+        super().__init__(program, nodes, extra=[STEADY_LEADER])
         self.up, self.down = Direction(), Direction()
-        self.proxies = [Proxy(member.endpoint, self.up.carry, self.down.carry) for member in self.members]
+        self.proxies = [Proxy(member.endpoint, self.up.carry, self.down.carry, delay_s=DELAY_S) for member in self.members]
 
     def start(self, *more, **changed):
         for member, proxy in zip(self.members, self.proxies):
@@ -48,27 +51,32 @@ class DistantCluster(Cluster):
         super().close()
 
 
-def transfer_large_values(cluster, driver):
-    def check_traffic(direction, what, factor_max):
-        factor = direction.carried_bytes / (COUNT * len(VALUE))
-        print(f"{driver.name}: the link has carried the {what} {factor:.1f} times", flush=True)
-        assert factor < factor_max, f"the link has carried the {what} {factor:.1f} times"
-
-    endpoints = [proxy.endpoint for proxy in cluster.proxies]
-    with driver.open(*endpoints) as client:
-        revisions = [client.put(key="large", value=VALUE)["revision"] for _ in range(COUNT)]
-    check_traffic(cluster.up, "puts", 1.5)
-    # The puts have made the first client patient, so the watch needs a new one.
-    with driver.open(*endpoints) as client, client.create("watch", key="large", start=revisions[0]) as watch:
-        assert [event["kv"]["mod_revision"] for event in watch.await_revision(revisions[-1])] == revisions, "revisions of the events"
-    # A library that sees only whole messages moves a few times before it stays long enough for one.
-    check_traffic(cluster.down, "events", 15)
+def put_value(cluster, client):
+    client.put(key="large/value", value=VALUE)
+    return cluster.up
 
 
-@pytest.mark.slow
-def test_large_values_pass_a_slow_link(keeld, drivers):
-    def transfer(driver):
-        with DistantCluster(keeld) as cluster:
-            transfer_large_values(cluster, driver)
+def list_value(cluster, client):
+    Gateway(cluster.members[0].endpoint).put("large/value", VALUE)
+    assert [len(kv["value"]) for kv in client.list(prefix="large/")["kvs"]] == [len(VALUE)], "sizes of the values"
+    return cluster.down
 
-    for_each(drivers, transfer)
+
+def watch_value(cluster, client):
+    revision = Gateway(cluster.members[0].endpoint).put("large/value", VALUE)
+    with client.create("watch", key="large/value", start=revision) as watch:
+        assert [len(event["kv"]["value"]) for event in watch.await_revision(revision)] == [len(VALUE)], "sizes of the values"
+    return cluster.down
+
+
+@pytest.mark.parametrize("transfer", [put_value, list_value, watch_value])
+@pytest.mark.parametrize("nodes", [1, pytest.param(3, marks=pytest.mark.slow)])
+def test_a_large_value_passes_a_slow_link_once(keeld, drivers, nodes, transfer):
+    def check(driver):
+        with DistantCluster(keeld, nodes) as cluster, driver.connect(*[proxy.endpoint for proxy in cluster.proxies]) as client:
+            for _ in range(5):  # The client learns the round trip.
+                client.read("warm")
+            factor = transfer(cluster, client).carried_bytes / len(VALUE)
+            assert factor < 1.1, f"the link has carried the value {factor:.1f} times"
+
+    for_each(drivers, check)

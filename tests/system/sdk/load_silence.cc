@@ -28,7 +28,6 @@ constexpr Seconds kLongTime{600};
 Options WithoutTimeouts(const std::vector<std::string>& endpoints) {
   return {.endpoints = endpoints,
           .timeout = kLongTime,
-          .attempt_timeout = Milliseconds(0),
           .connect_timeout = kLongTime,
           .keepalive_interval = Milliseconds(0)};
 }

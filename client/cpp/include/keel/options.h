@@ -73,9 +73,9 @@ struct Options {
   // ---- time ----
   // Limit for one operation with all its retries; 0: none.
   Milliseconds timeout{30'000};
-  // Limit for the first attempt of an operation that can be repeated; then the client tries another
-  // member. Each attempt after a timeout gets twice as much time, so that the client does not flood
-  // a slow cluster. 0: none.
+  // Applies only if hedge_delay_min is 0. Limit for the first attempt of an operation that can be
+  // repeated; then the client tries another member. Each attempt after a timeout gets twice as much
+  // time, so that the client does not flood a slow cluster. 0: none.
   Milliseconds attempt_timeout{2'000};
   // A reply is late after about twice the usual latency, but not before this time. The client then
   // sends a read, or a write in a session, to a second member too. It also probes the first member,

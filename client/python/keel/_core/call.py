@@ -20,8 +20,6 @@ from .waiting import Signal, backoff_s
 if TYPE_CHECKING:
     from .engine import Engine
 
-# An attempt that may be repeated ends after this time, and the next one gets twice as long.
-_ATTEMPT_TIMEOUT_S = 2.0
 # A member that returns internal errors or refuses new tokens this often will go on doing so.
 _STRIKES_MAX = 3
 
@@ -83,7 +81,7 @@ class Retrier:
         self._may_be_executed = False
         self._is_hedged = False
         self._moves = 0
-        self._retries = self._timeouts = self._internal_errors = self._refused_tokens = 0
+        self._retries = self._internal_errors = self._refused_tokens = 0
         self._timer = engine.loop.call_at(call.began + call.timeout_s, self._give_up)
         self._task = engine.spawn(self._run())
 
@@ -95,27 +93,29 @@ class Retrier:
             self._finish(attempt.reply)
 
     def check(self, now: float) -> None:
-        """Times out, hedges or replaces the attempts that are late."""
+        """Hedges or replaces the attempts that are late.
+
+        They have no time limit, because a slow request would be just as slow at the next member.
+        """
         call, engine = self._call, self._engine
         delay_s = engine.hedging.latency_of(call.method).delay_s
-        timeout_s = _ATTEMPT_TIMEOUT_S * (1 << min(self._timeouts, 4)) + call.method.wait_s
         for attempt, member in list(self._running.items()):
             age_s = now - attempt.sent_at
-            if call.is_repeatable and age_s >= timeout_s:
-                attempt.cancel("DEADLINE_EXCEEDED", f"no reply within {timeout_s:g} s")
-            elif attempt not in self._replaced and (age_s >= delay_s or member.is_silent):
+            if attempt not in self._replaced and (age_s >= delay_s or member.is_silent):
                 engine.silence.note_late_call(member, attempt.sent_at)
-                may_run_twice = call.session is not None or not call.method.writes
-                if may_run_twice and self._verdict is None:
+                if call.is_repeatable and self._verdict is None:
                     self._send_elsewhere(attempt, member, now)
 
     def _send_elsewhere(self, late: Attempt, member: Member, now: float) -> None:
         # The late attempt goes on, because it may be answered first, or have the only full reply.
+        call = self._call
         if member.is_silent:
             if now < late.sent_at + stay_s(self._moves):
                 return
-        elif self._is_hedged or self._call.method.is_long or late.connection.uploads:
+        elif self._is_hedged or call.method.is_long or late.connection.uploads:
             return
+        elif call.method.writes and call.session is None:
+            return  # The second copy could take effect long after the first.
         other = self._engine.members.pick_another(now, {each.id for each in self._running.values()})
         if other is None or other is member:
             return
@@ -168,7 +168,6 @@ class Retrier:
         self._failed_at, self._last_failure = member, f"{member.address}: {failure}"
         self._engine.note_failure(member, attempt.connection, failure)
         self._may_be_executed |= outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
-        self._timeouts += failure.code == "DEADLINE_EXCEEDED"
         self._internal_errors += failure.is_ambiguous
         self._refused_tokens = self._refused_tokens + 1 if outcome is Outcome.NEEDS_LOGIN else 0
 
@@ -224,7 +223,7 @@ class Retrier:
         message = f"no answer within {self._call.timeout_s:.3g} s from {names}"
         if last_failure := self._last_failure or engine.last_failure:
             message += f"; the last failure was at {last_failure}"
-        # A member without a leader holds a request for longer than most attempts last.
+        # A member without a leader may hold a request until the call times out.
         if leaderless := ", ".join(
             str(member.address)
             for member in engine.members.voters()

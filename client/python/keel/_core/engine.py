@@ -245,9 +245,10 @@ class Engine:
         request: pb.Message,
         timeout_s: float,
         sends_token: bool = True,
+        is_probe: bool = False,
     ) -> Reply | Failure:
         """Sends one attempt to one member."""
-        connection = self.connector.connect(member.address)
+        connection = self.connector.connect(member.address, is_probe)
         metadata = self.login.metadata if sends_token else ()
         attempt = Attempt(connection, method.path, request.SerializeToString(), metadata)
         ended = Signal()

@@ -20,8 +20,6 @@ class Method(Generic[Reply]):
     is_idempotent: bool = False
     # A long call is not hedged, and its latency says nothing about its member.
     is_long: bool = False
-    # The member may hold the request for this time, so each attempt gets that much longer.
-    wait_s: float = 0
 
 
 RANGE = Method("/etcdserverpb.KV/Range", pb.RangeResponse)

@@ -134,7 +134,9 @@ class SilenceDetector:
 
     async def _run_probe(self, member: Member, state: _Probing) -> None:
         request = pb.MemberListRequest(linearizable=True)
-        reply = await self._engine.query(member, MEMBER_LIST, request, _PROBE_TIMEOUT_S)
+        reply = await self._engine.query(
+            member, MEMBER_LIST, request, _PROBE_TIMEOUT_S, is_probe=True
+        )
         now = time.monotonic()
         state.is_running = False
         # A refusal, such as that of an old token, shows at least that the member is running.

@@ -27,17 +27,23 @@ from .tls import TlsFiles
 
 Metadata = Sequence[tuple[str, str]]
 
-_OPTIONS = (
+_GRPC_VERSION = tuple(map(int, grpc.__version__.split(".")[:2]))
+_OPTIONS: tuple[tuple[str, int], ...] = (
     ("grpc.max_receive_message_length", -1),
     ("grpc.enable_retries", 0),
     ("grpc.enable_channelz", 0),
     ("grpc.enable_http_proxy", 0),
     ("grpc.service_config_disable_resolution", 1),
+    ("grpc.min_reconnect_backoff_ms", 2000),  # Despite its name, this is the connect timeout.
     ("grpc.keepalive_time_ms", 6000),
     ("grpc.keepalive_timeout_ms", 3000),
     ("grpc.http2.ping_timeout_ms", 3000),
     ("grpc.http2.max_pings_without_data", 0),
 )
+# Since 1.59 the ping timeout also covers the pings that size the window. Their answers wait behind
+# a large reply, so a slow link would lose its connection. A fixed window needs no such pings.
+if _GRPC_VERSION >= (1, 59):
+    _OPTIONS += (("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20))
 # Beyond this number, a channel is closed after its attempt.
 _IDLE_CHANNELS_MAX = 256
 # A stream's reader waits while this many of its messages have not been handled.
@@ -54,7 +60,7 @@ _connection_numbers = itertools.count()
 
 # Before 1.60, gRPC's epoll object outlives its shutdown. A forked child would share it, take its
 # parent's events, and crash. The strategy "poll" has no such object.
-if tuple(map(int, grpc.__version__.split(".")[:2])) < (1, 60) and sys.platform == "linux":
+if _GRPC_VERSION < (1, 60) and sys.platform == "linux":
     os.environ.setdefault("GRPC_POLL_STRATEGY", "poll")
 
 
@@ -175,24 +181,26 @@ class Connection:
 
 
 class Connector:
-    """Owns the connections of a client."""
+    """Owns the connections of a client. Probes have their own, to bypass large messages."""
 
     def __init__(self, files: TlsFiles) -> None:
         self._files = files
         self._current: dict[Address, Connection] = {}
+        self._for_probes: dict[Address, Connection] = {}
         self._all: set[Connection] = set()
         self._is_closed = False
         with fork.lock:
             fork.participants.add(self)
 
-    def connect(self, address: Address) -> Connection:
-        connection = self._current.get(address)
+    def connect(self, address: Address, is_probe: bool = False) -> Connection:
+        current = self._for_probes if is_probe else self._current
+        connection = current.get(address)
         if connection is not None and not connection.is_retired:
             return connection
         with fork.lock:
-            connection = self._current.get(address)
+            connection = current.get(address)
             if connection is None or connection.is_retired:
-                connection = self._current[address] = Connection(address, self._files)
+                connection = current[address] = Connection(address, self._files)
                 connection.is_retired = self._is_closed
                 self._all.add(connection)
             return connection
@@ -201,8 +209,9 @@ class Connector:
         return self._current[address].upload_bytes if address in self._current else 0
 
     def retire(self, address: Address) -> None:
-        if address in self._current:
-            self._current[address].is_retired = True
+        for current in (self._current, self._for_probes):
+            if address in current:
+                current[address].is_retired = True
 
     def close_retired(self) -> None:
         for connection in self._all.copy():
@@ -302,8 +311,8 @@ class Attempt:
         else:
             future.add_done_callback(finish)
 
-    def cancel(self, code: str = "CANCELLED", message: str = "the call was cancelled") -> None:
-        self._reason = Failure(code, message)
+    def cancel(self) -> None:
+        self._reason = Failure("CANCELLED", "the call was cancelled")
         future = self._future
         if future is not None:
             future.cancel()

@@ -16,6 +16,7 @@
 #include "api/etcdserverpb/watch.pb.h"
 #include "keel/kv.h"
 #include "keel/lease.h"
+#include "keel/maintenance.h"
 #include "keel/watch.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
@@ -41,7 +42,7 @@ class LateCalls : public testing::Test {
   }
   void Connect() {
     options_.endpoints = {FakeMembers::NameOf(0), FakeMembers::NameOf(1), FakeMembers::NameOf(2)};
-    options_.attempt_timeout = Milliseconds(0);
+    options_.attempt_timeout = Milliseconds(1);  // A client with probes must ignore it.
     options_.hedge_delay_min = Milliseconds(10);
     options_.watch_probe_interval = Milliseconds(10);
     client_ = std::make_unique<Client>(options_);
@@ -145,6 +146,18 @@ TEST_F(LateCalls, AWriteToEtcdIsNotSentTwiceButLaterOnesAvoidTheMember) {
   Release(kPutPath, {.status = Unavailable("the connection broke")});
   EXPECT_TRUE(IsOutcomeUnknown(first.get().status()));
   EXPECT_EQ(members_.RequestsTo(kPutPath).size(), 2U);
+}
+
+TEST_F(LateCalls, AnIdempotentWriteWithoutASessionLeavesASilentMember) {
+  constexpr const char* kAlarmPath = "/etcdserverpb.Maintenance/Alarm";
+  members_.Serve(kAlarmPath, [](const ReceivedRequest& received) {
+    return Answer{.silent = received.member == 0};
+  });
+  ConnectToLeader();
+  auto alarms = Maintenance(client_.get()).Alarms({}, boost::asio::use_future);
+  Await([&] { return !members_.RequestsTo(kAlarmPath).empty(); });
+  members_.SetFault(0, Fault::kFrozen);
+  EXPECT_TRUE(alarms.get().ok());
 }
 
 TEST_F(LateCalls, AFullReplyIsBetterThanOneThatWasNotStored) {

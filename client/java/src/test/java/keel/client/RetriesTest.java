@@ -186,11 +186,11 @@ class RetriesTest {
   }
 
   @Test
-  void aCallReturnsToAMemberThatHungIfTheOthersAreDown() throws Exception {
+  void aCallReturnsToAMemberThatFailedIfTheOthersAreDown() throws Exception {
     try (KeelClient client =
         KeelClient.builder().endpoints(member.endpoint(), "127.0.0.1:1").build()) {
       var put = client.async().put("k", "v");
-      member.next("Put");
+      member.next("Put").fail(Status.DEADLINE_EXCEEDED, "the proxy has timed out");
       CompletableFuture.runAsync(() -> assertDoesNotThrow(() -> member.next("Put")).reply(DONE));
       put.join();
     }

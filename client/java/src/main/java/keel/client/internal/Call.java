@@ -12,8 +12,9 @@ import keel.client.KeelException;
  * interprets the errors, and retries until its timeout.
  */
 final class Call implements Dispatcher.Task {
-  private static final long ATTEMPT_TIMEOUT_US = 2_000_000;
-  private static final int ATTEMPT_DOUBLINGS_MAX = 4;
+  // An attempt waits this long for a connection. Once it is sent it has no time limit of its own,
+  // because a slow request would be just as slow at the next member.
+  private static final long CONNECT_TIMEOUT_US = 2_000_000;
   // After so many internal errors, or refusals of a fresh token, no further attempt will succeed.
   private static final int STUBBORN_FAILURES_MAX = 3;
   private static final Metadata.Key<String> TRACEPARENT =
@@ -34,8 +35,6 @@ final class Call implements Dispatcher.Task {
   // This error waits for the other attempts, which may still execute the write or bring its reply.
   private Exchange deferred;
   private Member failedAt;
-  private Member hungAt;
-  private int attemptTimeouts;
   private int internalErrors;
   private int tokenRefusals;
   private int immediateRetries;
@@ -45,9 +44,6 @@ final class Call implements Dispatcher.Task {
   private final class Attempt {
     final Exchange exchange;
     final int login = dispatcher.login.generation();
-    final long timeoutUs =
-        (ATTEMPT_TIMEOUT_US << Math.min(attemptTimeouts, ATTEMPT_DOUBLINGS_MAX))
-            + request.waitUs(Time.nowUs() - startedUs);
     // Its member is silent, and another attempt has taken over.
     boolean isReplaced;
 
@@ -89,8 +85,7 @@ final class Call implements Dispatcher.Task {
     boolean isLate = false;
     for (Attempt attempt : running) {
       Exchange exchange = attempt.exchange;
-      if (nowUs >= exchange.startedUs + attempt.timeoutUs
-          && (isRepeatable() || !exchange.wasSent())) {
+      if (!exchange.wasSent() && nowUs >= exchange.startedUs + CONNECT_TIMEOUT_US) {
         exchange.expire();
         return;
       }
@@ -100,7 +95,7 @@ final class Call implements Dispatcher.Task {
         dispatcher.silence.noteLateCall(exchange.member, exchange.startedUs);
       }
     }
-    if (isLate && deferred == null && (ticket != null || !request.kind().writes())) {
+    if (isLate && deferred == null && isRepeatable()) {
       sendToAnotherMember();
     }
   }
@@ -135,15 +130,7 @@ final class Call implements Dispatcher.Task {
       dispatcher.login.await(this::onLogin);
       return;
     }
-    boolean prefersLeader = request.kind().prefersLeader();
-    Member member = dispatcher.members.pick(prefersLeader, failedAt);
-    // While the others elect a successor, they time out too and still name the hung leader. Going
-    // back to it would waste the longest attempt so far, unless the others are down.
-    if (member == hungAt && attemptTimeouts < dispatcher.members.countCandidates()) {
-      Member another = dispatcher.members.pickUsable(prefersLeader, other -> other == hungAt);
-      member = another != null ? another : hungAt;
-    }
-    send(member);
+    send(dispatcher.members.pick(request.kind().prefersLeader(), failedAt));
   }
 
   private void onLogin(KeelException error) {
@@ -196,8 +183,10 @@ final class Call implements Dispatcher.Task {
     }
   }
 
+  // Without a session, a second copy of a write could take effect long after the first.
   private boolean mayHedge() {
     return !isHedged
+        && (ticket != null || !request.kind().writes())
         && request.kind().isShort()
         && running.stream().allMatch(a -> a.isReplaced || a.exchange.member.uploadBytes == 0);
   }
@@ -308,9 +297,6 @@ final class Call implements Dispatcher.Task {
 
   private void onUnknown(Exchange exchange) {
     Status.Code code = exchange.status.getCode();
-    if (code == Status.Code.DEADLINE_EXCEEDED && ++attemptTimeouts == 1) {
-      hungAt = exchange.member;
-    }
     // gRPC uses these codes for broken connections too, but then the status has a cause.
     boolean isInternal =
         (code == Status.Code.UNKNOWN || code == Status.Code.INTERNAL)

@@ -99,7 +99,7 @@ final class Discovery {
   }
 
   private void send(Member member, Rpc rpc, Consumer<Exchange> onEnd) {
-    dispatcher.sendOnce(member, rpc, new byte[0], TIMEOUT_US, onEnd);
+    dispatcher.sendOnce(member, member.connection, rpc, new byte[0], TIMEOUT_US, onEnd);
   }
 
   private void onStatus(Exchange exchange) {

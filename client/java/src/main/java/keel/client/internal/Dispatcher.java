@@ -192,7 +192,13 @@ public final class Dispatcher {
   }
 
   /** Sends a request to this member, without retries. The callback never runs after the close. */
-  void sendOnce(Member member, Rpc rpc, byte[] request, long limitUs, Consumer<Exchange> onEnd) {
+  void sendOnce(
+      Member member,
+      Connection connection,
+      Rpc rpc,
+      byte[] request,
+      long limitUs,
+      Consumer<Exchange> onEnd) {
     Consumer<Exchange> unlessClosed =
         exchange -> {
           if (!isClosed) {
@@ -200,7 +206,8 @@ public final class Dispatcher {
           }
         };
     if (!isClosed) {
-      new Exchange(member, unlessClosed).start(rpc, request, login.newMetadata(), limitUs);
+      new Exchange(member, connection, unlessClosed)
+          .start(rpc, request, login.newMetadata(), limitUs);
     }
   }
 

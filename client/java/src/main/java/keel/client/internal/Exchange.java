@@ -19,6 +19,7 @@ final class Exchange extends ClientCall.Listener<byte[]> {
   // For an upload, this is its size plus that of the uploads ahead of it.
   long queuedBytes;
 
+  private final Connection connection;
   private final Consumer<Exchange> onEnd;
   private final SendTracer tracer = new SendTracer();
   private ClientCall<byte[], byte[]> call;
@@ -26,7 +27,12 @@ final class Exchange extends ClientCall.Listener<byte[]> {
 
   /** The callback runs later on the loop, unless the exchange is cancelled. */
   Exchange(Member member, Consumer<Exchange> onEnd) {
+    this(member, member.connection, onEnd);
+  }
+
+  Exchange(Member member, Connection connection, Consumer<Exchange> onEnd) {
     this.member = member;
+    this.connection = connection;
     this.onEnd = onEnd;
   }
 
@@ -36,7 +42,7 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     if (timeoutUs != 0) {
       options = options.withDeadlineAfter(timeoutUs, TimeUnit.MICROSECONDS);
     }
-    call = member.connection.newCall(rpc, options);
+    call = connection.newCall(rpc, options);
     if (request.length >= Hedging.UPLOAD_BYTES_MIN) {
       uploadBytes = request.length;
       member.uploadBytes += uploadBytes;

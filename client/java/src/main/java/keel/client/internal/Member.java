@@ -12,6 +12,8 @@ final class Member {
   final Connection connection;
   // A member limits the streams of a connection, so watches must not use up those of the calls.
   final Connection watchConnection;
+  // On the other connections, a probe would wait behind large messages.
+  final Connection probeConnection;
   // The application has named this endpoint.
   final boolean isSeed;
   // The newest member list names this endpoint.
@@ -41,6 +43,7 @@ final class Member {
     this.endpoint = endpoint;
     this.connection = new Connection(endpoint, loop, tls);
     this.watchConnection = new Connection(endpoint, loop, tls);
+    this.probeConnection = new Connection(endpoint, loop, tls);
     this.isSeed = isSeed;
   }
 
@@ -72,6 +75,7 @@ final class Member {
   void noteResult(Status status) {
     connection.isHostUnknown = Errors.isUnknownHost(status);
     watchConnection.isHostUnknown = connection.isHostUnknown;
+    probeConnection.isHostUnknown = connection.isHostUnknown;
     if (status.isOk() || Outcome.of(status, true).isRefusal()) {
       hasAnswered = true;
       failure = null;

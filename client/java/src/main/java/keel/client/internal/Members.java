@@ -126,13 +126,13 @@ final class Members {
   /** Begins to close all channels, and returns them. */
   List<ManagedChannel> close() {
     return all.stream()
-        .flatMap(member -> Stream.of(member.connection, member.watchConnection))
+        .flatMap(each -> Stream.of(each.connection, each.watchConnection, each.probeConnection))
         .flatMap(connection -> connection.close().stream())
         .toList();
   }
 
   private static String describe(Member member, long startedUs) {
-    // A member without a leader holds a request for longer than most attempts last.
+    // A member without a leader may hold a request until the call times out.
     if (member.leaderlessUs > startedUs) {
       return "it answers but has no leader";
     }

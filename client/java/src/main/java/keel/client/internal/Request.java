@@ -11,7 +11,7 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
   }
 
   /** Returns how long the member may wait for a task, in an attempt that starts at this age. */
-  long waitUs(long ageUs) {
+  private long waitUs(long ageUs) {
     return kind == Kind.CLAIM ? Math.max(0, toClaim().getWaitMs() - ageUs / 1000) * 1000 : 0;
   }
 

@@ -145,7 +145,12 @@ final class SilenceDetector {
     probing.probedUs = nowUs;
     int login = dispatcher.login.generation();
     dispatcher.sendOnce(
-        member, Rpc.MEMBER_LIST, PROBE, PROBE_TIMEOUT_US, exchange -> onProbeEnd(exchange, login));
+        member,
+        member.probeConnection,
+        Rpc.MEMBER_LIST,
+        PROBE,
+        PROBE_TIMEOUT_US,
+        exchange -> onProbeEnd(exchange, login));
   }
 
   private void onProbeEnd(Exchange exchange, int login) {

@@ -73,6 +73,14 @@ std::optional<WriteReport> WriteTogether(const Kv& kv, std::vector<Change> chang
   }
 }
 
+// A unique index would refuse an old row while a newer one in a later transaction has its value.
+std::vector<Change> OrderDeletesFirst(std::vector<Change> changes) {
+  std::ranges::stable_sort(changes, {}, [](const Change& change) {
+    return !change.after.has_value() ? 0 : change.before.has_value() ? 1 : 2;
+  });
+  return changes;
+}
+
 // A schema that goes or is replaced must not judge the old keys, so it is written before them. A
 // missing schema must not see half of a tree, so it is written after them.
 WriteReport WriteAroundSchemas(const Kv& kv, const std::string& view_prefix,
@@ -80,12 +88,14 @@ WriteReport WriteAroundSchemas(const Kv& kv, const std::string& view_prefix,
   const auto is_schema = [&](const Change& change) {
     return (view_prefix + change.key).starts_with(kSchemaPrefix);
   };
-  if (std::ranges::none_of(changes, is_schema)) return WriteChanges(kv, changes, options);
+  if (std::ranges::none_of(changes, is_schema))
+    return WriteChanges(kv, OrderDeletesFirst(changes), options);
   std::array<std::vector<Change>, 3> stages;
   const bool has_guards = options.on_conflict != WriteOptions::OnConflict::kOverwrite;
   for (const Change& change : changes) {
     stages[!is_schema(change) ? 1 : change.before.has_value() ? 0 : 2].push_back(change);
   }
+  stages[1] = OrderDeletesFirst(std::move(stages[1]));
   if (!has_guards) {
     // Only guards need a transaction for each stage: they look as if a schema might stay.
     MoveToEnd(std::exchange(stages[1], {}), &stages.front());

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -80,9 +81,10 @@ func (w worker[T]) loop(ctx context.Context) error {
 	return nil
 }
 
-// refusesWrites reports whether the cluster is in a state that an operator will end.
+// refusesWrites reports whether the cluster or the queue is in a state that time or an operator will end.
 func refusesWrites(err error) bool {
-	return strings.Contains(err.Error(), "this cluster is read-only") || strings.Contains(err.Error(), "this cluster is fenced")
+	states := []string{"this cluster is read-only", "this cluster is fenced", "this cluster is a standby", "no complete index"}
+	return slices.ContainsFunc(states, func(words string) bool { return strings.Contains(err.Error(), words) })
 }
 
 // settle finishes or fails a task. The error is that of decoding its body.

@@ -11,10 +11,13 @@ namespace keel::kv {
 
 namespace {
 
-// A claim makes at most so many tasks dead letters before it finds one to hand out.
+// A claim makes dead letters before it finds a task to hand out, until it reaches one of these
+// limits. If it could exceed its budget, it would be refused at the same tasks for ever.
 constexpr int kBuriedTasksMax = 16;
+constexpr size_t kBuriedBytesMax = size_t{256} << 10;
 // This is for a row of a query, and for a task that an earlier claim of the transaction has taken.
 constexpr uint64_t kLookupCostBytes = kSearchCostBytes / 4;
+constexpr char kQueueIndexAdvice[] = "keelctl table list shows the state of the queue's index";
 
 }  // namespace
 
@@ -56,8 +59,8 @@ void RowApplier::Rewrite(const KeyValue& row, std::string value) {
 
 // ---- inserts ----
 
-Result<uint64_t> RowApplier::FindHighestNumber(const Table& table, uint64_t taken) {
-  const KeyRange higher{RowKey(table.name, IdOfNumber(taken)),
+Result<uint64_t> RowApplier::FindHighestNumber(const Table& table, uint64_t last) {
+  const KeyRange higher{RowKey(table.name, IdOfNumber(last + 1)),
                         RowKey(table.name, IdOfNumber(uint64_t{INT64_MAX} + 1))};
   const auto rows = plan_.keys().Walk(higher, plan_.keys().revision(), Direction::kBackward, true);
   while (!plan_.IsOverBudget() && rows->Next()) {
@@ -65,7 +68,7 @@ Result<uint64_t> RowApplier::FindHighestNumber(const Table& table, uint64_t take
     if (const uint64_t number = NumberOfId(table.IdIn(rows->key()))) return number;
   }
   KEEL_RETURN_IF_ERROR(rows->status());
-  return taken;
+  return last;
 }
 
 Result<uint64_t> RowApplier::TakeNumber(const Table& table) {
@@ -78,8 +81,8 @@ Result<uint64_t> RowApplier::TakeNumber(const Table& table) {
   // Rows may have been imported without their counter.
   KEEL_ASSIGN_OR_RETURN(const auto taken, plan_.keys().Get(RowKey(table.name, IdOfNumber(number)),
                                                            plan_.keys().revision(), false));
-  if (taken.has_value()) {
-    KEEL_ASSIGN_OR_RETURN(const uint64_t highest, FindHighestNumber(table, number));
+  if (taken.has_value() || !stored.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(const uint64_t highest, FindHighestNumber(table, number - 1));
     number = highest + 1;
   }
   if (number > INT64_MAX) Refuse(RowRefusal{KvError::kOverflow}, key);
@@ -106,6 +109,9 @@ Result<OpResult> RowApplier::Plan(const InsertOp& op) {
   InsertResult result;
   const Table* const table = FindTable(op.table, op.is_task);
   if (table == nullptr) return OpResult(result);
+  // No worker could claim the task.
+  if (op.is_task && std::ranges::count(table->indexes, IndexState::kFailed, &TableIndex::state) > 0)
+    Refuse(RowRefusal{KvError::kNoIndex, kQueueIndexAdvice}, op.table);
   if (op.id.empty()) {
     KEEL_ASSIGN_OR_RETURN(result.number, TakeNumber(*table));
   }
@@ -192,12 +198,13 @@ Result<OpResult> RowApplier::Plan(const ClaimOp& op) {
   const Table* const queue = FindTable(op.queue, /*is_queue=*/true);
   const TableIndex* const due = queue == nullptr ? nullptr : queue->FindIndex(kDueField);
   if (due == nullptr) {
-    Refuse(RowRefusal{KvError::kNoIndex, "see keelctl queue list"}, op.queue);
+    Refuse(RowRefusal{KvError::kNoIndex, kQueueIndexAdvice}, op.queue);
     return OpResult();
   }
   ClaimResult result;
   const auto entries = plan_.keys().Walk(PrefixRange(EntriesPrefix(due->id)),
                                          plan_.keys().revision(), Direction::kForward, true);
+  size_t buried_bytes = 0;
   for (int tried = 0; !plan_.HasFailed() && entries->Next();) {
     plan_.Charge(PassCostBytes(entries->key()));
     const std::string key = RowKey(op.queue, due->RowIdIn(entries->key()));
@@ -206,12 +213,14 @@ Result<OpResult> RowApplier::Plan(const ClaimOp& op) {
       continue;
     }
     const uint64_t due_ms = due->TimeIn(entries->key());
-    if (result.number != 0 || due_ms > parts_.now_ms || tried++ == kBuriedTasksMax) {
+    if (result.number != 0 || due_ms > parts_.now_ms || tried++ == kBuriedTasksMax ||
+        buried_bytes >= kBuriedBytesMax) {
       result.next_due_in_ms = due_ms - std::min(due_ms, parts_.now_ms);
       break;
     }
     KEEL_ASSIGN_OR_RETURN(std::optional<ClaimResult> claimed, Claim(*queue, op, key));
     if (claimed.has_value()) result = *std::move(claimed);
+    if (const PutOp* const task = plan_.FindComputed(key)) buried_bytes += task->value.size();
   }
   KEEL_RETURN_IF_ERROR(entries->status());
   return OpResult(std::move(result));
@@ -221,6 +230,9 @@ Result<OpResult> RowApplier::Plan(const SettleOp& op) {
   const Table* const queue = FindTable(op.queue, /*is_queue=*/true);
   if (queue == nullptr) return OpResult();
   const std::string key = RowKey(op.queue, IdOfNumber(op.number));
+  // A worker loop finishes the task also if its function has done so.
+  if (op.action == SettleAction::kFinish && !finished_.emplace(key, op.claim).second)
+    return OpResult(SettleResult());
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> row, Read(key));
   if (!row.has_value()) {
     Refuse(

@@ -10,6 +10,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "kv/store/write_plan.h"
@@ -57,7 +58,7 @@ class RowApplier {
   void Rewrite(const KeyValue& row, std::string value);
 
   [[nodiscard]] Result<uint64_t> TakeNumber(const Table& table);
-  [[nodiscard]] Result<uint64_t> FindHighestNumber(const Table& table, uint64_t taken);
+  [[nodiscard]] Result<uint64_t> FindHighestNumber(const Table& table, uint64_t last);
   [[nodiscard]] std::string MakeValue(const InsertOp& op);
   [[nodiscard]] Result<std::optional<ClaimResult>> Claim(const Table& queue, const ClaimOp& op,
                                                          const std::string& key);
@@ -71,6 +72,7 @@ class RowApplier {
   std::map<std::string, std::string> old_values_;  // saves a second read of a row
   std::map<std::string, NewEntry> added_;
   std::set<std::string, std::less<>> removed_;
+  std::set<std::pair<std::string, Revision>> finished_;  // tasks with their claims
   uint64_t reply_bytes_ = 0;
 };
 

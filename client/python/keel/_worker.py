@@ -7,7 +7,6 @@ extensions run on the client's thread, so they go on while a function blocks, an
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import math
 import threading
@@ -153,9 +152,10 @@ class WorkLoop(Generic[T]):
         while True:
             try:
                 return await claim(self._engine, ASYNCIO, self._queue, self._duration_ms, math.inf)
-            except (errors.ClosedError, *_LASTING):
-                raise
             except errors.KeelError as error:
+                is_being_built = "no complete index" in str(error)
+                if isinstance(error, (errors.ClosedError, *_LASTING)) and not is_being_built:
+                    raise
                 if not failures:
                     _log.warning("cannot claim a task of %r for now: %s", self._queue.name, error)
                 await asyncio.sleep(backoff_s(failures))
@@ -167,9 +167,12 @@ class WorkLoop(Generic[T]):
         method = txn_method(needs_keel=True, writes=True)
         while True:
             await asyncio.sleep(duration_s / 3)
-            # Other errors pass, or show when the task is finished.
-            with contextlib.suppress(errors.UnavailableError, errors.OutcomeUnknownError):
+            try:
                 await self._engine.call(ASYNCIO, method, request, duration_s)
+            except (errors.ClaimLostError, errors.ClosedError):
+                return
+            except errors.KeelError:
+                pass  # The error passes, or shows when the task is finished.
 
     async def _call_function(self, workspace: Workspace, task: Task[T]) -> None:
         """Makes the function's `sys.exit` or cancelled subtask a failure of this task alone."""

@@ -226,6 +226,30 @@ def test_workers_run_at_once_and_extend_their_claims(client, queue):
     assert client.get_many(keys) == [None, None]
 
 
+def test_a_worker_goes_on_extending_after_a_refusal(client, queue, monkeypatch):
+    engine, refused = client._store.engine, []
+    call = engine.call
+
+    async def refuse_once(waiter, method, request, *more, **options):
+        if not refused and "request_settle" in str(request):
+            refused.append(request)
+            raise keel.KeelError("etcdserver: this cluster is read-only")
+        return await call(waiter, method, request, *more, **options)
+
+    def run(txn, task):
+        key = f"{queue.name}/{keel.pad(task.number)}"
+        wait_for("it extends", lambda: refused and client.entry(key).version > 2)
+        txn.put("extended", task.attempts)
+        txn.finish(task)
+        workers.stop()
+
+    monkeypatch.setattr(engine, "call", refuse_once)
+    workers = client.work(queue, run, duration=9)
+    client.enqueue(queue, 0)
+    workers.join()
+    assert client.get("extended", int) == 1
+
+
 def test_a_lost_claim_writes_nothing_and_the_worker_goes_on(client, queue, count_warnings):
     def run(txn, task):
         txn.put(task.body, "done")

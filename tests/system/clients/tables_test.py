@@ -113,6 +113,23 @@ def test_a_query_in_transact_is_serializable(cluster, drivers):
     assert numbers == list(rows)
 
 
+@pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER])
+def test_workers_wait_for_the_index_of_their_queue(cluster, drivers):
+    member = cluster.leader()
+    gateway = Gateway(member.endpoint)
+    gateway.post("keel/tables/create", name="orders", indexes=[{"fields": ["user"]}])
+    for driver in drivers:
+        gateway.put("shipping/readme", "This is no task, so the index fails.")
+        gateway.post("keel/tables/create", name="shipping", queue={})
+        with driver.connect(member.endpoint) as client, client.create("work", workers=1, claim_ms=30_000, **SHOP):
+            client.send("insert", user="ann", item="time for a claim", table="orders").result()
+            assert cluster.etcdctl("del", "shipping/readme").returncode == 0
+            gateway.post("keel/tables/create", name="shipping", queue={})
+            await_reply(client.send("order", user="ann", item=driver.name, **SHOP))
+            wait_for("the task is finished", lambda: not read_rows(member, "shipping"), REPLY_TIMEOUT_S)
+        gateway.post("keel/tables/drop", name="shipping")
+
+
 @pytest.mark.cluster(extra=[STEADY_LEADER])
 def test_workers_finish_each_task_once_while_members_are_killed(cluster, drivers):
     def work(client):

@@ -150,6 +150,17 @@ def test_a_snapshot_in_the_format_of_etcd_brings_the_tables_back(cluster):
     assert (count_rows(member, user=3), verify(member)) == (101, (1001, 1001, []))
 
 
+def test_a_large_undo_takes_back_a_unique_value_from_a_newer_row(cluster):
+    member = cluster.members[0]
+    post(member, "tables/create", name="orders", indexes=[{"fields": ["total"], "unique": True}])
+    for first in range(0, 3000, 1000):
+        revision = txn(member, *(insert(total=total) for total in range(first, first + 1000)))["header"]["revision"]
+    assert cluster.etcdctl("del", "orders/", "--prefix").returncode == 0
+    assert "error" not in txn(member, insert(total=7))
+    succeeds("undo", "orders/", f"--to={revision}", "--yes", f"--endpoints={member.endpoint}")
+    assert verify(member) == (3000, 3000, [])
+
+
 def test_under_a_schema_puts_meet_both_rules_and_inserts_are_refused(cluster):
     member = cluster.members[0]
     create(member, "user")

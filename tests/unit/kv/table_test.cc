@@ -265,6 +265,42 @@ TEST_F(TableTest, FailingTasksBecomeDeadLettersAndBlockNoOthers) {
   EXPECT_THAT(Run({SettleOp{"q", good.number, good.claim}}), Has("has ended"));
 }
 
+TEST_F(TableTest, OneClaimBuriesOnlyOneLargeTask) {
+  const std::string task =
+      R"({"attempts":1,"due_ms":0,"body":")" + std::string(1'000'000, 'x') + "\"}";
+  for (uint64_t number = 1; number <= 3; ++number)
+    ASSERT_EQ(Try(PutOp{.key = RowKey("q", IdOfNumber(number)), .value = task}), "ok");
+  ASSERT_EQ(Run({Enqueue("1")}), "ok");
+  for (const uint64_t number : {0, 0, 0, 4}) {
+    ASSERT_EQ(Run({ClaimOp{.queue = "q"}}), "ok");
+    EXPECT_EQ(Last<ClaimResult>().number, number);
+  }
+}
+
+TEST_F(TableTest, ATransactionMayFinishItsTaskTwice) {
+  ASSERT_EQ(Run({Enqueue("1")}), "ok");
+  ASSERT_EQ(Run({ClaimOp{.queue = "q"}}), "ok");
+  const SettleOp finish{"q", 1, Last<ClaimResult>().claim, SettleAction::kFinish};
+  EXPECT_THAT(Run({finish, SettleOp{"q", 1, Revision(1), SettleAction::kFinish}}),
+              Has("has ended"));
+  EXPECT_EQ(Run({finish, finish}), "ok");
+  EXPECT_THAT(Run({finish, finish}), Has("has ended"));
+}
+
+TEST_F(TableTest, RowsWithoutTheirCounterKeepTheNumbersOfDeletedOnesUnused) {
+  ASSERT_EQ(Try(PutOp{.key = RowKey("t", IdOfNumber(5)), .value = "{}"}), "ok");
+  ASSERT_EQ(Run({Insert("{}")}), "ok");
+  EXPECT_EQ(Last<InsertResult>().number, 6U);
+}
+
+TEST_F(TableTest, AQueueWhoseIndexHasFailedTakesNoTask) {
+  ASSERT_EQ(Try(PutOp{.key = "jobs/readme", .value = "no task"}), "ok");
+  world_.Apply(TableOp{.name = "jobs", .is_queue = true});
+  Step();
+  EXPECT_THAT(Run({InsertOp{.table = "jobs", .value = "1", .is_task = true}}),
+              Has("no complete index"));
+}
+
 TEST_F(TableTest, PermissionsAreThoseOfTheRows) {
   Run({Insert("{}")});
   const auto auth = [this](AuthAction action, const std::string& name, Permission permission = {}) {

@@ -36,7 +36,7 @@ LOADS = {
     "orders": ("orders of 1,000 products", 64),
     "hot": ("orders of one product", 64),
 }
-FILL_CALLERS = 32
+FILL_CALLERS = 8
 CONDA_PACKAGE = "postgresql=18"
 
 

@@ -6,10 +6,13 @@ import (
 	"log"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -77,6 +80,8 @@ func (s keelShop) age() {
 	first, _, _ := strings.Cut(strings.TrimPrefix(*address, "http://"), ",")
 	conn := must(grpc.NewClient("passthrough:///"+first, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy()))
 	defer conn.Close()
+	const ordersPerReport = 50_000
+	var added atomic.Int64
 	share((*aged+batchMax-1)/batchMax, func(batch int) {
 		count := min(batchMax, *aged-batch*batchMax)
 		s.transact(func(tx *keel.Tx) {
@@ -90,6 +95,9 @@ func (s keelShop) age() {
 			}
 		})
 		claimAndFinishMany(conn, count)
+		if total := added.Add(int64(count)); total%ordersPerReport < int64(count) {
+			log.Printf("added %d of %d old orders and finished tasks", total, *aged)
+		}
 	})
 }
 
@@ -101,7 +109,15 @@ func claimAndFinishMany(conn *grpc.ClientConn, count int) {
 	commit := func(txn message) message {
 		var request, reply emptypb.Empty
 		request.ProtoReflect().SetUnknown([]byte(txn))
-		check(conn.Invoke(background, "/keel.api.KV/Txn", &request, &reply))
+		// A member that is overloaded refuses a write without executing it.
+		for {
+			err := conn.Invoke(background, "/keel.api.KV/Txn", &request, &reply)
+			if status.Code(err) != codes.ResourceExhausted {
+				check(err)
+				break
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
 		return message(reply.ProtoReflect().GetUnknown())
 	}
 	inQueue := func() message { return message{}.with(queueName, message("tasks")) }

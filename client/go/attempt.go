@@ -96,9 +96,7 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m != methodLogin {
 		a.token = c.login.token.Load()
 	}
-	if pairs := t.appendTo(appendToken(make([]string, 0, 10), a.token)); len(pairs) > 0 {
-		ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
-	}
+	ctx = metadata.AppendToOutgoingContext(ctx, t.appendTo(appendToken(make([]string, 0, 12), a.token))...)
 	if wait := m.waitAfter(time.Now()); wait > 0 {
 		request = fields(slices.Clip(request)).withInt(fieldClaimWait, roundUp(wait, time.Millisecond))
 	}

@@ -57,8 +57,9 @@ func (l *login) expire(token *string) bool {
 	return token != nil && l.token.CompareAndSwap(token, nil)
 }
 
-// appendToken adds the name and value of a token's metadata to a list.
+// appendToken adds the metadata of a token to a list, and asks that a denial name the user and the key.
 func appendToken(pairs []string, token *string) []string {
+	pairs = append(pairs, "keel-details", "true")
 	if token == nil || *token == "" {
 		return pairs
 	}

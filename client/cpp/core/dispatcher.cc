@@ -124,6 +124,7 @@ std::unique_ptr<net::Channel> Dispatcher::MakeChannel(const std::string& name) {
 
 net::Metadata Dispatcher::Credentials() const {
   net::Metadata metadata;
+  metadata.Add({"keel-details", "true"});  // a denial then names the user and the key
   if (!login_.token().empty()) metadata.Add({"token", login_.token()});
   if (!options_.credentials) return metadata;
   for (const auto& [name, value] : options_.credentials()) metadata.Add({name, value});

@@ -121,7 +121,7 @@ std::string QueueName(std::string_view name, bool etcd_locks) {
 }
 
 Status ExplainQueueDenial(const Status& status, const std::string& queue) {
-  if (status.message() != "etcdserver: permission denied") return status;
+  if (!status.message().starts_with("etcdserver: permission denied")) return status;
   return PermissionDenied(std::string(status.message()) +
                           ": this lock or election has its keys under \"" + queue +
                           "/\": grant the user's role readwrite on that prefix or a shorter one");

@@ -47,6 +47,7 @@ Status Authoriser::Authorise(const kv::ReadView& now, Access access, Caller* cal
   if (access == Access::kAnyone) return {};
   if (!caller->unidentified.ok()) return caller->unidentified;
   if (origin.user.empty()) return StatusOf(kv::KvError::kUserEmpty);
+  caller->needs_root = access == Access::kRoot;
   const bool may = access == Access::kUser || auth.IsRoot(origin.user);
   return may ? Status() : StatusOf(kv::KvError::kPermissionDenied);
 }

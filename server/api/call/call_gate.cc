@@ -10,6 +10,7 @@
 
 #include "net/services/proto_call.h"
 #include "server/api/call/accounting.h"
+#include "server/api/request/denial.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -97,6 +98,7 @@ class UnaryCall final : public AdmissionQueue::Request,
   UnaryCall(std::shared_ptr<Method> method, net::ServerCall call, const net::CallContext& details)
       : context_(method->environment.context),
         method_(std::move(method)),
+        prototype_(method_->prototype),
         call_(call),
         deadline_us_(details.deadline_us),
         caller_(ReadCaller(context_->options(), details, method_->info)),
@@ -126,7 +128,7 @@ class UnaryCall final : public AdmissionQueue::Request,
     method->handle(*request->message(), caller_, Reply(shared_from_this()));
   }
   void Refuse(Status why) override {
-    call_.Finish(why);
+    call_.Finish(NeedsExplanation(why, caller_) ? Explain(why) : why);
     End(why);
   }
   void Answer(Payload message) {
@@ -206,6 +208,7 @@ class UnaryCall final : public AdmissionQueue::Request,
       objects_bytes_ = request_->objects_bytes();
       if (why.ok()) why = ReserveMemoryIfLarge();
     }
+    if (message != nullptr) PrepareExplanation(now.auth(), bytes, *message);
     accounting_ = Accounting(context_.get(), caller_, message);
     if (why.ok()) why = accounting_.CountRequest(size_bytes_);
     if (!why.ok()) return Refuse(std::move(why));
@@ -221,6 +224,25 @@ class UnaryCall final : public AdmissionQueue::Request,
     has_waited_ = true;
   }
 
+  // The request is gone when a denial arrives. Copying a small one is cheaper than checking it.
+  void PrepareExplanation(const kv::AuthState& auth, std::string_view bytes,
+                          const google::protobuf::Message& request) {
+    if (!caller_.wants_details || !auth.enabled() || auth.IsRoot(caller_.origin.user)) return;
+    if (bytes.size() <= kRefusedParseBytesMax) {
+      small_request_ = bytes;
+    } else {
+      denied_ = FindDenied(auth, caller_, request);
+    }
+  }
+
+  [[nodiscard]] Status Explain(const Status& denial) {
+    const ViewPtr now = context_->view();
+    const ParsedRequest request(*prototype_);
+    if (!small_request_.empty() && net::ParseInto(small_request_, request.message()).ok())
+      denied_ = FindDenied(now->auth(), caller_, *request.message());
+    return ExplainDenial(denial, now->auth(), caller_, denied_);
+  }
+
   void End(const Status& result) {
     if (accounting_.has_span()) accounting_.EndSpan(result.code(), &trace_);
     accounting_.Audit(result);
@@ -232,11 +254,14 @@ class UnaryCall final : public AdmissionQueue::Request,
 
   const ContextPtr context_;
   std::shared_ptr<Method> method_;  // null once the handler has run, since it may own the call
+  const google::protobuf::Message* const prototype_;
   const net::ServerCall call_;
   const uint64_t deadline_us_;
   Caller caller_;
   Trace trace_;
   std::unique_ptr<ParsedRequest> request_;  // null once the handler has run
+  std::string small_request_;
+  std::optional<KeyAccess> denied_;
   uint64_t connection_ = 0;
   size_t size_bytes_ = 0;
   size_t objects_bytes_ = 0;
@@ -343,7 +368,7 @@ net::StreamingMethod CallGate::Streaming(MethodRules rules, MakeStream make) {
     if (!caller.origin.user.empty()) call.SetUser(caller.origin.user);
     if (why.ok()) return make(call, caller);
     Accounting(&context, caller, nullptr).Audit(why);
-    call.Finish(std::move(why));
+    call.Finish(ExplainDenial(std::move(why), context.view()->auth(), caller, std::nullopt));
     return nullptr;
   };
 }

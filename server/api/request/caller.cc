@@ -12,8 +12,6 @@ namespace keel::server_api {
 
 namespace {
 
-constexpr size_t kNoteBytesMax = 1024;
-
 // Returns false if the field exists but is not a number.
 bool ReadNumber(const net::Metadata& metadata, std::string_view name, uint64_t* number) {
   const auto text = metadata.Find(name);
@@ -39,6 +37,7 @@ Caller CallerOf(const net::CallContext& context, const MethodInfo* method) {
   caller.requires_leader = context.metadata.Find("hasleader") == std::string_view("true");
   caller.wants_chunks = context.metadata.Find("keel-snapshot") == std::string_view("chunks");
   caller.accepts_old_state = context.metadata.Find("keel-old-state") == std::string_view("true");
+  caller.wants_details = context.metadata.Find("keel-details") == std::string_view("true");
   caller.token = TokenOf(context.metadata);
   // As in etcd, ignore the client certificate of a JSON gateway request, because it may belong to a
   // proxy. Such a request needs a token.

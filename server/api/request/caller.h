@@ -16,6 +16,8 @@
 
 namespace keel::server_api {
 
+inline constexpr size_t kNoteBytesMax = 1024;
+
 struct Caller {
   const MethodInfo* method = nullptr;  // lives as long as the services
   kv::Origin origin;
@@ -26,12 +28,16 @@ struct Caller {
   bool wants_chunks = false;
   // Set by `keel-old-state: true`: a member that is still catching up may describe itself.
   bool accepts_old_state = false;
+  // Set by `keel-details: true`: a denial may name the user and the key. etcd's clients know an
+  // error only by its exact message.
+  bool wants_details = false;
   // An error if the metadata is invalid.
   Status bad_metadata;
   // The client's credentials: the token from its login, or the name in its certificate.
   std::string token;
   std::string certificate_name;
   std::string address;
+  bool needs_root = false;  // the method is only for root
   // An error if auth is on and the token is invalid.
   Status unidentified;
   // The value of kv::TokenKeys::revocations when the token was accepted, if one was.

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "server/api/request/denial.h"
 #include "server/api/services/methods.h"
 #include "server/api/translate/table_messages.h"
 #include "server/api/watch/key_watcher.h"
@@ -173,10 +174,12 @@ class ClaimCall final : public net::CallHandler, public OpenStream {
     // One call may become several commands, which cannot share a sequence number.
     claimant_ = std::make_shared<Claimant>(
         Claimant{WithoutSession(caller_).origin, ToClaim(request), wait_ms != 0,
-                 [this](const Result<api::ClaimResponse>& response) {
+                 [this, request](const Result<api::ClaimResponse>& response) {
                    accounting_.Audit(response.status());
-                   response.ok() ? call_.Reply(net::SerializeMessage(*response))
-                                 : call_.Finish(response.status());
+                   if (response.ok()) return call_.Reply(net::SerializeMessage(*response));
+                   const ViewPtr now = parts_->context->view();
+                   call_.Finish(ExplainDenial(response.status(), now->auth(), caller_,
+                                              FindDenied(now->auth(), caller_, request)));
                  }});
     if (wait_ms != 0) {
       timer_ = parts_->context->client_thread().PostAfter(

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "api/v3electionpb/v3election.pb.h"
+#include "server/api/request/denial.h"
 #include "server/api/services/add_services.h"
 #include "server/api/services/key_search.h"
 #include "server/api/services/methods.h"
@@ -140,7 +141,8 @@ class ObserveStream final : public net::CallHandler, public OpenStream {
   void End(const Status& why) override {
     follower_.Stop();
     accounting_.Audit(why);
-    call_.Finish(why);
+    const KeyAccess read{.keys = RangeOfElected(name_.value_or("")).keys, .reads = true};
+    call_.Finish(ExplainDenial(why, parts_->context->view()->auth(), caller_, read));
   }
   [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 

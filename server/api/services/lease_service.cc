@@ -10,6 +10,7 @@
 #include "kv/auth/authorise.h"
 #include "kv/index/layout.h"
 #include "kv/read/version_iterator.h"
+#include "server/api/request/denial.h"
 #include "server/api/scan/scan_queue.h"
 #include "server/api/services/add_services.h"
 #include "server/api/services/methods.h"
@@ -288,7 +289,9 @@ class KeepAliveStream final : public net::CallHandler, public OpenStream {
     writable_ = true;
     Flush();
   }
-  void End(const Status& why) override { call_.Finish(why); }
+  void End(const Status& why) override {
+    call_.Finish(ExplainDenial(why, parts_->context->view()->auth(), caller_, std::nullopt));
+  }
   [[nodiscard]] bool requires_leader() const override { return caller_.requires_leader; }
 
  private:

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "net/services/proto_call.h"
+#include "server/api/request/denial.h"
 #include "server/api/services/methods.h"
 #include "server/api/services/queue_waiter.h"
 
@@ -43,10 +44,13 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
     }
     const QueueRequest queue_request = rules_.queue_request(*request);
     auto done = [context = parts_->context, call = call_, rules = rules_, accounting = accounting_,
-                 queue_request](const Result<Turn>& turn) {
+                 caller = caller_, queue_request](const Result<Turn>& turn) {
       accounting->Audit(turn.status());
-      if (!turn.ok()) return call.Finish(turn.status());
-      call.Reply(rules.answer(*context, queue_request, *turn));
+      if (turn.ok()) return call.Reply(rules.answer(*context, queue_request, *turn));
+      const ViewPtr now = context->view();
+      const KeyAccess queue{kv::PrefixRange(queue_request.name + "/"), true, true};
+      call.Finish(ExplainDenial(turn.status(), now->auth(), caller,
+                                FindDenied(now->auth(), caller, {&queue, 1})));
     };
     waiter_ = std::make_shared<QueueWaiter>(parts_, caller_, queue_request, std::move(done));
     waiter_->Start();

@@ -6,6 +6,7 @@
 
 #include "net/services/proto_call.h"
 #include "server/api/call/accounting.h"
+#include "server/api/request/denial.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -117,7 +118,7 @@ void WatchStream::Create(const pb::WatchCreateRequest& request) {
   Status refused = CheckPermission(*view, keys);
   if (refused.ok()) refused = accounting.CountRequest(request.ByteSizeLong());
   accounting.Audit(refused);
-  if (!refused.ok()) return Refuse(GoErrorText(refused));
+  if (!refused.ok()) return Refuse(DescribeRefusal(refused, keys));
   int64_t id = request.watch_id();
   if (id == 0) {
     while (watchers_.contains(next_id_) || compacted_ids_.erase(next_id_) != 0) ++next_id_;
@@ -162,6 +163,11 @@ Status WatchStream::CheckPermission(const kv::ReadView& view, const kv::KeyRange
   return StatusOf(view.auth().CheckKeys(caller_.origin, keys, kv::AuthState::Access::kRead));
 }
 
+std::string WatchStream::DescribeRefusal(const Status& why, const kv::KeyRange& keys) const {
+  return GoErrorText(ExplainDenial(why, context_->view()->auth(), caller_,
+                                   KeyAccess{.keys = keys, .reads = true}));
+}
+
 // Events must not reach a client whose permission was withdrawn before they happened.
 void WatchStream::CancelForbidden(const kv::ReadView& view) {
   const kv::AuthState& auth = view.auth();
@@ -173,7 +179,8 @@ void WatchStream::CancelForbidden(const kv::ReadView& view) {
     if (!CheckPermission(view, watcher.keys).ok()) forbidden.push_back(id);
   }
   for (const int64_t id : forbidden) {
-    Cancel(id, GoErrorText(CheckPermission(view, watchers_.at(id).keys)));
+    const kv::KeyRange& keys = watchers_.at(id).keys;
+    Cancel(id, DescribeRefusal(CheckPermission(view, keys), keys));
   }
 }
 

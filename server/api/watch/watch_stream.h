@@ -60,6 +60,7 @@ class WatchStream final : public net::CallHandler, public OpenStream, public Wat
   void Create(const etcdserverpb::WatchCreateRequest& request);
   void Refuse(std::string_view why);
   [[nodiscard]] Status CheckPermission(const kv::ReadView& view, const kv::KeyRange& keys) const;
+  [[nodiscard]] std::string DescribeRefusal(const Status& why, const kv::KeyRange& keys) const;
   void CancelForbidden(const kv::ReadView& view);
   void SendCompacted(int64_t watch_id, Revision compacted, std::string_view why = {});
   void Cancel(int64_t watch_id, std::string_view why = {});

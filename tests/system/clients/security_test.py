@@ -65,9 +65,9 @@ def test_a_wrong_certificate_or_password_fails_early_and_is_named(cluster, drive
 
     def overstep(driver):
         with driver.open(endpoint, **right) as client:
-            with fails("denied", saying="permission"):
+            with fails("denied", saying=f'user "{USER}" may not write the key "other"'):
                 client.put(key="other", value="v")
-            with fails("denied", saying="permission"):
+            with fails("denied", saying=f'user "{USER}" may not read the key "other"'):
                 client.create("watch", key="other").await_revision(1)
 
     for_each(drivers, overstep)

@@ -332,7 +332,8 @@ def test_all_commands_keep_to_a_role(cluster):
         run(cluster, *root, "schema", "set", prefix, schema, "--tree")
     assert apply(cluster, "app/", CONFIG, *user).returncode == 0
     fails(keelctl(cluster, *user, "put", "app/db/port", "x"), "schema violation")
-    assert keelctl(cluster, *user, "put", "secret/a", "x").stderr.splitlines()[0] == "Error: etcdserver: permission denied"
+    assert keelctl(cluster, *user, "put", "secret/a", "x").stderr.splitlines()[0] == (
+        f'Error: etcdserver: permission denied: user "{USER}" may not write the key "secret/a"')
     cluster.run_as_root("role", "grant-permission", "app", "readwrite", "secret/a")
     fails(keelctl(cluster, *user, "put", "secret/a", "x"), "permission to read all")
     # Without a prefix, apply reads neither the whole store nor the keys that only begin with a name.

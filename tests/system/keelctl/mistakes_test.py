@@ -167,7 +167,7 @@ def test_a_certificate_without_a_user_is_named_before_and_after_the_lockout(clus
     warning = call(cluster, "auth", "enable", stdin="").stderr
     assert 'the user "client" (the common name of --cert), which does not exist' in warning
     error, explanation = call(cluster, "put", "a", "b", code=CODES["error"]).stderr.splitlines()
-    assert error == "Error: etcdserver: permission denied"
+    assert error == 'Error: etcdserver: permission denied: user "client" does not exist'
     assert 'you are the user "client"' in explanation
     call(cluster, "user", "add", "ann:secret", *root)
     assert 'you are the user "ann", whose roles' in call(cluster, "put", "a", "b", "--user=ann:secret", code=CODES["error"]).stderr

@@ -13,6 +13,9 @@ from .waiting import ASYNCIO, SharedTask
 if TYPE_CHECKING:
     from .engine import Engine
 
+# With this metadata, a denial names the user and the key.
+_WANTS_DETAILS = ("keel-details", "true")
+
 
 def is_unchecked_login(error: KeelError) -> bool:
     """Returns whether a member has not checked the password, so that the next login may succeed."""
@@ -24,7 +27,7 @@ class Login:
 
     def __init__(self, engine: Engine) -> None:
         self.is_needed = bool(engine.settings.user)
-        self.metadata: tuple[tuple[str, str], ...] = ()
+        self.metadata: tuple[tuple[str, str], ...] = (_WANTS_DETAILS,)
         self.task = SharedTask(self._log_in)
         self._engine = engine
 
@@ -41,7 +44,7 @@ class Login:
         request = pb.AuthenticateRequest(name=settings.user, password=settings.password)
         try:
             reply = await self._engine.call(ASYNCIO, AUTHENTICATE, request, settings.timeout_s)
-            self.metadata = (("token", reply.token),)
+            self.metadata = (_WANTS_DETAILS, ("token", reply.token))
         except LoginError as error:
             raise LoginError(
                 f"cannot log in as {settings.user!r}: check the user and the password ({error})"

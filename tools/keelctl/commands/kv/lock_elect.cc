@@ -78,7 +78,8 @@ void WarnOfKeyWithoutLease(Context& context, const std::string& queue) {
 ExitCode FailInQueue(Context& context, const Status& status, const std::string& queue) {
   // These services report a denial with the code UNKNOWN.
   const std::string words = DescribeFailure(status);
-  if (!context.flags().Switch("library-layout") || !words.ends_with("permission denied")) {
+  if (!context.flags().Switch("library-layout") ||
+      !words.starts_with("etcdserver: permission denied")) {
     return context.Fail(status);
   }
   return context.Fail(client::ExplainQueueDenial(PermissionDenied(words), queue));

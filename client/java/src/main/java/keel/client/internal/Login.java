@@ -12,6 +12,9 @@ import keel.client.internal.etcdserverpb.AuthenticateResponse;
 final class Login {
   private static final Metadata.Key<String> TOKEN =
       Metadata.Key.of("token", Metadata.ASCII_STRING_MARSHALLER);
+  // With this metadata, a denial names the user and the key.
+  private static final Metadata.Key<String> DETAILS =
+      Metadata.Key.of("keel-details", Metadata.ASCII_STRING_MARSHALLER);
   // The last one means that authentication was enabled after the client had found it disabled.
   private static final List<String> REFUSALS =
       List.of("invalid auth token", "revision of auth store is old", "user name is empty");
@@ -39,6 +42,7 @@ final class Login {
 
   Metadata newMetadata() {
     var metadata = new Metadata();
+    metadata.put(DETAILS, "true");
     if (!token.isEmpty()) {
       metadata.put(TOKEN, token);
     }

@@ -12,7 +12,7 @@ include(keel_targets)
 option(BUILD_TESTING "Build the tests, which need GoogleTest" ON)
 
 # The layers, lowest first (docs/design/architecture.md).
-foreach(folder base api raft wal kv net schema backup encryption server client/cpp tools jepsen examples)
+foreach(folder base api raft wal kv net schema releases backup encryption server client/cpp tools jepsen examples)
   add_subdirectory(${folder})
 endforeach()
 if(BUILD_TESTING)

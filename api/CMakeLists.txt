@@ -78,6 +78,7 @@ keel_protos(api DEPS grpc_api PROTOS
   keel/http.proto
   keel/kv.proto
   keel/metrics.proto
+  keel/releases.proto
   keel/session.proto
   keel/setup.proto
   keel/standby.proto

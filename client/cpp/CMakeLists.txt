@@ -1,8 +1,8 @@
-# libkeel, the C++ SDK. It depends only on base, net and api. Its public headers are in
-# include/keel, and include nothing from core/ or live/.
+# libkeel, the C++ SDK. It depends only on base, net, api and releases. Its public headers are
+# in include/keel, and include nothing from core/ or live/.
 file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc)
 file(GLOB live_sources CONFIGURE_DEPENDS live/*.cc)
-keel_library(keel_client DEPS base net api SOURCES ${sources} ${live_sources})
+keel_library(keel_client DEPS base net api releases SOURCES ${sources} ${live_sources})
 # Only live config and services need the JSON library, which takes long to compile.
 set_source_files_properties(${live_sources} PROPERTIES UNITY_GROUP live)
 # tests/system/clients links copies of these files with planted bugs in their place.
@@ -15,7 +15,7 @@ target_compile_definitions(keel_client PRIVATE KEEL_VERSION="${PROJECT_VERSION}"
 #   cmake --build build --target keel && cmake --install build --component sdk --prefix /usr/local
 include(CMakePackageConfigHelpers)
 include(GNUInstallDirs)
-set(keel_parts keel_client net net_tls base api grpc_api)
+set(keel_parts keel_client releases net net_tls base api grpc_api)
 list(TRANSFORM keel_parts REPLACE "(.+)" "$<TARGET_OBJECTS:\\1>" OUTPUT_VARIABLE objects)
 add_library(keel STATIC ${objects})
 set_target_properties(keel PROPERTIES LINKER_LANGUAGE CXX)

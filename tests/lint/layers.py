@@ -17,6 +17,7 @@ LAYERS = {
     "kv": 1,
     "net": 1,
     "schema": 1,
+    "releases": 1,
     "backup": 2,
     "server/auth": 2,
     "server/node": 2,
@@ -33,8 +34,8 @@ LAYERS = {
 
 # Folders outside the layers, each with the complete list of folders that it may include.
 VISITORS = {
-    "client": {"base", "api", "net"},
-    "tools": {"base", "api", "net", "schema", "client", "wal", "kv", "backup", "encryption", "tools/flags",
+    "client": {"base", "api", "net", "releases"},
+    "tools": {"base", "api", "net", "schema", "releases", "client", "wal", "kv", "backup", "encryption", "tools/flags",
               "tools/backup", "server/backup/restore", "server/auth", "server/console"},
     "tools/flags": {"base"},
     # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
@@ -62,7 +63,7 @@ BANNED_CALLS_IN_CORE = re.compile(
 
 # Only code from server/ up may use logging and flags. Lower layers report by Status and by CHECK.
 BANNED_BELOW_SERVER = ("glog/", "gflags/")
-BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "schema", "backup", "encryption", "client")
+BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "schema", "releases", "backup", "encryption", "client")
 
 INCLUDE = re.compile(r'\s*#\s*include\s*([<"])([^>"]+)[>"]')
 

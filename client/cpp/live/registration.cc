@@ -4,9 +4,9 @@
 
 #include "base/bytes.h"
 #include "base/text.h"
-#include "client/cpp/live/json_object.h"
 #include "client/cpp/live/kept_key.h"
 #include "keel/services.h"
+#include "releases/json_object.h"
 
 namespace keel::client {
 
@@ -33,7 +33,7 @@ Status CheckRegistration(const ServiceInstance& instance, const RegisterOptions&
 }  // namespace
 
 std::optional<ServiceInstance> ServiceInstance::Parse(std::string_view json) {
-  auto instance = ReadJsonObject(json, [](const JsonObject& object) {
+  auto instance = releases::ReadJsonObject(json, [](const releases::JsonObject& object) {
     const int64_t given = object.Has("Weight") ? object.Number("Weight") : 1;
     return ServiceInstance{.address = object.Text("Addr"),
                            .weight = static_cast<int>(std::clamp<int64_t>(given, -1, kWeightMax)),
@@ -44,11 +44,11 @@ std::optional<ServiceInstance> ServiceInstance::Parse(std::string_view json) {
 }
 
 std::string ServiceInstance::Encode() const {
-  return WriteJson({{"Op", 0},
-                    {"Addr", address},
-                    {"Metadata", nullptr},
-                    {"Weight", weight},
-                    {"Labels", labels}});
+  return releases::WriteJson({{"Op", 0},
+                              {"Addr", address},
+                              {"Metadata", nullptr},
+                              {"Weight", weight},
+                              {"Labels", labels}});
 }
 
 Status CheckServiceName(std::string_view name) {

@@ -92,7 +92,7 @@ Result<std::vector<Offer>> ReleaseClient::ReadOffers(Snapshot* snapshot) {
     candidate = std::nullopt;
     if (!std::exchange(has_warned_, true)) {
       PrintWarning("this instance takes no part in releases: grant its role permission to read " +
-                   ReleaseKey(prefix_) + " and " + CandidatePrefix(prefix_));
+                   releases::ReleaseKey(prefix_) + " and " + releases::CandidatePrefix(prefix_));
     }
   }
   KEEL_RETURN_IF_ERROR(candidate.status());
@@ -103,18 +103,19 @@ Result<std::vector<Offer>> ReleaseClient::ReadOffers(Snapshot* snapshot) {
 }
 
 Result<std::optional<Offer>> ReleaseClient::ReadCandidate(Snapshot* snapshot) const {
-  KEEL_ASSIGN_OR_RETURN(const auto text, snapshot->Get(ReleaseKey(prefix_)));
-  const std::optional<Release> release = Release::Parse(text.value_or(""));
+  KEEL_ASSIGN_OR_RETURN(const auto text, snapshot->Get(releases::ReleaseKey(prefix_)));
+  const std::optional<releases::Release> release = releases::Release::Parse(text.value_or(""));
   if (!release || !release->Chooses(prefix_, instance_)) {
     // So a release at 10% costs the other 90% of the instances no call.
-    snapshot->FilterChanges(ReleaseKey(prefix_),
+    snapshot->FilterChanges(releases::ReleaseKey(prefix_),
                             [prefix = prefix_, instance = instance_](const std::string& value) {
-                              const std::optional<Release> next = Release::Parse(value);
+                              const std::optional<releases::Release> next =
+                                  releases::Release::Parse(value);
                               return next && next->Chooses(prefix, instance);
                             });
     return std::nullopt;
   }
-  KEEL_ASSIGN_OR_RETURN(ConfigValues values, snapshot->List(CandidatePrefix(prefix_)));
+  KEEL_ASSIGN_OR_RETURN(ConfigValues values, snapshot->List(releases::CandidatePrefix(prefix_)));
   Offer candidate = Offer::Of(std::move(values), /*is_candidate=*/true);
   if (candidate.version != release->version) return std::nullopt;
   return std::optional(std::move(candidate));
@@ -126,14 +127,15 @@ Status ReleaseClient::NoKeys() const {
 }
 
 void ReleaseClient::Report(const std::string& version, const std::optional<Rejection>& rejected) {
-  const InstanceReport report{
+  const releases::InstanceReport report{
       .prefix = prefix_, .instance = instance_, .version = version, .rejected = rejected};
   if (report_.has_value()) return report_->Set(report.Encode());
   report_.emplace(
       client_,
-      KeptKey::Options{.key = [prefix = prefix_](LeaseId id) { return ReportKey(prefix, id); },
-                       .value = report.Encode(),
-                       .description = "this instance's report under " + ReportsPrefix(prefix_)});
+      KeptKey::Options{
+          .key = [prefix = prefix_](LeaseId id) { return releases::ReportKey(prefix, id.value()); },
+          .value = report.Encode(),
+          .description = "this instance's report under " + releases::ReportsPrefix(prefix_)});
 }
 
 }  // namespace keel::client

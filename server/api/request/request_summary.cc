@@ -7,7 +7,9 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/kv.pb.h"
+#include "api/keel/releases.pb.h"
 #include "base/numbers.h"
+#include "releases/records.h"
 
 namespace keel::server_api {
 
@@ -50,6 +52,8 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Tables/List", kReadClass},
     {"Tables/Verify", kReadClass},
     {"Tables/Claim", kWriteClass},
+    {"Releases/Describe", kReadClass},
+    {"Releases/TakeStep", kWriteClass},
     {"Session/Open", kWriteClass},
     {"Session/Close", kReleaseClass},
     {"History/Changes", kReadClass},
@@ -144,6 +148,35 @@ std::string ArgumentText(const google::protobuf::Message& message, const Field* 
   }
 }
 
+// A release names its keys only by the prefix of its config.
+void ReadReleaseStep(const api::ReleaseStepRequest& request, RequestSummary* summary) {
+  using Step = api::ReleaseStepRequest;
+  const std::string& prefix = request.prefix();
+  summary->arguments = {{"prefix", prefix}, {"step", Step::Step_Name(request.step())}};
+  if (!releases::CheckConfigPrefix(prefix).ok()) return;
+  const auto add = [&](kv::KeyRange keys, bool writes) {
+    summary->keys.push_back({.keys = std::move(keys), .reads = true, .writes = writes});
+  };
+  const Step::Step step = request.step();
+  if (step == Step::PROPOSE || step == Step::WITHDRAW || !request.draft_id().empty())
+    add(kv::PrefixRange(releases::DraftKey(prefix)), true);
+  if (step != Step::PROPOSE && step != Step::WITHDRAW) {
+    add({.begin = releases::ReleaseKey(prefix)}, true);
+    add(kv::PrefixRange(releases::CandidatePrefix(prefix)), step != Step::WIDEN);
+  }
+  if (step != Step::WITHDRAW && step != Step::ABORT)
+    add(kv::PrefixRange(prefix), step == Step::PROMOTE);
+}
+
+void ReadReleaseDescription(const api::DescribeReleaseRequest& request, RequestSummary* summary) {
+  const std::string& prefix = request.prefix();
+  summary->arguments = {{"prefix", prefix}};
+  if (!releases::CheckConfigPrefix(prefix).ok()) return;
+  for (const std::string& part : {prefix, releases::CandidatePrefix(prefix)})
+    summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
+  summary->keys.push_back({.keys = {.begin = releases::ReleaseKey(prefix)}, .reads = true});
+}
+
 }  // namespace
 
 MethodInfo MethodInfo::Of(std::string_view path) {
@@ -169,6 +202,10 @@ bool KeyAccess::Touches(std::string_view prefix) const {
 
 void RequestSummary::Read(const google::protobuf::Message& request) {
   const google::protobuf::Descriptor& type = *request.GetDescriptor();
+  if (&type == api::ReleaseStepRequest::descriptor())
+    return ReadReleaseStep(static_cast<const api::ReleaseStepRequest&>(request), this);
+  if (&type == api::DescribeReleaseRequest::descriptor())
+    return ReadReleaseDescription(static_cast<const api::DescribeReleaseRequest&>(request), this);
   const google::protobuf::Reflection& read = *request.GetReflection();
   const bool is_admin = request_class.kind == RequestKind::kAdmin;
   const bool only_reads = request_class.kind == RequestKind::kRead ||

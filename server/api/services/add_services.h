@@ -19,6 +19,9 @@ void AddKv(const PartsPtr& parts, net::MethodTable* methods);
 // keel.api.Tables: defines, lists and verifies tables, and lets workers wait for tasks.
 void AddTables(const PartsPtr& parts, net::MethodTable* methods);
 
+// keel.api.Releases: describes the staged releases of config, and takes their steps.
+void AddReleases(const PartsPtr& parts, net::MethodTable* methods);
+
 // etcdserverpb.Watch: streams the changes of keys.
 void AddWatch(const PartsPtr& parts, net::MethodTable* methods);
 

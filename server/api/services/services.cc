@@ -108,6 +108,7 @@ void Services::Register(net::MethodTable* methods) {
   AddSession(parts_, methods);
   AddSettings(parts_, methods);
   AddHistory(parts_, methods);
+  AddReleases(parts_, methods);
   AddStandby(parts_, methods);
   AddCluster(parts_, methods);
   AddSetup(parts_, methods);

@@ -7,7 +7,7 @@ import { encodeUtf8, fromBase64, number, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
 const TIMEOUTS_MS = { 'console/cluster': 5000, other: 15_000 }; // the poll finds a frozen member; others outlast the server's timeouts
-const READS = /^console\/|\b(authenticate|changes|get|kept|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
+const READS = /^console\/|\b(authenticate|changes|describe|get|kept|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
 
 export const session = {
   isKeelctl: Boolean(profile),
@@ -17,6 +17,7 @@ export const session = {
 };
 
 const UNKNOWN_OUTCOME = t('The request got no reply. It may still take effect, so check before you repeat it.');
+const NOTE_TOO_LONG = t('A note has at most 1,024 bytes. Shorten it.');
 const EXPLANATIONS = [
   ['permission denied', t('Your roles do not allow this. Ask an administrator for the permission.')],
   ['authentication failed', t('The name or the password is wrong.')],
@@ -36,13 +37,29 @@ const EXPLANATIONS = [
   ['console works once', t('This link works only once. Stop keelctl console, and start it again.')],
   ['user name is empty', t('The cluster requires a login. Start keelctl console again with --user or --cert.')],
   ['of this origin', t('Open the console by IP address or with TLS, or add this host name to --host-whitelist.')],
+  ['a note must be', NOTE_TOO_LONG],
+  ['changed the keys meanwhile', t('Somebody has changed these keys meanwhile. Close this dialog and look again.')],
+  ['has no draft', t('There is no draft.')],
+  ['has no release', t('The release has ended.')],
+  ['draft has another id', t('The draft was replaced. Close this dialog and look again.')],
+  ['draft were changed by hand', t('The keys of the draft were changed by hand. Propose it again.')],
+  ['after the draft was made', t('The promoted keys have changed since this draft was proposed. Propose it again.')],
+  ['release were changed by hand', t('The release is damaged, so instances ignore it. Abort it.')],
+  ['after the release had started', t('The promoted keys have changed since the release began. Abort it, and propose again.')],
+  ['has a release already', t('A release of this prefix, or of one around or within it, is in progress. End it first.')],
+  ['a release cannot keep', t('Keys under this prefix have a lease or TTL, so it cannot be released.')],
+  ['config needs at least one key', t('A config needs at least one key.')],
+  ['already goes to these instances', t('These instances already get the candidate.')],
+  ['known to run the candidate', t('Not all chosen instances are known to run the candidate. Wait, abort, or go on anyway.')],
 ];
+
+// Returns a message of the server in the page's words and language.
+export const explain = (message) => EXPLANATIONS.find(([words]) => message.includes(words))?.[1] ?? message.replace('etcdserver: ', '');
 
 function toError({ message = '', code }) {
   const [, reason] = /^etcdserver: (?:schema violation|invalid schema):? (.*)/s.exec(message) ?? [];
   if (reason) return Object.assign(new Error(t('The schema check fails: {reason}', { reason })), { code, isSchemaError: true });
-  const explained = EXPLANATIONS.find(([words]) => message.includes(words));
-  return Object.assign(new Error(explained?.[1] ?? message.replace('etcdserver: ', '')), { code });
+  return Object.assign(new Error(explain(message)), { code });
 }
 
 const noReply = (path, signal) => (error) => {
@@ -130,7 +147,7 @@ export function decodeRange(message) {
 
 // ---- transactions ----
 
-export const NOTE_BYTES_MAX = 1024;
+const NOTE_BYTES_MAX = 1024;
 const FLAT_OPERATIONS_MAX = 128; // the default of --max-txn-ops
 
 export const deleteOperation = (range) => ({ request_delete_range: encodeRange(range) });
@@ -150,7 +167,7 @@ export const isUnchanged = (range, revision, count) =>
 // Runs the operations if all conditions hold, and returns whether they ran. The server limits the
 // sum of the operations of a transaction and of one nested in it, so a square holds far more than a list.
 export async function transact(compare, operations, note = '') {
-  if (encodeUtf8(note).length > NOTE_BYTES_MAX) throw new Error(t('A note has at most 1,024 bytes. Shorten it.'));
+  if (encodeUtf8(note).length > NOTE_BYTES_MAX) throw new Error(NOTE_TOO_LONG);
   const side = Math.ceil(Math.sqrt(operations.length));
   const toRow = (_, row) => ({ request_txn: { success: operations.slice(row * side, (row + 1) * side) } });
   const success = operations.length <= FLAT_OPERATIONS_MAX ? operations : Array.from({ length: side }, toRow);

@@ -1,20 +1,21 @@
 // Shows for a prefix its release, its draft, and which instances run or reject which version.
 import { follow, instanceTable, labelChips, listPage } from './live.js';
-import { isChosen, listPrefixes, mayTake, objections, readState, whyNotPromote, whyNotStart } from './rollout.js';
+import { listPrefixes, mayTake, readState } from './rollout.js';
 import { askToAbort, askToPromote, askToPropose, askToStart, askToWiden, askToWithdraw, configDiff } from './steps.js';
 import { escapeBytes, formatCount, printable, t } from './text.js';
 import { badge, button, card, empty, facts, fill, h, heading, link, meter, note, patch, table } from './ui.js';
 
 const GROUPS_SHOWN_MAX = 10;
 const NAMES_SHOWN_MAX = 3;
+const OBJECTION_POLL_MS = 5000;
 
 const andMore = (count) => count > 0 && h('small', t('and {count} more', { count: formatCount(count) }));
 const versionText = (version) => h('span.mono', printable(version, 16) || '–');
 
-function versionTag({ promoted, release }, version) {
-  const kind = version === release?.version ? badge(t('Candidate'), 'accent')
-    : version === promoted?.version ? badge(t('Promoted'), 'good') : promoted && version && badge(t('Other'), 'warn');
-  return h('div.chips', versionText(version), kind);
+function versionTag({ config }, version, needsRestart) {
+  const kind = version === config?.release?.version ? badge(t('Candidate'), 'accent')
+    : version === config?.version ? badge(t('Promoted'), 'good') : config && version && badge(t('Other'), 'warn');
+  return h('div.chips', versionText(version), kind, needsRestart && badge(t('Needs a restart'), 'warn'));
 }
 
 // A table with a row for each of the largest groups of reports.
@@ -27,20 +28,22 @@ function groupTable(columns, reports, groupOf, toCells, rank = () => 0) {
 }
 
 function summaryCard(state, act) {
-  const { prefix, promoted, reports, parts } = state;
-  const toCells = ({ version }, group) => [versionTag(state, version), formatCount(group.length), meter(group.length / reports.length)];
+  const { prefix, config, reports } = state;
+  const toCells = ({ version, restart }, group) =>
+    [versionTag(state, version, restart), formatCount(group.length), meter(group.length / reports.length)];
   return h('section.card.key.summary',
     h('header', h('h2.mono', escapeBytes(prefix)), h('div.actions',
       h('a.button.quiet', { href: link('keys', { folder: escapeBytes(prefix) }) }, t('Keys and history')),
       act('propose', t('Propose a change'), askToPropose))),
-    !(promoted && parts.release && parts.draft && reports) &&
+    state.isPartial &&
       note('neutral', t('Your roles may not read all of the keys, the draft, the release and the reports, so something may be missing.')),
     facts(
-      [t('Promoted version'), versionText(promoted?.values.size ? promoted.version : '')],
-      [t('Keys'), promoted ? formatCount(promoted.values.size) : '–'],
+      [t('Promoted version'), versionText(config?.keys ? config.version : '')],
+      [t('Keys'), config ? formatCount(config.keys) : '–'],
       [t('Instances'), reports ? formatCount(reports.length) : '–']),
-    reports?.length > 0 && groupTable([t('Running version'), t('Instances'), t('Share')], reports, ({ version }) => version, toCells,
-      ({ version }) => Number([promoted?.version, state.release?.version].includes(version))));
+    reports?.length > 0 && groupTable([t('Running version'), t('Instances'), t('Share')], reports,
+      ({ version, restart }) => `${Boolean(restart)} ${version}`, toCells,
+      ({ version }) => Number([config?.version, config?.release?.version].includes(version))));
 }
 
 function rejectionsCard(state) {
@@ -52,45 +55,42 @@ function rejectionsCard(state) {
   ];
   return rejecting.length > 0 && h('div.rejections', card(t('Rejections'), badge(formatCount(rejecting.length), 'bad'),
     groupTable([t('Version'), t('Reason'), t('Instances')], rejecting, ({ rejected, reason }) => `${rejected} ${reason}`, toCells,
-      ({ rejected }) => Number(rejected === state.release?.version))));
+      ({ rejected }) => Number(rejected === state.config?.release?.version))));
 }
 
 const person = (label, name) => name && [label, printable(name)];
 const noteFact = (text) => text && [t('Note'), printable(text, 1024)];
 
-function releaseCard(state, act, changesTo) {
-  const { release, reports, candidate } = state;
-  const obstacle = whyNotPromote(state);
-  const chosen = reports?.filter((report) => isChosen(report, release.targets));
-  const running = chosen?.filter(({ version }) => version === release.version).length;
+function releaseCard({ release, objections }, act, showChanges) {
+  const { problem: obstacle, uptake, targets = [] } = release;
   const actions = [
     act('abort', t('Abort'), askToAbort, { kind: 'caution' }),
     act('widen', t('Widen'), askToWiden, { isBlocked: obstacle }),
     act('promote', t('Promote'), askToPromote, { kind: 'primary', isBlocked: obstacle }),
   ];
-  const drawTarget = ({ percent, labels }) => h('div.chips', `${percent}%`, labelChips(labels));
+  const drawTarget = ({ percent = 0, labels = [] }) =>
+    h('div.chips', `${percent}%`, labelChips(new Map(labels.map(({ name = '', value = '' }) => [name, value]))));
   return h('div.release', card(t('Release in progress'), actions, h('div.body',
     obstacle && note('bad', obstacle),
-    release.version && Object.entries(objections(state)).map(([kind, text]) => note(kind === 'rejecting' ? 'bad' : 'neutral', text)),
+    objections.map(({ kind, text }) => note(kind === 'REJECTED' ? 'bad' : 'neutral', text)),
     facts(
-      [t('Candidate'), versionText(release.version)],
-      [t('Targets'), [release.targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(release.targets.length - GROUPS_SHOWN_MAX)]],
-      chosen && [t('Chosen instances that run it'), t('{left} of {all}', { left: formatCount(running), all: formatCount(chosen.length) })],
+      [t('Candidate'), versionText(release.version ?? '')],
+      [t('Targets'), [targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(targets.length - GROUPS_SHOWN_MAX)]],
+      uptake && [t('Chosen instances that run it'), t('{left} of {all}', { left: formatCount(uptake.running), all: formatCount(uptake.chosen) })],
       person(t('Proposed by'), release.proposer), person(t('Started by'), release.releaser), noteFact(release.note)),
-    candidate && changesTo(candidate))));
+    showChanges(release.changes))));
 }
 
-function draftCard(state, act, changesTo) {
-  const { draft } = state;
-  const obstacle = whyNotStart(state);
+function draftCard({ draft, release }, act, showChanges) {
+  const obstacle = draft.problem || (release && t('Promote or abort the current release first.'));
   const actions = [
     act('withdraw', t('Withdraw'), askToWithdraw, { kind: 'caution' }),
     act('start', t('Start the release'), askToStart, { kind: 'primary', isBlocked: obstacle }),
   ];
   return h('div.draft', card(t('Draft'), actions, h('div.body',
     obstacle && note('warn', obstacle),
-    facts([t('ID'), h('span.mono', draft.config.id)], person(t('Proposed by'), draft.proposer), noteFact(draft.note)),
-    changesTo(draft.config))));
+    facts([t('ID'), h('span.mono', draft.id)], person(t('Proposed by'), draft.proposer), noteFact(draft.note)),
+    showChanges(draft.changes))));
 }
 
 function showPrefix(parent, prefix, signal) {
@@ -105,16 +105,22 @@ function showPrefix(parent, prefix, signal) {
     return element;
   };
   let changesShown;
+  let timer;
   const draw = (state, shown = changesShown) => {
     changesShown = shown;
-    const changesTo = ({ values }) => state.promoted && configDiff(state.promoted.values, values, (more) => draw(state, more), shown);
+    const { config } = state;
+    const showChanges = (changes) => configDiff(changes, (more) => draw(state, more), shown);
+    // An instance that has restarted counts after some time, although no key changes.
+    clearTimeout(timer);
+    if (config?.objections.some((each) => each.is_temporary)) timer = setTimeout(() => signal.aborted || reload(), OBJECTION_POLL_MS);
     // Each card keeps its element, so that a focused button does not turn into another one.
-    const all = [summaryCard(state, act), rejectionsCard(state), state.release && releaseCard(state, act, changesTo),
-      state.draft && draftCard(state, act, changesTo)];
+    const all = [summaryCard(state, act), rejectionsCard(state), config?.release && releaseCard(config, act, showChanges),
+      config?.draft && draftCard(config, act, showChanges)];
     patch(cards, all.map((each) => each || h('div', { hidden: true })));
-    list.show(state.reports ?? [], ({ name, version, rejected, labels }) => [
+    list.show(state.reports ?? [], ({ name, version, rejected, restart, labels }) => [
       h('span.mono', printable(name)),
-      [versionTag(state, version), rejected && h('small.reason', t('It has rejected {version}.', { version: printable(rejected, 16) }))],
+      [versionTag(state, version, restart), restart && h('small.reason', printable(restart, 1000)),
+        rejected && h('small.reason', t('It has rejected {version}.', { version: printable(rejected, 16) }))],
       labelChips(labels),
     ]);
   };

@@ -1,12 +1,10 @@
-// The dialogs for the steps of a release. Each reads the keys anew, shows what it will do, and
-// fails if they change before the user agrees.
+// The dialogs for the steps of a release. Each asks the server anew, shows what it will do, and
+// fails if the keys change before the user agrees.
+import { rangeOfPrefix, writeOperation } from './api.js';
 import { mayWriteAll } from './cluster.js';
 import { loadEditor, valueEditor } from './code.js';
 import { kindOf } from './history.js';
-import {
-  abort, changesBetween, isChosen, objections, operationsFor, promote, propose, readState, start, whyNotPromote, whyNotStart, widen,
-  withdraw,
-} from './rollout.js';
+import { changesBetween, describe, readValues, takeStep } from './rollout.js';
 import { schemaVerdict } from './schemas.js';
 import { escapeBytes, formatCount, printable, t, unescapeBytes } from './text.js';
 import { button, checkbox, confirmDanger, dialog, field, fill, h, input, note, noteField, whenIdle } from './ui.js';
@@ -15,9 +13,8 @@ import { diff } from './value.js';
 const CHANGES_PER_BATCH = 20;
 const LABEL = /^([^=]+?)\s*=\s*(.*)$/;
 
-// Shows the first `shown` differences of two configs. `showMore` gets a larger number.
-export function configDiff(before, after, showMore, shown = CHANGES_PER_BATCH) {
-  const changes = changesBetween(before, after);
+// Shows the first `shown` changes of a config. `showMore` gets a larger number.
+export function configDiff(changes, showMore, shown = CHANGES_PER_BATCH) {
   const drawChange = (change) => {
     const [old, fresh] = [change.before, change.after].map((bytes) => (bytes === undefined ? null : { bytes }));
     const subject = h('div.subject', h('span.mono', escapeBytes(change.name)), kindOf({ before: old, after: fresh }));
@@ -28,8 +25,8 @@ export function configDiff(before, after, showMore, shown = CHANGES_PER_BATCH) {
       button(t('Show more'), () => showMore(shown + 5 * CHANGES_PER_BATCH))));
 }
 
-function fillWithDiff(parent, before, after, shown) {
-  fill(parent, configDiff(before, after, (more) => fillWithDiff(parent, before, after, more), shown));
+function fillWithDiff(parent, changes, shown) {
+  fill(parent, configDiff(changes, (more) => fillWithDiff(parent, changes, more), shown));
   return parent;
 }
 
@@ -38,11 +35,12 @@ function refuse(reason) {
 }
 
 export async function askToPropose(prefix) {
-  const [state] = await Promise.all([readState(prefix), loadEditor()]);
-  const { promoted, draft, parts } = state;
+  const [config] = await Promise.all([describe(prefix), loadEditor()]);
+  const [promoted, draft] = [await readValues(config), config.draft];
   // An outdated draft would take back the changes since its base.
-  const continues = draft?.base === promoted.version && draft.version === draft.config.version;
-  const values = new Map(continues ? draft.config.values : promoted.values);
+  const continues = draft && !draft.problem;
+  const values = new Map(promoted);
+  for (const { name, after } of continues ? draft.changes : []) after === undefined ? values.delete(name) : values.set(name, after);
   const [slot, verdict, changes] = [h('div'), h('div', { role: 'status' }), h('div')];
   let edited = null; // { name, editor }
   const store = async () => {
@@ -52,10 +50,11 @@ export async function askToPropose(prefix) {
   };
   const review = whenIdle(verdict, async () => {
     await store();
-    fillWithDiff(changes, promoted.values, values);
-    const operations = operationsFor(prefix, promoted.values, values);
+    const found = changesBetween(promoted, values);
+    fillWithDiff(changes, found);
+    const operations = found.map(({ name, after }) => writeOperation({ key: prefix + name, value: after ?? null }));
     if (operations.length === 0) return null;
-    if (mayWriteAll(parts.promoted.range)) return schemaVerdict(parts.promoted.range, operations);
+    if (mayWriteAll(rangeOfPrefix(prefix))) return schemaVerdict(rangeOfPrefix(prefix), operations);
     return note('neutral', t('Your roles cannot try this against a schema. It is checked when the release starts.'));
   });
   const open = (name = [...values.keys()].sort()[0]) => {
@@ -69,7 +68,7 @@ export async function askToPropose(prefix) {
     const name = unescapeBytes(newName.value);
     if (!name) return newName.focus();
     await store();
-    values.set(name, values.get(name) ?? promoted.values.get(name) ?? '');
+    values.set(name, values.get(name) ?? promoted.get(name) ?? '');
     newName.value = '';
     open(name);
   };
@@ -89,111 +88,115 @@ export async function askToPropose(prefix) {
     noteField(continues && draft.note),
   ];
   open();
-  const submit = (form) => store().then(() => propose(state, values, form.note));
+  const submit = async (form) => {
+    await store();
+    const list = [...values].map(([name, value]) => ({ name: btoa(name), value: btoa(value) }));
+    const step = await takeStep(config, 'PROPOSE', { values: list, prune: true, base: config.version, replaces_other_draft: true }, form.note);
+    refuse(!step.is_written && t('Nothing has changed.'));
+  };
   const title = t('Propose a change to {name}', { name: escapeBytes(prefix) });
   return dialog({ title, content, action: t('Propose'), submit, style: 'huge' });
 }
 
+async function describeDraft(prefix) {
+  const config = await describe(prefix);
+  refuse(!config.draft && t('There is no draft.'));
+  return config;
+}
+
 export async function askToWithdraw(prefix) {
-  const state = await readState(prefix);
-  refuse(!state.draft && t('There is no draft.'));
-  const content = [state.promoted && fillWithDiff(h('div'), state.promoted.values, state.draft.config.values)];
-  return confirmDanger(t('Withdraw the draft for {name}?', { name: escapeBytes(prefix) }), content, t('Withdraw'), () => withdraw(state));
+  const config = await describeDraft(prefix);
+  const title = t('Withdraw the draft for {name}?', { name: escapeBytes(prefix) });
+  return confirmDanger(title, [fillWithDiff(h('div'), config.draft.changes)], t('Withdraw'), () => takeStep(config, 'WITHDRAW'));
 }
 
 // Returns the fields for a target, and a function that reads it.
-function targetFields({ reports, release }, suggested) {
+function targetFields(prefix, suggested) {
   const read = () => {
     const pairs = labels.value.split(',').map((each) => each.trim()).filter(Boolean).map((each) => LABEL.exec(each)?.slice(1));
     refuse((pairs.includes(undefined) || new Map(pairs).size < pairs.length) && t('Write the labels as zone=a, tier=web, each name once.'));
-    return { percent: Number(percent.value), labels: new Map(pairs) };
+    return { percent: Number(percent.value), labels: pairs.map(([name, value]) => ({ name, value })) };
   };
-  const count = () => {
-    try {
-      const targets = [...(release?.targets ?? []), read()];
-      const [count, all] = [reports?.filter((report) => isChosen(report, targets)), reports].map((list) => formatCount(list?.length));
-      fill(reach, reports && t('Then {count} of {all} instances get the candidate.', { count, all }));
-    } catch (error) {
-      fill(reach, error.message);
-    }
-  };
+  const reach = h('div', { role: 'status' });
+  const count = whenIdle(reach, async () => {
+    if (!percent.validity.valid) return null;
+    const config = await describe(prefix, read());
+    const counts = { count: formatCount(config.chosen_with_target), all: formatCount(config.instances) };
+    return h('p', t('Then {count} of {all} instances get the candidate.', counts));
+  });
   const percent = input({ type: 'number', min: 1, max: 100, value: suggested, required: true, oninput: count });
   const labels = input({ placeholder: 'zone=a, tier=web', oninput: count });
-  const reach = h('p', { role: 'status' });
   count();
   return { read, fields: [h('div.row', field(t('Percent'), percent), field(t('Only with these labels'), labels)), reach] };
 }
 
 export async function askToStart(prefix) {
-  const state = await readState(prefix);
-  refuse(whyNotStart(state));
-  const { promoted, draft } = state;
-  const target = targetFields(state, 10);
+  const config = await describeDraft(prefix);
+  const { draft } = config;
+  refuse(draft.problem);
+  const target = targetFields(prefix, 10);
   const content = [
     target.fields,
     draft.proposer && h('p', t('{name} has proposed these changes:', { name: printable(draft.proposer) })),
-    fillWithDiff(h('div'), promoted.values, draft.config.values),
+    fillWithDiff(h('div'), draft.changes),
     noteField(draft.note),
   ];
-  const submit = (form) => start(state, target.read(), form.note);
+  const submit = (form) => takeStep(config, 'START', { draft_id: draft.id, target: target.read() }, form.note);
   const title = t('Start the release of {name}', { name: escapeBytes(prefix) });
   return dialog({ title, content, action: t('Start'), submit, style: 'wide' });
 }
 
-async function readRelease(prefix) {
-  const state = await readState(prefix);
-  refuse(!state.release && t('The release has ended.'));
-  return state;
+async function describeRelease(prefix) {
+  const config = await describe(prefix);
+  refuse(!config.release && t('The release has ended.'));
+  return config;
 }
 
-// Shows the objections to a step. `check` reads the reports again, and throws if there is a kind
-// of objection that the user has not overruled.
-function objectionFields(state) {
+// Shows the objections to a step. `submit` overrules only the kinds that the user has seen, and
+// shows the current ones after a refusal.
+function objectionFields(config) {
   const element = h('div.stack');
   let shown;
-  const draw = (found) => {
-    shown = found;
-    const notes = Object.values(found).map((text) => note('warn', text));
-    fill(element, notes, notes.length > 0 && checkbox(t('Go on anyway'), { name: 'force' }));
+  const draw = ({ objections }) => {
+    shown = objections.map(({ kind }) => kind);
+    fill(element, objections.map(({ text }) => note('warn', text)), shown.length > 0 && checkbox(t('Go on anyway'), { name: 'force' }));
   };
-  const check = async ({ force }) => {
-    const found = objections({ ...(await readState(state.prefix, state)), release: state.release });
-    if (Object.keys(found).every((kind) => force && shown[kind])) return;
-    draw(found);
-    refuse(t('Not all chosen instances are known to run the candidate. Wait, abort, or go on anyway.'));
-  };
-  draw(objections(state));
-  return { element, check };
+  const submit = (form, step, fields) => takeStep(config, step, { ...fields, overruled: form.force ? shown : [] }).catch(async (error) => {
+    await describe(config.prefix).then(draw, () => {});
+    throw error;
+  });
+  draw(config);
+  return { element, submit };
 }
 
 export async function askToWiden(prefix) {
-  const state = await readRelease(prefix);
-  refuse(whyNotPromote(state));
-  const reached = Math.max(0, ...state.release.targets.filter(({ labels }) => labels.size === 0).map(({ percent }) => percent));
-  const [target, against] = [targetFields(state, [10, 50].find((percent) => percent > reached) ?? 100), objectionFields(state)];
-  const submit = (form) => against.check(form).then(() => widen(state, target.read()));
+  const config = await describeRelease(prefix);
+  refuse(config.release.problem);
+  const reached = Math.max(0, ...(config.release.targets ?? []).filter(({ labels }) => !labels).map(({ percent = 0 }) => percent));
+  const [target, against] = [targetFields(prefix, [10, 50].find((percent) => percent > reached) ?? 100), objectionFields(config)];
+  const submit = (form) => against.submit(form, 'WIDEN', { target: target.read() });
   const title = t('Widen the release of {name}', { name: escapeBytes(prefix) });
   return dialog({ title, content: [target.fields, against.element], action: t('Widen'), submit });
 }
 
 export async function askToPromote(prefix) {
-  const state = await readRelease(prefix);
-  refuse(whyNotPromote(state));
-  const against = objectionFields(state);
+  const config = await describeRelease(prefix);
+  const { problem, changes, uptake } = config.release;
+  refuse(problem);
+  const against = objectionFields(config);
   const content = [
     h('p', t('All instances, and all clients that read the keys directly, get these changes at once:')),
-    fillWithDiff(h('div'), state.promoted.values, state.candidate.values),
-    state.reports?.every(({ version }) => version !== state.release.version) && note('neutral', t('No instance runs the candidate.')),
+    fillWithDiff(h('div'), changes),
+    uptake && !uptake.running && note('neutral', t('No instance runs the candidate.')),
     against.element,
   ];
-  const submit = (form) => against.check(form).then(() => promote(state));
   const title = t('Promote the candidate of {name}', { name: escapeBytes(prefix) });
-  return dialog({ title, content, action: t('Promote'), submit, style: 'wide' });
+  return dialog({ title, content, action: t('Promote'), submit: (form) => against.submit(form, 'PROMOTE'), style: 'wide' });
 }
 
 export async function askToAbort(prefix) {
-  const state = await readRelease(prefix);
+  const config = await describeRelease(prefix);
   const content = [h('p', t('The candidate is deleted, and its instances go back to the promoted version.')), noteField()];
   const title = t('Abort the release of {name}?', { name: escapeBytes(prefix) });
-  return confirmDanger(title, content, t('Abort'), (form) => abort(state, form.note));
+  return confirmDanger(title, content, t('Abort'), (form) => takeStep(config, 'ABORT', {}, form.note));
 }

@@ -39,8 +39,6 @@ async function openAs(user, route) {
   const page = await open(route);
   await page.logIn(user, user);
   await page.locator('main').waitFor();
-  // Browsers have no SHA-256 at a plain HTTP address other than localhost.
-  await page.evaluate(() => delete Crypto.prototype.subtle);
   return page;
 }
 
@@ -152,13 +150,6 @@ const config = {
     await register('10.0.0.1:80', { Labels: { zone: 'a'.repeat(500) } });
   },
 
-  async 'the hash of the page is SHA-256'() {
-    const inputs = [...range(130), 70_000].map((size) => Buffer.from(range(size).map((at) => 255 - at)));
-    const page = await open();
-    const hashes = await page.evaluate(async (all) => all.map((await import('/console/sha256.js')).sha256), inputs.map((each) => each.toString('latin1')));
-    assert.deepEqual(hashes, inputs.map((each) => hash(each).toString('hex')));
-  },
-
   async 'one user proposes, and another starts, widens and promotes among 10,000 instances'() {
     const [before, after] = [{ 'db/port': '5432', mode: 'fast' }, { 'db/port': '6432', pool: '8' }];
     await putConfig('shop/', before);
@@ -257,11 +248,11 @@ const config = {
     await page.dialog.waitFor();
     for (const prefix of ['web/', 'web/eu/west/']) {
       await other.put(`__keel/releases/${prefix}`, '{}');
-      await refused(page, 'Start', `The release of ${prefix} overlaps`);
+      await refused(page, 'Start', 'or of one around or within it, is in progress');
       await other.delete(`__keel/releases/${prefix}`);
     }
     await other.put('__keel/drafts/web/eu/port', '666');
-    await refused(page, 'Start', 'Somebody has changed these keys meanwhile.');
+    await refused(page, 'Start', 'The keys of the draft were changed by hand.');
     await page.confirm('Cancel');
     await page.see('The keys of the draft were changed by hand.');
     await putDraft('web/eu/', { port: '81' });
@@ -271,7 +262,7 @@ const config = {
     await page.click('Promote');
     await page.dialog.waitFor();
     await other.delete('web/eu/spare');
-    await refused(page, 'Promote', 'Somebody has changed these keys meanwhile.');
+    await refused(page, 'Promote', 'The promoted keys have changed since the release began.');
     await page.confirm('Cancel');
     await page.see('The promoted keys have changed since the release began.');
     await page.click('Abort');
@@ -295,6 +286,28 @@ const config = {
     await page.confirm('Start');
     await rollout('promote');
     assert.deepEqual(await readConfig('big/'), flags('off'));
+  },
+
+  async 'an instance that needs a restart, or has just restarted, holds a release back'() {
+    await putConfig('db/', { url: 'old' });
+    await putDraft('db/', { url: 'new' });
+    await report('db/', [0], { version: versionOf({ url: 'old' }) });
+    const page = await openAs('root', 'releases?name=db/');
+    await page.click('Start the release');
+    await page.type('Percent', '100');
+    await page.confirm('Start');
+    await report('db/', [0], { version: versionOf({ url: 'new' }), needs_restart: ['spring.datasource.url'] });
+    await page.see('Needs a restart', page.row('spring.datasource.url'));
+    await page.click('Promote');
+    await page.see('can run it only after a restart: 1', page.dialog);
+    await refused(page, 'Promote', 'Not all chosen instances');
+    // To overrule one kind of objection is not to overrule the next.
+    await page.getByLabel('Go on anyway').check();
+    await other.delete('__keel/instances/db/@1');
+    await report('db/', [1], { version: versionOf({ url: 'new' }) });
+    await page.click('Promote', page.dialog);
+    await page.see('have restarted in the last 30 seconds: 1', page.dialog);
+    assert.deepEqual(await readConfig('db/'), { url: 'old' });
   },
 
   async 'the pages for config and services fit a phone, in Chinese'() {

@@ -215,6 +215,11 @@ TABLE = {
                          Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, *PUTS_OF_LONG_KEYS), 1, leaves_long_key=True),
                          Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3),
                          *TABLE_TXNS],
+    "/keel.api.Releases/Describe": [Attack("a config of many keys", field(1, MANY["key"]), 5),
+                                    Attack("many reports", field(1, b"data/config/"), 5),
+                                    Attack("too large a config", field(1, LARGE["key"]), 5, result="FAILED_PRECONDITION")],
+    "/keel.api.Releases/TakeStep": [Attack("a draft of many keys", field(1, MANY["key"]) + b"\x10\x01" + field(5, field(1, b"new")), 3,
+                                           result="FAILED_PRECONDITION")],
     TABLES + "Create": [Attack("eight indexes over many rows", table(b"plain", EIGHT_INDEXES)),
                         Attack("too many indexes", table(b"refused", [[str(number)] for number in range(100_000)]), 3, result="INVALID_ARGUMENT")],
     TABLES + "Drop": [Attack("eight indexes over many rows", table(b"dropped"))],
@@ -244,6 +249,15 @@ def prepare_tables(member):
     call(member, "/keel.api.KV/Txn", txn(on_table("enqueue", b"heavy", field(2, DEEP_ROW))))
 
 
+def prepare_release(member):
+    """Each report is newer than the release, and fits none of its many targets."""
+    targets = [{"percent": 100, "labels": {"a": str(number)}} for number in range(1_500)]
+    call(member, KV + "Put", rpc.PutRequest(key=b"__keel/releases/data/config/", value=json_row(targets=targets)))
+    for first in range(0, 2_000, 125):
+        call(member, KV + "Txn", txn(*(rpc.PutRequest(key=b"__keel/instances/data/config/@%d" % number, value=json_row(prefix="data/config/"))
+                                       for number in range(first, first + 125))))
+
+
 def prepare(cluster):
     """Fills the store and enables auth. Returns the metadata of each user. Only `other` may use the keys below other/."""
     member = cluster.leader()
@@ -256,10 +270,13 @@ def prepare(cluster):
     for number in range(8):
         call(member, KV + "Put", rpc.PutRequest(key=b"data/large/%d" % number, value=LONG))
     prepare_tables(member)
+    prepare_release(member)
     commands = ["user add root:root", "user grant-role root root"]
     for user, permission in (("reader", "read data/"), ("writer", "readwrite data/"), ("other", "readwrite other/")):
         commands += [f"user add {user}:{user}", f"role add {user}", f"user grant-role {user} {user}",
                      f"role grant-permission {user} {permission} --prefix"]
+    commands += [f"role grant-permission writer readwrite __keel/{family}/data/ --prefix"
+                 for family in ("drafts", "releases", "candidates", "instances")]
     for command in (*commands, "auth enable"):
         assert cluster.etcdctl(*command.split()).returncode == 0, command
     return {"nobody": [], **{user: log_in(member, user) for user in ("reader", "writer", "other")}}

@@ -6,6 +6,7 @@ import hashlib
 import json
 import signal
 import time
+import urllib.error
 from itertools import takewhile
 
 import pytest
@@ -13,6 +14,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.steady_cluster import SteadyAuthCluster, SteadyCluster
 from tests.support.tls_cluster import client_flags
+from tests.system.clients.direct import Gateway
 from tests.system.keelctl.calls import KEELCTL, keelctl, run
 
 pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
@@ -44,11 +46,22 @@ def fails(cluster, words, *arguments):
     assert words in result.stderr
 
 
-def report(cluster, name, runs, rejects=None, **labels):
-    value = {"prefix": "shop/", "instance": name, "labels": labels, "version": version_of(runs)}
+def report(cluster, name, runs, rejects=None, needs_restart=(), key=None, **labels):
+    value = {"prefix": "shop/", "instance": name, "labels": labels, "version": version_of(runs), "needs_restart": needs_restart}
     if rejects:
         value["rejected"] = {"version": version_of(rejects), "reason": "too high\x1b[2J"}
-    run(cluster, "put", f"__keel/instances/shop/@{name}", json.dumps(value))
+    run(cluster, "put", f"__keel/instances/shop/@{key or name}", json.dumps(value))
+
+
+def encode(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def refusal(cluster, **request):
+    """Returns the server's error for a step that keelctl has not checked."""
+    with pytest.raises(urllib.error.HTTPError) as failure:
+        Gateway(cluster.members[0].endpoint).post("keel/releases/step", prefix=encode("shop/"), **request)
+    return json.load(failure.value)["message"]
 
 
 def start_arguments(cluster, values, *more):
@@ -74,7 +87,8 @@ def test_a_release_widens_and_is_promoted_in_one_revision(cluster):
                                                              "-m", "more"))
     await_release(cluster)
     assert (contents(cluster, "shop/"), contents(cluster, "__keel/candidates/shop/")) == (OLD, wanted)
-    assert as_json(cluster, "rollout", "status", "shop")["instances"] == {"chosen": 1, "running": 0, "waiting": 1, "rejections": []}
+    assert as_json(cluster, "rollout", "status", "shop")["instances"] == {
+        "chosen": 1, "running": 0, "waiting": 1, "needing_restart": 0, "stopped": 0, "rejections": []}
     report(cluster, "a", wanted, zone="a")
     assert "It runs on 1 instance," in process.communicate(timeout=120)[0]
     assert process.returncode == 0
@@ -95,7 +109,7 @@ def test_a_rejection_stops_the_release(cluster):
     prepare(cluster)
     fails(cluster, "needs a chosen instance", *start_arguments(cluster, NEW, "--percent=100", "--wait"))
     report(cluster, "a", OLD)
-    fails(cluster, "do not run the candidate: a\nThe release was aborted",
+    fails(cluster, "does not run yet on 1 chosen instance: a\nThe release was aborted",
           *start_arguments(cluster, NEW, "--percent=100", "--wait", "--timeout=1ms"))
     process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait"))
     await_release(cluster)
@@ -132,6 +146,56 @@ def test_a_crash_is_noticed_by_default_although_the_instance_starts_again(cluste
     run(cluster, "del", "__keel/instances/shop/@a")
     assert "1 of 1 chosen instances have stopped" in process.stdout.read()
     assert (process.wait(), contents(cluster, "__keel/releases/")) == (1, {})
+
+
+def test_an_instance_that_needs_a_restart_holds_the_release_until_it_has_survived_one(cluster):
+    prepare(cluster)
+    report(cluster, "a", OLD)
+    process = cluster.start_client(KEELCTL, *start_arguments(cluster, NEW, "--percent=100", "--wait"))
+    await_release(cluster)
+    report(cluster, "a", NEW, needs_restart=["spring.datasource.url"])
+    assert "only after a restart:\n  a: spring.datasource.url\nThe release goes on." in process.communicate(timeout=120)[0]
+    assert process.returncode == 1
+    assert "needs a restart for spring.datasource.url" in run(cluster, "instances")
+    assert "It runs on 0 of the 1 chosen" in run(cluster, "rollout", "status", "shop/")
+    assert "need a restart for their config: a of shop/" in keelctl(cluster, "doctor", "--watch-for=1ms").stdout
+    for command in (["widen", "--percent=100"], ["promote"]):
+        fails(cluster, "only after a restart", "rollout", *command, "shop/")
+        assert "only after a restart" in refusal(cluster, step=command[0].upper(), target={"percent": 100})
+    run(cluster, "del", "__keel/instances/shop/@a")
+    fails(cluster, "1 of 1 chosen instances have stopped", "rollout", "promote", "shop/")
+    report(cluster, "a", NEW, key="again")
+    assert "1 new instance will count after 30 seconds" in refusal(cluster, step="PROMOTE")
+    assert "have stopped" in refusal(cluster, step="PROMOTE", overruled=["REJECTED", "WAITING", "NEEDS_RESTART"])
+    run(cluster, "compaction", "now")
+    assert "have stopped" in refusal(cluster, step="PROMOTE")
+    assert contents(cluster, "shop/") == OLD
+    run(cluster, "rollout", "promote", "shop/")
+    assert contents(cluster, "shop/") == NEW
+
+
+def test_a_step_acts_only_on_the_release_that_its_caller_has_seen(cluster):
+    prepare(cluster)
+    report(cluster, "a", OLD)
+    seen = as_json(cluster, *start_arguments(cluster, NEW, "--percent=100"))["revision"]
+    process = cluster.start_client(KEELCTL, "rollout", "promote", "shop/")
+    assert "Waiting, because" in process.stdout.readline()
+    run(cluster, "rollout", "abort", "shop/")
+    run(cluster, *start_arguments(cluster, {"limit": "7"}, "--label=instance=b"))
+    assert "somebody else has ended the release" in process.communicate(timeout=120)[0]
+    for step in ("WIDEN", "PROMOTE", "ABORT"):
+        assert "has changed the keys meanwhile" in refusal(cluster, step=step, seen_revision=seen, target={"percent": 100})
+    assert contents(cluster, "shop/") == OLD
+
+
+def test_a_release_can_be_aborted_whatever_has_become_of_its_keys(cluster):
+    run(cluster, *start_arguments(cluster, NEW, "--percent=10"))
+    for number in range(5):
+        Gateway(cluster.members[0].endpoint).post("kv/put", key=encode(f"__keel/candidates/shop/{number}"), value=encode("x" * 1_000_000))
+    run(cluster, "put", "__keel/releases/shop/", "[")
+    fails(cluster, "too large for a release", "rollout", "promote", "shop/")
+    run(cluster, "rollout", "abort", "shop/")
+    assert contents(cluster, "__keel/") == {}
 
 
 def test_a_new_report_after_an_outage_is_no_crash(cluster):
@@ -205,16 +269,16 @@ def test_a_promotion_fails_after_any_change_of_the_prefix(cluster):
     fails(cluster, "changed by hand", "rollout", "promote", "shop/", "--force")
 
 
-def test_a_change_between_the_read_and_the_promotion_is_noticed(cluster):
+def test_a_change_while_the_promotion_waits_is_noticed(cluster):
     for change in (["del", "shop/mode"], ["put", "shop/new", "x"], ["del", "__keel/candidates/shop/mode"]):
         prepare(cluster, "--prune")
         report(cluster, "a", OLD)
         run(cluster, *start_arguments(cluster, NEW, "--percent=100"))
         process = cluster.start_client(KEELCTL, "rollout", "promote", "shop/")
-        assert "Waiting for a" in process.stdout.readline()
+        assert "Waiting, because" in process.stdout.readline()
         run(cluster, *change)
         report(cluster, "a", NEW)
-        assert "has changed the keys meanwhile" in process.communicate(timeout=120)[0]
+        assert " were changed " in process.communicate(timeout=120)[0]
         assert contents(cluster, "shop/")["limit"] == "5"
         run(cluster, "rollout", "abort", "shop/")
 

@@ -18,6 +18,9 @@ inline constexpr std::string_view kDropTable = "/keel.api.Tables/Drop";
 inline constexpr std::string_view kListTables = "/keel.api.Tables/List";
 inline constexpr std::string_view kVerifyTable = "/keel.api.Tables/Verify";
 
+inline constexpr std::string_view kDescribeRelease = "/keel.api.Releases/Describe";
+inline constexpr std::string_view kTakeReleaseStep = "/keel.api.Releases/TakeStep";
+
 inline constexpr std::string_view kLeaseGrant = "/etcdserverpb.Lease/LeaseGrant";
 inline constexpr std::string_view kLeaseRevoke = "/etcdserverpb.Lease/LeaseRevoke";
 inline constexpr std::string_view kLeaseKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";

@@ -19,7 +19,7 @@ constexpr const char* kRelayedServices[] = {
     "etcdserverpb.Auth",  "etcdserverpb.Cluster",     "etcdserverpb.KV",
     "etcdserverpb.Lease", "etcdserverpb.Maintenance", "etcdserverpb.Watch",
     "keel.api.Console",   "keel.api.History",         "keel.api.KV",
-    "keel.api.Tables"};
+    "keel.api.Releases",  "keel.api.Tables"};
 // The pages wait this long for a reply.
 constexpr uint64_t kRelayTimeoutUs = 15'000'000;
 

@@ -5,9 +5,9 @@
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "keel/archive.h"
+#include "releases/records.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/output/print_changes.h"
-#include "tools/keelctl/rollout/rollout.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
@@ -95,10 +95,10 @@ ExitCode Confirm(const Context& context, std::string_view question) {
 }
 
 void WarnOfRelease(Context& context, const std::string& key) {
-  for (const client::KeyRange& range : ListOuterKeys(client::kReleasesPrefix, key + "/")) {
-    const auto release = client::Kv(&context.calls().client()).Get(range.begin);
+  for (const std::string& outer : releases::ListOuterPrefixes(key + "/")) {
+    const auto release = client::Kv(&context.calls().client()).Get(releases::ReleaseKey(outer));
     if (!release.ok() || !release->has_value()) continue;
-    const std::string prefix = Printable(range.begin.substr(client::ReleaseKey("").size()));
+    const std::string prefix = Printable(outer);
     context.terminal().Note(("Warning: " + prefix)
                                 .append(" has a release, whose instances do not get these changes: "
                                         "run keelctl rollout abort --prefix ")

@@ -2,29 +2,74 @@
 
 #include <algorithm>
 #include <map>
+#include <tuple>
 
 #include "base/text.h"
-#include "tools/keelctl/cli/flags.h"
+#include "keel/kv.h"
+#include "keel/pages.h"
 #include "tools/keelctl/output/print_changes.h"
 
 namespace keel::ctl {
 
-std::string DescribeLabels(const client::Labels& labels) {
+Result<std::vector<releases::InstanceReport>> ReadReports(const client::Client& client,
+                                                          const std::string& prefix) {
+  constexpr uint64_t kPageKeys = 2'000;
+  const auto range = client::KeyRange::Prefix(prefix.empty() ? releases::kInstancesPrefix
+                                                             : releases::ReportsPrefix(prefix));
+  std::vector<releases::InstanceReport> reports;
+  client::Pages pages = client::Kv(&client).List({.range = range}, kPageKeys);
+  for (const client::KeyValue& kv : pages) {
+    std::optional<releases::InstanceReport> report = releases::InstanceReport::Parse(kv.value);
+    if (report.has_value() && kv.key.starts_with(releases::ReportsPrefix(report->prefix)) &&
+        (prefix.empty() || report->prefix == prefix)) {
+      reports.push_back(*std::move(report));
+    }
+  }
+  KEEL_RETURN_IF_ERROR(pages.status());
+  std::stable_sort(reports.begin(), reports.end(), [](const auto& a, const auto& b) {
+    return std::tie(a.prefix, a.instance.name) < std::tie(b.prefix, b.instance.name);
+  });
+  return reports;
+}
+
+std::vector<client::Change> ToChanges(
+    const std::string& prefix,
+    const google::protobuf::RepeatedPtrField<api::ConfigChange>& changes) {
+  std::vector<client::Change> converted;
+  for (const api::ConfigChange& change : changes) {
+    client::Change& added = converted.emplace_back(client::Change{.key = prefix + change.name()});
+    if (change.has_before()) added.before = {.key = added.key, .value = change.before()};
+    if (change.has_after()) added.after = {.key = added.key, .value = change.after()};
+  }
+  return converted;
+}
+
+std::vector<releases::Release::Target> ToTargets(
+    const google::protobuf::RepeatedPtrField<api::ReleaseTarget>& targets) {
+  std::vector<releases::Release::Target> converted;
+  for (const api::ReleaseTarget& target : targets) {
+    converted.push_back({.percent = target.percent()});
+    for (const auto& label : target.labels()) converted.back().labels[label.name()] = label.value();
+  }
+  return converted;
+}
+
+std::string DescribeLabels(const releases::Labels& labels) {
   std::vector<std::string> pairs;
   for (const auto& [name, value] : labels) pairs.push_back(Printable(name + "=" + value));
   return Join(pairs, ",");
 }
 
-std::string DescribeTargets(const client::Release& release) {
+std::string DescribeTargets(const std::vector<releases::Release::Target>& targets) {
   std::vector<std::string> parts;
-  for (const auto& [percent, labels] : release.targets) {
+  for (const auto& [percent, labels] : targets) {
     parts.push_back((percent == 100 ? "all" : std::to_string(percent) + "% of the") + " instances" +
                     (labels.empty() ? "" : " with " + DescribeLabels(labels)));
   }
   return Join(parts, ", and ");
 }
 
-std::string CountInstances(size_t count) {
+std::string CountInstances(int64_t count) {
   return std::to_string(count) + (count == 1 ? " instance" : " instances");
 }
 
@@ -37,46 +82,44 @@ std::string ListSomeNames(const std::vector<std::string>& names) {
   return Join(shown, ", ") + (more == 0 ? "" : " and " + std::to_string(more) + " more");
 }
 
-std::string DescribeRejections(const Uptake& uptake) {
-  constexpr size_t kReasonsShownMax = 10;
-  std::map<std::string, std::vector<std::string>> names_by_reason;
-  for (const client::InstanceReport& report : uptake.rejecting) {
-    names_by_reason[report.rejected->reason].push_back(report.instance.name);
+std::string DescribeObjection(const api::ReleaseObjection& objection) {
+  constexpr size_t kDetailsShownMax = 10;
+  std::map<std::string, std::vector<std::string>> names_by_detail;
+  for (const auto& instance : objection.instances())
+    names_by_detail[instance.detail()].push_back(instance.name());
+  std::string text = objection.text() + (names_by_detail.empty() ? "" : ":");
+  size_t details = 0;
+  for (const auto& [detail, names] : names_by_detail) {
+    if (++details > kDetailsShownMax) break;
+    text += (detail.empty() ? " " : "\n  ") + ListSomeNames(names);
+    if (!detail.empty()) text += ": " + Printable(detail);
   }
+  const bool is_whole = details <= kDetailsShownMax &&
+                        (details == 0 || objection.instances_size() == objection.count());
+  return is_whole ? text : text + "\n  keelctl instances shows the others";
+}
+
+std::string DescribeObjections(const api::ReleaseUptake& uptake) {
   std::string text;
-  size_t reasons = 0;
-  for (const auto& [reason, names] : names_by_reason) {
-    if (++reasons > kReasonsShownMax) return text + "\n  keelctl instances shows more reasons";
-    text += "\n  " + ListSomeNames(names) + ": " + Printable(reason);
-  }
+  for (const auto& objection : uptake.objections()) text += DescribeObjection(objection) + "\n";
   return text;
 }
 
-std::string MakePromotionNote(const client::Release& release) {
-  constexpr size_t kNameBytesMax = 200;
-  std::vector<std::string> people;
-  if (!release.proposer.empty())
-    people.push_back("proposed by " + CutText(release.proposer, kNameBytesMax));
-  if (!release.releaser.empty())
-    people.push_back("released by " + CutText(release.releaser, kNameBytesMax));
-  const std::string end = people.empty() ? "" : " (" + Join(people, ", ") + ")";
-  return CutText(release.note.empty() ? "release of version " + release.version : release.note,
-                 kNoteBytesMax - end.size()) +
-         end;
-}
-
-JsonObject UptakeJson(const Uptake& uptake) {
+JsonObject UptakeJson(const api::ReleaseUptake& uptake) {
   JsonArray rejections;
-  for (const client::InstanceReport& report : uptake.rejecting) {
-    rejections.Add(JsonObject()
-                       .Text("instance", report.instance.name)
-                       .Text("reason", report.rejected->reason)
-                       .End());
+  for (const api::ReleaseObjection& objection : uptake.objections()) {
+    if (objection.kind() != api::ReleaseObjection::REJECTED) continue;
+    for (const auto& instance : objection.instances()) {
+      rejections.Add(
+          JsonObject().Text("instance", instance.name()).Text("reason", instance.detail()).End());
+    }
   }
   return JsonObject()
-      .Unsigned("chosen", uptake.chosen)
-      .Unsigned("running", uptake.running)
-      .Unsigned("waiting", uptake.silent.size())
+      .Unsigned("chosen", uptake.chosen())
+      .Unsigned("running", uptake.running())
+      .Unsigned("waiting", uptake.waiting())
+      .Unsigned("needing_restart", uptake.needing_restart())
+      .Unsigned("stopped", uptake.stopped())
       .Raw("rejections", rejections.End());
 }
 

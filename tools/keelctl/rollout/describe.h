@@ -1,28 +1,44 @@
-// The wording and the JSON of releases, which the commands of `rollout` share. Pure functions; any
-// thread may call them. Everything that instances or proposers have written is escaped.
+// Reads the reports of instances, and turns them and the server's replies about releases into words
+// and JSON. Any thread may call these functions.
 #pragma once
 
+#include <cstdint>
 #include <string>
+#include <vector>
 
+#include "api/keel/releases.pb.h"
+#include "base/result.h"
+#include "keel/changes.h"
+#include "releases/records.h"
 #include "tools/keelctl/output/json.h"
-#include "tools/keelctl/rollout/rollout.h"
+
+namespace keel::client {
+class Client;
+}
 
 namespace keel::ctl {
 
-// Returns "zone=a,tier=web".
-[[nodiscard]] std::string DescribeLabels(const client::Labels& labels);
-// Returns "10% of the instances, and the instances with zone=a".
-[[nodiscard]] std::string DescribeTargets(const client::Release& release);
-// Returns "1 instance" or "3 instances".
-[[nodiscard]] std::string CountInstances(size_t count);
-// Returns the instances that reject the candidate, with one indented line for each reason.
-[[nodiscard]] std::string DescribeRejections(const Uptake& uptake);
-// Returns "web-1, web-2, web-3 and 7 more".
-[[nodiscard]] std::string ListSomeNames(const std::vector<std::string>& names);
-// Returns "NOTE (proposed by ann, released by bob)" without the unknown parts, within the limit of
-// a note.
-[[nodiscard]] std::string MakePromotionNote(const client::Release& release);
+// Without a prefix, it returns the reports on all configs. They are sorted by prefix and name.
+[[nodiscard]] Result<std::vector<releases::InstanceReport>> ReadReports(
+    const client::Client& client, const std::string& prefix);
 
-[[nodiscard]] JsonObject UptakeJson(const Uptake& uptake);
+[[nodiscard]] std::vector<client::Change> ToChanges(
+    const std::string& prefix,
+    const google::protobuf::RepeatedPtrField<api::ConfigChange>& changes);
+[[nodiscard]] std::vector<releases::Release::Target> ToTargets(
+    const google::protobuf::RepeatedPtrField<api::ReleaseTarget>& targets);
+
+// Returns "zone=a,tier=web".
+[[nodiscard]] std::string DescribeLabels(const releases::Labels& labels);
+// Returns "10% of the instances, and all instances with zone=a".
+[[nodiscard]] std::string DescribeTargets(const std::vector<releases::Release::Target>& targets);
+[[nodiscard]] std::string CountInstances(int64_t count);
+// Returns "a, b, c and 7 more".
+[[nodiscard]] std::string ListSomeNames(const std::vector<std::string>& names);
+// Returns its text with the names of some instances. Each of their reasons takes a further line.
+[[nodiscard]] std::string DescribeObjection(const api::ReleaseObjection& objection);
+// Ends each objection with a line break.
+[[nodiscard]] std::string DescribeObjections(const api::ReleaseUptake& uptake);
+[[nodiscard]] JsonObject UptakeJson(const api::ReleaseUptake& uptake);
 
 }  // namespace keel::ctl

@@ -1,6 +1,6 @@
 // The formats of releases. The fixed values are the examples of the design page, which the
 // libraries of all languages share.
-#include "keel/releases.h"
+#include "releases/records.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 
-namespace keel::client {
+namespace keel::releases {
 namespace {
 
 TEST(ConfigVersion, NamesTheContents) {
@@ -22,7 +22,7 @@ TEST(Releases, KeysFollowTheLayout) {
   EXPECT_EQ(DraftKey("shop/"), "__keel/drafts/shop/");
   EXPECT_EQ(ReleaseKey("shop/"), "__keel/releases/shop/");
   EXPECT_EQ(CandidatePrefix("shop/"), "__keel/candidates/shop/");
-  EXPECT_EQ(ReportKey("shop/", LeaseId(0x7e4d)), "__keel/instances/shop/@7e4d");
+  EXPECT_EQ(ReportKey("shop/", 0x7e4d), "__keel/instances/shop/@7e4d");
   EXPECT_TRUE(CheckConfigPrefix("shop/").ok());
   EXPECT_FALSE(CheckConfigPrefix("shop").ok());
   EXPECT_FALSE(CheckConfigPrefix("").ok());
@@ -75,6 +75,12 @@ TEST(Releases, ReadersIgnoreUnknownFieldsAndRefuseWrongTypes) {
   EXPECT_TRUE(Draft::Parse(R"({"deep": )" + deep + "}").has_value());
 }
 
+TEST(Releases, AReportNamesTheSettingsThatNeedARestart) {
+  const InstanceReport report{.prefix = "shop/", .needs_restart = {"server.port"}};
+  EXPECT_EQ(InstanceReport::Parse(report.Encode()), report);
+  EXPECT_EQ(InstanceReport::Parse(R"({"needs_restart": [1]})"), std::nullopt);
+}
+
 TEST(Releases, AReasonIsCutBetweenCharacters) {
   std::string reason = "\xff";
   for (int i = 0; i < 500; ++i) reason += "错";
@@ -93,4 +99,4 @@ TEST(Releases, LabelsAreNamesWithValues) {
 }
 
 }  // namespace
-}  // namespace keel::client
+}  // namespace keel::releases

@@ -1,5 +1,6 @@
 // Logins and permissions at the client API: who may call each method, and what becomes of open
 // streams when permissions change.
+#include <gmock/gmock.h>
 #include <google/protobuf/util/json_util.h>
 #include <gtest/gtest.h>
 
@@ -15,6 +16,7 @@
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/http.pb.h"
+#include "api/keel/releases.pb.h"
 #include "api/keel/session.pb.h"
 #include "api/keel/tables.pb.h"
 #include "api/v3electionpb/v3election.pb.h"
@@ -85,6 +87,11 @@ std::map<std::string, MethodRow> AllMethods() {
   table.set_name("a3");  // the same field has the name in all these requests
   for (const std::string name : {"Create", "Drop", "Verify", "Claim"})
     methods["/keel.api.Tables/" + name] = {Who::kAnn, Encode(table)};
+  api::ReleaseStepRequest step;  // Describe has the prefix in the same field
+  step.set_prefix("a/");
+  methods["/keel.api.Releases/Describe"] = {Who::kRoot, Encode(step)};
+  step.set_step(api::ReleaseStepRequest::ABORT);
+  methods["/keel.api.Releases/TakeStep"] = {Who::kRoot, Encode(step)};
   pb::AlarmRequest alarm;
   alarm.set_action(pb::AlarmRequest::DEACTIVATE);
   alarm.set_alarm(pb::NOSPACE);
@@ -213,6 +220,29 @@ TEST_F(EveryMethod, IsOpenOnlyToThoseWhoMayCallIt) {
         return CallAny(&cluster_, path, rows_[path], WithToken(client.token)).ToString();
       });
     }
+  }
+}
+
+TEST_F(EveryMethod, NamesTheUserAndTheKeyOfADenialOnlyOnRequest) {
+  const net::Metadata plain = As("bob");
+  net::Metadata detailed = plain;
+  detailed.Add({"keel-details", "true"});
+  for (const auto& [path, method] : DescribeAll(&cluster_)) {
+    const MethodRow& row = rows_[path];
+    if (row.who <= Who::kEveryUser) continue;
+    EXPECT_EQ(CallAny(&cluster_, path, row, plain).message(), kDenied.message()) << path;
+    const std::string text(CallAny(&cluster_, path, row, detailed).message());
+    const bool has_keys = row.who == Who::kAnn || path.starts_with("/keel.api.Releases/");
+    EXPECT_THAT(text, testing::MatchesRegex("etcdserver: permission denied: user \"bob\" " +
+                                            std::string(has_keys ? "may not .*a[1-3/].*"
+                                                                 : "needs the role root for .*")))
+        << path;
+  }
+  // A key cannot spell another error, and the size of a request makes no difference.
+  for (const size_t size : {1, 100'000}) {
+    EXPECT_EQ(cluster_.Put("no leader", std::string(size, 'v'), {.metadata = detailed}).status,
+              PermissionDenied(R"(etcdserver: permission denied: user "bob" may not write the )"
+                               R"(key "no\x20leader")"));
   }
 }
 

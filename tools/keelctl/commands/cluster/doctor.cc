@@ -18,11 +18,22 @@ namespace {
 
 // A user who may not read the reports of the instances gets no finding.
 void CheckInstances(const client::Client& client, std::vector<Finding>* findings) {
-  const auto reports = Rollout(&client, "").ReadReports();
+  const auto reports = ReadReports(client, "");
   if (!reports.ok()) return;
   std::vector<std::string> names;
-  for (const StoredReport& report : *reports) {
-    if (report.rejected.has_value()) names.push_back(report.instance.name + " of " + report.prefix);
+  std::vector<std::string> outdated;
+  for (const releases::InstanceReport& report : *reports) {
+    const std::string name = report.instance.name + " of " + report.prefix;
+    if (report.rejected.has_value()) names.push_back(name);
+    if (!report.needs_restart.empty()) outdated.push_back(name);
+  }
+  if (!outdated.empty()) {
+    findings->push_back(
+        {.severity = Finding::Severity::kWarning,
+         .name = "config-needs-restart",
+         .what = "these instances need a restart for their config: " + ListSomeNames(outdated),
+         .meaning = "they use older values of some settings, and have not tried the new ones",
+         .advice = "see the settings with `keelctl instances`, then restart one instance first"});
   }
   if (names.empty()) return;
   findings->push_back(

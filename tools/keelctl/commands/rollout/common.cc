@@ -1,13 +1,14 @@
 #include "tools/keelctl/commands/rollout/common.h"
 
+#include "keel/types.h"
+#include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 
-ExitCode RunWithRollout(
-    Context& context, PrefixNeed need,
-    const std::function<Status(const Rollout&, const client::Client&)>& command) {
+ExitCode RunWithRollout(Context& context, PrefixNeed need,
+                        const std::function<Status(Context&, const std::string& prefix)>& command) {
   std::vector<std::string> given = context.words();
   if (context.flags().Find("prefix") != nullptr && context.flags().IsSet("prefix")) {
     given.push_back(context.flags().Text("prefix"));
@@ -21,8 +22,7 @@ ExitCode RunWithRollout(
   }
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);
-  const auto client = MakeClientWithSession(context.calls().options());
-  const Status status = command(Rollout(client.get(), prefix), *client);
+  const Status status = command(context, prefix);
   if (status.ok()) return ExitCode::kSuccess;
   if (status.code() == Code::kPermissionDenied) {
     return context.Fail(ExitCode::kError,
@@ -36,6 +36,13 @@ ExitCode RunWithRollout(
   return context.Fail(
       ExitCode::kError,
       DescribeFailure(status) + ": the step may have taken effect; see keelctl rollout status");
+}
+
+Result<api::DescribeReleaseResponse> DescribeConfig(Context& context, const std::string& prefix) {
+  api::DescribeReleaseRequest request;
+  request.set_prefix(prefix);
+  return context.calls().Any<api::DescribeReleaseResponse>(method::kDescribeRelease, request,
+                                                           {.is_idempotent = true});
 }
 
 }  // namespace keel::ctl

@@ -1,6 +1,7 @@
 // rollout roles: the permissions that separate proposers from releasers.
 #include <algorithm>
 
+#include "releases/records.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/rollout/common.h"
@@ -13,21 +14,21 @@ namespace {
 std::vector<NewRole> ListRolloutRoles(const std::string& prefix) {
   using client::KeyRange;
   const auto promoted = KeyRange::Prefix(prefix);
-  const auto drafts = KeyRange::Prefix(client::DraftKey(prefix));
-  const auto releases = KeyRange::Prefix(client::ReleaseKey(prefix));
-  const auto candidates = KeyRange::Prefix(client::CandidatePrefix(prefix));
-  const auto reports = KeyRange::Prefix(client::kInstancesPrefix + prefix);
+  const auto drafts = KeyRange::Prefix(releases::DraftKey(prefix));
+  const auto release = KeyRange::Prefix(releases::ReleaseKey(prefix));
+  const auto candidates = KeyRange::Prefix(releases::CandidatePrefix(prefix));
+  const auto reports = KeyRange::Prefix(releases::kInstancesPrefix + prefix);
   // A releaser must see that no prefix around this one has a release.
-  std::vector<KeyRange> releaser_reads = ListOuterKeys(client::kReleasesPrefix, prefix);
-  releaser_reads.push_back(reports);
+  std::vector<KeyRange> releaser_reads = {reports};
+  for (const std::string& outer : releases::ListOuterPrefixes(prefix))
+    releaser_reads.push_back(KeyRange::One(releases::ReleaseKey(outer)));
   const std::string name = prefix.substr(0, prefix.size() - 1);
-  return {{name + "-proposer", {promoted, releases, candidates, reports}, {drafts}},
-          {name + "-releaser", releaser_reads, {promoted, drafts, releases, candidates}},
-          {name + "-instance", {promoted, releases, candidates}, {reports}}};
+  return {{name + "-proposer", {promoted, release, candidates, reports}, {drafts}},
+          {name + "-releaser", releaser_reads, {promoted, drafts, release, candidates}},
+          {name + "-instance", {promoted, release, candidates}, {reports}}};
 }
 
-Status CreateRolloutRoles(Context& context, const std::string& prefix,
-                          const client::Client& client) {
+Status CreateRolloutRoles(Context& context, const std::string& prefix) {
   std::string text;
   JsonArray json;
   for (const NewRole& role : ListRolloutRoles(prefix)) {
@@ -40,8 +41,8 @@ Status CreateRolloutRoles(Context& context, const std::string& prefix,
   }
   // Only the history can prove who has written a draft, which may wait for days.
   constexpr uint64_t kKeptDraftVersions = 10;
-  const client::History history(&client);
-  const std::string drafts = client::DraftKey(prefix);
+  const client::History history(&context.calls().client());
+  const std::string drafts = releases::DraftKey(prefix);
   KEEL_ASSIGN_OR_RETURN(const auto kept, FindKeptPrefix(history, drafts));
   const Status status =
       kept.has_value() ? Status()
@@ -61,10 +62,7 @@ Status CreateRolloutRoles(Context& context, const std::string& prefix,
 }  // namespace
 
 ExitCode RunRolloutRoles(Context& context) {
-  return RunWithRollout(context, PrefixNeed::kRequired,
-                        [&](const Rollout& rollout, const client::Client& client) {
-                          return CreateRolloutRoles(context, rollout.prefix(), client);
-                        });
+  return RunWithRollout(context, PrefixNeed::kRequired, CreateRolloutRoles);
 }
 
 }  // namespace keel::ctl

@@ -1,6 +1,8 @@
 // rollout status and instances: the releases and drafts, and who runs what.
 #include <map>
 
+#include "base/text.h"
+#include "keel/kv.h"
 #include "keel/pages.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/rollout/common.h"
@@ -15,122 +17,124 @@ std::string DescribeField(const std::string& name, const std::string& value) {
   return value.empty() ? "" : "  " + name + ": " + Printable(value) + "\n";
 }
 
-std::string DescribeProblem(const Terminal& terminal, const Status& problem) {
-  return problem.ok()
-             ? ""
-             : terminal.Paint(Colour::kYellow, "! " + std::string(problem.message())) + "\n";
+std::string DescribeProblem(const Terminal& terminal, const std::string& problem) {
+  return problem.empty() ? "" : terminal.Paint(Colour::kYellow, "! " + problem) + "\n";
 }
 
 // Returns "promoted", "candidate" or "old".
-std::string NameVersion(const RolloutState& state, const std::string& promoted,
-                        const std::string& version) {
-  if (version == promoted) return "promoted";
-  return state.release.has_value() && version == state.release->version ? "candidate" : "old";
+std::string NameVersion(const api::DescribeReleaseResponse& config, const std::string& version) {
+  if (version == config.version()) return "promoted";
+  return config.has_release() && version == config.release().version() ? "candidate" : "old";
 }
 
 struct StatusScreen {
+  std::string prefix;
   std::string text;
   JsonObject json;
 };
 
-void AddVersions(const RolloutState& state, const std::vector<StoredReport>& reports,
-                 StatusScreen* screen) {
-  const std::string promoted = state.promoted.version();
-  std::map<std::string, size_t> counts;
-  size_t rejecting = 0;
-  for (const client::InstanceReport& report : reports) {
-    ++counts[report.version];
-    if (report.rejected.has_value() && report.rejected->version == promoted) ++rejecting;
+void AddVersions(const api::DescribeReleaseResponse& config,
+                 const std::vector<releases::InstanceReport>& reports, StatusScreen* screen) {
+  std::map<std::string, int64_t> counts;
+  std::map<std::string, int64_t> restarts;
+  int64_t rejecting = 0;
+  for (const releases::InstanceReport& report : reports) {
+    ++(report.needs_restart.empty() ? counts : restarts)[report.version];
+    if (report.rejected.has_value() && report.rejected->version == config.version()) ++rejecting;
   }
-  screen->text += "The promoted version of " + Printable(state.promoted.prefix) + " is " +
-                  promoted + ", with " + std::to_string(state.promoted.values.size()) + " keys.\n";
+  screen->text += "The promoted version of " + Printable(screen->prefix) + " is " +
+                  config.version() + ", with " + std::to_string(config.keys()) + " keys.\n";
   if (reports.empty()) screen->text += "  No running instance has loaded it.\n";
-  JsonObject versions;
-  for (const auto& [version, count] : counts) {
-    screen->text += "  " + Printable(version) + " (" + NameVersion(state, promoted, version) +
-                    ") runs on " + CountInstances(count) + ".\n";
-    versions.Unsigned(version, count);
-  }
+  const auto add_lines = [&](const auto& by_version, const std::string& words) {
+    JsonObject json;
+    for (const auto& [version, count] : by_version) {
+      screen->text += "  " + Printable(version) + " (" + NameVersion(config, version) + ") " +
+                      words + " " + CountInstances(count) + ".\n";
+      json.Unsigned(version, count);
+    }
+    return json.End();
+  };
+  screen->json.Text("prefix", screen->prefix).Text("version", config.version());
+  screen->json.Raw("instances_by_version", add_lines(counts, "runs on"));
+  screen->json.Raw("restarts_by_version", add_lines(restarts, "needs a restart of"));
   if (rejecting > 0) {
     screen->text += "  " + CountInstances(rejecting) +
                     " rejected the promoted version: see keelctl instances.\n";
   }
-  screen->json.Text("prefix", state.promoted.prefix)
-      .Text("version", promoted)
-      .Raw("instances_by_version", versions.End());
 }
 
-void AddRelease(const Terminal& terminal, const RolloutState& state, const Uptake& uptake,
+void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Release& release,
                 StatusScreen* screen) {
-  const client::Release& release = *state.release;
-  const std::vector<client::Change> changes = state.ChangesTo(state.candidate.values);
-  screen->text +=
-      "\nThe candidate " + Printable(release.version) + " goes to " + DescribeTargets(release) +
-      ".\n" + DescribeField("note", release.note) + DescribeField("proposed by", release.proposer) +
-      DescribeField("released by", release.releaser) + DiffText(terminal, changes) +
-      std::to_string(uptake.chosen) + " chosen: " + std::to_string(uptake.running) + " running, " +
-      std::to_string(uptake.silent.size()) + " waiting, " +
-      std::to_string(uptake.rejecting.size()) + " rejected" + DescribeRejections(uptake) + "\n";
-  screen->json.Raw("release", release.Encode())
+  const std::vector<client::Change> changes = ToChanges(screen->prefix, release.changes());
+  const api::ReleaseUptake& uptake = release.uptake();
+  const std::vector<releases::Release::Target> targets = ToTargets(release.targets());
+  screen->text += "\nThe candidate " + Printable(release.version()) + " goes to " +
+                  DescribeTargets(targets) + ".\n" + DescribeField("note", release.note()) +
+                  DescribeField("proposed by", release.proposer()) +
+                  DescribeField("released by", release.releaser()) + DiffText(terminal, changes) +
+                  "It runs on " + std::to_string(uptake.running()) + " of the " +
+                  std::to_string(uptake.chosen()) + " chosen instances.\n";
+  for (const api::ReleaseObjection& objection : uptake.objections())
+    screen->text += DescribeProblem(terminal, DescribeObjection(objection));
+  screen->text += DescribeProblem(terminal, release.problem());
+  screen->json
+      .Raw("release", JsonObject()
+                          .Text("version", release.version())
+                          .Text("targets", DescribeTargets(targets))
+                          .Text("note", release.note())
+                          .Text("proposer", release.proposer())
+                          .Text("releaser", release.releaser())
+                          .End())
       .Raw("changes", ChangesJson(changes))
-      .Raw("instances", UptakeJson(uptake).End());
+      .Raw("instances", UptakeJson(uptake).End())
+      .Text("problem", release.problem());
 }
 
-void AddDraft(const Terminal& terminal, const Rollout& rollout, const RolloutState& state,
-              const StoredConfig& stored, StatusScreen* screen) {
-  const client::Draft draft = client::Draft::Parse(stored.head->value).value_or(client::Draft());
-  const std::string id = client::ConfigFingerprint(stored.values);
-  const std::string proposer =
-      rollout.FindAuthor(stored.prefix, stored.head->mod_revision, draft.proposer);
-  const std::vector<client::Change> changes = state.ChangesTo(stored.values);
-  const Status problem = state.CheckDraft(stored);
-  screen->text += "\nThe draft has the id " + id + ".\n" + DescribeField("note", draft.note) +
-                  DescribeField("proposed by", proposer) + DiffText(terminal, changes) +
-                  DescribeProblem(terminal, problem);
+void AddDraft(const Terminal& terminal, const api::DescribeReleaseResponse::Draft& draft,
+              StatusScreen* screen) {
+  const std::vector<client::Change> changes = ToChanges(screen->prefix, draft.changes());
+  screen->text += "\nThe draft has the id " + draft.id() + ".\n" +
+                  DescribeField("note", draft.note()) +
+                  DescribeField("proposed by", draft.proposer()) + DiffText(terminal, changes) +
+                  DescribeProblem(terminal, draft.problem());
   screen->json.Raw("draft", JsonObject()
-                                .Text("id", id)
-                                .Text("note", draft.note)
-                                .Text("proposer", proposer)
+                                .Text("id", draft.id())
+                                .Text("note", draft.note())
+                                .Text("proposer", draft.proposer())
                                 .Raw("changes", ChangesJson(changes))
-                                .Text("problem", problem.message())
+                                .Text("problem", draft.problem())
                                 .End());
 }
 
-Status ShowOneConfig(Context& context, const Rollout& rollout) {
-  KEEL_ASSIGN_OR_RETURN(const RolloutState state, rollout.Read());
-  KEEL_ASSIGN_OR_RETURN(const auto reports, rollout.ReadReports());
-  const Result<StoredConfig> draft = rollout.ReadDraft();
-  if (draft.status().code() != Code::kPermissionDenied) KEEL_RETURN_IF_ERROR(draft.status());
-  const Terminal& terminal = context.terminal();
-  StatusScreen screen;
-  AddVersions(state, reports, &screen);
-  if (state.release.has_value())
-    AddRelease(terminal, state, rollout.CountUptake(*state.release, reports), &screen);
-  if (state.release_key.has_value()) {
-    const Status problem = state.CheckPromotable();
-    screen.text += DescribeProblem(terminal, problem);
-    screen.json.Text("problem", problem.message());
+Status ShowOneConfig(Context& context, const std::string& prefix) {
+  KEEL_ASSIGN_OR_RETURN(const auto config, DescribeConfig(context, prefix));
+  KEEL_ASSIGN_OR_RETURN(const auto reports, ReadReports(context.calls().client(), prefix));
+  StatusScreen screen{.prefix = prefix};
+  AddVersions(config, reports, &screen);
+  if (config.has_release()) {
+    AddRelease(context.terminal(), config.release(), &screen);
   } else {
     screen.text += "\nThere is no release.\n";
   }
-  if (draft.ok() && draft->head.has_value()) AddDraft(terminal, rollout, state, *draft, &screen);
+  if (config.has_draft()) AddDraft(context.terminal(), config.draft(), &screen);
   context.Out(WantsJson(context) ? screen.json.End() + "\n" : screen.text);
   return {};
 }
 
-Status ShowAllConfigs(Context& context, const client::Client& client) {
+Status ShowAllConfigs(Context& context) {
   Table table{.heading = {"PREFIX", "KIND", "VERSION", "GOES TO", "NOTE"}};
   JsonArray json;
-  for (const std::string family : {client::kReleasesPrefix, client::kDraftsPrefix}) {
-    const std::string kind = family == client::kDraftsPrefix ? "draft" : "release";
-    client::Pages pages = client::Kv(&client).List(client::KeyRange::Prefix(family));
+  for (const std::string family : {releases::kReleasesPrefix, releases::kDraftsPrefix}) {
+    const std::string kind = family == releases::kDraftsPrefix ? "draft" : "release";
+    client::Pages pages =
+        client::Kv(&context.calls().client()).List(client::KeyRange::Prefix(family));
     for (const client::KeyValue& kv : pages) {
       // A draft has the fields of a release that this table needs.
-      const auto found = kv.key.ends_with('/') ? client::Release::Parse(kv.value) : std::nullopt;
+      const auto found = kv.key.ends_with('/') ? releases::Release::Parse(kv.value) : std::nullopt;
       if (!found.has_value() || found->version.empty()) continue;
       const std::string prefix = kv.key.substr(family.size());
       table.rows.push_back({Printable(prefix), kind, Printable(found->version),
-                            DescribeTargets(*found),
+                            DescribeTargets(found->targets),
                             found->note.empty() ? "" : Printable(found->note)});
       json.Add(JsonObject()
                    .Text("prefix", prefix)
@@ -151,27 +155,37 @@ Status ShowAllConfigs(Context& context, const client::Client& client) {
   return {};
 }
 
-Status ShowInstances(Context& context, const Rollout& rollout, const client::Client& client) {
-  const auto reports = rollout.ReadReports();
-  if (reports.status().code() == Code::kPermissionDenied && rollout.prefix().empty()) {
+Status ShowInstances(Context& context, const std::string& prefix) {
+  const auto reports = ReadReports(context.calls().client(), prefix);
+  if (reports.status().code() == Code::kPermissionDenied && prefix.empty()) {
     return FailedPrecondition("you may not list the instances of all configs: name a prefix");
   }
   KEEL_RETURN_IF_ERROR(reports.status());
-  Table table{.heading = {"PREFIX", "INSTANCE", "LABELS", "VERSION", "REJECTED"}};
+  Table table{.heading = {"PREFIX", "INSTANCE", "LABELS", "VERSION", "PROBLEM"}};
   JsonArray json;
-  std::optional<RolloutState> state;
-  std::string promoted;
-  for (const client::InstanceReport& report : *reports) {
-    if (!state.has_value() || state->promoted.prefix != report.prefix) {
-      KEEL_ASSIGN_OR_RETURN(state, Rollout(&client, report.prefix).Read());
-      promoted = state->promoted.version();
+  const std::string* described = nullptr;
+  Result<api::DescribeReleaseResponse> config = api::DescribeReleaseResponse();
+  for (const releases::InstanceReport& report : *reports) {
+    if (described == nullptr || *described != report.prefix) {
+      described = &report.prefix;
+      config = DescribeConfig(context, report.prefix);
     }
-    const std::optional<client::Rejection>& rejected = report.rejected;
+    // The list is still useful if a config is invalid or too large, or if the server is etcd.
+    const Code code = config.status().code();
+    if (code != Code::kInvalidArgument && code != Code::kFailedPrecondition &&
+        code != Code::kUnimplemented)
+      KEEL_RETURN_IF_ERROR(config.status());
+    std::vector<std::string> problems;
+    if (report.rejected.has_value())
+      problems.push_back("rejected " + report.rejected->version + ": " + report.rejected->reason);
+    if (!report.needs_restart.empty())
+      problems.push_back("needs a restart for " + Join(report.needs_restart, ", "));
     table.rows.push_back(
         {Printable(report.prefix), Printable(report.instance.name),
          DescribeLabels(report.instance.labels),
-         Printable(report.version) + " (" + NameVersion(*state, promoted, report.version) + ")",
-         rejected.has_value() ? Printable(rejected->version + ": " + rejected->reason) : ""});
+         Printable(report.version) +
+             (config.ok() ? " (" + NameVersion(*config, report.version) + ")" : ""),
+         problems.empty() ? "" : Printable(Join(problems, "; "))});
     json.Add(report.Encode());
   }
   context.Out(WantsJson(context)   ? json.End() + "\n"
@@ -183,18 +197,14 @@ Status ShowInstances(Context& context, const Rollout& rollout, const client::Cli
 }  // namespace
 
 ExitCode RunRolloutStatus(Context& context) {
-  return RunWithRollout(context, PrefixNeed::kOptional,
-                        [&](const Rollout& rollout, const client::Client& client) {
-                          return rollout.prefix().empty() ? ShowAllConfigs(context, client)
-                                                          : ShowOneConfig(context, rollout);
-                        });
+  return RunWithRollout(
+      context, PrefixNeed::kOptional, [&](Context& /*same*/, const std::string& prefix) {
+        return prefix.empty() ? ShowAllConfigs(context) : ShowOneConfig(context, prefix);
+      });
 }
 
 ExitCode RunInstances(Context& context) {
-  return RunWithRollout(context, PrefixNeed::kOptional,
-                        [&](const Rollout& rollout, const client::Client& client) {
-                          return ShowInstances(context, rollout, client);
-                        });
+  return RunWithRollout(context, PrefixNeed::kOptional, ShowInstances);
 }
 
 }  // namespace keel::ctl

@@ -6,11 +6,11 @@
 #include "base/bytes.h"
 #include "base/fs/read_file.h"
 #include "base/text.h"
+#include "releases/records.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/setup/shared.h"
-#include "tools/keelctl/rollout/rollout.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/shell_command.h"
 
@@ -23,9 +23,9 @@ Result<NewRole> RoleOfApp(const FlagValues& flags, const std::string& name) {
   using client::KeyRange;
   NewRole role{.name = "app-" + name};
   for (const std::string& prefix : SplitList(Join(flags.All("prefix"), ","))) {
-    role.reads.push_back(KeyRange::Prefix(client::ReleaseKey(prefix)));
-    role.reads.push_back(KeyRange::Prefix(client::CandidatePrefix(prefix)));
-    role.writes.push_back(KeyRange::Prefix(client::kInstancesPrefix + prefix));
+    role.reads.push_back(KeyRange::Prefix(releases::ReleaseKey(prefix)));
+    role.reads.push_back(KeyRange::Prefix(releases::CandidatePrefix(prefix)));
+    role.writes.push_back(KeyRange::Prefix(releases::kInstancesPrefix + prefix));
     std::vector<KeyRange>& own = flags.Switch("read-only") ? role.reads : role.writes;
     own.push_back(KeyRange::Prefix(prefix));
     own.push_back(KeyRange::Prefix("__keel/locks/" + prefix));

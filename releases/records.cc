@@ -1,4 +1,4 @@
-#include "keel/releases.h"
+#include "releases/records.h"
 
 #include <openssl/sha.h>
 
@@ -8,9 +8,9 @@
 #include "base/bytes.h"
 #include "base/numbers.h"
 #include "base/text.h"
-#include "client/cpp/live/json_object.h"
+#include "releases/json_object.h"
 
-namespace keel::client {
+namespace keel::releases {
 
 namespace {
 
@@ -18,19 +18,6 @@ std::array<unsigned char, SHA256_DIGEST_LENGTH> Sha256Of(std::string_view bytes)
   std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
   SHA256(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), digest.data());
   return digest;
-}
-
-// Returns valid UTF-8 that fits into a report.
-std::string CutReason(std::string_view reason) {
-  std::string cut;
-  while (!reason.empty()) {
-    const CodePoint point = DecodeUtf8(reason);
-    const size_t size_before = cut.size();
-    AppendUtf8(&cut, point.value);
-    if (cut.size() > InstanceReport::kReasonBytesMax) return cut.substr(0, size_before);
-    reason.remove_prefix(point.bytes);
-  }
-  return cut;
 }
 
 bool HasLabel(const Instance& instance, const Labels::value_type& label) {
@@ -42,7 +29,6 @@ bool HasLabel(const Instance& instance, const Labels::value_type& label) {
 }  // namespace
 
 std::string ConfigVersion(const ConfigValues& values) {
-  constexpr size_t kVersionDigits = 12;
   return ConfigFingerprint(values).substr(0, kVersionDigits);
 }
 
@@ -81,6 +67,18 @@ Status AddLabels(std::string_view text, Labels* labels) {
   return {};
 }
 
+std::string CutText(std::string_view text, size_t bytes_max) {
+  std::string cut;
+  while (!text.empty()) {
+    const CodePoint point = DecodeUtf8(text);
+    const size_t size_before = cut.size();
+    AppendUtf8(&cut, point.value);
+    if (cut.size() > bytes_max) return cut.substr(0, size_before);
+    text.remove_prefix(point.bytes);
+  }
+  return cut;
+}
+
 std::string DraftKey(std::string_view prefix) { return kDraftsPrefix + std::string(prefix); }
 std::string ReleaseKey(std::string_view prefix) { return kReleasesPrefix + std::string(prefix); }
 std::string CandidatePrefix(std::string_view prefix) {
@@ -89,8 +87,16 @@ std::string CandidatePrefix(std::string_view prefix) {
 std::string ReportsPrefix(std::string_view prefix) {
   return kInstancesPrefix + std::string(prefix) + "@";
 }
-std::string ReportKey(std::string_view prefix, LeaseId lease) {
-  return ReportsPrefix(prefix) + HexNumber(lease.value());
+std::string ReportKey(std::string_view prefix, uint64_t lease) {
+  return ReportsPrefix(prefix) + HexNumber(lease);
+}
+
+std::vector<std::string> ListOuterPrefixes(std::string_view prefix) {
+  std::vector<std::string> outer;
+  for (size_t end = 1; end < prefix.size(); ++end) {
+    if (prefix[end - 1] == '/') outer.emplace_back(prefix.substr(0, end));
+  }
+  return outer;
 }
 
 int Instance::Bucket(std::string_view prefix) const {
@@ -161,7 +167,8 @@ std::optional<InstanceReport> InstanceReport::Parse(std::string_view json) {
     InstanceReport report{
         .prefix = object.Text("prefix"),
         .instance = {.name = object.Text("instance"), .labels = object.Texts("labels")},
-        .version = object.Text("version")};
+        .version = object.Text("version"),
+        .needs_restart = object.TextList("needs_restart")};
     if (object.Has("rejected")) {
       const JsonObject refusal = object.Object("rejected");
       report.rejected = {.version = refusal.Text("version"), .reason = refusal.Text("reason")};
@@ -176,9 +183,11 @@ std::string InstanceReport::Encode() const {
                          {"labels", instance.labels},
                          {"version", version}};
   if (rejected) {
-    json["rejected"] = {{"version", rejected->version}, {"reason", CutReason(rejected->reason)}};
+    json["rejected"] = {{"version", rejected->version},
+                        {"reason", CutText(rejected->reason, kReasonBytesMax)}};
   }
+  if (!needs_restart.empty()) json["needs_restart"] = needs_restart;
   return WriteJson(json);
 }
 
-}  // namespace keel::client
+}  // namespace keel::releases

@@ -10,9 +10,9 @@
 #include <string_view>
 #include <vector>
 
-#include "keel/releases.h"
+#include "releases/records.h"
 
-namespace keel::client {
+namespace keel::releases {
 
 // A field that is missing or null is empty. One of another type is empty too, and clears the flag
 // that all objects of a document share.
@@ -41,6 +41,19 @@ class JsonObject {
     for (const auto& item : field->items()) {
       if (item.value().is_string()) {
         texts[item.key()] = item.value().get<std::string>();
+      } else {
+        *is_valid_ = false;
+      }
+    }
+    return texts;
+  }
+  [[nodiscard]] std::vector<std::string> TextList(const char* name) const {
+    std::vector<std::string> texts;
+    const nlohmann::json* field = Find(name, &nlohmann::json::is_array);
+    if (field == nullptr) return texts;
+    for (const nlohmann::json& item : *field) {
+      if (item.is_string()) {
+        texts.push_back(item.get<std::string>());
       } else {
         *is_valid_ = false;
       }
@@ -88,4 +101,4 @@ auto ReadJsonObject(std::string_view text, const Read& read) {
   return json.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace);
 }
 
-}  // namespace keel::client
+}  // namespace keel::releases

@@ -1,0 +1,208 @@
+#include "server/api/release/config_reader.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/bytes.h"
+#include "kv/read/key_history.h"
+#include "server/api/translate/errors.h"
+
+namespace keel::server_api {
+
+namespace {
+
+constexpr size_t kConfigKeyOverheadBytes = 128;
+// The note of a promotion cuts longer names, and would lose the mark.
+constexpr size_t kClaimedNameBytesMax = 100;
+
+kv::KeyValue CopyEntry(const kv::RangeReader::Entry& entry, std::string_view value) {
+  return {.key = std::string(entry.key),
+          .value = std::string(value),
+          .create = entry.create,
+          .mod = entry.mod};
+}
+
+template <class Record>
+std::optional<Record> ParseRecord(std::string_view value) {
+  return value.size() <= kReleaseRecordBytesMax ? Record::Parse(value) : std::nullopt;
+}
+
+// Returns nothing if the history no longer has this write.
+Result<std::optional<std::string>> FindAuthor(const kv::ReadView& view, const kv::KeyValue& kv) {
+  const kv::KeyRange key{.begin = kv.key};
+  KEEL_ASSIGN_OR_RETURN(const kv::HistoryExtent extent, kv::HistoryExtent::Of(view, key));
+  kv::ChangePageReader reader(view, {.keys = key,
+                                     .start = {.revision = kv.mod},
+                                     .after = std::max(kv.mod.Prev(), extent.start.revision),
+                                     .extent = extent,
+                                     .changes_max = 1,
+                                     .value_bytes_max = 0});
+  while (!reader.done()) KEEL_RETURN_IF_ERROR(reader.Step().status());
+  if (reader.changes().empty()) return std::optional<std::string>();
+  return std::optional(reader.changes().front().origin.user);
+}
+
+}  // namespace
+
+std::vector<kv::KeyRange> ListOverlappingReleases(const std::string& prefix) {
+  std::vector<kv::KeyRange> ranges;
+  for (const std::string& outer : releases::ListOuterPrefixes(prefix))
+    ranges.push_back({.begin = releases::ReleaseKey(outer)});
+  ranges.push_back(kv::PrefixRange(releases::ReleaseKey(prefix)));
+  return ranges;
+}
+
+ConfigReader::ConfigReader(const kv::ReadView& view, Options options)
+    : view_(view), options_(std::move(options)) {
+  const std::string& prefix = options_.prefix;
+  const Parts& parts = options_.parts;
+  state_.prefix = prefix;
+  state_.revision = view.revision();
+  if (options_.target.has_value()) widened_.targets = {*options_.target};
+
+  Add({parts.release,
+       {.keys = {.begin = releases::ReleaseKey(prefix)}},
+       [this](const Entry& entry, std::string_view value) {
+         state_.release_key = CopyEntry(entry, value);
+         state_.release = ParseRecord<releases::Release>(value);
+         if (!state_.release.has_value()) return Status();
+         uptake_.emplace(state_.prefix, *state_.release);
+         for (const auto& target : state_.release->targets) widened_.targets.push_back(target);
+         return Status();
+       }});
+  if (parts.overlapping_releases != Need::kNo) {
+    for (const kv::KeyRange& keys : ListOverlappingReleases(prefix)) {
+      AddSearch(parts.overlapping_releases, keys, releases::kReleasesPrefix,
+                &state_.overlapping_release);
+    }
+  }
+  for (const std::string& outer : releases::ListOuterPrefixes(prefix)) {
+    AddSearch(parts.outer_drafts, {.begin = releases::DraftKey(outer)}, releases::kDraftsPrefix,
+              &state_.outer_draft);
+  }
+  AddConfig(parts.promoted, kv::PrefixRange(prefix), &state_.promoted);
+  AddConfig(parts.draft, kv::PrefixRange(releases::DraftKey(prefix)), &state_.draft);
+  AddConfig(parts.draft_record, {.begin = releases::DraftKey(prefix)}, &state_.draft);
+  AddConfig(parts.candidate, kv::PrefixRange(releases::CandidatePrefix(prefix)), &state_.candidate);
+  Add({parts.reports,
+       {.keys = kv::PrefixRange(releases::ReportsPrefix(prefix))},
+       std::bind_front(&ConfigReader::CountReport, this),
+       [this] {
+         if (uptake_.has_value()) state_.uptake = uptake_->Finish();
+         return Status();
+       }});
+}
+
+void ConfigReader::Add(Range range) {
+  range.request.skip_count = true;
+  if (range.need != Need::kNo) ranges_.push_back(std::move(range));
+}
+
+void ConfigReader::AddConfig(Need need, const kv::KeyRange& keys, StoredConfig* config) {
+  config->prefix = keys.begin;
+  const auto on_key = [this, config](const Entry& entry, std::string_view value) {
+    config->size_bytes += kConfigKeyOverheadBytes + entry.key.size() + value.size();
+    if (config->size_bytes > options_.config_bytes_max) {
+      return FailedPrecondition("the keys under " + QuoteValue(config->prefix) +
+                                " are too large for a release: choose a longer prefix, or delete "
+                                "some of them");
+    }
+    config->newest_put = std::max(config->newest_put, entry.mod);
+    if (!entry.lease.IsNone() || entry.expires_at_ms != 0) config->temporary_key = entry.key;
+    if (entry.key == config->prefix) {
+      config->head = CopyEntry(entry, value);
+    } else {
+      config->values.emplace_hint(config->values.end(), entry.key.substr(config->prefix.size()),
+                                  value);
+    }
+    return Status();
+  };
+  Add({need, {.keys = keys}, on_key, [this, config] {
+         config->id = releases::ConfigFingerprint(config->values);
+         config->version = config->id.substr(0, releases::kVersionDigits);
+         return config == &state_.draft ? ParseDraft() : Status();
+       }});
+}
+
+void ConfigReader::AddSearch(Need need, const kv::KeyRange& keys, std::string_view family,
+                             std::string* found) {
+  Add({need,
+       {.keys = keys, .limit = 1, .keys_only = true},
+       [family, found](const Entry& entry, std::string_view /*value*/) {
+         *found = entry.key.substr(family.size());
+         return Status();
+       }});
+}
+
+// A proposer can write any name into a draft.
+Status ConfigReader::ParseDraft() {
+  if (!state_.draft.head.has_value()) return {};
+  state_.draft_record = ParseRecord<releases::Draft>(state_.draft.head->value);
+  const auto author = FindAuthor(view_, *state_.draft.head);
+  if (!author.ok()) return ReadFailure(author.status());
+  if (author->has_value()) {
+    state_.draft_author = releases::CutText(**author, kClaimedNameBytesMax);
+  } else if (state_.draft_record.has_value() && !state_.draft_record->proposer.empty()) {
+    state_.draft_author =
+        releases::CutText(state_.draft_record->proposer, kClaimedNameBytesMax) + " (unverified)";
+  }
+  return {};
+}
+
+Status ConfigReader::CountReport(const Entry& entry, std::string_view value) {
+  const auto report = ParseRecord<releases::InstanceReport>(value);
+  if (!report.has_value() || report->prefix != state_.prefix) return {};
+  ++state_.instances;
+  if (options_.target.has_value() && widened_.Chooses(state_.prefix, report->instance))
+    ++state_.chosen_with_target;
+  if (!uptake_.has_value()) return {};
+  const Result<bool> is_settled = IsSettled(entry.create);
+  if (!is_settled.ok()) return ReadFailure(is_settled.status());
+  uptake_->Add(*report, *is_settled);
+  return {};
+}
+
+Result<bool> ConfigReader::IsSettled(Revision created) const {
+  if (created < state_.release_key->mod) return true;
+  // A report from before the compaction is at least as old as the oldest revision.
+  KEEL_ASSIGN_OR_RETURN(const auto origin, view_.OriginOf(std::max(created, view_.compacted())));
+  if (!origin.has_value()) return true;
+  const kv::LogClock& clock = view_.clock();
+  const uint64_t idle_ms = options_.now_ms - std::min(options_.now_ms, clock.time_ms);
+  return clock.elapsed_ms + idle_ms >= origin->elapsed_ms + kSettledReportAgeMs;
+}
+
+Result<size_t> ConfigReader::Step() {
+  const Range& range = ranges_.front();
+  if (!reader_.has_value()) {
+    const kv::KvError refused =
+        view_.auth().CheckKeys(options_.origin, range.request.keys, kv::AuthState::Access::kRead);
+    if (refused == kv::KvError::kPermissionDenied && range.need == Need::kIfPermitted) {
+      ranges_.pop_front();
+      return size_t{0};
+    }
+    KEEL_RETURN_IF_ERROR(StatusOf(refused));
+    reader_.emplace(view_, range.request, 0);
+  }
+  const kv::RangeReader::Step step = reader_->Next();
+  if (step == kv::RangeReader::Step::kWorking) return size_t{0};
+  if (step == kv::RangeReader::Step::kKey) {
+    const Result<std::string_view> value =
+        range.request.keys_only ? std::string_view() : reader_->ReadValue();
+    if (!value.ok()) return ReadFailure(value.status());
+    KEEL_RETURN_IF_ERROR(range.on_key(reader_->entry(), *value));
+    return value->size() + kConfigKeyOverheadBytes * widened_.targets.size();
+  }
+  if (!reader_->status().ok()) return ReadFailure(reader_->status());
+  KEEL_RETURN_IF_ERROR(StatusOf(reader_->error()));
+  if (range.on_end) KEEL_RETURN_IF_ERROR(range.on_end());
+  reader_.reset();
+  ranges_.pop_front();
+  return held_bytes();
+}
+
+size_t ConfigReader::held_bytes() const {
+  return state_.promoted.size_bytes + state_.draft.size_bytes + state_.candidate.size_bytes;
+}
+
+}  // namespace keel::server_api

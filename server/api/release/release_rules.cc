@@ -1,0 +1,448 @@
+#include "server/api/release/release_rules.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/text.h"
+#include "server/api/release/step_txn.h"
+#include "server/api/request/caller.h"
+
+namespace keel::server_api {
+
+namespace {
+
+using Need = ConfigReader::Need;
+using StepRequest = api::ReleaseStepRequest;
+using Target = releases::Release::Target;
+using releases::ConfigValues;
+
+// Each prefix around a release takes a compare.
+constexpr size_t kConfigPrefixBytesMax = 512;
+
+// ---- requests ----
+
+Status CheckReleasePrefix(const std::string& prefix) {
+  if (prefix.size() <= kConfigPrefixBytesMax) return releases::CheckConfigPrefix(prefix);
+  return InvalidArgument("the prefix of a config may have at most 512 bytes");
+}
+
+Result<Target> ReadTarget(const api::ReleaseTarget& message) {
+  if (message.percent() < 1 || message.percent() > 100)
+    return InvalidArgument("the percent of a target must be from 1 to 100");
+  Target target{.percent = message.percent()};
+  for (const api::ReleaseTarget::Label& label : message.labels()) {
+    if (!target.labels.emplace(label.name(), label.value()).second)
+      return InvalidArgument("a target may name each label only once");
+  }
+  return target;
+}
+
+void WriteTargets(const releases::Release& release,
+                  google::protobuf::RepeatedPtrField<api::ReleaseTarget>* messages) {
+  for (const Target& target : release.targets) {
+    api::ReleaseTarget* const message = messages->Add();
+    message->set_percent(target.percent);
+    for (const auto& [name, value] : target.labels) {
+      api::ReleaseTarget::Label* const label = message->add_labels();
+      label->set_name(name);
+      label->set_value(value);
+    }
+  }
+}
+
+Result<ConfigValues> MergeValues(const ConfigState& state, const StepRequest& request) {
+  if (!request.base().empty() && request.base() != state.promoted.version)
+    return ChangedMeanwhile();
+  ConfigValues values;
+  for (const api::ConfigValue& value : request.values()) {
+    if (value.name().empty() || !values.emplace(value.name(), value.value()).second)
+      return InvalidArgument("each value of a config needs a name of its own");
+  }
+  if (!request.prune()) values.insert(state.promoted.values.begin(), state.promoted.values.end());
+  if (values.empty()) return InvalidArgument("a config needs at least one key");
+  return values;
+}
+
+// ---- transactions ----
+
+// No revision is below zero, so its condition never holds. The check of schemas does not foresee
+// the result of a condition on a range, so it judges the writes.
+kv::TxnOp MakeTrial(const ConfigState& state, const ConfigChanges& changes) {
+  StepTxn trial(state.revision);
+  trial.RequireNoPutSince(kv::PrefixRange(state.prefix), Revision());
+  trial.Change(state.prefix, changes);
+  return trial.Take();
+}
+
+template <class Record>
+Status PutRecord(const std::string& key, const Record& record, StepTxn* txn) {
+  std::string value = record.Encode();
+  if (value.size() > kReleaseRecordBytesMax)
+    return InvalidArgument("the targets of a release may have at most 64 KiB: use fewer labels");
+  txn->Put(key, std::move(value));
+  return {};
+}
+
+std::string MakePromotionNote(const releases::Release& release, const std::string& note) {
+  constexpr size_t kNameBytesMax = 200;
+  std::vector<std::string> people;
+  if (!release.proposer.empty())
+    people.push_back("proposed by " + releases::CutText(release.proposer, kNameBytesMax));
+  if (!release.releaser.empty())
+    people.push_back("released by " + releases::CutText(release.releaser, kNameBytesMax));
+  const std::string end = people.empty() ? "" : " (" + Join(people, ", ") + ")";
+  std::string text = note.empty() ? release.note : note;
+  if (text.empty()) text = "release of version " + release.version;
+  return releases::CutText(text, kNoteBytesMax - end.size()) + end;
+}
+
+// ---- rules ----
+// The console translates these messages, and finds each by some of its words.
+
+Status CheckSeen(const StepRequest& request, Revision written) {
+  const auto seen = static_cast<uint64_t>(request.seen_revision());
+  return seen != 0 && written.value() > seen ? ChangedMeanwhile() : Status();
+}
+
+Status CheckHasDraft(const ConfigState& state) {
+  if (state.draft.head.has_value()) return {};
+  return FailedPrecondition(QuoteValue(state.prefix) + " has no draft: propose one first");
+}
+
+Status CheckHasRelease(const ConfigState& state) {
+  if (state.release_key.has_value()) return {};
+  return FailedPrecondition(QuoteValue(state.prefix) + " has no release: start one first");
+}
+
+Status CheckDraft(const ConfigState& state) {
+  KEEL_RETURN_IF_ERROR(CheckHasDraft(state));
+  const StoredConfig& draft = state.draft;
+  if (!state.draft_record.has_value() || state.draft_record->version != draft.version ||
+      draft.values.empty() || draft.newest_put > draft.head->mod) {
+    return FailedPrecondition("the keys of the draft were changed by hand: propose it again");
+  }
+  if (state.draft_record->base == state.promoted.version) return {};
+  return FailedPrecondition(
+      "the promoted keys were changed after the draft was made, and it would undo that change: "
+      "propose it again");
+}
+
+Status CheckRelease(const ConfigState& state) {
+  KEEL_RETURN_IF_ERROR(CheckHasRelease(state));
+  if (!state.release.has_value() || state.candidate.version != state.release->version) {
+    return FailedPrecondition(
+        "the keys of the release were changed by hand, so the instances ignore it: abort it, and "
+        "start again");
+  }
+  if (state.promoted.version == state.release->base &&
+      state.promoted.newest_put <= state.release->base_revision) {
+    return {};
+  }
+  return FailedPrecondition(
+      "the promoted keys were changed after the release had started at revision " +
+      std::to_string(state.release_key->create.value()) +
+      ", and the candidate lacks that change: see their history, abort the release, and start "
+      "again");
+}
+
+// Returns an error unless the release may be widened or promoted.
+Status CheckAccepted(const ConfigState& state, const StepRequest& request) {
+  KEEL_RETURN_IF_ERROR(CheckHasRelease(state));
+  KEEL_RETURN_IF_ERROR(CheckSeen(request, state.release_key->mod));
+  KEEL_RETURN_IF_ERROR(CheckRelease(state));
+  for (const api::ReleaseObjection& objection : state.uptake->objections()) {
+    if (std::ranges::count(request.overruled(), objection.kind()) != 0) continue;
+    return FailedPrecondition("not all chosen instances are known to run the candidate: " +
+                              objection.text());
+  }
+  return {};
+}
+
+bool Includes(const Target& wide, const Target& narrow) {
+  return wide.percent >= narrow.percent && std::ranges::includes(narrow.labels, wide.labels);
+}
+
+// ---- steps ----
+
+class StepPlanner {
+ public:
+  StepPlanner(const ConfigState& state, const StepRequest& request, const kv::Origin& origin)
+      : state_(state), request_(request), origin_(origin), txn_(state.revision) {
+    plan_.note = origin.note;
+  }
+
+  [[nodiscard]] Result<ReleasePlan> Plan() && {
+    KEEL_RETURN_IF_ERROR(AddStep());
+    kv::TxnOp txn = txn_.Take();
+    if (!txn.success.empty() && !request_.dry_run()) plan_.txn = std::move(txn);
+    plan_.response.set_instances(static_cast<int64_t>(state_.instances));
+    return std::move(plan_);
+  }
+
+ private:
+  Status AddStep() {
+    switch (request_.step()) {
+      case StepRequest::PROPOSE:
+        return Propose();
+      case StepRequest::WITHDRAW:
+        return Withdraw();
+      case StepRequest::START:
+        return Start();
+      case StepRequest::WIDEN:
+        return Widen();
+      case StepRequest::PROMOTE:
+        return Promote();
+      default:
+        return Abort();
+    }
+  }
+
+  Status Propose() {
+    KEEL_RETURN_IF_ERROR(CheckSeen(request_, state_.draft.newest_put));
+    if (!state_.outer_draft.empty()) {
+      return FailedPrecondition(
+          QuoteValue(state_.outer_draft) +
+          " has a draft, which covers these keys: start or withdraw it first");
+    }
+    KEEL_ASSIGN_OR_RETURN(const ConfigValues values, MergeValues(state_, request_));
+    KEEL_ASSIGN_OR_RETURN(const bool has_changes, Offer(values));
+    if (!has_changes) return {};
+    const std::optional<releases::Draft>& old = state_.draft_record;
+    const bool is_own =
+        old.has_value() ? old->proposer == origin_.user : state_.draft.values.empty();
+    if (!is_own && !request_.replaces_other_draft()) {
+      return FailedPrecondition("a draft" +
+                                (old.has_value() ? " by " + QuoteValue(state_.draft_author) : "") +
+                                " exists: review it, and then withdraw or replace it");
+    }
+    const releases::Draft draft{.version = plan_.response.version(),
+                                .base = state_.promoted.version,
+                                .note = origin_.note,
+                                .proposer = origin_.user};
+    txn_.RequireUnchanged(state_.draft);
+    txn_.Change(state_.draft.prefix, DiffConfigs(state_.draft.values, values));
+    return PutRecord(state_.draft.prefix, draft, &txn_);
+  }
+
+  Status Withdraw() {
+    KEEL_RETURN_IF_ERROR(CheckHasDraft(state_));
+    KEEL_RETURN_IF_ERROR(CheckSeen(request_, state_.draft.head->mod));
+    plan_.response.set_version(state_.draft_record.value_or(releases::Draft()).version);
+    txn_.RequireUnchanged(*state_.draft.head);
+    txn_.Delete(kv::PrefixRange(state_.draft.prefix));
+    return {};
+  }
+
+  Status Start() {
+    if (!state_.overlapping_release.empty()) {
+      return FailedPrecondition(QuoteValue(state_.overlapping_release) +
+                                " has a release already: promote or abort it first");
+    }
+    if (!state_.promoted.temporary_key.empty()) {
+      return FailedPrecondition(
+          QuoteValue(state_.promoted.temporary_key) +
+          " has a lease or a TTL, which a release cannot keep: move such keys out of the config");
+    }
+    releases::Release release{.base = state_.promoted.version,
+                              .base_revision = state_.revision,
+                              .releaser = origin_.user};
+    KEEL_ASSIGN_OR_RETURN(const ConfigValues values, request_.draft_id().empty()
+                                                         ? MergeValues(state_, request_)
+                                                         : ReadDraft(&release));
+    KEEL_ASSIGN_OR_RETURN(const bool has_changes, Offer(values));
+    if (!has_changes) return {};
+    release.version = plan_.response.version();
+    release.note = plan_.note;
+    for (const kv::KeyRange& keys : ListOverlappingReleases(state_.prefix))
+      txn_.RequireCount(keys, 0);
+    txn_.RequireUnchanged(state_.promoted);
+    txn_.RequireUnchanged(state_.candidate);
+    txn_.Change(state_.candidate.prefix, DiffConfigs(state_.candidate.values, values));
+    if (!request_.draft_id().empty()) {
+      txn_.RequireUnchanged(state_.draft);
+      txn_.Delete(kv::PrefixRange(state_.draft.prefix));
+    }
+    return AddTarget(std::move(release));
+  }
+
+  Status Widen() {
+    KEEL_RETURN_IF_ERROR(CheckAccepted(state_, request_));
+    txn_.RequireUnchanged(*state_.release_key);
+    plan_.response.set_version(state_.release->version);
+    return AddTarget(*state_.release);
+  }
+
+  Status Promote() {
+    KEEL_RETURN_IF_ERROR(CheckAccepted(state_, request_));
+    api::ReleaseStepResponse& response = plan_.response;
+    response.set_version(state_.release->version);
+    response.set_chosen(state_.uptake->chosen());
+    WriteTargets(*state_.release, response.mutable_targets());
+    *response.mutable_changes() = DiffConfigs(state_.promoted.values, state_.candidate.values);
+    plan_.note = MakePromotionNote(*state_.release, origin_.note);
+    if (request_.dry_run()) plan_.trial = MakeTrial(state_, response.changes());
+    txn_.RequireUnchanged(*state_.release_key);
+    txn_.RequireUnchanged(state_.promoted);
+    txn_.RequireUnchanged(state_.candidate);
+    txn_.EndRelease(state_.prefix);
+    txn_.Change(state_.prefix, response.changes());
+    return {};
+  }
+
+  Status Abort() {
+    KEEL_RETURN_IF_ERROR(CheckHasRelease(state_));
+    const kv::KeyValue& key = *state_.release_key;
+    KEEL_RETURN_IF_ERROR(CheckSeen(request_, key.create));
+    plan_.response.set_version(state_.release.value_or(releases::Release()).version);
+    txn_.Require({.keys = {.begin = key.key},
+                  .target = kv::CompareTarget::kCreate,
+                  .number = key.create.value()});
+    txn_.EndRelease(state_.prefix);
+    return {};
+  }
+
+  // The releaser names the draft by its id, so a proposer cannot replace it after the review.
+  Result<ConfigValues> ReadDraft(releases::Release* release) {
+    KEEL_RETURN_IF_ERROR(CheckDraft(state_));
+    if (request_.draft_id() != state_.draft.id) {
+      return FailedPrecondition(
+          "the draft has another id, so it may have been replaced: review its changes again");
+    }
+    release->proposer = state_.draft_author;
+    if (plan_.note.empty())
+      plan_.note = releases::CutText(state_.draft_record->note, kNoteBytesMax);
+    return state_.draft.values;
+  }
+
+  // Describes new values in the response, and returns whether they differ from the promoted ones.
+  Result<bool> Offer(const ConfigValues& values) {
+    api::ReleaseStepResponse& response = plan_.response;
+    response.set_draft_id(releases::ConfigFingerprint(values));
+    response.set_version(response.draft_id().substr(0, releases::kVersionDigits));
+    *response.mutable_changes() = DiffConfigs(state_.promoted.values, values);
+    if (response.changes().empty()) return false;
+    // Versions are short enough for a proposer to make two alike, and instances would not switch.
+    if (response.version() == state_.promoted.version)
+      return FailedPrecondition("the values have the version of the promoted keys: change any one");
+    plan_.trial = MakeTrial(state_, response.changes());
+    return true;
+  }
+
+  Status AddTarget(releases::Release release) {
+    KEEL_ASSIGN_OR_RETURN(const Target target, ReadTarget(request_.target()));
+    const auto is_wider = [&](const Target& old) { return Includes(old, target) && old != target; };
+    if (std::ranges::any_of(release.targets, is_wider)) {
+      return FailedPrecondition(
+          "the candidate already goes to these instances: to give it to fewer, abort the release "
+          "and start again");
+    }
+    if (state_.chosen_with_target == 0 && request_.needs_instance()) {
+      return FailedPrecondition(
+          "waiting needs a chosen instance, but " +
+          (state_.instances == 0
+               ? "no running instance has loaded the prefix " + QuoteValue(state_.prefix)
+               : "the target chooses none of the " + std::to_string(state_.instances)));
+    }
+    std::erase_if(release.targets, [&](const Target& old) { return Includes(target, old); });
+    release.targets.push_back(target);
+    release.chosen = state_.chosen_with_target;
+    WriteTargets(release, plan_.response.mutable_targets());
+    plan_.response.set_chosen(static_cast<int64_t>(release.chosen));
+    return PutRecord(releases::ReleaseKey(state_.prefix), release, &txn_);
+  }
+
+  const ConfigState& state_;
+  const StepRequest& request_;
+  const kv::Origin& origin_;
+  StepTxn txn_;
+  ReleasePlan plan_;
+};
+
+}  // namespace
+
+Status ChangedMeanwhile() {
+  return Aborted(
+      "another client has changed the keys meanwhile, so nothing was written: look at them again");
+}
+
+Result<ConfigReader::Options> PlanRead(const api::DescribeReleaseRequest& request) {
+  KEEL_RETURN_IF_ERROR(CheckReleasePrefix(request.prefix()));
+  ConfigReader::Options options{.prefix = request.prefix(),
+                                .parts = {.promoted = Need::kYes,
+                                          .draft = Need::kIfPermitted,
+                                          .release = Need::kYes,
+                                          .candidate = Need::kYes,
+                                          .reports = Need::kIfPermitted}};
+  if (request.has_target()) {
+    KEEL_ASSIGN_OR_RETURN(options.target, ReadTarget(request.target()));
+  }
+  return options;
+}
+
+Result<ConfigReader::Options> PlanRead(const StepRequest& request) {
+  KEEL_RETURN_IF_ERROR(CheckReleasePrefix(request.prefix()));
+  const StepRequest::Step step = request.step();
+  if (step == StepRequest::NONE || !StepRequest::Step_IsValid(step))
+    return InvalidArgument("want the step PROPOSE, WITHDRAW, START, WIDEN, PROMOTE or ABORT");
+  const bool takes_draft = step == StepRequest::START && !request.draft_id().empty();
+  if (takes_draft && !request.values().empty())
+    return InvalidArgument("a release starts from a draft or from values, not from both");
+  const bool has_target = step == StepRequest::START || step == StepRequest::WIDEN;
+  const bool has_candidate = has_target || step == StepRequest::PROMOTE;
+  const bool proposes = step == StepRequest::PROPOSE;
+  const auto need = [](bool is_needed) { return is_needed ? Need::kYes : Need::kNo; };
+  // WITHDRAW and ABORT read no values, so they work whatever has become of those. A user who may
+  // not read an outer draft can spoil it, but nobody can start it then.
+  ConfigReader::Options options{
+      .prefix = request.prefix(),
+      .parts = {.promoted = need(has_candidate || proposes),
+                .draft = need(takes_draft || proposes),
+                .draft_record = need(step == StepRequest::WITHDRAW),
+                .outer_drafts = proposes ? Need::kIfPermitted : Need::kNo,
+                .release = need(has_candidate || step == StepRequest::ABORT),
+                .candidate = need(has_candidate),
+                .overlapping_releases = need(step == StepRequest::START),
+                .reports = need(has_candidate)}};
+  if (has_target) {
+    KEEL_ASSIGN_OR_RETURN(options.target, ReadTarget(request.target()));
+  }
+  return options;
+}
+
+api::DescribeReleaseResponse DescribeRelease(const ConfigState& state) {
+  api::DescribeReleaseResponse response;
+  response.set_version(state.promoted.version);
+  response.set_keys(static_cast<int64_t>(state.promoted.values.size()));
+  response.set_instances(static_cast<int64_t>(state.instances));
+  response.set_chosen_with_target(static_cast<int64_t>(state.chosen_with_target));
+  if (state.draft.head.has_value()) {
+    api::DescribeReleaseResponse::Draft* const draft = response.mutable_draft();
+    draft->set_id(state.draft.id);
+    draft->set_note(state.draft_record.value_or(releases::Draft()).note);
+    draft->set_proposer(state.draft_author);
+    *draft->mutable_changes() = DiffConfigs(state.promoted.values, state.draft.values);
+    draft->set_problem(std::string(CheckDraft(state).message()));
+  }
+  if (!state.release_key.has_value()) return response;
+  const releases::Release record = state.release.value_or(releases::Release());
+  api::DescribeReleaseResponse::Release* const release = response.mutable_release();
+  release->set_version(record.version);
+  WriteTargets(record, release->mutable_targets());
+  release->set_note(record.note);
+  release->set_proposer(record.proposer);
+  release->set_releaser(record.releaser);
+  *release->mutable_changes() = DiffConfigs(state.promoted.values, state.candidate.values);
+  release->set_problem(std::string(CheckRelease(state).message()));
+  if (state.uptake.has_value()) *release->mutable_uptake() = *state.uptake;
+  release->set_start_revision(static_cast<int64_t>(state.release_key->create.value()));
+  return response;
+}
+
+Result<ReleasePlan> PlanStep(const ConfigState& state, const StepRequest& request,
+                             const kv::Origin& origin) {
+  return StepPlanner(state, request, origin).Plan();
+}
+
+}  // namespace keel::server_api

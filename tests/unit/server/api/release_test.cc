@@ -1,0 +1,116 @@
+// Tests the rules of releases that depend on time or on races. tests/system/keelctl/rollout_test.py
+// has the others.
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include <set>
+#include <string>
+
+#include "api/keel/releases.pb.h"
+#include "releases/records.h"
+#include "tests/unit/server/api/keel_txn.h"
+
+namespace keel::api_test {
+namespace {
+
+using testing::HasSubstr;
+
+const std::string kReleaseStep = "/keel.api.Releases/TakeStep";
+const std::string kStartRelease =
+    "step: START values { name: 'limit' value: '6' } target { percent: 100 }";
+
+api::ReleaseStepRequest ParseStep(const std::string& text) {
+  api::ReleaseStepRequest request;
+  KEEL_CHECK(google::protobuf::TextFormat::ParseFromString("prefix: 'shop/' " + text, &request));
+  return request;
+}
+
+class ReleaseTest : public testing::Test {
+ protected:
+  Status Take(const std::string& text) {
+    return cluster_.Call<api::ReleaseStepResponse>(kReleaseStep, ParseStep(text)).status;
+  }
+  void Report(const std::string& key) {
+    const releases::InstanceReport report{.prefix = "shop/",
+                                          .instance = {.name = "web"},
+                                          .version = releases::ConfigVersion({{"limit", "6"}})};
+    ASSERT_TRUE(cluster_.Put("__keel/instances/shop/@" + key, report.Encode()).status.ok());
+  }
+  void Delete(const std::string& fields) {
+    ASSERT_TRUE(
+        CallTxn(&cluster_, "success { request_delete_range { " + fields + " } }").status.ok());
+  }
+
+  // Takes the step while another client puts a key, at each moment in turn. At least once the
+  // put comes between the step's read and its transaction, which must then fail.
+  void ExpectGuarded(const std::string& earlier, const std::string& step, const std::string& key) {
+    std::set<Code> results;
+    for (uint64_t delay_us = 0; !results.contains(Code::kOk); delay_us += 50) {
+      ASSERT_LT(delay_us, 100'000U) << step << " never succeeds";
+      Delete("key: '_' range_end: 't'");
+      ASSERT_TRUE(earlier.empty() || Take(earlier).ok());
+      Stream call(&cluster_, kReleaseStep, cluster_.FollowerAt());
+      call.Send(ParseStep(step));
+      call.CloseWrites();
+      cluster_.RunFor(delay_us);
+      const auto put = cluster_.Put(key, "other", {.at = cluster_.LeaderAt()});
+      ASSERT_TRUE(call.WaitDone());
+      api::ReleaseStepResponse response;
+      const bool is_later =
+          call.Next(&response) && response.header().revision() > put.response.header().revision();
+      if (!is_later) results.insert(call.log().status.code());
+    }
+    EXPECT_TRUE(results.contains(Code::kAborted)) << step << " misses " << key;
+  }
+
+  ApiCluster cluster_{{.members = 3}};
+};
+
+TEST_F(ReleaseTest, AStepFailsIfItsKeysChangeAfterItHasReadThem) {
+  for (const char* key : {"shop/other", "__keel/releases/shop/eu/", "__keel/candidates/shop/x"})
+    ExpectGuarded("", kStartRelease, key);
+  for (const char* key : {"shop/other", "__keel/releases/shop/", "__keel/candidates/shop/x"})
+    ExpectGuarded(kStartRelease, "step: PROMOTE", key);
+  ExpectGuarded(kStartRelease, "step: WIDEN target { percent: 100 }", "__keel/releases/shop/");
+  ExpectGuarded("", "step: PROPOSE values { name: 'limit' }", "__keel/drafts/shop/x");
+}
+
+TEST_F(ReleaseTest, AnInstanceThatKeepsRestartingNeverCounts) {
+  Report("0");
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  for (int start = 1; start < 10; ++start) {
+    Delete("key: '__keel/instances/shop/@" + std::to_string(start - 1) + "'");
+    Report(std::to_string(start));
+    cluster_.RunFor(20'000'000);
+    EXPECT_THAT(Take("step: PROMOTE").ToString(),
+                HasSubstr("1 of 1 chosen instances have stopped"));
+  }
+  cluster_.RunFor(11'000'000);
+  EXPECT_EQ(Take("step: PROMOTE"), Status());
+}
+
+TEST_F(ReleaseTest, FewerThanHalfOfTheInstancesMayStop) {
+  for (const char* key : {"a", "b", "c", "d"}) Report(key);
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  Delete("key: '__keel/instances/shop/@a'");
+  EXPECT_EQ(Take("step: PROMOTE dry_run: true"), Status());
+  Delete("key: '__keel/instances/shop/@b'");
+  EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("2 of 4 chosen instances have stopped"));
+  EXPECT_EQ(Take("step: PROMOTE overruled: STOPPED"), Status());
+}
+
+TEST_F(ReleaseTest, MalformedStepsAreRefused) {
+  for (const char* text :
+       {"", "step: PROPOSE", "step: PROPOSE values { value: 'x' }",
+        "step: START values { name: 'a' }",
+        "step: PROPOSE values { name: 'a' } values { name: 'a' }",
+        "step: START draft_id: 'x' values { name: 'a' } target { percent: 1 }",
+        "step: WIDEN target { percent: 101 }",
+        "step: WIDEN target { percent: 1 labels { name: 'a' } labels { name: 'a' } }"}) {
+    EXPECT_EQ(Take(text).code(), Code::kInvalidArgument) << text;
+  }
+}
+
+}  // namespace
+}  // namespace keel::api_test

@@ -54,6 +54,12 @@ Status CheckConfigPrefix(std::string_view prefix) {
                          ": the prefix of a config must end in /, such as shop/");
 }
 
+Status CheckReleasePrefix(std::string_view prefix) {
+  constexpr size_t kPrefixBytesMax = 512;
+  if (prefix.size() <= kPrefixBytesMax) return CheckConfigPrefix(prefix);
+  return InvalidArgument("the prefix of a release may have at most 512 bytes");
+}
+
 Status AddLabels(std::string_view text, Labels* labels) {
   for (const std::string& label : SplitList(text)) {
     const size_t equals = label.find('=');

@@ -31,6 +31,8 @@ inline constexpr size_t kVersionDigits = 12;
 
 // Returns OK, or INVALID_ARGUMENT if `prefix` cannot have a config.
 [[nodiscard]] Status CheckConfigPrefix(std::string_view prefix);
+// The same for a release, which takes a compare for each prefix around its own.
+[[nodiscard]] Status CheckReleasePrefix(std::string_view prefix);
 
 // Adds labels that are written as "zone=a,tier=web". Returns INVALID_ARGUMENT for any other text.
 [[nodiscard]] Status AddLabels(std::string_view text, Labels* labels);

@@ -74,7 +74,14 @@ std::optional<WriteReport> WriteTogether(const Kv& kv, std::vector<Change> chang
 }
 
 // A unique index would refuse an old row while a newer one in a later transaction has its value.
+// Changes that surely fit into one transaction keep the order of their keys.
 std::vector<Change> OrderDeletesFirst(std::vector<Change> changes) {
+  size_t size_bytes = 0;
+  for (const Change& change : changes) {
+    for (const auto* side : {&change.before, &change.after})
+      size_bytes += side->has_value() ? change.key.size() + (*side)->value.size() : 0;
+  }
+  if (changes.size() <= 128 && size_bytes < 400'000) return changes;
   std::ranges::stable_sort(changes, {}, [](const Change& change) {
     return !change.after.has_value() ? 0 : change.before.has_value() ? 1 : 2;
   });

@@ -102,7 +102,13 @@ void ConfigReader::AddConfig(Need need, const kv::KeyRange& keys, StoredConfig* 
   config->prefix = keys.begin;
   const auto on_key = [this, config](const Entry& entry, std::string_view value) {
     config->size_bytes += kConfigKeyOverheadBytes + entry.key.size() + value.size();
-    if (config->size_bytes > options_.config_bytes_max) {
+    config->is_too_large = config->size_bytes > options_.config_bytes_max;
+    // A proposer must not be able to hide the state of a running release.
+    if (config->is_too_large && config == &state_.draft) {
+      skips_rest_ = true;
+      return Status();
+    }
+    if (config->is_too_large) {
       return FailedPrecondition("the keys under " + QuoteValue(config->prefix) +
                                 " are too large for a release: choose a longer prefix, or delete "
                                 "some of them");
@@ -184,7 +190,8 @@ Result<size_t> ConfigReader::Step() {
     KEEL_RETURN_IF_ERROR(StatusOf(refused));
     reader_.emplace(view_, range.request, 0);
   }
-  const kv::RangeReader::Step step = reader_->Next();
+  const auto step =
+      std::exchange(skips_rest_, false) ? kv::RangeReader::Step::kEnd : reader_->Next();
   if (step == kv::RangeReader::Step::kWorking) return size_t{0};
   if (step == kv::RangeReader::Step::kKey) {
     const Result<std::string_view> value =

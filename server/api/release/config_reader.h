@@ -32,6 +32,7 @@ struct StoredConfig {
   Revision newest_put;
   std::string temporary_key;  // one with a lease or a TTL, if there is any
   size_t size_bytes = 0;
+  bool is_too_large = false;  // only for a draft, whose further values are then missing
 };
 
 // The parts that were not read are empty.
@@ -110,6 +111,7 @@ class ConfigReader {
   ConfigState state_;
   std::deque<Range> ranges_;
   std::optional<kv::RangeReader> reader_;  // of the first range
+  bool skips_rest_ = false;                // of that range
   std::optional<UptakeCounter> uptake_;
   releases::Release widened_;  // has the release's targets, and that of the options
 };

@@ -18,15 +18,7 @@ using StepRequest = api::ReleaseStepRequest;
 using Target = releases::Release::Target;
 using releases::ConfigValues;
 
-// Each prefix around a release takes a compare.
-constexpr size_t kConfigPrefixBytesMax = 512;
-
 // ---- requests ----
-
-Status CheckReleasePrefix(const std::string& prefix) {
-  if (prefix.size() <= kConfigPrefixBytesMax) return releases::CheckConfigPrefix(prefix);
-  return InvalidArgument("the prefix of a config may have at most 512 bytes");
-}
 
 Result<Target> ReadTarget(const api::ReleaseTarget& message) {
   if (message.percent() < 1 || message.percent() > 100)
@@ -113,14 +105,14 @@ Status CheckHasDraft(const ConfigState& state) {
 
 Status CheckHasRelease(const ConfigState& state) {
   if (state.release_key.has_value()) return {};
-  return FailedPrecondition(QuoteValue(state.prefix) + " has no release: start one first");
+  return FailedPrecondition(QuoteValue(state.prefix) + " has no release in progress");
 }
 
 Status CheckDraft(const ConfigState& state) {
   KEEL_RETURN_IF_ERROR(CheckHasDraft(state));
   const StoredConfig& draft = state.draft;
   if (!state.draft_record.has_value() || state.draft_record->version != draft.version ||
-      draft.values.empty() || draft.newest_put > draft.head->mod) {
+      draft.values.empty() || draft.is_too_large || draft.newest_put > draft.head->mod) {
     return FailedPrecondition("the keys of the draft were changed by hand: propose it again");
   }
   if (state.draft_record->base == state.promoted.version) return {};
@@ -176,7 +168,7 @@ class StepPlanner {
   [[nodiscard]] Result<ReleasePlan> Plan() && {
     KEEL_RETURN_IF_ERROR(AddStep());
     kv::TxnOp txn = txn_.Take();
-    if (!txn.success.empty() && !request_.dry_run()) plan_.txn = std::move(txn);
+    if (!txn.success.empty()) plan_.txn = std::move(txn);
     plan_.response.set_instances(static_cast<int64_t>(state_.instances));
     return std::move(plan_);
   }
@@ -201,6 +193,10 @@ class StepPlanner {
 
   Status Propose() {
     KEEL_RETURN_IF_ERROR(CheckSeen(request_, state_.draft.newest_put));
+    if (state_.draft.is_too_large) {
+      return FailedPrecondition("the keys under " + QuoteValue(state_.draft.prefix) +
+                                " are too large for a draft: delete them first");
+    }
     if (!state_.outer_draft.empty()) {
       return FailedPrecondition(
           QuoteValue(state_.outer_draft) +
@@ -340,10 +336,11 @@ class StepPlanner {
     }
     if (state_.chosen_with_target == 0 && request_.needs_instance()) {
       return FailedPrecondition(
-          "waiting needs a chosen instance, but " +
+          "nothing was written, because waiting needs a chosen instance, and " +
           (state_.instances == 0
                ? "no running instance has loaded the prefix " + QuoteValue(state_.prefix)
-               : "the target chooses none of the " + std::to_string(state_.instances)));
+               : "the target chooses none of the " + std::to_string(state_.instances) +
+                     " that run"));
     }
     std::erase_if(release.targets, [&](const Target& old) { return Includes(target, old); });
     release.targets.push_back(target);
@@ -368,7 +365,7 @@ Status ChangedMeanwhile() {
 }
 
 Result<ConfigReader::Options> PlanRead(const api::DescribeReleaseRequest& request) {
-  KEEL_RETURN_IF_ERROR(CheckReleasePrefix(request.prefix()));
+  KEEL_RETURN_IF_ERROR(releases::CheckReleasePrefix(request.prefix()));
   ConfigReader::Options options{.prefix = request.prefix(),
                                 .parts = {.promoted = Need::kYes,
                                           .draft = Need::kIfPermitted,
@@ -382,7 +379,7 @@ Result<ConfigReader::Options> PlanRead(const api::DescribeReleaseRequest& reques
 }
 
 Result<ConfigReader::Options> PlanRead(const StepRequest& request) {
-  KEEL_RETURN_IF_ERROR(CheckReleasePrefix(request.prefix()));
+  KEEL_RETURN_IF_ERROR(releases::CheckReleasePrefix(request.prefix()));
   const StepRequest::Step step = request.step();
   if (step == StepRequest::NONE || !StepRequest::Step_IsValid(step))
     return InvalidArgument("want the step PROPOSE, WITHDRAW, START, WIDEN, PROMOTE or ABORT");

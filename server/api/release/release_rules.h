@@ -23,7 +23,7 @@ namespace keel::server_api {
 struct ReleasePlan {
   // Writes nothing, but fails if the schemas or the permissions would refuse the promotion.
   std::optional<kv::TxnOp> trial;
-  std::optional<kv::TxnOp> txn;
+  std::optional<kv::TxnOp> txn;  // also for a dry run
   std::string note;
   api::ReleaseStepResponse response;
 };

@@ -30,6 +30,7 @@ void UptakeCounter::Add(const releases::InstanceReport& report, bool is_settled)
   if (report.version != release_.version) return Object(Objection::WAITING, name, "");
   if (!report.needs_restart.empty())
     return Object(Objection::NEEDS_RESTART, name, Join(report.needs_restart, ", "));
+  if (!is_settled) return Object(Objection::STARTING, name, "");
   ++running_;
 }
 
@@ -54,6 +55,12 @@ api::ReleaseUptake UptakeCounter::Finish() const {
     objections[Objection::STOPPED].set_count(static_cast<int64_t>(stopped));
 
   api::ReleaseUptake uptake;
+  // The reports of a program that keeps crashing pile up before the first one has ended. A few new
+  // ones are normal in a large fleet.
+  if (const auto starting = objections.find(Objection::STARTING); starting != objections.end()) {
+    uptake.set_starting(starting->second.count());
+    if (2 * static_cast<uint64_t>(uptake.starting()) < release_.chosen) objections.erase(starting);
+  }
   uptake.set_chosen(static_cast<int64_t>(chosen_));
   uptake.set_running(static_cast<int64_t>(running_));
   uptake.set_stopped(static_cast<int64_t>(stopped));
@@ -66,11 +73,12 @@ api::ReleaseUptake UptakeCounter::Finish() const {
     } else if (kind == Objection::STOPPED) {
       objection.set_is_temporary(!are_too_few(chosen_));
       text = std::to_string(count) + " of " + std::to_string(release_.chosen) +
-             " chosen instances have stopped, perhaps because of the candidate";
-      if (chosen_ > settled_) {
-        text += "; " + CountInstances(chosen_ - settled_, "new ") + " will count after " +
-                std::to_string(kSettledReportAgeMs / 1'000) + " seconds of running";
-      }
+             " chosen instances have stopped" +
+             (objection.is_temporary() ? " or restarted" : ", perhaps because of the candidate");
+    } else if (kind == Objection::STARTING) {
+      objection.set_is_temporary(true);
+      text = CountInstances(count, "new ") + " must first run for " +
+             std::to_string(kSettledReportAgeMs / 1'000) + " seconds";
     } else if (kind == Objection::WAITING) {
       uptake.set_waiting(objection.count());
       objection.set_is_temporary(true);

@@ -153,7 +153,9 @@ void ReadReleaseStep(const api::ReleaseStepRequest& request, RequestSummary* sum
   using Step = api::ReleaseStepRequest;
   const std::string& prefix = request.prefix();
   summary->arguments = {{"prefix", prefix}, {"step", Step::Step_Name(request.step())}};
-  if (!releases::CheckConfigPrefix(prefix).ok()) return;
+  if (request.dry_run()) summary->arguments.emplace_back("dry_run", "true");
+  if (!request.overruled().empty()) summary->arguments.emplace_back("overrules", "true");
+  if (!releases::CheckReleasePrefix(prefix).ok()) return;
   const auto add = [&](kv::KeyRange keys, bool writes) {
     summary->keys.push_back({.keys = std::move(keys), .reads = true, .writes = writes});
   };
@@ -166,15 +168,24 @@ void ReadReleaseStep(const api::ReleaseStepRequest& request, RequestSummary* sum
   }
   if (step != Step::WITHDRAW && step != Step::ABORT)
     add(kv::PrefixRange(prefix), step == Step::PROMOTE);
+  if (step == Step::START || step == Step::WIDEN || step == Step::PROMOTE)
+    add(kv::PrefixRange(releases::ReportsPrefix(prefix)), false);
+  if (step != Step::START) return;
+  add(kv::PrefixRange(releases::ReleaseKey(prefix)), false);
+  for (const std::string& outer : releases::ListOuterPrefixes(prefix))
+    add({.begin = releases::ReleaseKey(outer)}, false);
 }
 
 void ReadReleaseDescription(const api::DescribeReleaseRequest& request, RequestSummary* summary) {
   const std::string& prefix = request.prefix();
   summary->arguments = {{"prefix", prefix}};
-  if (!releases::CheckConfigPrefix(prefix).ok()) return;
+  if (!releases::CheckReleasePrefix(prefix).ok()) return;
   for (const std::string& part : {prefix, releases::CandidatePrefix(prefix)})
     summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
   summary->keys.push_back({.keys = {.begin = releases::ReleaseKey(prefix)}, .reads = true});
+  // These two need no permission, so they come last, where no denial blames them.
+  for (const std::string& part : {releases::DraftKey(prefix), releases::ReportsPrefix(prefix)})
+    summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
 }
 
 }  // namespace

@@ -145,12 +145,15 @@ void TakeStep(const PartsPtr& parts, api::ReleaseStepRequest& message, const Cal
     if (!plan.ok()) return reply.Fail(plan.status());
     *plan->response.mutable_header() = reply.Header(state.revision);
     origin.note = plan->note;
+    const ViewPtr now = parts->context->view();
+    const auto authorise = [&](const std::optional<kv::TxnOp>& txn) {
+      return txn.has_value() ? StatusOf(kv::AuthoriseKeys(now->auth(), origin, *txn)) : Status();
+    };
+    if (Status why = authorise(plan->txn); !why.ok()) return reply.Fail(std::move(why));
+    if (request->dry_run()) plan->txn.reset();
     // Only a user who may write the keys can try them against the schemas.
-    if (request->step() == api::ReleaseStepRequest::PROPOSE && plan->trial.has_value() &&
-        kv::AuthoriseKeys(parts->context->view()->auth(), origin, *plan->trial) !=
-            kv::KvError::kNone) {
+    if (request->step() == api::ReleaseStepRequest::PROPOSE && !authorise(plan->trial).ok())
       plan->trial.reset();
-    }
     const auto step = std::make_shared<RunningStep>(
         RunningStep{parts, reply, origin, *std::move(plan), std::move(memory)});
     parts->context->client_thread().Post([step] { ContinueStep(step); });

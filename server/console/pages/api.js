@@ -7,7 +7,8 @@ import { encodeUtf8, fromBase64, number, t } from './text.js';
 
 const GATEWAY = new URL('../v3/', import.meta.url);
 const TIMEOUTS_MS = { 'console/cluster': 5000, other: 15_000 }; // the poll finds a frozen member; others outlast the server's timeouts
-const READS = /^console\/|\b(authenticate|changes|describe|get|kept|leases|list|range|snapshot|timetolive|watch)$/; // all other paths may write
+// All other paths may write.
+const READS = /^console\/|\b(authenticate|changes|describe|get|kept|leases|list|range|snapshot|timetolive|watch)$/;
 
 export const session = {
   isKeelctl: Boolean(profile),

@@ -95,6 +95,7 @@ export const CHINESE = {
   '{name} has a release. Its instances will not get this change, so abort it first.': '{name} 正在发布。参与发布的实例不会收到这次修改，请先中止发布。',
   'Chosen instances that can run it only after a restart: {count}': '已选中但需重启后才能运行此版本的实例：{count}',
   'Chosen instances that have not reported it yet: {count}': '已选中但尚未上报此版本的实例：{count}',
+  'Chosen instances that have started in the last 30 seconds: {count}': '已选中但在最近 30 秒内才启动的实例：{count}',
   'Chosen instances that have stopped, or have restarted in the last 30 seconds: {count}': '已选中但已停止或在最近 30 秒内重启过的实例：{count}',
   'Chosen instances that run it': '已在运行它的选中实例',
   'Clear the alarm': '解除告警',

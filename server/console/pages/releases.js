@@ -76,7 +76,8 @@ function releaseCard({ release, objections }, act, showChanges) {
     facts(
       [t('Candidate'), versionText(release.version ?? '')],
       [t('Targets'), [targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(targets.length - GROUPS_SHOWN_MAX)]],
-      uptake && [t('Chosen instances that run it'), t('{left} of {all}', { left: formatCount(uptake.running), all: formatCount(uptake.chosen) })],
+      uptake && [t('Chosen instances that run it'),
+        t('{left} of {all}', { left: formatCount(uptake.running), all: formatCount(uptake.chosen) })],
       person(t('Proposed by'), release.proposer), person(t('Started by'), release.releaser), noteFact(release.note)),
     showChanges(release.changes))));
 }

@@ -71,6 +71,7 @@ const OBJECTIONS = {
   STOPPED: (count) => t('Chosen instances that have stopped, or have restarted in the last 30 seconds: {count}', { count }),
   WAITING: (count) => t('Chosen instances that have not reported it yet: {count}', { count }),
   NEEDS_RESTART: (count) => t('Chosen instances that can run it only after a restart: {count}', { count }),
+  STARTING: (count) => t('Chosen instances that have started in the last 30 seconds: {count}', { count }),
 };
 
 // Returns the server's description of a config. A draft or release is missing if there is none.
@@ -78,7 +79,8 @@ export async function describe(prefix, target, signal) {
   const reply = await call('keel/releases/describe', { prefix: btoa(prefix), target }, signal);
   const objections = (reply.release?.uptake?.objections ?? [])
     .map((each) => ({ ...each, text: OBJECTIONS[each.kind]?.(formatCount(each.count)) ?? each.text }));
-  return { ...reply, prefix, revision: number(reply.header.revision), draft: toPart(reply.draft), release: toPart(reply.release), objections };
+  const [draft, release] = [reply.draft, reply.release].map(toPart);
+  return { ...reply, prefix, revision: number(reply.header.revision), draft, release, objections };
 }
 
 // Returns { prefix, config, reports, isPartial }, without the parts that the user may not read.

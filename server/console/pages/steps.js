@@ -91,7 +91,8 @@ export async function askToPropose(prefix) {
   const submit = async (form) => {
     await store();
     const list = [...values].map(([name, value]) => ({ name: btoa(name), value: btoa(value) }));
-    const step = await takeStep(config, 'PROPOSE', { values: list, prune: true, base: config.version, replaces_other_draft: true }, form.note);
+    const fields = { values: list, prune: true, base: config.version, replaces_other_draft: true };
+    const step = await takeStep(config, 'PROPOSE', fields, form.note);
     refuse(!step.is_written && t('Nothing has changed.'));
   };
   const title = t('Propose a change to {name}', { name: escapeBytes(prefix) });

@@ -88,7 +88,7 @@ def test_a_release_widens_and_is_promoted_in_one_revision(cluster):
     await_release(cluster)
     assert (contents(cluster, "shop/"), contents(cluster, "__keel/candidates/shop/")) == (OLD, wanted)
     assert as_json(cluster, "rollout", "status", "shop")["instances"] == {
-        "chosen": 1, "running": 0, "waiting": 1, "needing_restart": 0, "stopped": 0, "rejections": []}
+        "chosen": 1, "running": 0, "waiting": 1, "needing_restart": 0, "starting": 0, "stopped": 0, "rejections": []}
     report(cluster, "a", wanted, zone="a")
     assert "It runs on 1 instance," in process.communicate(timeout=120)[0]
     assert process.returncode == 0
@@ -165,7 +165,7 @@ def test_an_instance_that_needs_a_restart_holds_the_release_until_it_has_survive
     run(cluster, "del", "__keel/instances/shop/@a")
     fails(cluster, "1 of 1 chosen instances have stopped", "rollout", "promote", "shop/")
     report(cluster, "a", NEW, key="again")
-    assert "1 new instance will count after 30 seconds" in refusal(cluster, step="PROMOTE")
+    assert "1 new instance must first run for 30 seconds" in refusal(cluster, step="PROMOTE", overruled=["STOPPED"])
     assert "have stopped" in refusal(cluster, step="PROMOTE", overruled=["REJECTED", "WAITING", "NEEDS_RESTART"])
     run(cluster, "compaction", "now")
     assert "have stopped" in refusal(cluster, step="PROMOTE")
@@ -196,6 +196,17 @@ def test_a_release_can_be_aborted_whatever_has_become_of_its_keys(cluster):
     fails(cluster, "too large for a release", "rollout", "promote", "shop/")
     run(cluster, "rollout", "abort", "shop/")
     assert contents(cluster, "__keel/") == {}
+
+
+@pytest.mark.cluster(make=SteadyCluster, nodes=3)
+def test_an_abort_passes_a_frozen_member(cluster):
+    for member in cluster.members:
+        if member is not cluster.leader():
+            run(cluster, *start_arguments(cluster, NEW, "--percent=10"))
+            member.freeze()
+            run(cluster, "rollout", "abort", "shop/")
+            member.wake()
+            assert contents(cluster, "__keel/releases/") == {}
 
 
 def test_a_new_report_after_an_outage_is_no_crash(cluster):
@@ -339,6 +350,9 @@ def test_a_proposer_writes_only_drafts_and_the_history_names_both_people(cluster
     assert as_json(cluster, "rollout", "status", "shop/", *bob)["draft"]["proposer"] == "annie"
     run(cluster, *start(draft, bob))
     assert contents(cluster, "__keel/drafts/", *root) == {}
+    run(cluster, "role", "revoke-permission", "shop-releaser", "__keel/instances/shop/", "--prefix", *root)
+    fails(cluster, 'may not read all keys with the prefix "__keel/instances/shop/@"', "rollout", "promote", "shop/", "--force", *bob)
+    run(cluster, "rollout", "roles", "shop/", *root)
     for command in (["widen", "--percent=50"], ["promote"], ["abort"]):
         fails(cluster, "only a releaser", "rollout", *command, "shop/", *ann)
     run(cluster, "rollout", "promote", "shop/", *bob)

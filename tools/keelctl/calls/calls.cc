@@ -82,6 +82,7 @@ void Calls::Start(const std::string& endpoint, std::string_view method, std::str
       .retry = limits.is_idempotent ? client::Retry::kIdempotent : client::Retry::kUnsent,
       .timeout = ToMilliseconds(limits.timeout_us.value_or(options_.command_timeout_us))};
   if (options_.exactly_once && method == method::kKeelTxn) options.retry = client::Retry::kOnce;
+  if (method == method::kDescribeRelease) options.retry = client::Retry::kRead;
   // After a crash, a member describes itself only to those who know that its state may be old.
   if (method == method::kStatus || method == method::kMemberList) {
     options.metadata.emplace_back("keel-old-state", "true");

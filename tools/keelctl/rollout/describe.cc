@@ -85,8 +85,10 @@ std::string ListSomeNames(const std::vector<std::string>& names) {
 std::string DescribeObjection(const api::ReleaseObjection& objection) {
   constexpr size_t kDetailsShownMax = 10;
   std::map<std::string, std::vector<std::string>> names_by_detail;
-  for (const auto& instance : objection.instances())
-    names_by_detail[instance.detail()].push_back(instance.name());
+  for (const auto& instance : objection.instances()) {
+    std::vector<std::string>& names = names_by_detail[instance.detail()];
+    if (std::ranges::count(names, instance.name()) == 0) names.push_back(instance.name());
+  }
   std::string text = objection.text() + (names_by_detail.empty() ? "" : ":");
   size_t details = 0;
   for (const auto& [detail, names] : names_by_detail) {
@@ -119,6 +121,7 @@ JsonObject UptakeJson(const api::ReleaseUptake& uptake) {
       .Unsigned("running", uptake.running())
       .Unsigned("waiting", uptake.waiting())
       .Unsigned("needing_restart", uptake.needing_restart())
+      .Unsigned("starting", uptake.starting())
       .Unsigned("stopped", uptake.stopped())
       .Raw("rejections", rejections.End());
 }

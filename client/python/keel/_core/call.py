@@ -116,7 +116,7 @@ class Retrier:
             return
         elif call.method.writes and call.session is None:
             return  # The second copy could take effect long after the first.
-        other = self._engine.members.pick_another(now, {each.id for each in self._running.values()})
+        other = self._engine.members.pick_another(now, self._running.values())
         if other is None or other is member:
             return
         if member.is_silent:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import random
 import time
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Iterable
 
 from .._settings import Address
 
@@ -113,9 +113,11 @@ class Members:
 
         return min(self.voters() or self.all[:1], key=rank)
 
-    def pick_another(self, now: float, taken: Container[int]) -> Member | None:
-        """Returns a healthy member whose id is not taken."""
-        free = [each for each in self.voters() if each.is_up(now) and each.id not in taken]
+    def pick_another(self, now: float, taken: Collection[Member]) -> Member | None:
+        """Returns a healthy member that is not taken, also under another address."""
+        ids = {each.id for each in taken if each.id}  # No id is known before the login.
+        up = [each for each in self.voters() if each.is_up(now)]
+        free = [each for each in up if each not in taken and each.id not in ids]
         if self.leader in free:
             return self.leader
         return random.choice(free) if free else None

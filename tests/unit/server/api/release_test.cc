@@ -90,10 +90,39 @@ TEST_F(ReleaseTest, AnInstanceThatKeepsRestartingNeverCounts) {
   EXPECT_EQ(Take("step: PROMOTE"), Status());
 }
 
+TEST_F(ReleaseTest, NewReportsHoldAReleaseBackWhileThatOfTheCrashedProgramLasts) {
+  Report("first");
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  Report("second");
+  EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("1 new instance must first run"));
+  // The same holds if the step has chosen nobody.
+  Delete("key: '_' range_end: 't'");
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  Report("late");
+  EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("1 new instance must first run"));
+}
+
+TEST_F(ReleaseTest, AHugeDraftDoesNotHideTheRelease) {
+  ASSERT_TRUE(Take(kStartRelease).ok());
+  ASSERT_TRUE(Take("step: PROPOSE values { name: 'limit' value: '7' }").ok());
+  for (int i = 0; i < 50; ++i) {
+    ASSERT_TRUE(cluster_.Put("__keel/drafts/shop/" + std::to_string(i), std::string(100'000, 'x'))
+                    .status.ok());
+  }
+  api::DescribeReleaseRequest request;
+  request.set_prefix("shop/");
+  const auto described =
+      cluster_.Call<api::DescribeReleaseResponse>("/keel.api.Releases/Describe", request);
+  EXPECT_TRUE(described.response.release().has_uptake()) << described.status;
+  EXPECT_THAT(described.response.draft().problem(), HasSubstr("changed by hand"));
+  EXPECT_EQ(Take("step: WITHDRAW"), Status());
+}
+
 TEST_F(ReleaseTest, FewerThanHalfOfTheInstancesMayStop) {
   for (const char* key : {"a", "b", "c", "d"}) Report(key);
   ASSERT_TRUE(Take(kStartRelease).ok());
   Delete("key: '__keel/instances/shop/@a'");
+  Report("new");
   EXPECT_EQ(Take("step: PROMOTE dry_run: true"), Status());
   Delete("key: '__keel/instances/shop/@b'");
   EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("2 of 4 chosen instances have stopped"));

@@ -41,8 +41,7 @@ ExitCode RunWithRollout(Context& context, PrefixNeed need,
 Result<api::DescribeReleaseResponse> DescribeConfig(Context& context, const std::string& prefix) {
   api::DescribeReleaseRequest request;
   request.set_prefix(prefix);
-  return context.calls().Any<api::DescribeReleaseResponse>(method::kDescribeRelease, request,
-                                                           {.is_idempotent = true});
+  return context.calls().Any<api::DescribeReleaseResponse>(method::kDescribeRelease, request);
 }
 
 }  // namespace keel::ctl

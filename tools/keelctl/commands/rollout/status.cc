@@ -43,7 +43,8 @@ void AddVersions(const api::DescribeReleaseResponse& config,
     if (report.rejected.has_value() && report.rejected->version == config.version()) ++rejecting;
   }
   screen->text += "The promoted version of " + Printable(screen->prefix) + " is " +
-                  config.version() + ", with " + std::to_string(config.keys()) + " keys.\n";
+                  config.version() + ", with " + std::to_string(config.keys()) +
+                  (config.keys() == 1 ? " key.\n" : " keys.\n");
   if (reports.empty()) screen->text += "  No running instance has loaded it.\n";
   const auto add_lines = [&](const auto& by_version, const std::string& words) {
     JsonObject json;

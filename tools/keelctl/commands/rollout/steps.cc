@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/text.h"
+#include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/all.h"
@@ -171,6 +172,13 @@ Result<api::ReleaseUptake> AwaitUptake(Context& context, const std::string& pref
   return Cancelled("interrupted");
 }
 
+// Too few instances have stopped for an objection, but they may be the first.
+void WarnOfRestarts(const Context& context, const api::ReleaseUptake& uptake) {
+  if (uptake.stopped() == 0) return;
+  context.terminal().Note("Warning: " + CountInstances(uptake.stopped()) +
+                          " stopped since the last step: see keelctl instances.");
+}
+
 // Widens or promotes the release after the instances have had their say.
 Result<StepResponse> TakeStepIfAccepted(Context& context, StepRequest request) {
   if (context.flags().Switch("force")) {
@@ -193,6 +201,7 @@ Result<StepResponse> TakeStepIfAccepted(Context& context, StepRequest request) {
   }
   if (uptake.chosen() == 0)
     context.terminal().Note("Warning: no running instance has tried the candidate.");
+  WarnOfRestarts(context, uptake);
   return TakeStep(context, request);
 }
 
@@ -214,20 +223,33 @@ void PrintChanges(Context& context, const StepRequest& request, const StepRespon
   context.Out(DiffText(context.terminal(), ToChanges(request.prefix(), step.changes())));
 }
 
+// Ends the release that had started by this revision. The request cannot hit a later release, so it
+// is repeated at another member after a failure.
+Result<StepResponse> Abort(const CallsOptions& options, const std::string& prefix,
+                           int64_t seen_revision) {
+  StepRequest abort;
+  abort.set_prefix(prefix);
+  abort.set_step(StepRequest::ABORT);
+  abort.set_seen_revision(seen_revision);
+  const Result<StepResponse> step =
+      Calls(options).Any<StepResponse>(method::kTakeReleaseStep, abort, {.is_idempotent = true});
+  if (step.status().code() != Code::kFailedPrecondition ||
+      !step.status().message().ends_with("has no release in progress")) {
+    return step;
+  }
+  return FailedPrecondition(
+      "the release has ended, by an earlier attempt of this command or by somebody else");
+}
+
 // Aborts a release whose candidate has failed, and returns what became of it.
 std::string AbortFailed(Context& context, const std::string& prefix, int64_t seen_revision,
                         bool* is_aborted) {
   CallsOptions options = context.calls().options();
   options.note = "aborted by --wait";
-  StepRequest abort;
-  abort.set_prefix(prefix);
-  abort.set_step(StepRequest::ABORT);
-  abort.set_seen_revision(seen_revision);
-  const Status status = Calls(options).Any<StepResponse>(method::kTakeReleaseStep, abort).status();
+  const Status status = Abort(options, prefix, seen_revision).status();
   *is_aborted = status.ok();
   if (status.ok()) return "The release was aborted.";
-  return "The release could not be aborted (" + DescribeFailure(status) +
-         "): see keelctl rollout status.";
+  return "The abort has failed (" + DescribeFailure(status) + "): see keelctl rollout status.";
 }
 
 // Follows --wait for a release that has just been written, and prints the result.
@@ -259,9 +281,7 @@ Status FinishStep(Context& context, const StepRequest& request, const StepRespon
   }
   json.Raw("instances", UptakeJson(*uptake).End());
   if (uptake->objections().empty()) {
-    if (uptake->stopped() > 0)
-      context.terminal().Note("Warning: " + CountInstances(uptake->stopped()) +
-                              " stopped meanwhile.");
+    WarnOfRestarts(context, *uptake);
     PrintStep(context,
               "It runs on " + CountInstances(uptake->running()) + ", and none has rejected it.",
               json.Bool("aborted", false));
@@ -329,13 +349,23 @@ Status PromoteRelease(Context& context, const StepRequest& request) {
   return {};
 }
 
-Status EndReleaseOrDraft(Context& context, const StepRequest& request) {
-  KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStep(context, request));
-  PrintStep(context,
-            request.step() == StepRequest::ABORT
-                ? "Aborted the release. All instances return to the promoted version."
-                : "Deleted the draft.",
+Status AbortRelease(Context& context, const StepRequest& request) {
+  KEEL_ASSIGN_OR_RETURN(
+      const auto release,
+      client::Kv(&context.calls().client()).Get(releases::ReleaseKey(request.prefix())));
+  if (!release.has_value())
+    return FailedPrecondition(Quote(request.prefix()) + " has no release in progress");
+  KEEL_ASSIGN_OR_RETURN(const StepResponse step,
+                        Abort(context.calls().options(), request.prefix(),
+                              static_cast<int64_t>(release->create_revision.value())));
+  PrintStep(context, "Aborted the release. All instances return to the promoted version.",
             StepJson(request, step));
+  return {};
+}
+
+Status WithdrawDraft(Context& context, const StepRequest& request) {
+  KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStep(context, request));
+  PrintStep(context, "Deleted the draft.", StepJson(request, step));
   return {};
 }
 
@@ -391,11 +421,11 @@ ExitCode RunRolloutPromote(Context& context) {
 }
 
 ExitCode RunRolloutAbort(Context& context) {
-  return RunStep(context, StepRequest::ABORT, EndReleaseOrDraft);
+  return RunStep(context, StepRequest::ABORT, AbortRelease);
 }
 
 ExitCode RunRolloutWithdraw(Context& context) {
-  return RunStep(context, StepRequest::WITHDRAW, EndReleaseOrDraft);
+  return RunStep(context, StepRequest::WITHDRAW, WithdrawDraft);
 }
 
 }  // namespace keel::ctl

@@ -27,11 +27,9 @@ Status TransactionEndedError() {
 }  // namespace
 
 struct Transaction::State {
-  explicit State(AnyKv keys) : kv(std::move(keys)) {}
+  explicit State(Kv keys) : kv(std::move(keys)) {}
 
-  [[nodiscard]] const View& view() const {
-    return std::visit([](const auto& each) -> const View& { return each.view(); }, kv);
-  }
+  [[nodiscard]] const View& view() const { return kv.view(); }
   // Returns nothing if there is no timeout.
   [[nodiscard]] std::optional<Milliseconds> TimeLeft() const {
     if (view().timeout.count() == 0) return std::nullopt;
@@ -74,9 +72,7 @@ struct Transaction::State {
         *rows = is_committed ? TransactionEndedError() : workspace.Read(*read);
       }
     }
-    // ShardedKv needs one operation for itself.
-    const size_t reads_max = kFetchReadsMax - (std::holds_alternative<ShardedKv>(kv) ? 1 : 0);
-    if (failure.ok() && workspace.needs_fetch()) next = workspace.PlanFetch(reads_max);
+    if (failure.ok() && workspace.needs_fetch()) next = workspace.PlanFetch(kFetchReadsMax);
     if (next.has_value() && TimeLeft().value_or(Milliseconds(1)).count() <= 0) Fail(TimeoutError());
     if (failure.ok()) return next;
     *rows = failure;
@@ -96,18 +92,14 @@ struct Transaction::State {
   Operation Send(Txn txn, Done<Result<TxnResult>> done) const {
     const std::optional<Milliseconds> left = TimeLeft();
     const Milliseconds timeout = left ? std::max(*left, Milliseconds(1)) : Milliseconds(0);
-    return std::visit(
-        [&](const auto& each) {
-          return each.WithTimeout(timeout).StartCommit(std::move(txn), std::move(done));
-        },
-        kv);
+    return kv.WithTimeout(timeout).StartCommit(std::move(txn), std::move(done));
   }
 
   void OnReply(const Result<TxnResult>& reply) {
     const Status status = reply.status();
     if (workspace.needs_fetch()) {
       if (status.ok()) return workspace.OnFetched(*reply);
-      // The revision was compacted, or the keys have moved to another shard.
+      // The revision may have been compacted.
       if (status.code() != Code::kOutOfRange) return Fail(status);
       return NoteConflict("the revision of the transaction's reads is gone: try again");
     }
@@ -136,7 +128,7 @@ struct Transaction::State {
     return rows;
   }
 
-  const AnyKv kv;
+  const Kv kv;
   const std::chrono::steady_clock::time_point began = std::chrono::steady_clock::now();
   uint32_t conflicts = 0;
   bool has_timeout_per_call = false;
@@ -195,7 +187,7 @@ int64_t Number::value() const {
   return state_->value.value_or(0);
 }
 
-Transaction::Transaction(AnyKv kv) : state_(std::make_shared<State>(std::move(kv))) {}
+Transaction::Transaction(Kv kv) : state_(std::make_shared<State>(std::move(kv))) {}
 
 Transaction::Rows Transaction::ReadStored(const internal::ReadRequest& request) {
   return state_->Run(&request);

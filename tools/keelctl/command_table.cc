@@ -332,13 +332,6 @@ constexpr auto kCopyCommands = std::to_array<Command>({
      RunStandbyPromote},
     {"make-mirror", "[options] <destination>",
      "Copies keys to another cluster and keeps them up to date", "", kMirrorFlags, RunMakeMirror},
-    {"shard add",
-     "<prefix> <endpoints>",
-     "Adds a cluster to the shards, and moves keys to it",
-     kShardDetails,
-     {},
-     RunShardAdd},
-    {"shard list", "<prefix>", "Lists the shards with their numbers of keys", "", {}, RunShardList},
 });
 
 constexpr auto kAuthCommands = std::to_array<Command>({
@@ -407,7 +400,7 @@ constexpr auto kSections = std::to_array<Section>({
     {"Config and services", kConfigCommands},
     {"Members and maintenance", kClusterCommands},
     {"Backup and recovery", kBackupCommands},
-    {"Migration, standbys and shards", kCopyCommands},
+    {"Migration and standbys", kCopyCommands},
     {"TLS, users and roles", kAuthCommands},
     {"About keelctl", kAboutCommands},
 });
@@ -428,7 +421,6 @@ constexpr auto kGroups = std::to_array<Group>({
     {"archive", "The continuous archive"},
     {"standby", "A second cluster that follows the first"},
     {"switchover", "The steps after migrate --switch"},
-    {"shard", "The clusters over which ShardedKv spreads keys"},
     {"check", "Checks of the cluster's properties"},
     {"app", "The access of applications"},
     {"auth", "Enable or disable authentication"},

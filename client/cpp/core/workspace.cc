@@ -10,7 +10,7 @@ namespace keel::client {
 
 namespace {
 
-// This is below a server's default limit of 128 operations, of which ShardedKv needs one.
+// This leaves one of a server's default limit of 128 operations for the writes.
 constexpr size_t kConditionsMax = 127;
 // Up to this size of all values, a commit may contain a value twice.
 constexpr size_t kRepeatedValuesBytesMax = size_t{64} << 10;

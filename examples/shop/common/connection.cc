@@ -76,7 +76,7 @@ void RepeatAtStart(const std::string& name, const std::function<keel::Status()>&
   }
 }
 
-Async<> RunTransaction(client::AnyKv kv, std::function<Async<>(Transaction&)> work) {
+Async<> RunTransaction(client::Kv kv, std::function<Async<>(Transaction&)> work) {
   int attempts = 0;
   const auto counted = [&](Transaction& txn) {
     if (++attempts > 1) ++Metric("shop_conflicts_total");

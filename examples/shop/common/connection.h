@@ -48,7 +48,7 @@ void CreateAtStart(const TableOrQueue& table, Settings... settings) {
 }
 
 // Calls AsyncTransact(), counts the conflicts, and throws if it fails.
-Async<> RunTransaction(client::AnyKv kv, std::function<Async<>(Transaction&)> work);
+Async<> RunTransaction(client::Kv kv, std::function<Async<>(Transaction&)> work);
 
 // Calls `on_change` for each change below the prefix, for as long as the process runs. It passes an
 // event with an empty key at first, and whenever changes may have been missed.

@@ -33,7 +33,7 @@ class Books:
             return False
         home = {key: value for prefix in ("order/", "payment/", "bank/", "user/mails/", "__keel/counters/order/")
                 for key, value in shop.home.read(prefix).items()}
-        self.orders_by_shard = [list(cluster.read("orders/data/").values()) for cluster in shop.clusters]
+        self.orders_by_shard = [list(cluster.read("orders/").values()) for cluster in shop.clusters]
         self.items = below(home, "order/items/")
         for name, item in self.items.items():
             item["sold"] = home.get(f"order/sold/{name}", 0)

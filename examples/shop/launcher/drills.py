@@ -4,6 +4,7 @@ ShopError if the shop breaks a promise."""
 import collections
 import concurrent.futures
 import itertools
+import json
 import random
 import signal
 import time
@@ -186,14 +187,17 @@ def backup(shop):
 
 
 def sharding(shop):
-    """Adds a second Keel cluster for the orders, and moves its share while customers buy."""
+    """Adds a second Keel cluster while customers buy. It gets the orders of all new customers."""
     second = shop.add_cluster()
     with Customers(shop) as customers:
         customers.wait_for_orders(per_customer=5)
         shop.report("joined", second.name)
-        print(shop.home.keelctl("shard", "add", "orders/", second.endpoints), end="")
+        shop.home.keelctl("put", "order/newest-shard", json.dumps({"endpoints": second.endpoints.split(",")}))
+        while second.count("orders/") == 0:
+            customers.wait_for_orders(per_customer=1)
         customers.wait_for_orders(per_customer=2)
-    print(shop.home.keelctl("shard", "list", "orders/"), end="")
+    for cluster in shop.clusters:
+        say(f"{cluster.name} has {cluster.count('orders/')} orders")
     books = close_books(shop, customers)
     require(all(books.orders_by_shard), "a cluster has no orders")
     require_no_failure(customers)

@@ -1,4 +1,9 @@
-// The orders of each user, which ShardedKv spreads over Keel clusters.
+// The orders of each user, which are in that user's shard.
+#include <boost/asio/post.hpp>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <memory>
+
 #include "base/numbers.h"
 #include "examples/shop/order/order.h"
 
@@ -11,30 +16,41 @@ constexpr Duration kStatusWait = 5s;
 // Waiting requests must leave room for those that buy something.
 constexpr int kWaitingRequestsMax = 500;
 
-client::ShardedKv OrderShards(Duration timeout) {
-  static const client::Shards shards(Keel(), [] {
-    client::Options options = KeelOptions();
-    options.prefix = "orders/";
-    return options;
-  }());
-  return client::ShardedKv(&shards, timeout);
+client::Kv OrdersIn(const client::Client* shard, Duration timeout) {
+  return client::Kv(shard, {.prefix = "orders/", .timeout = timeout});
+}
+
+// Returns when the key may have changed after the revision, or after the timeout.
+Async<> AwaitChange(const client::Client* shard, std::string key, keel::Revision after,
+                    Duration timeout) {
+  const auto timer = std::make_shared<boost::asio::steady_timer>(EventLoop(), timeout);
+  const auto wake = [weak = std::weak_ptr(timer)] {
+    if (const auto waiting = weak.lock()) waiting->cancel();
+  };
+  const client::Watcher watcher(shard, {.range = client::KeyRange::One(key), .start = after.Next()},
+                                {.prefix = "orders/"},
+                                [wake](const auto&) { boost::asio::post(EventLoop(), wake); });
+  boost::system::error_code cancelled;
+  co_await timer->async_wait(boost::asio::redirect_error(use_awaitable, cancelled));
 }
 
 }  // namespace
 
-Async<Json> ListOrders(const Request& request, Transaction& /*txn*/) {
-  Transaction shard(OrderShards(request.context.TimeLeft()));
+Async<Json> ListOrders(const Request& request, Transaction& txn) {
+  const client::Client* const cluster = co_await FindShard(txn, request.user.sub);
+  Transaction shard(OrdersIn(cluster, request.context.TimeLeft()));
   co_return co_await ListNewestFirst(request, shard, request.user.sub + "/");
 }
 
 // With `seen=N`, the reply waits until the order's sequence is above N, or for five seconds.
-Async<Json> GetOrder(const Request& request, Transaction& /*txn*/) {
+Async<Json> GetOrder(const Request& request, Transaction& txn) {
   const std::string key = request.user.sub + "/" + request.id;
   const auto seen = keel::ParseNumber<int64_t>(request.Parameter("seen"));
   const auto until = std::chrono::steady_clock::now() + kStatusWait;
   const Duration read_timeout = request.context.TimeLeft();
+  const client::Client* const cluster = co_await FindShard(txn, request.user.sub);
   while (true) {
-    Transaction shard(OrderShards(read_timeout));
+    Transaction shard(OrdersIn(cluster, read_timeout));
     const auto order = co_await shard.Get<Order>(key, kOrThrow);
     const auto left = std::chrono::floor<Duration>(until - std::chrono::steady_clock::now());
     if (!seen || left <= 0ms || (order && order->sequence > *seen))
@@ -43,9 +59,7 @@ Async<Json> GetOrder(const Request& request, Transaction& /*txn*/) {
     if (waiting == kWaitingRequestsMax)
       throw Error(429, "unavailable", "too many pages wait: try again");
     const Counted counted(&waiting);
-    const client::ShardedKv orders = OrderShards(left);
-    const client::ChangeRequest change{client::KeyRange::One(key), shard.revision()};
-    co_await orders.AwaitChange(change, kOrThrow);
+    co_await AwaitChange(cluster, key, shard.revision(), left);
   }
 }
 
@@ -63,7 +77,9 @@ Async<Order> StoreOrder(Context context, Order change) {
     order.sequence = change.sequence;
     shard.Put(key, order);
   };
-  co_await RunTransaction(OrderShards(context.TimeLeft()), store);
+  Transaction home(Home(context));
+  const client::Client* const cluster = co_await FindShard(home, change.user);
+  co_await RunTransaction(OrdersIn(cluster, context.TimeLeft()), store);
   co_return order;
 }
 

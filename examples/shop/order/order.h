@@ -9,14 +9,17 @@
 //                            together, so an abandoned cart gives its stock back by itself
 //   order/requests/NUMBER    a table that numbers each new Order, and finds it by its idempotency
 //                            key; a row expires after a day
+//   order/newest-shard       the Shard that gets new users; without it, the home cluster does
+//   order/shard-of/USER      the user's Shard
 //
 // In the user's shard, because there are more every day:
 //
-//   USER/ORDER               an Order
+//   orders/USER/ORDER        an Order
 #pragma once
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "examples/shop/common/service.h"
 
@@ -49,6 +52,11 @@ struct Order {
 };
 KEEL_JSON(Order, id, number, user, request, items, cents, placed_ms, status, sequence)
 
+struct Shard {
+  std::vector<std::string> endpoints;  // empty for the home cluster
+};
+KEEL_JSON(Shard, endpoints)
+
 inline const Table<Item> kItems("order/items");
 inline const Table<Order> kRequests("order/requests", {client::UniqueIndexOn("user", "request")});
 inline const std::string kCarts = "order/carts/";
@@ -69,6 +77,12 @@ Async<Cart> ReplaceCart(Transaction& txn, std::string user, Cart cart);
 
 // ---- place_order.cc ----
 Async<Json> PlaceOrder(const Request& request, Transaction& txn);
+
+// ---- shards.cc ----
+// Gives the user a shard, unless they have one.
+Async<> AssignShard(Transaction& txn, std::string user);
+// The client lives as long as the process.
+Async<const client::Client*> FindShard(Transaction& home, std::string user);
 
 // ---- history.cc ----
 Async<Json> ListOrders(const Request& request, Transaction& txn);

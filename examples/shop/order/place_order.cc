@@ -41,6 +41,7 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
   if (order.cents != request.Number("cents", INT64_MAX)) {
     throw Error(409, "price_changed", "the order costs " + std::to_string(order.cents) + " cents");
   }
+  co_await AssignShard(txn, order.user);
   const client::Reference row = kRequests.Insert(txn, order, {.ttl = 24h});
   kInvoices.InsertWithId(txn, order.id,
                          {.order = order.id, .user = order.user, .cents = order.cents});

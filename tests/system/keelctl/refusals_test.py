@@ -62,7 +62,6 @@ COMMANDS = {
     **{f"table {verb}": ("orders", ()) for verb in ("create", "list", "query", "verify")}, "table drop": ("orders --yes", ()),
     "table insert": ("orders {{}}", ()), "table update": ("orders 1 status=paid", ()), "queue enqueue": ("mails 1", ()),
     **{f"queue {verb}": ("mails", ()) for verb in ("create", "list", "dead")}, "queue retry": ("mails 1", ()), "queue drop": ("mails --yes", ()),
-    "shard add": (f"orders/ {NOBODY}", ()), "shard list": ("orders/", ()),
     "history": ("key", ()), "diff": ("key --from=1", ()), "undo": ("--prefix=key --to-revision=1", ()),
     "console": ("surplus", ()),  # it would run until Ctrl-C; tests/system/console tests its refusals
     "demo": ("surplus", ()),  # demo_test.py runs it without an argument

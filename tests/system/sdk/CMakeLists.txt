@@ -1,7 +1,7 @@
 # Programs that use libkeel with real members.
 add_compile_options(${KEEL_COROUTINE_OPTIONS})
 
-keel_program(client_live_test SOURCES live_test.cc config_live.cc fixture_live.cc sharding_live.cc table_live.cc
+keel_program(client_live_test SOURCES live_test.cc config_live.cc fixture_live.cc table_live.cc
                                       transaction_live.cc undo_model_live.cc
              DEPS keel_client LINKS GTest::gtest GTest::gtest_main)
 keel_program(client_load

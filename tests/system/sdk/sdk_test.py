@@ -143,7 +143,7 @@ def run_tests(cluster, pattern, **env):
 # Some checks ask who leads, so a busy machine must not cause an election.
 @pytest.mark.cluster(extra=["--election-timeout=5000"])
 def test_the_whole_api_works_with_healthy_members(cluster):
-    run_tests(cluster, "-Sharding.*:UndoModel.*:RefusedCertificate.*:SandboxTest.*")
+    run_tests(cluster, "-UndoModel.*:RefusedCertificate.*:SandboxTest.*")
 
 
 def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():
@@ -176,15 +176,6 @@ def test_undos_lose_no_write_that_they_did_not_announce(cluster):
 @pytest.mark.cluster(nodes=1)
 def test_a_thousand_undos_lose_no_write_that_they_did_not_announce(cluster):
     check_undos(cluster, 1000)
-
-
-def test_keys_move_between_clusters_while_members_are_killed(cluster):
-    with Cluster(cluster.program, nodes=1) as second, Cluster(cluster.program, nodes=1) as third:
-        env = {"KEEL_CLUSTERS": " ".join(map(endpoints, (cluster, second, third)))}
-        with Program("client_live_test", "--gtest_brief=1", "--gtest_filter=Sharding.*", env=env) as program:
-            kill_in_turn(cluster, program, 2.0)
-            program.expect_success()
-            assert "] 0 tests" not in program.output
 
 
 def test_clients_see_no_error_while_members_are_killed(cluster):

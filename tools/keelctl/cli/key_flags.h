@@ -97,11 +97,6 @@ inline constexpr std::array<Flag, 3> kStatsFlags = {{
     {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},
     {"watch-for", 0, FlagKind::kDuration, "0", "count changes for this time, to show rates"},
 }};
-inline constexpr std::string_view kShardDetails =
-    "For keys that programs store with libkeel's ShardedKv under this prefix. --endpoints names\n"
-    "the home cluster. Your certificate and user, and those of the programs, must be valid in all\n"
-    "clusters. Programs can read and write meanwhile. If the command is interrupted, run it "
-    "again.\n";
 inline constexpr std::array<Flag, 10> kMirrorFlags = {{
     {"prefix", 0, FlagKind::kText, "", "copy only keys that begin with this prefix"},
     {"dest-prefix", 0, FlagKind::kText, "", "the prefix that replaces it in the destination"},

@@ -98,8 +98,6 @@ ExitCode RunStandbyFollow(Context& context);
 ExitCode RunStandbyPromote(Context& context);
 ExitCode RunSwitchoverConfirm(Context& context);
 ExitCode RunSwitchoverUndo(Context& context);
-ExitCode RunShardAdd(Context& context);
-ExitCode RunShardList(Context& context);
 ExitCode RunCert(Context& context);
 ExitCode RunCheckPerf(Context& context);
 ExitCode RunCheckDatascale(Context& context);

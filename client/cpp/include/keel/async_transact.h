@@ -43,7 +43,7 @@ boost::asio::awaitable<Answer> RunAndCommit(Transaction* txn, Function* function
 }
 
 template <class Answer, class Function>
-boost::asio::awaitable<Answer> RepeatUntilCommitted(AnyKv kv, Function function) {
+boost::asio::awaitable<Answer> RepeatUntilCommitted(Kv kv, Function function) {
   Transaction txn(std::move(kv));
   while (true) {
     try {
@@ -68,7 +68,7 @@ boost::asio::awaitable<Answer> RepeatUntilCommitted(AnyKv kv, Function function)
 // `function(txn)` returns an awaitable of nothing, a Status, a T or a Result<T>. AsyncTransact()
 // returns an awaitable of a Status or a Result<T>, as Transact() would.
 template <class Function>
-auto AsyncTransact(AnyKv kv, Function function) {
+auto AsyncTransact(Kv kv, Function function) {
   using Returned = typename std::invoke_result_t<Function&, Transaction&>::value_type;
   using Answer = typename internal::TransactResultOf<Returned>::Type;
   return internal::RepeatUntilCommitted<Answer>(std::move(kv), std::move(function));

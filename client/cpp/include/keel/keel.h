@@ -20,7 +20,6 @@
 #include "keel/pages.h"            // IWYU pragma: export
 #include "keel/pipeline.h"         // IWYU pragma: export
 #include "keel/services.h"         // IWYU pragma: export
-#include "keel/sharded_kv.h"       // IWYU pragma: export
 #include "keel/transaction.h"      // IWYU pragma: export
 #include "keel/txn.h"              // IWYU pragma: export
 #include "keel/typed.h"            // IWYU pragma: export

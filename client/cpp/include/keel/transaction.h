@@ -33,7 +33,6 @@
 #include "base/numbers.h"
 #include "keel/codec.h"
 #include "keel/kv.h"
-#include "keel/sharded_kv.h"
 
 namespace keel::client {
 
@@ -186,16 +185,13 @@ class Reference {
 // Top-level fields that get the numbers of new rows, as integers: {{"order", order}}.
 using References = std::map<std::string, Reference>;
 
-// The keys on which a transaction works. With a ShardedKv, they must all be in one group.
-using AnyKv = std::variant<Kv, ShardedKv>;
-
 // Reads wait for their result, or take a completion token as their last argument (keel/async.h).
 // Writes never wait; Commit() reports their errors. After a call to the cluster has failed, all
 // later reads and the commit fail too.
 class Transaction {
  public:
   // The timeout of `kv` begins now, and limits all operations together.
-  explicit Transaction(AnyKv kv);
+  explicit Transaction(Kv kv);
   Transaction(const Transaction&) = delete;
   Transaction& operator=(const Transaction&) = delete;
 
@@ -329,7 +325,7 @@ struct TransactResultOf<void> {
 // If the function returns nothing or a Status, Transact() returns a Status. If it returns a T or a
 // Result<T>, Transact() returns a Result<T>.
 template <class Function>
-auto Transact(AnyKv kv, Function function) ->
+auto Transact(Kv kv, Function function) ->
     typename internal::TransactResultOf<std::invoke_result_t<Function&, Transaction&>>::Type {
   using Returned = std::invoke_result_t<Function&, Transaction&>;
   static_assert(

@@ -347,7 +347,7 @@ class SchemaCompiler {
       case Argument::kSchemaMap:
         break;
     }
-    for (const auto& [name, value] : argument.members) {
+    for (const auto& [name, value, line] : argument.members) {
       const bool is_names = rule->keyword == Keyword::kDependencies && IsListOfStrings(value);
       rule->subschemas.push_back(is_names ? nullptr : Enqueue(value, location + PointerStep(name)));
       if (rule->keyword == Keyword::kPatternProperties)

@@ -43,6 +43,7 @@ struct Value {
 struct Member {
   std::string name;
   Value value;
+  size_t line = 0;  // of the name in a YAML text, from 1
 };
 
 struct JsonLimits {

@@ -229,6 +229,7 @@ class YamlReader {
       KEEL_RETURN_IF_ERROR(CheckTag());
       anchors_.erase(YamlText(event_.data.scalar.anchor));  // an alias of a name is not supported
       KEEL_ASSIGN_OR_RETURN(const Value name, ReadScalar(true));
+      const size_t line = event_.start_mark.line + 1;
       const bool merges = name.text == "<<" && event_.data.scalar.plain_implicit != 0;
       if (!merges && !names.insert(name.text).second) {
         return Error("the name " + QuoteName(name.text) + " occurs twice");
@@ -236,7 +237,7 @@ class YamlReader {
       KEEL_RETURN_IF_ERROR(Next());
       KEEL_ASSIGN_OR_RETURN(Value value, ReadNode(depth + 1));
       if (!merges) {
-        members.push_back({name.text, std::move(value)});
+        members.push_back({name.text, std::move(value), line});
         continue;
       }
       std::vector<Value> maps = std::move(value.items);

@@ -6,15 +6,14 @@ foreach(folder auth observe node backup/archiver backup/restore peer api admin c
 endforeach()
 
 # Layer 5: the program keeld, which combines the layers below.
-find_package(yaml-cpp REQUIRED)
 find_library(KEEL_GFLAGS gflags REQUIRED)
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
      *.cc backup/*.cc config/*.cc settings/*.cc space/*.cc start/*.cc telemetry/*.cc threads/*.cc)
 list(REMOVE_ITEM sources main.cc)
 keel_library(keeld_parts SOURCES ${sources}
              DEPS base base_fs net backup backup_s3 encryption node archiver restore peer server_api admin console
-                  observe otlp_api
-             LINKS yaml-cpp ${KEEL_GFLAGS} MUTANTS)
+                  observe otlp_api schema
+             LINKS ${KEEL_GFLAGS} MUTANTS)
 keel_program(keeld SOURCES main.cc DEPS keeld_parts)
 keel_link_allocator(keeld)
 target_compile_definitions(keeld_parts PUBLIC KEEL_VERSION="${PROJECT_VERSION}")

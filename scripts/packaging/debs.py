@@ -22,7 +22,7 @@ from scripts.packaging.programs import (
 from scripts.packaging.sbom import write_sbom
 
 # Debian 12 and 13 have incompatible versions of these libraries, so a package brings its own copy.
-PRIVATE_LIBRARIES = ("libre2.so", "libyaml-cpp.so")
+PRIVATE_LIBRARIES = ("libre2.so",)
 
 
 def write_changelog(debian, time_s):

@@ -4,7 +4,6 @@
 // even those that ask for TLS.
 #include <gflags/gflags.h>
 #include <regex.h>
-#include <yaml-cpp/yaml.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -21,6 +20,7 @@
 #include "api/version.h"
 #include "base/result.h"
 #include "base/text.h"
+#include "schema/yaml.h"
 #include "server/config/config.h"
 #include "server/config/flags.h"
 
@@ -300,27 +300,25 @@ Status ReadEnvironment(const Environment& environment, Notes* notes) {
   return {};
 }
 
-std::string LineOf(const std::string& path, const YAML::Mark& mark) {
-  return path + ", line " + std::to_string(mark.line + 1);
+std::string TextOf(const schema::Value& scalar) {
+  return scalar.kind == schema::Value::Kind::kNull ? "" : scalar.text;
 }
 
 // Sets the flags of one section of the file. A flag's name is `prefix` followed by the key.
-Status ReadYaml(const YAML::Node& map, const std::string& path, const std::string& prefix,
+Status ReadYaml(const schema::Value& map, const std::string& path, const std::string& prefix,
                 Notes* notes) {
-  for (const auto& entry : map) {
-    const std::string key = prefix + entry.first.Scalar();
-    const YAML::Node& node = entry.second;
-    const std::string origin = LineOf(path, entry.first.Mark()) + ": " + key;
-    const bool is_section = key == "client-transport-security" || key == "peer-transport-security";
-    if (is_section && !node.IsScalar()) {
+  for (const auto& [flag, node, line] : map.members) {
+    const std::string key = prefix + flag;
+    const std::string origin = path + ", line " + std::to_string(line) + ": " + key;
+    const bool is_map = node.kind == schema::Value::Kind::kMap;
+    if (is_map && (key == "client-transport-security" || key == "peer-transport-security")) {
       KEEL_RETURN_IF_ERROR(ReadYaml(node, path, key.starts_with("peer") ? "peer-" : "", notes));
       continue;
     }
-    if (node.IsMap()) return InvalidArgument(origin + ": want a value or a list of values");
-    std::string value = node.IsScalar() ? node.Scalar() : "";
-    for (const auto& element : node) {
-      value += (value.empty() ? "" : ",") + element.as<std::string>();
-    }
+    if (is_map || !std::ranges::all_of(node.items, &schema::Value::is_scalar))
+      return InvalidArgument(origin + ": want a value or a list of values");
+    std::string value = node.is_scalar() ? TextOf(node) : "";
+    for (const schema::Value& item : node.items) value += (value.empty() ? "" : ",") + TextOf(item);
     if (value.empty()) continue;
     if (key == "config-file") return InvalidArgument(origin + ": a file cannot include another");
     const std::string name = NormalizeName(key);
@@ -349,13 +347,13 @@ Status ReadConfigFile(const std::string& path, const Environment& environment, N
   }
   const Result<std::string> text = ReadTextFile(path);
   if (!text.ok()) return text.status().WithContext("--config-file");
-  try {
-    const YAML::Node root = YAML::Load(*text);
-    if (root.IsMap() || root.IsNull()) return ReadYaml(root, path, "", notes);
-    return InvalidArgument(path + ": want one flag per line, as \"name: default\"");
-  } catch (const YAML::Exception& error) {
-    return InvalidArgument(error.msg).WithContext(LineOf(path, error.mark));
-  }
+  const auto documents = schema::ParseYaml(*text, {});
+  if (!documents.ok())
+    return InvalidArgument(path + ", " + std::string(documents.status().message()));
+  if (documents->empty() || documents->front().kind == schema::Value::Kind::kNull) return {};
+  if (documents->front().kind == schema::Value::Kind::kMap)
+    return ReadYaml(documents->front(), path, "", notes);
+  return InvalidArgument(path + ": want one flag per line, as \"name: default\"");
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-"""Runs every command of `keelctl --help` where it cannot work: with wrong flags, without a cluster
+"""Runs every command of `keelctl --all` where it cannot work: with wrong flags, without a cluster
 and without a majority.
 
 Each command must soon exit with a code other than 0 and print one clear line to standard error
@@ -79,7 +79,7 @@ COMMANDS = {
 
 def helped():
     """Returns the commands that the help lists."""
-    text = subprocess.run([KEELCTL, "--help"], capture_output=True, text=True, check=True).stdout
+    text = subprocess.run([KEELCTL, "--help", "--all"], capture_output=True, text=True, check=True).stdout
     listing = text[text.index("Usage:") : text.index("Global options:")]
     return re.findall(r"^  ([a-z-]+(?: [a-z-]+)?)  +\S", listing, re.MULTILINE)
 

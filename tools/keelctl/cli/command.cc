@@ -181,7 +181,9 @@ ExitCode RunLine(std::span<const std::string> line, const Environment& environme
                  Terminal* terminal) {
   const Found found = FindCommand(line);
   if (found.wants_help) {
-    terminal->Out(found.command != nullptr ? HelpOf(*found.command) : HelpOfGroup(found.group));
+    terminal->Out(found.command != nullptr                  ? HelpOf(*found.command)
+                  : found.wants_all || !found.group.empty() ? HelpOfGroup(found.group)
+                                                            : HelpOfEverydayCommands());
     return ExitCode::kSuccess;
   }
   if (found.command == nullptr) return Refuse(terminal, ExitCode::kError, found.refusal);

@@ -151,7 +151,8 @@ Found FindCommand(std::span<const std::string> line) {
     return {.command = CommandNamed("version"), .rest = std::move(words)};
   }
   if (plain.empty()) {
-    found.wants_help = found.wants_help || line.empty() || RequestsHelp(line);
+    found.wants_all = std::ranges::count(line, "--all") > 0;
+    found.wants_help = found.wants_help || found.wants_all || line.empty() || RequestsHelp(line);
     if (!found.wants_help) found.refusal = "the command is missing; try: keelctl --help";
     return found;
   }

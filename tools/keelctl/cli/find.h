@@ -19,6 +19,7 @@ struct Found {
   std::string group;
   std::string refusal;
   bool wants_help = false;
+  bool wants_all = false;  // the help for all commands, not only the everyday ones
 };
 
 // Words may be shortened as long as they are unambiguous: `mem li`.

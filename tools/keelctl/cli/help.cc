@@ -1,5 +1,9 @@
 #include "tools/keelctl/cli/help.h"
 
+#include <vector>
+
+#include <algorithm>
+
 #include "tools/keelctl/output/table.h"
 
 namespace keel::ctl {
@@ -61,6 +65,21 @@ std::string HelpOf(const Command& command) {
   if (!command.details.empty()) out += "\n" + std::string(command.details);
   if (!command.flags.empty()) out += "\nOptions:\n" + FlagList(command.flags);
   return out + "\nGlobal options:\n" + FlagList(GlobalFlags());
+}
+
+std::string HelpOfEverydayCommands() {
+  constexpr std::string_view kEveryday[] = {"demo",    "cluster init", "status",        "doctor",
+                                            "console", "put",          "get",           "del",
+                                            "watch",   "table query",  "queue list",    "history",
+                                            "undo",    "apply",        "snapshot save", "restore"};
+  std::vector<Command> commands;
+  for (const std::string_view name : kEveryday)
+    commands.push_back(*std::ranges::find(Commands(), name, &Command::name));
+  return "keelctl: the command line of Keel, and of any etcd v3 cluster\n\n"
+         "Usage: keelctl <command> [--endpoints HOST:PORT,...] [options]\n\n" +
+         CommandList(commands, "") +
+         "\n`keelctl --help --all` lists all commands and the global options.\n"
+         "`keelctl <command> --help` explains a command.\n";
 }
 
 std::string HelpOfGroup(std::string_view group) {

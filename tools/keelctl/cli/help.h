@@ -11,6 +11,8 @@
 namespace keel::ctl {
 
 [[nodiscard]] std::string HelpOf(const Command& command);
+// Fits on a screen of 24 lines.
+[[nodiscard]] std::string HelpOfEverydayCommands();
 // Returns the help for all commands if `group` is empty.
 [[nodiscard]] std::string HelpOfGroup(std::string_view group);
 

@@ -250,6 +250,14 @@ TEST(Help, EveryCommandIsInTheHelpAndTheManPage) {
   EXPECT_FALSE(CompletionFor("csh"));
 }
 
+TEST(Help, TheEverydayCommandsFitOnOneScreen) {
+  const std::string help = HelpOfEverydayCommands();
+  EXPECT_LE(std::ranges::count(help, '\n'), 24);
+  EXPECT_THAT(help, HasSubstr("--all"));
+  EXPECT_FALSE(FindCommand(Line{"--help"}).wants_all);
+  EXPECT_TRUE(FindCommand(Line{"--all"}).wants_help);
+}
+
 TEST(Help, ListsEachCommandUnderTheTitleOfItsSection) {
   const std::string all = HelpOfGroup("");
   size_t at = 0;

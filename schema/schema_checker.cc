@@ -378,7 +378,7 @@ class SchemaChecker {
       return HasMembers(schema, rule, map, rule.argument->items);
     if (rule.keyword == Keyword::kProperties || rule.keyword == Keyword::kDependencies) {
       for (size_t i = 0; i < rule.subschemas.size(); ++i) {
-        const auto& [name, argument] = rule.argument->members[i];
+        const auto& [name, argument, line] = rule.argument->members[i];
         const Value* value = FindMember(map, name);
         if (value == nullptr) continue;
         const Subschema* part = rule.subschemas[i];
@@ -396,7 +396,7 @@ class SchemaChecker {
   }
 
   bool HoldsForMember(const Subschema& schema, const Rule& rule, const Member& member) {
-    const auto& [name, value] = member;
+    const auto& [name, value, line] = member;
     if (rule.keyword == Keyword::kPropertyNames) {
       return Try(*rule.subschemas[0], Value::String(name)) || FailAt(schema, rule, name);
     }

@@ -8,7 +8,8 @@ endforeach()
 # Layer 5: the program keeld, which combines the layers below.
 find_library(KEEL_GFLAGS gflags REQUIRED)
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
-     *.cc backup/*.cc config/*.cc settings/*.cc space/*.cc start/*.cc telemetry/*.cc threads/*.cc)
+     *.cc backup/*.cc bootstrap/*.cc config/*.cc disk/*.cc monitoring/*.cc ports/*.cc
+     settings/*.cc space/*.cc start/*.cc telemetry/*.cc threads/*.cc)
 list(REMOVE_ITEM sources main.cc)
 keel_library(keeld_parts SOURCES ${sources}
              DEPS base base_fs net backup backup_s3 encryption node archiver restore peer server_api admin console

@@ -11,9 +11,9 @@
 
 #include "base/run_on.h"
 #include "net/transport/refusing_listener.h"
+#include "server/bootstrap/first_start.h"
 #include "server/config/free_ports.h"
-#include "server/first_start.h"
-#include "server/node_options.h"
+#include "server/disk/node_options.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
 #include "server/telemetry/endpoints_file.h"

@@ -15,7 +15,7 @@
 #include "net/session.h"
 #include "server/peer/framing.h"
 #include "server/peer/handshake.h"
-#include "server/peer/send_queue.h"
+#include "server/peer/link_queue.h"
 
 namespace keel::peers {
 
@@ -38,7 +38,7 @@ class DialSession final : public net::Session {
  public:
   struct Environment {
     net::SessionHost* host = nullptr;
-    SendQueue* queue = nullptr;
+    LinkQueue* queue = nullptr;
     // At most one of on_accepted and on_refused is called, once.
     std::function<void()> on_accepted;
     std::function<void(const HelloReply&)> on_refused;

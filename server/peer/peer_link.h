@@ -18,7 +18,7 @@
 #include "net/lifetime_token.h"
 #include "net/transport/connection.h"
 #include "server/peer/dial_session.h"
-#include "server/peer/send_queue.h"
+#include "server/peer/link_queue.h"
 
 namespace keel::peers {
 
@@ -105,7 +105,7 @@ class PeerLink {
   Executor* const executor_;
   const LinkOptions& options_;
   Prng prng_;
-  SendQueue queue_;
+  LinkQueue queue_;
   std::vector<net::Address> addresses_;
   size_t rotation_ = 0;       // counts the connections that did not open the link
   raft::BootId newest_boot_;  // of the peer's greetings

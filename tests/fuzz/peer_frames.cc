@@ -70,7 +70,7 @@ void Accept(const peers::SessionOptions& options, std::string_view bytes, size_t
 
 void Dial(const peers::SessionOptions& options, std::string_view bytes, size_t piece) {
   Host host;
-  peers::SendQueue queue(1000);
+  peers::LinkQueue queue(1000);
   KEEL_CHECK(queue.Push({.header = "a frame"})) << "an empty queue must accept a frame of any size";
   peers::DialSession dial(options, {.cluster_id = 1, .from = NodeId(1), .to = NodeId(2)},
                           {.host = &host,

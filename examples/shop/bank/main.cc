@@ -15,7 +15,7 @@ namespace {
 constexpr Duration kSlowReplyDelay = 2s;
 
 Async<> AnswerAgain(Service* service, std::string request_id, Json answer) {
-  const Context context(request_id, 5s);
+  const RequestContext context(request_id, 5s);
   co_await service->Call(context, "payment", "/bank-answers", answer);
 }
 

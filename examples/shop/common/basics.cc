@@ -49,7 +49,7 @@ Async<> RunForever(std::string name, std::function<Async<>()> work) {
 
 }  // namespace
 
-Duration Context::TimeLeft() const {
+Duration RequestContext::TimeLeft() const {
   const auto left = std::chrono::floor<Duration>(deadline - std::chrono::steady_clock::now());
   if (left <= 0ms) throw Error(503, "unavailable", "the request took too long: try again");
   return left;

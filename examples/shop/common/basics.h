@@ -37,8 +37,8 @@ struct Error : std::runtime_error {
 };
 
 // Follows a request through all services and tasks that work on it.
-struct Context {
-  Context(std::string id, Duration timeout)
+struct RequestContext {
+  RequestContext(std::string id, Duration timeout)
       : request_id(std::move(id)), deadline(std::chrono::steady_clock::now() + timeout) {}
   // Throws if the deadline has passed.
   [[nodiscard]] Duration TimeLeft() const;

@@ -51,7 +51,7 @@ const client::Client* Keel() {
 
 Duration RequestTimeout() { return Duration(FLAGS_timeout_ms); }
 
-client::Kv Home(const Context& context) {
+client::Kv Home(const RequestContext& context) {
   return client::Kv(Keel(), {.timeout = context.TimeLeft()});
 }
 

@@ -23,7 +23,7 @@ using client::Transaction;
 [[nodiscard]] const client::Client* Keel();
 [[nodiscard]] Duration RequestTimeout();
 // The home cluster, with the time that is left to the context.
-[[nodiscard]] client::Kv Home(const Context& context);
+[[nodiscard]] client::Kv Home(const RequestContext& context);
 
 void ValueOrThrow(const keel::Status& status);
 template <class T>

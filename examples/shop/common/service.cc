@@ -192,7 +192,7 @@ Async<HttpReply> Service::Handle(HttpRequest http) {
 
   const auto began = std::chrono::steady_clock::now();
   const std::string given_id = HeaderOf(http, "x-request-id");
-  const Context context(IsName(given_id) ? given_id : RandomHex(8), RequestTimeout());
+  const RequestContext context(IsName(given_id) ? given_id : RandomHex(8), RequestTimeout());
   Request request{.context = context, .http = std::move(http)};
   std::string route = "none";
   int status = 200;
@@ -255,7 +255,8 @@ void Service::Resolve(const std::vector<std::string>& services) {
   }
 }
 
-Async<Json> Service::Call(Context context, std::string service, std::string path, Json body) {
+Async<Json> Service::Call(RequestContext context, std::string service, std::string path,
+                          Json body) {
   const client::Resolver& resolver = resolvers_.at(service);
   const HttpRequest request{.method = "POST",
                             .target = std::move(path),

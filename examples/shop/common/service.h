@@ -36,7 +36,7 @@ struct Request {
   // The same for the rows of a table that have these values.
   [[nodiscard]] client::QueryOptions PageWhere(client::Fields equal) const;
 
-  Context context;
+  RequestContext context;
   HttpRequest http;
   std::string id;  // the part of the path that the route has as *
   Json body;
@@ -71,7 +71,7 @@ class Service {
     return resolvers_;
   }
   // Posts to an instance of a resolved service, and tries others while the retry budget lasts.
-  Async<Json> Call(Context context, std::string service, std::string path, Json body);
+  Async<Json> Call(RequestContext context, std::string service, std::string path, Json body);
 
  private:
   struct Endpoint {

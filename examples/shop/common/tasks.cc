@@ -19,7 +19,7 @@ constexpr Duration kFirstRetryDelay = 200ms;
 Async<> RunAndLog(const Queue& queue, const TaskHandler& handler,
                   const client::ClaimedTask<Json>& task, Transaction& txn) {
   Json body = task.body;
-  const Context context(body.value("request_id", ""), kTaskTimeout);
+  const RequestContext context(body.value("request_id", ""), kTaskTimeout);
   body.erase("request_id");
   const auto report = [&](const std::string& result, const std::string& details) {
     ++Metric("shop_tasks_total{queue=\"" + LabelOf(queue) + "\",result=\"" + result + "\"}");
@@ -45,7 +45,7 @@ void LogWorkerError(const keel::Status& error) {
 
 std::string LabelOf(const Queue& queue) { return queue.name().substr(queue.name().find('/') + 1); }
 
-void Push(const Context& context, Transaction& txn, const Queue& queue, Json task,
+void Push(const RequestContext& context, Transaction& txn, const Queue& queue, Json task,
           const client::EnqueueOptions& options) {
   task["request_id"] = context.request_id;
   queue.Enqueue(txn, task, options);

@@ -23,11 +23,11 @@ inline const Queue kMailQueue("queue/mail");
 [[nodiscard]] std::string LabelOf(const Queue& queue);
 
 // Enqueues the task with the id of its request. It exists if and only if the transaction commits.
-void Push(const Context& context, Transaction& txn, const Queue& queue, Json task,
+void Push(const RequestContext& context, Transaction& txn, const Queue& queue, Json task,
           const client::EnqueueOptions& options = {});
 
 // If the handler throws, the task is tried again later, with growing delays.
-using TaskHandler = std::function<Async<>(const Context&, const Json& task, Transaction&)>;
+using TaskHandler = std::function<Async<>(const RequestContext&, const Json& task, Transaction&)>;
 
 // Creates the queue, and runs its tasks on the service's thread, several at a time.
 [[nodiscard]] client::QueueWorker StartWorker(const Queue& queue, TaskHandler handler,

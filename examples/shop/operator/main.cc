@@ -100,7 +100,7 @@ Async<Json> ReviveTask(const Request& request, Transaction& txn) {
 }
 
 Async<> CountDeadLetters() {
-  Transaction txn(Home(Context("", 5s)));
+  Transaction txn(Home(RequestContext("", 5s)));
   co_await ListDeadLetters(txn);
   co_await Sleep(2s);
 }

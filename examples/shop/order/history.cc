@@ -63,7 +63,7 @@ Async<Json> GetOrder(const Request& request, Transaction& txn) {
   }
 }
 
-Async<Order> StoreOrder(Context context, Order change) {
+Async<Order> StoreOrder(RequestContext context, Order change) {
   const std::string key = change.user + "/" + change.id;
   Order order;
   const auto store = [&](Transaction& shard) -> Async<> {
@@ -83,7 +83,7 @@ Async<Order> StoreOrder(Context context, Order change) {
   co_return order;
 }
 
-Async<> ApplyChange(const Context& context, const Json& change, Transaction& txn) {
+Async<> ApplyChange(const RequestContext& context, const Json& change, Transaction& txn) {
   const Order order = co_await StoreOrder(context, change);
   if (change["status"] != "cancelled" && change["status"] != "refunded") co_return;
   for (const auto& [item_id, count] : order.items) txn.Add(kSold + item_id, -count);

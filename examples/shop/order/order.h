@@ -88,9 +88,9 @@ Async<const client::Client*> FindShard(Transaction& home, std::string user);
 Async<Json> ListOrders(const Request& request, Transaction& txn);
 Async<Json> GetOrder(const Request& request, Transaction& txn);
 // Writes a new order, or a newer status, to the user's shard, and returns the stored order.
-Async<Order> StoreOrder(Context context, Order change);
+Async<Order> StoreOrder(RequestContext context, Order change);
 // The task of the order queue: stores a change, and takes back the stock of an order that has
 // ended.
-Async<> ApplyChange(const Context& context, const Json& change, Transaction& txn);
+Async<> ApplyChange(const RequestContext& context, const Json& change, Transaction& txn);
 
 }  // namespace shop

@@ -25,7 +25,8 @@ Async<Invoice> GetInvoice(Transaction& txn, std::string order) {
   co_return Require(co_await kInvoices.Get(txn, order, kOrThrow), "order");
 }
 
-void SetStatus(const Context& context, Transaction& txn, Invoice* invoice, std::string status) {
+void SetStatus(const RequestContext& context, Transaction& txn, Invoice* invoice,
+               std::string status) {
   invoice->status = std::move(status);
   ++invoice->sequence;
   kInvoices.Update(txn, invoice->order,
@@ -39,7 +40,7 @@ void SetStatus(const Context& context, Transaction& txn, Invoice* invoice, std::
         {"sequence", invoice->sequence}});
 }
 
-void BeginTransfer(const Context& context, Transaction& txn, Invoice* invoice,
+void BeginTransfer(const RequestContext& context, Transaction& txn, Invoice* invoice,
                    const Transfer& transfer) {
   invoice->transfer = transfer.id;
   SetStatus(context, txn, invoice, transfer.cents > 0 ? "paying" : "refunding");
@@ -89,7 +90,7 @@ bool IsWaitingFor(const Invoice& invoice, const Transfer& transfer) {
 }
 
 // Only the first answer to the invoice's current transfer counts.
-Async<> RecordAnswer(const Context& context, Transaction& txn, Transfer answer) {
+Async<> RecordAnswer(const RequestContext& context, Transaction& txn, Transfer answer) {
   Invoice invoice = co_await GetInvoice(txn, answer.order);
   if (!IsWaitingFor(invoice, answer)) co_return;
   const bool is_refund = invoice.status == "refunding";
@@ -107,7 +108,7 @@ Async<Json> ReceiveAnswer(const Request& request, Transaction& txn) {
   co_return Json::object();
 }
 
-Async<> CancelIfUnpaid(const Context& context, Transaction& txn, std::string order) {
+Async<> CancelIfUnpaid(const RequestContext& context, Transaction& txn, std::string order) {
   Invoice invoice = co_await GetInvoice(txn, order);
   if (IsUnpaid(invoice)) SetStatus(context, txn, &invoice, "cancelled");
   // The bank may still refuse.
@@ -116,7 +117,8 @@ Async<> CancelIfUnpaid(const Context& context, Transaction& txn, std::string ord
   }
 }
 
-Async<> RunTask(Service* service, const Context& context, const Json& task, Transaction& txn) {
+Async<> RunTask(Service* service, const RequestContext& context, const Json& task,
+                Transaction& txn) {
   if (task.contains("expire")) {
     co_return co_await CancelIfUnpaid(context, txn, task["expire"]);
   }

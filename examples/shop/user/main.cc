@@ -163,14 +163,14 @@ Async<Json> ListMails(const Request& request, Transaction& txn) {
   co_return ToPage(co_await kMails.Query(txn, page, kOrThrow));
 }
 
-Async<> SendMail(const Context& /*context*/, const Json& mail, Transaction& txn) {
+Async<> SendMail(const RequestContext& /*context*/, const Json& mail, Transaction& txn) {
   if (!IsName(mail.value("user", ""))) throw std::runtime_error("the mail names no user");
   kMails.Insert(txn, mail);
   co_return;
 }
 
 Async<> CreateClerk(std::string password) {
-  Transaction txn(Home(Context("", 5s)));
+  Transaction txn(Home(RequestContext("", 5s)));
   const auto existing = co_await kAccounts.Get(txn, "clerk", kOrThrow);
   if (existing) {
     co_return co_await Sleep(1h);

@@ -4,7 +4,7 @@
 
 namespace keel::server_api {
 
-Accounting::Accounting(Context* context, const Caller& caller,
+Accounting::Accounting(ApiContext* context, const Caller& caller,
                        const google::protobuf::Message* request)
     : context_(context) {
   if (Tracer* const tracer = context->options().tracer) span_ = tracer->Begin(caller);

@@ -17,7 +17,7 @@ class Accounting {
  public:
   Accounting() = default;
   // `request` is null for a stream that is refused before its first message.
-  Accounting(Context* context, const Caller& caller, const google::protobuf::Message* request);
+  Accounting(ApiContext* context, const Caller& caller, const google::protobuf::Message* request);
 
   // Counts the request, or returns an error if one of its limits is used up.
   [[nodiscard]] Status CountRequest(size_t size_bytes);
@@ -34,7 +34,7 @@ class Accounting {
   void EndSpan(Code code, const Trace* stages);
 
  private:
-  Context* context_ = nullptr;
+  ApiContext* context_ = nullptr;
   std::unique_ptr<RequestSummary> summary_;
   RateLimiter::Buckets buckets_;
   std::unique_ptr<RequestSpan> span_;

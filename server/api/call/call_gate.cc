@@ -330,7 +330,7 @@ size_t Reply::request_bytes() const { return call_->size_bytes_; }
 
 uint64_t Reply::connection() const { return call_->connection_; }
 
-Context& Reply::context() const { return *call_->context_; }
+ApiContext& Reply::context() const { return *call_->context_; }
 
 Trace* Reply::trace() const { return &call_->trace_; }
 
@@ -340,7 +340,7 @@ void Reply::NoteRead() const {
 }
 
 CallGate::CallGate(Environment environment) : environment_(std::move(environment)) {
-  const Context& context = *environment_.context;
+  const ApiContext& context = *environment_.context;
   for (size_t lane = 0; lane < std::size(admission_); ++lane) {
     admission_[lane].emplace(context.options().admission, &context.client_thread(),
                              &context.clock(), &environment_.shared->admission[lane]);
@@ -362,7 +362,7 @@ net::StreamingMethod CallGate::Streaming(MethodRules rules, MakeStream make) {
   return [this, rules, make = std::move(make)](
              net::ServerCall call,
              const net::CallContext& details) -> std::unique_ptr<net::CallHandler> {
-    Context& context = *environment_.context;
+    ApiContext& context = *environment_.context;
     Caller caller = ReadCaller(context.options(), details, FindMethod(details.path));
     Status why = AuthoriseStream(rules, &caller);
     if (!caller.origin.user.empty()) call.SetUser(caller.origin.user);
@@ -375,7 +375,7 @@ net::StreamingMethod CallGate::Streaming(MethodRules rules, MakeStream make) {
 
 void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
                           OnceCallback<Status> done) {
-  Context* const context = environment_.context.get();
+  ApiContext* const context = environment_.context.get();
   // The audit log names the keys of a refused request.
   if (is_tiny && (NeedsNoLogin(details.path) || !context->options().audit_rules.empty())) {
     return std::move(done)(Status());

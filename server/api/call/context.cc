@@ -15,7 +15,7 @@ uint64_t SeedOf(const ServiceOptions& options) {
 
 }  // namespace
 
-Context::Context(const ServiceOptions& options, const Environment& environment)
+ApiContext::ApiContext(const ServiceOptions& options, const Environment& environment)
     : options_(options),
       environment_(environment),
       client_thread_(std::make_shared<ClientThread>(
@@ -23,7 +23,7 @@ Context::Context(const ServiceOptions& options, const Environment& environment)
           options.memory.finished_replies_bytes / environment.client_threads)),
       prng_(SeedOf(options)) {}
 
-etcdserverpb::ResponseHeader Context::Header(Revision revision) const {
+etcdserverpb::ResponseHeader ApiContext::Header(Revision revision) const {
   etcdserverpb::ResponseHeader header;
   header.set_cluster_id(node().cluster_id());
   header.set_predecessor_id(node().predecessor_id());
@@ -33,7 +33,7 @@ etcdserverpb::ResponseHeader Context::Header(Revision revision) const {
   return header;
 }
 
-RequestLimits Context::limits(const kv::ReadView& now) const {
+RequestLimits ApiContext::limits(const kv::ReadView& now) const {
   const kv::Settings& settings = now.settings();
   return {
       .request_bytes_max =
@@ -47,7 +47,7 @@ RequestLimits Context::limits(const kv::ReadView& now) const {
       .has_memory_for_long_keys = memory().room_bytes() >= options_.memory.clients_bytes_max / 2};
 }
 
-uint64_t Context::GenerateId() {
+uint64_t ApiContext::GenerateId() {
   uint64_t id = 0;
   while (id == 0) id = prng_.Next() >> 1;
   return id;

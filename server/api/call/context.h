@@ -27,7 +27,7 @@ namespace keel::server_api {
 
 using ViewPtr = std::shared_ptr<const kv::ReadView>;
 
-class Context {
+class ApiContext {
  public:
   struct Environment {
     node::Node* node = nullptr;
@@ -42,7 +42,7 @@ class Context {
     std::shared_ptr<SlowRequests> slow_requests = nullptr;
     std::shared_ptr<FairWorkers> workers = nullptr;
   };
-  Context(const ServiceOptions& options, const Environment& environment);
+  ApiContext(const ServiceOptions& options, const Environment& environment);
 
   [[nodiscard]] const ServiceOptions& options() const { return options_; }
   [[nodiscard]] node::Node& node() const { return *environment_.node; }
@@ -81,6 +81,6 @@ class Context {
   Prng prng_;
 };
 
-using ContextPtr = std::shared_ptr<Context>;
+using ContextPtr = std::shared_ptr<ApiContext>;
 
 }  // namespace keel::server_api

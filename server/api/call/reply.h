@@ -37,7 +37,7 @@ class Reply {
   [[nodiscard]] uint64_t connection() const;
   [[nodiscard]] const std::string& consumer() const;  // see Caller
   // The context lives as long as any copy of this Reply.
-  [[nodiscard]] Context& context() const;
+  [[nodiscard]] ApiContext& context() const;
   // The trace lives as long as any copy of this Reply. Only the role that currently handles the
   // call may use it.
   [[nodiscard]] Trace* trace() const;

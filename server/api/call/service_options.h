@@ -26,7 +26,7 @@ namespace keel::server_api {
 class Tracer;
 
 struct ServiceOptions {
-  // A setting of the cluster replaces each of these four: see Context::limits().
+  // A setting of the cluster replaces each of these four: see ApiContext::limits().
   size_t max_request_bytes = size_t{3} << 19;  // 1.5 MiB, the default of --max-request-bytes
   size_t max_key_bytes = size_t{16} << 10;     // the default of --max-key-bytes
   size_t max_txn_ops = 128;                    // the default of --max-txn-ops

@@ -59,7 +59,7 @@ class ReplyPiece {
 
 class RangeScan final : public Scan {
  public:
-  RangeScan(Context* context, kv::RangeRequest request, kv::Origin origin, RangeFormat format)
+  RangeScan(ApiContext* context, kv::RangeRequest request, kv::Origin origin, RangeFormat format)
       : context_(context),
         request_(std::move(request)),
         origin_(std::move(origin)),
@@ -87,7 +87,7 @@ class RangeScan final : public Scan {
   // Returns the last fields of the RangeResponse.
   [[nodiscard]] std::string EncodeTail() const;
 
-  Context* const context_;
+  ApiContext* const context_;
   const kv::RangeRequest request_;
   const kv::Origin origin_;
   const RangeFormat format_;
@@ -209,8 +209,8 @@ std::string RangeScan::EncodeTail() const {
 
 }  // namespace
 
-std::unique_ptr<Scan> MakeRangeScan(Context* context, kv::RangeRequest request, kv::Origin origin,
-                                    RangeFormat format) {
+std::unique_ptr<Scan> MakeRangeScan(ApiContext* context, kv::RangeRequest request,
+                                    kv::Origin origin, RangeFormat format) {
   return std::make_unique<RangeScan>(context, std::move(request), std::move(origin), format);
 }
 

@@ -21,7 +21,7 @@ enum class RangeFormat : uint8_t {
 };
 
 // The ScanQueue keeps `context` alive while the scan works.
-[[nodiscard]] std::unique_ptr<Scan> MakeRangeScan(Context* context, kv::RangeRequest request,
+[[nodiscard]] std::unique_ptr<Scan> MakeRangeScan(ApiContext* context, kv::RangeRequest request,
                                                   kv::Origin origin, RangeFormat format);
 
 }  // namespace keel::server_api

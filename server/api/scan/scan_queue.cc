@@ -102,7 +102,8 @@ void ScanQueue::StartTurn(uint64_t id, Connection* connection) {
   });
 }
 
-size_t ScanQueue::RunTurn(const Context& context, const ViewPtr& view, std::vector<Waiter>* turn) {
+size_t ScanQueue::RunTurn(const ApiContext& context, const ViewPtr& view,
+                          std::vector<Waiter>* turn) {
   const Clock& clock = context.clock();
   const Slice::Options slice{.clock = &clock,
                              .duration_us = kScanTurnUs,

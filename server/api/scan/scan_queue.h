@@ -51,7 +51,7 @@ class ScanQueue final : private LongScans::Owner {
   [[nodiscard]] bool TryAdmitTurn(const Connection& connection);
   void StartTurn(uint64_t id, Connection* connection);
   // Runs on the pool. Returns the number of scans that have started.
-  [[nodiscard]] static size_t RunTurn(const Context& context, const ViewPtr& view,
+  [[nodiscard]] static size_t RunTurn(const ApiContext& context, const ViewPtr& view,
                                       std::vector<Waiter>* turn);
   void EndTurn(uint64_t id, std::vector<Waiter> turn, size_t started);
   void ParkWaiters(Connection* connection);

@@ -67,7 +67,7 @@ kv::OutcomeValue UnwrapResult(kv::OpResult result) {
 struct SchemaGate::Write {
   // Runs on the thread for checks. It takes the newest view, because the leader would refuse the
   // write if any tree has changed while it was waiting.
-  Result<std::vector<kv::Compare>> RunCheck(const Context& context,
+  Result<std::vector<kv::Compare>> RunCheck(const ApiContext& context,
                                             const SchemaIndex& index) const {
     if (has_client_left) return Cancelled("the client left before its turn");
     if (context.clock().MonotonicMs() > deadline_ms) {

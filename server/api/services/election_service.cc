@@ -21,7 +21,7 @@ kv::RangeRequest RangeOfElected(const std::string& name) {
   return request;
 }
 
-v3electionpb::LeaderResponse DescribeElected(const Context& context, FirstKey&& elected) {
+v3electionpb::LeaderResponse DescribeElected(const ApiContext& context, FirstKey&& elected) {
   v3electionpb::LeaderResponse response;
   *response.mutable_header() = context.Header(elected.view->revision());
   Write(*std::move(elected.kv), response.mutable_kv());
@@ -208,7 +208,7 @@ void AddElection(const PartsPtr& parts, net::MethodTable* methods) {
                                 .expired = ApiError::kElectionSessionExpired};
           },
       .answer =
-          [](const Context& context, const QueueRequest& queue_request, const Turn& turn) {
+          [](const ApiContext& context, const QueueRequest& queue_request, const Turn& turn) {
             v3electionpb::CampaignResponse response;
             *response.mutable_header() = context.Header(turn.now);
             response.mutable_leader()->set_name(queue_request.name);

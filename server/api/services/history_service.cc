@@ -37,7 +37,7 @@ Result<kv::HistoryExtent> ReadExtent(const kv::ReadView& view, const kv::KeyRang
 }
 
 template <class Response>
-Status EndWithReply(const Context& context, const kv::ReadView& view, Response* response,
+Status EndWithReply(const ApiContext& context, const kv::ReadView& view, Response* response,
                     Scan::Output* output) {
   *response->mutable_header() = context.Header(view.revision());
   output->EndWith(net::SerializeMessage(*response));
@@ -66,7 +66,7 @@ void WriteChange(kv::PastChange* from, api::KeyChange* to) {
 
 class ChangesScan final : public Scan {
  public:
-  ChangesScan(Context* context, kv::ChangePageReader::Options options, kv::Origin origin)
+  ChangesScan(ApiContext* context, kv::ChangePageReader::Options options, kv::Origin origin)
       : context_(context), options_(std::move(options)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
@@ -101,7 +101,7 @@ class ChangesScan final : public Scan {
   [[nodiscard]] size_t held_bytes() const override { return reader_->held_bytes(); }
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   kv::ChangePageReader::Options options_;
   const kv::Origin origin_;
   const kv::ReadView* view_ = nullptr;
@@ -113,7 +113,7 @@ template <class Response>
 class ShortScan final : public Scan {
  public:
   using Answer = std::function<Status(const kv::ReadView&, Response*)>;
-  ShortScan(Context* context, Answer answer) : context_(context), answer_(std::move(answer)) {}
+  ShortScan(ApiContext* context, Answer answer) : context_(context), answer_(std::move(answer)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
     view_ = &view;
@@ -127,7 +127,7 @@ class ShortScan final : public Scan {
   }
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   const Answer answer_;
   const kv::ReadView* view_ = nullptr;
 };

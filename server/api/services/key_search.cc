@@ -24,7 +24,7 @@ struct KeySearch {
 };
 
 void ContinueSearch(std::unique_ptr<KeySearch> search) {
-  const Context& context = *search->parts->context;
+  const ApiContext& context = *search->parts->context;
   Status status;
   for (Slice slice({.clock = &context.clock(), .duration_us = kSearchSliceUs});
        status.ok() && !search->collector.done();) {

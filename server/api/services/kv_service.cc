@@ -51,7 +51,7 @@ void QueueScan(const PartsPtr& parts, bool serializable, const Reply& reply,
 // replies.
 void AnswerSingleKey(const PartsPtr& parts, const kv::ReadView& view, kv::RangeRequest request,
                      const kv::Origin& origin, const Reply& reply) {
-  Context& context = *parts->context;
+  ApiContext& context = *parts->context;
   const kv::KvError refused =
       view.auth().CheckKeys(origin, request.keys, kv::AuthState::Access::kRead);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
@@ -184,7 +184,7 @@ constexpr size_t kSessionReadBytesMax = 4'096;
 // fields. It adds the field `time_ms` only to the replies of keel.api.KV.
 enum class TxnService : uint8_t { kEtcd, kKeel };
 
-Payload EncodeTxn(Context& context, TxnService service, kv::Outcome&& outcome) {
+Payload EncodeTxn(ApiContext& context, TxnService service, kv::Outcome&& outcome) {
   // The response has three small objects for each operation.
   google::protobuf::Arena arena;
   auto& response = *google::protobuf::Arena::CreateMessage<api::TxnResponse>(&arena);
@@ -216,7 +216,7 @@ uint64_t CountRanges(const kv::TxnResult& txn) {
   return ranges;
 }
 
-Result<Payload> EncodeReadTxn(Context* context, TxnService service, kv::Outcome&& outcome) {
+Result<Payload> EncodeReadTxn(ApiContext* context, TxnService service, kv::Outcome&& outcome) {
   KEEL_RETURN_IF_ERROR(StatusOf(outcome));
   context->counts().AddRead(CountRanges(std::get<kv::TxnResult>(outcome.answer)));
   return EncodeTxn(*context, service, std::move(outcome));
@@ -225,7 +225,7 @@ Result<Payload> EncodeReadTxn(Context* context, TxnService service, kv::Outcome&
 // A read-only transaction over ranges or many keys. Its reply is collected in memory.
 class TxnScan final : public Scan {
  public:
-  TxnScan(Context* context, TxnService service, kv::TxnOp txn, kv::Origin origin)
+  TxnScan(ApiContext* context, TxnService service, kv::TxnOp txn, kv::Origin origin)
       : context_(context), service_(service), txn_(std::move(txn)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
@@ -252,7 +252,7 @@ class TxnScan final : public Scan {
   [[nodiscard]] size_t held_bytes() const override { return reader_->held_bytes(); }
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   const TxnService service_;
   const kv::TxnOp txn_;
   const kv::Origin origin_;
@@ -280,7 +280,7 @@ void SetEffort(kv::ReadEffort effort, kv::TxnOp* txn) {
 // A scan takes over if a value is large or not cached.
 void AnswerSmallTxn(const PartsPtr& parts, TxnService service, const kv::ReadView& view,
                     kv::TxnOp txn, const kv::Origin& origin, const Reply& reply) {
-  Context& context = *parts->context;
+  ApiContext& context = *parts->context;
   const kv::KvError refused = kv::AuthoriseKeys(view.auth(), origin, txn);
   if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
   SetEffort(kv::ReadEffort::kCached, &txn);

@@ -125,7 +125,8 @@ Status CheckAttached(const kv::ReadView& view, const kv::Origin& origin, kv::Lea
 template <class Response>
 class RecordScan : public Scan {
  public:
-  RecordScan(Context* context, kv::Origin origin) : origin_(std::move(origin)), context_(context) {}
+  RecordScan(ApiContext* context, kv::Origin origin)
+      : origin_(std::move(origin)), context_(context) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) final {
     view_ = &view;
@@ -164,7 +165,7 @@ class RecordScan : public Scan {
   Response response_;
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   std::string prefix_;
   std::unique_ptr<kv::EngineIterator> iterator_;
   size_t held_bytes_ = 0;
@@ -172,7 +173,7 @@ class RecordScan : public Scan {
 
 class TimeToLiveScan final : public RecordScan<pb::LeaseTimeToLiveResponse> {
  public:
-  TimeToLiveScan(Context* context, const kv::Origin& origin,
+  TimeToLiveScan(ApiContext* context, const kv::Origin& origin,
                  const pb::LeaseTimeToLiveRequest& request, const node::LeaseQueryResult& left)
       : RecordScan(context, origin),
         id_(IdOf(request.id())),

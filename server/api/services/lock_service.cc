@@ -36,7 +36,7 @@ void AddLock(const PartsPtr& parts, net::MethodTable* methods) {
                                 .expired = ApiError::kLockSessionExpired};
           },
       .answer =
-          [](const Context& context, const QueueRequest& /*contest*/, const Turn& turn) {
+          [](const ApiContext& context, const QueueRequest& /*contest*/, const Turn& turn) {
             v3lockpb::LockResponse response;
             *response.mutable_header() = context.Header(turn.now);
             response.set_key(turn.key);

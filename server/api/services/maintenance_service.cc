@@ -108,7 +108,7 @@ void GetStatus(const PartsPtr& parts, const pb::StatusRequest& /*message*/,
   // Clients and tools use this call as a probe, so a long command must not delay it.
   parts->context->node().AwaitApplyProgress([reply] {
     reply.context().pool().Post([reply] {
-      const Context& context = reply.context();
+      const ApiContext& context = reply.context();
       const node::NodeStatus status = context.node().status();
       pb::StatusResponse response;
       const bool holds_state = context.node().holds_state();
@@ -178,7 +178,7 @@ Payload EncodeHashKv(const kv::KeysHash& hash, const pb::ResponseHeader& header)
 class HashScan final : public Scan {
  public:
   using Encode = Payload (*)(const kv::KeysHash&, const pb::ResponseHeader&);
-  HashScan(Context* context, Revision at, Histogram* durations, Encode encode)
+  HashScan(ApiContext* context, Revision at, Histogram* durations, Encode encode)
       : context_(context), at_(at), durations_(durations), encode_(encode) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
@@ -204,7 +204,7 @@ class HashScan final : public Scan {
   }
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   const Revision at_;
   Histogram* const durations_;
   const Encode encode_;
@@ -243,7 +243,7 @@ void AwaitLeader(const PartsPtr& parts, NodeId target, uint64_t until_ms, const 
 
 void AnswerTransfer(const PartsPtr& parts, NodeId target, raft::TransferOutcome outcome,
                     const Reply& reply) {
-  const Context& context = *parts->context;
+  const ApiContext& context = *parts->context;
   switch (outcome) {
     case raft::TransferOutcome::kStarted:
     case raft::TransferOutcome::kAlreadyThere:

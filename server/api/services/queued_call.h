@@ -19,7 +19,8 @@ class QueuedCall final : public net::CallHandler, public OpenStream {
  public:
   struct Rules {
     QueueRequest (*queue_request)(const Request& request);
-    Payload (*answer)(const Context& context, const QueueRequest& queue_request, const Turn& turn);
+    Payload (*answer)(const ApiContext& context, const QueueRequest& queue_request,
+                      const Turn& turn);
   };
   QueuedCall(PartsPtr parts, net::ServerCall call, Caller caller, const Rules& rules)
       : parts_(std::move(parts)), call_(call), caller_(std::move(caller)), rules_(rules) {

@@ -37,7 +37,7 @@ struct ConfigRead {
 };
 
 void ContinueConfigRead(const std::shared_ptr<ConfigRead>& read) {
-  const Context& context = *read->parts->context;
+  const ApiContext& context = *read->parts->context;
   Status status;
   for (Slice slice({.clock = &context.clock(), .duration_us = kConfigSliceUs});
        status.ok() && !slice.is_over() && !read->reader->done();) {
@@ -57,7 +57,7 @@ void ContinueConfigRead(const std::shared_ptr<ConfigRead>& read) {
 }
 
 void StartConfigRead(const std::shared_ptr<ConfigRead>& read, ConfigReader::Options options) {
-  const Context& context = *read->parts->context;
+  const ApiContext& context = *read->parts->context;
   read->view = context.view();
   Status why = read->reply.IsWanted() ? CheckCurrent(read->view)
                                       : Cancelled("the client left before its turn");

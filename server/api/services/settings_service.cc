@@ -59,7 +59,7 @@ Status CheckSettingValue(const kv::SettingInfo& info, const std::string& text) {
                          DescribeValues(info));
 }
 
-std::string DefaultTextOf(const kv::SettingInfo& info, const Context& context) {
+std::string DefaultTextOf(const kv::SettingInfo& info, const ApiContext& context) {
   if (info.id != kv::Setting::kMaxTxnReadBytes) return std::string(info.default_text);
   return std::to_string(std::min(*kv::ParseSizeBytes(info.default_text),
                                  context.options().memory.write_budget_bytes));

@@ -33,7 +33,7 @@ Result<kv::Table> FindReadableTable(const kv::ReadView& view, const kv::Origin& 
 // Without a name, it describes all tables that the caller may read.
 class TableListScan final : public Scan {
  public:
-  TableListScan(Context* context, std::string name, kv::Origin origin)
+  TableListScan(ApiContext* context, std::string name, kv::Origin origin)
       : context_(context), name_(std::move(name)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
@@ -68,7 +68,7 @@ class TableListScan final : public Scan {
   }
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   const std::string name_;
   const kv::Origin origin_;
   const kv::ReadView* view_ = nullptr;
@@ -78,7 +78,7 @@ class TableListScan final : public Scan {
 
 class TableVerifyScan final : public Scan {
  public:
-  TableVerifyScan(Context* context, std::string name, kv::Origin origin)
+  TableVerifyScan(ApiContext* context, std::string name, kv::Origin origin)
       : context_(context), name_(std::move(name)), origin_(std::move(origin)) {}
 
   [[nodiscard]] Status Start(const kv::ReadView& view) override {
@@ -103,7 +103,7 @@ class TableVerifyScan final : public Scan {
   }
 
  private:
-  Context* const context_;
+  ApiContext* const context_;
   const std::string name_;
   const kv::Origin origin_;
   std::optional<kv::TableVerifier> verifier_;

@@ -148,8 +148,8 @@ def test_commands_within_sentences_name_real_commands_and_flags():
             words = [word for word in rest.split() if re.fullmatch(r"[a-z][a-z-]*", word)]
             if program == "keelctl":
                 # Ask for the longest command that exists, because the next word may be an argument.
-                helps = (help_of(KEELCTL, *words[:count], "--help", *["--all"] * (not words)) for count in (2, 1))
-                found = next(filter(None, helps), "")
+                helps = (help_of(KEELCTL, *words[:count], "--help") for count in (2, 1))
+                found = next(filter(None, helps), "") + ("" if words else help_of(KEELCTL, "--all"))
                 wanted += words[:2 if "Commands:" in found else 1]
             elif program == "keeld":
                 found = help_of(KEELD, "--help")

@@ -4,7 +4,7 @@
 #include "server/admin/call_metrics.h"
 #include "server/admin/health.h"
 #include "server/admin/metrics.h"
-#include "server/join.h"
+#include "server/bootstrap/join.h"
 #include "server/space/auto_compaction.h"
 
 namespace keel::server {

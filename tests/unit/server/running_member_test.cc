@@ -8,7 +8,7 @@
 #include "base/numbers.h"
 #include "net/close_reasons.h"
 #include "server/backup/archive_metrics.h"
-#include "server/console_reports.h"
+#include "server/monitoring/console_reports.h"
 #include "server/telemetry/connection_failures.h"
 #include "server/telemetry/node_log.h"
 #include "server/telemetry/readiness.h"

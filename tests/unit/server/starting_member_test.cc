@@ -10,12 +10,12 @@
 
 #include "base/process/temp_directory.h"
 #include "net/io/system_clock.h"
-#include "server/client_ports.h"
+#include "server/bootstrap/first_start.h"
 #include "server/config/free_ports.h"
-#include "server/data_directory.h"
-#include "server/first_start.h"
-#include "server/node_options.h"
-#include "server/peer_port.h"
+#include "server/disk/data_directory.h"
+#include "server/disk/node_options.h"
+#include "server/ports/client_ports.h"
+#include "server/ports/peer_port.h"
 #include "server/threads/role_threads.h"
 #include "tests/support/simfs/simulated_file_system.h"
 

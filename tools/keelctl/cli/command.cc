@@ -25,15 +25,15 @@ std::string FindProfile(const Environment& environment) {
   return !has_own && access(kHostProfile, R_OK) == 0 ? kHostProfile : own;
 }
 
-Context::Context(Parts parts) : parts_(std::move(parts)) {}
-Context::~Context() = default;
+CommandContext::CommandContext(Parts parts) : parts_(std::move(parts)) {}
+CommandContext::~CommandContext() = default;
 
-std::string Context::Variable(std::string_view name) const {
+std::string CommandContext::Variable(std::string_view name) const {
   const auto found = parts_.environment.find(name);
   return found == parts_.environment.end() ? "" : found->second;
 }
 
-Calls& Context::calls() {
+Calls& CommandContext::calls() {
   if (calls_ == nullptr) {
     CallsOptions options = parts_.settings.calls;
     if (!options.user.empty() && options.password.empty()) {
@@ -44,7 +44,7 @@ Calls& Context::calls() {
   return *calls_;
 }
 
-ExitCode Context::Fail(ExitCode code, std::string_view words) const {
+ExitCode CommandContext::Fail(ExitCode code, std::string_view words) const {
   // A signal cuts the input short, so a complaint about the input would mislead.
   const bool blames_input = code == ExitCode::kBadArguments || code == ExitCode::kInvalidInput;
   if (blames_input && interrupt::StopRequested())
@@ -54,7 +54,7 @@ ExitCode Context::Fail(ExitCode code, std::string_view words) const {
   return code;
 }
 
-void Context::ExplainError(std::string_view words) const {
+void CommandContext::ExplainError(std::string_view words) const {
   const auto says = [words](std::string_view part) {
     return words.find(part) != std::string_view::npos;
   };
@@ -88,13 +88,13 @@ void Context::ExplainError(std::string_view words) const {
   }
 }
 
-std::string Context::UserName() const {
+std::string CommandContext::UserName() const {
   const CallsOptions& options = settings().calls;
   if (!options.user.empty() || !options.tls.has_value()) return options.user;
   return net::tls::ReadCommonName(ReadFile(options.tls->certificate_file).value_or(""));
 }
 
-ExitCode Context::Fail(const Status& status) const {
+ExitCode CommandContext::Fail(const Status& status) const {
   if (status.code() == Code::kCancelled && interrupt::StopRequested()) {
     return Fail(ExitCode::kInterrupted, "interrupted");
   }
@@ -119,7 +119,7 @@ ExitCode Context::Fail(const Status& status) const {
   return Fail(NeverSent(status) ? ExitCode::kBadConnection : ExitCode::kError, words);
 }
 
-ExitCode Context::Print(const Printed& printed) const {
+ExitCode CommandContext::Print(const Printed& printed) const {
   if (!printed.ok()) return Fail(ExitCode::kBadFeature, printed.status().message());
   Out(*printed);
   return ExitCode::kSuccess;
@@ -220,12 +220,12 @@ ExitCode RunLine(std::span<const std::string> line, const Environment& environme
                   "--note must be UTF-8 text of at most 1024 bytes");
   }
   if (settings->debug) ExplainDefaults(values, terminal);
-  Context context({.command = found.command,
-                   .arguments = *std::move(arguments),
-                   .flags = std::move(values),
-                   .settings = *std::move(settings),
-                   .environment = environment,
-                   .terminal = terminal});
+  CommandContext context({.command = found.command,
+                          .arguments = *std::move(arguments),
+                          .flags = std::move(values),
+                          .settings = *std::move(settings),
+                          .environment = environment,
+                          .terminal = terminal});
   return found.command->run(context);
 }
 

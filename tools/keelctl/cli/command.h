@@ -1,8 +1,8 @@
 // The definition of a command: its name, help text and flags, and the function that runs it.
 //
 // The table in command_table.cc lists all commands; help, shell completion and man pages are
-// generated from it. The function gets a Context, which exists while the command runs, and returns
-// the exit code.
+// generated from it. The function gets a CommandContext, which exists while the command runs, and
+// returns the exit code.
 #pragma once
 
 #include <functional>
@@ -21,7 +21,7 @@
 
 namespace keel::ctl {
 
-class Context;
+class CommandContext;
 
 struct Command {
   std::string_view name;     // "put", "lease grant"
@@ -29,7 +29,7 @@ struct Command {
   std::string_view summary;  // one line
   std::string_view details;  // more lines and examples; may be empty
   std::span<const Flag> flags;
-  ExitCode (*run)(Context& context) = nullptr;
+  ExitCode (*run)(CommandContext& context) = nullptr;
 };
 
 // All commands, in the order in which the help lists them.
@@ -49,7 +49,7 @@ struct Group {
 
 // Everything that a running command needs: its arguments, its settings, the terminal and the
 // cluster.
-class Context {
+class CommandContext {
  public:
   struct Parts {
     const Command* command;
@@ -59,10 +59,10 @@ class Context {
     Environment environment;
     Terminal* terminal;
   };
-  explicit Context(Parts parts);
-  ~Context();
-  Context(const Context&) = delete;
-  Context& operator=(const Context&) = delete;
+  explicit CommandContext(Parts parts);
+  ~CommandContext();
+  CommandContext(const CommandContext&) = delete;
+  CommandContext& operator=(const CommandContext&) = delete;
 
   [[nodiscard]] const Command& command() const { return *parts_.command; }
   [[nodiscard]] const std::vector<std::string>& words() const { return parts_.arguments.words; }

@@ -6,13 +6,13 @@
 
 namespace keel::ctl {
 
-ExitCode RunVersion(Context& context) {
+ExitCode RunVersion(CommandContext& context) {
   const std::string api(kEtcdVersion.substr(0, kEtcdVersion.rfind('.')));
   context.Out("keelctl version: " KEEL_VERSION "\nAPI version: " + api + "\n");
   return ExitCode::kSuccess;
 }
 
-ExitCode RunCompletion(Context& context) {
+ExitCode RunCompletion(CommandContext& context) {
   const auto& words = context.words();
   if (words.size() != 1) {
     return context.Fail(ExitCode::kBadArguments,
@@ -27,7 +27,7 @@ ExitCode RunCompletion(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunMan(Context& context) {
+ExitCode RunMan(CommandContext& context) {
   context.Out(ManPage());
   return ExitCode::kSuccess;
 }

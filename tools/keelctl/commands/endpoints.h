@@ -9,11 +9,11 @@
 namespace keel::ctl {
 
 // Returns the addresses in --endpoints or, with --cluster, the client URLs of all members.
-[[nodiscard]] Result<std::vector<std::string>> EndpointsOf(Context& context);
+[[nodiscard]] Result<std::vector<std::string>> EndpointsOf(CommandContext& context);
 
 // Returns --initial-cluster for a restore, after checking its URLs as keeld does. Without the flag,
 // the restored member is the only one.
-[[nodiscard]] Result<std::string> InitialClusterOf(Context& context);
+[[nodiscard]] Result<std::string> InitialClusterOf(CommandContext& context);
 
 // Checks an endpoint with a linearizable read and a request for its alarms.
 [[nodiscard]] EndpointHealth HealthOf(Calls& calls, const std::string& endpoint);

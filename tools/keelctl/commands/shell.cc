@@ -20,7 +20,7 @@ namespace keel::ctl {
 namespace {
 
 // Returns the environment for the commands of the shell, which inherit its global flags.
-Environment Inherited(const Context& context) {
+Environment Inherited(const CommandContext& context) {
   Environment environment;
   for (const std::string_view name :
        {"HOME", "XDG_CONFIG_HOME", "KEELCTL_CONFIG", "EDITOR", "VISUAL", "TMPDIR"}) {
@@ -43,13 +43,13 @@ Environment Inherited(const Context& context) {
 
 // libedit's callbacks have no parameter for user data, so their data is here while a shell runs.
 struct Completion {
-  Context* context = nullptr;
+  CommandContext* context = nullptr;
   std::vector<std::string> matches;
   size_t next = 0;
 };
 Completion completion;
 
-std::vector<std::string> KeysFrom(Context& context, const std::string& prefix) {
+std::vector<std::string> KeysFrom(CommandContext& context, const std::string& prefix) {
   constexpr int64_t kKeysMax = 50;
   constexpr uint64_t kWaitTimeoutUs = 500'000;
   pb::RangeRequest request;
@@ -112,14 +112,14 @@ int ReadCharacter(FILE* /*input*/) {
   return EOF;
 }
 
-std::string HistoryPath(const Context& context) {
+std::string HistoryPath(const CommandContext& context) {
   const std::string home = context.Variable("HOME");
   return home.empty() ? "" : home + "/.keelctl_history";
 }
 
 class Prompt {
  public:
-  explicit Prompt(Context* context) : history_(HistoryPath(*context)) {
+  explicit Prompt(CommandContext* context) : history_(HistoryPath(*context)) {
     completion.context = context;
     // In the default locale, libedit drops all characters that are not ASCII.
     (void)std::setlocale(LC_CTYPE, "C.UTF-8");
@@ -175,7 +175,7 @@ bool RunShellLine(const std::string& line, const Environment& environment, Termi
 
 }  // namespace
 
-ExitCode RunShell(Context& context) {
+ExitCode RunShell(CommandContext& context) {
   const Environment environment = Inherited(context);
   Terminal& terminal = context.terminal();
 #ifdef KEEL_HAVE_LIBEDIT

@@ -110,7 +110,7 @@ class LocalConsole {
 };
 
 // Makes the first call of the pages, so that a wrong profile is reported in the terminal.
-ExitCode CheckConsoleAccess(Context& context) {
+ExitCode CheckConsoleAccess(CommandContext& context) {
   const Status status =
       context.calls().Any<api::GetClusterResponse>(kGetCluster, api::GetClusterRequest()).status();
   if (status.ok()) return ExitCode::kSuccess;
@@ -128,7 +128,7 @@ ExitCode CheckConsoleAccess(Context& context) {
 }
 
 // Returns the program that opens a page; empty if none should run.
-std::string ChooseBrowser(const Context& context) {
+std::string ChooseBrowser(const CommandContext& context) {
   if (context.flags().Switch("no-browser")) return "";
   if (!context.Variable("BROWSER").empty()) return context.Variable("BROWSER");
   return (context.Variable("DISPLAY") + context.Variable("WAYLAND_DISPLAY")).empty() ? ""
@@ -151,7 +151,7 @@ Result<pid_t> StartBrowser(const std::string& program, const TempDirectory& dire
 
 }  // namespace
 
-ExitCode RunConsole(Context& context) {
+ExitCode RunConsole(CommandContext& context) {
   // This forks, so it must precede the client's thread.
   const std::string browser = ChooseBrowser(context);
   Result<std::unique_ptr<TempDirectory>> directory = std::unique_ptr<TempDirectory>();

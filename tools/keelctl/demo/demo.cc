@@ -36,7 +36,7 @@ constexpr std::pair<std::string_view, std::string_view> kShopKeys[] = {
 
 class Tour {
  public:
-  Tour(Context* context, DemoCluster* cluster)
+  Tour(CommandContext* context, DemoCluster* cluster)
       : terminal_(context->terminal()), cluster_(*cluster) {
     // The user's own settings are for another cluster.
     environment_["KEELCTL_ENDPOINTS"] = Join(cluster->Endpoints(), ",");
@@ -240,7 +240,7 @@ Status Tour::Explore() {
   return {};
 }
 
-Status RunTour(Context& context) {
+Status RunTour(CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const auto cluster, DemoCluster::Start(context.Variable("PATH")));
   Tour tour(&context, cluster.get());
   KEEL_RETURN_IF_ERROR(tour.Welcome());
@@ -251,7 +251,7 @@ Status RunTour(Context& context) {
 
 }  // namespace
 
-ExitCode RunDemo(Context& context) {
+ExitCode RunDemo(CommandContext& context) {
   const Status ended = RunTour(context);
   if (!ended.ok() && !interrupt::StopRequested()) return context.Fail(ended);
   context.Out("\nThe demo has stopped its members and deleted their data.\n");

@@ -12,7 +12,8 @@
 
 namespace keel::ctl {
 
-ExitCode HistoryAccess::Run(Context& context, ExitCode (*command)(Context&, HistoryAccess&)) {
+ExitCode HistoryAccess::Run(CommandContext& context,
+                            ExitCode (*command)(CommandContext&, HistoryAccess&)) {
   const Printed format = CheckSimpleOrJson(context.style());
   if (!format.ok()) return context.Print(format);
   HistoryAccess access(&context);
@@ -80,7 +81,7 @@ std::string DescribeOrigin(const client::Origin& origin) {
          (origin.note.empty() ? "" : ": " + Printable(origin.note));
 }
 
-ExitCode Confirm(const Context& context, std::string_view question) {
+ExitCode Confirm(const CommandContext& context, std::string_view question) {
   context.terminal().Note(std::string(question) + " [y/N]");
   const std::optional<std::string> line = context.terminal().ReadLine(/*take_unended=*/true);
   if (interrupt::StopRequested()) {
@@ -94,7 +95,7 @@ ExitCode Confirm(const Context& context, std::string_view question) {
   return context.Fail(ExitCode::kError, "nothing was written, because the answer was not y");
 }
 
-void WarnOfRelease(Context& context, const std::string& key) {
+void WarnOfRelease(CommandContext& context, const std::string& key) {
   for (const std::string& outer : releases::ListOuterPrefixes(key + "/")) {
     const auto release = client::Kv(&context.calls().client()).Get(releases::ReleaseKey(outer));
     if (!release.ok() || !release->has_value()) continue;

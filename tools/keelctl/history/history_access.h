@@ -20,7 +20,8 @@ inline constexpr char kKeepHint[] =
 class HistoryAccess {
  public:
   // Checks the output format and the flags of the archive, and runs `command` with the access.
-  static ExitCode Run(Context& context, ExitCode (*command)(Context&, HistoryAccess&));
+  static ExitCode Run(CommandContext& context,
+                      ExitCode (*command)(CommandContext&, HistoryAccess&));
 
   [[nodiscard]] const client::History& history() const { return *history_; }
   [[nodiscard]] const client::Client& client() const { return *client_; }
@@ -31,11 +32,11 @@ class HistoryAccess {
   ExitCode Fail(const Status& status, const client::KeyRange& range);
 
  private:
-  explicit HistoryAccess(Context* context) : context_(context) {}
+  explicit HistoryAccess(CommandContext* context) : context_(context) {}
   [[nodiscard]] Status Open();
   [[nodiscard]] bool CountRead(size_t count);
 
-  Context* const context_;
+  CommandContext* const context_;
   std::unique_ptr<TempDirectory> work_directory_;
   std::unique_ptr<client::Client> client_;
   std::unique_ptr<client::Archive> archive_;
@@ -47,12 +48,12 @@ class HistoryAccess {
 // Returns "revision 12, 2026-11-21T12:00:00.123Z, by ann: the note" without the unknown parts.
 [[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
 // Asks the user, and returns kSuccess if the answer is yes.
-[[nodiscard]] ExitCode Confirm(const Context& context, std::string_view question);
+[[nodiscard]] ExitCode Confirm(const CommandContext& context, std::string_view question);
 // Returns the limits that keep the history of all keys under the prefix, if there are any.
 [[nodiscard]] Result<std::optional<client::KeepRequest>> FindKeptPrefix(
     const client::History& history, const std::string& prefix);
 
 // Warns if a staged release covers the key or prefix, because its instances miss direct changes.
-void WarnOfRelease(Context& context, const std::string& key);
+void WarnOfRelease(CommandContext& context, const std::string& key);
 
 }  // namespace keel::ctl

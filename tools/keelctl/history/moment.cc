@@ -44,14 +44,14 @@ Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms) {
                          "its zone, such as 2026-11-21T12:00:00Z");
 }
 
-Result<client::Moment> MomentOf(const Context& context, std::string_view flag) {
+Result<client::Moment> MomentOf(const CommandContext& context, std::string_view flag) {
   if (!context.flags().IsSet(flag)) return client::Moment();
   auto moment = ParseMoment(context.flags().Text(flag), WallClockMs());
   if (!moment.ok()) return moment.status().WithContext("--" + std::string(flag));
   return moment;
 }
 
-int CountTargetFlags(const Context& context) {
+int CountTargetFlags(const CommandContext& context) {
   int count = 0;
   for (const std::string_view flag : {"to", "to-time", "to-revision"}) {
     if (context.flags().IsSet(flag)) ++count;
@@ -59,7 +59,7 @@ int CountTargetFlags(const Context& context) {
   return count;
 }
 
-Result<client::Moment> TargetMomentOf(const Context& context) {
+Result<client::Moment> TargetMomentOf(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (flags.IsSet("to-revision")) {
     const int64_t revision = flags.Integer("to-revision");
@@ -81,7 +81,7 @@ Status CheckIsPast(const client::Moment& moment) {
                          FormatTimestamp(WallClockMs()));
 }
 
-Result<int64_t> FindRevisionAt(Context& context, std::string_view text) {
+Result<int64_t> FindRevisionAt(CommandContext& context, std::string_view text) {
   if (const Result<int64_t> number = ParseInt(text, 10); number.ok()) return *number;
   KEEL_ASSIGN_OR_RETURN(const client::Moment moment, ParseMoment(text, WallClockMs()));
   // The newest revision would be the answer, and a compaction there would delete all history.

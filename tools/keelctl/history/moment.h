@@ -14,18 +14,18 @@ namespace keel::ctl {
 // have 13 digits), a duration before `now_ms` ("15m", "-15m" or "15m ago"), and "now".
 [[nodiscard]] Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms);
 // Returns the moment in a flag, or now if the flag is not set.
-[[nodiscard]] Result<client::Moment> MomentOf(const Context& context, std::string_view flag);
+[[nodiscard]] Result<client::Moment> MomentOf(const CommandContext& context, std::string_view flag);
 
 // `undo` takes its target from --to, or from --to-time or --to-revision, which
 // accept only one kind of moment.
-[[nodiscard]] int CountTargetFlags(const Context& context);
-[[nodiscard]] Result<client::Moment> TargetMomentOf(const Context& context);
+[[nodiscard]] int CountTargetFlags(const CommandContext& context);
+[[nodiscard]] Result<client::Moment> TargetMomentOf(const CommandContext& context);
 
 // Refuses a time in the future, which would stand for the newest revision and hide all changes.
 [[nodiscard]] Status CheckIsPast(const client::Moment& moment);
 
 // For the places where etcdctl takes a revision. A number is returned as it is. For any other
 // moment, the function asks the cluster which revision was the newest then.
-[[nodiscard]] Result<int64_t> FindRevisionAt(Context& context, std::string_view text);
+[[nodiscard]] Result<int64_t> FindRevisionAt(CommandContext& context, std::string_view text);
 
 }  // namespace keel::ctl

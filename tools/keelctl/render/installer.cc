@@ -35,7 +35,7 @@ std::string LastLinesOf(std::string_view output) {
 
 }  // namespace
 
-Installer::Installer(Context* context, const RenderPlan* plan)
+Installer::Installer(CommandContext* context, const RenderPlan* plan)
     : context_(*context), flags_(context->flags()), plan_(*plan) {
   if (plan_.program.empty()) return;
   child_.emplace(

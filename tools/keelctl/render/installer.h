@@ -22,7 +22,7 @@ class Installer {
     bool is_cache = false;
   };
 
-  Installer(Context* context, const RenderPlan* plan);
+  Installer(CommandContext* context, const RenderPlan* plan);
 
   // No file is replaced before all of them are written and checked. ABORTED: --check refused one.
   Status Install(const RenderOutput& output, const Origin& origin);
@@ -42,7 +42,7 @@ class Installer {
   Status Check(const std::string& file, const std::string& destination) const;
   Status Notify(const std::vector<std::string>& variables);
 
-  Context& context_;
+  CommandContext& context_;
   const FlagValues& flags_;
   const RenderPlan& plan_;
   std::optional<Supervisor> child_;

@@ -83,7 +83,7 @@ Result<std::vector<std::string>> ReadVariables(const std::vector<std::string>& p
 
 }  // namespace
 
-Result<RenderPlan> ReadRenderPlan(const Context& context) {
+Result<RenderPlan> ReadRenderPlan(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   const auto dashes =
       context.words().begin() + static_cast<std::ptrdiff_t>(context.arguments().before_dashes);

@@ -37,7 +37,7 @@ struct RenderOutput {
 };
 
 // Returns INVALID_ARGUMENT for a mistake of the user.
-[[nodiscard]] Result<RenderPlan> ReadRenderPlan(const Context& context);
+[[nodiscard]] Result<RenderPlan> ReadRenderPlan(const CommandContext& context);
 [[nodiscard]] Result<RenderOutput> RenderAll(const RenderPlan& plan,
                                              const templates::Source& source);
 

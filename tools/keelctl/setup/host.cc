@@ -58,7 +58,7 @@ std::string RestoreComment(const std::string& backup) { return kRestoreComment +
 
 }  // namespace
 
-Result<std::unique_ptr<Host>> Host::Open(const Context& context) {
+Result<std::unique_ptr<Host>> Host::Open(const CommandContext& context) {
   std::unique_ptr<Host> host(new Host(context));
   KEEL_RETURN_IF_ERROR(host->Prepare());
   KEEL_RETURN_IF_ERROR(host->ReadFlags());
@@ -398,7 +398,8 @@ std::string Host::DescribeUse() const {
          "To manage this cluster with keelctl: export KEELCTL_CONFIG=" + ShellQuote(profile) + "\n";
 }
 
-CallsOptions OptionsAt(const Context& context, const std::string& url, client::TlsOptions tls) {
+CallsOptions OptionsAt(const CommandContext& context, const std::string& url,
+                       client::TlsOptions tls) {
   const CallsOptions& given = context.settings().calls;
   return {.endpoints = {url},
           .dial_timeout_us = given.dial_timeout_us,
@@ -406,7 +407,8 @@ CallsOptions OptionsAt(const Context& context, const std::string& url, client::T
           .tls = std::move(tls)};
 }
 
-Result<api::GetCaResponse> FetchUnverifiedCa(const Context& context, const std::string& url) {
+Result<api::GetCaResponse> FetchUnverifiedCa(const CommandContext& context,
+                                             const std::string& url) {
   Calls calls(OptionsAt(context, url, {.verifies_server = false}));
   return calls.At<api::GetCaResponse>(url, method::kGetCa, api::GetCaRequest());
 }

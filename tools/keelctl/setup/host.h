@@ -20,7 +20,7 @@ namespace keel::ctl {
 
 class Host {
  public:
-  [[nodiscard]] static Result<std::unique_ptr<Host>> Open(const Context& context);
+  [[nodiscard]] static Result<std::unique_ptr<Host>> Open(const CommandContext& context);
   ~Host();
   Host(const Host&) = delete;
   Host& operator=(const Host&) = delete;
@@ -67,7 +67,7 @@ class Host {
   [[nodiscard]] std::string DescribeUse() const;
 
  private:
-  explicit Host(const Context& context) : context_(context) {}
+  explicit Host(const CommandContext& context) : context_(context) {}
 
   Status Prepare();
   Status ReadFlags();
@@ -80,7 +80,7 @@ class Host {
   Status CheckServes();
   [[nodiscard]] std::string ExplainFailure() const;
 
-  const Context& context_;
+  const CommandContext& context_;
   const bool uses_systemd_ = !context_.flags().IsSet("dir");
   std::string directory_ = "/etc/keel";
   std::string data_dir_ = "/var/lib/keel/data";
@@ -94,10 +94,10 @@ class Host {
 };
 
 // Returns options with the command's timeouts, and without the credentials of any profile.
-[[nodiscard]] CallsOptions OptionsAt(const Context& context, const std::string& url,
+[[nodiscard]] CallsOptions OptionsAt(const CommandContext& context, const std::string& url,
                                      client::TlsOptions tls);
 // Anybody on the network may have sent the reply.
-[[nodiscard]] Result<api::GetCaResponse> FetchUnverifiedCa(const Context& context,
+[[nodiscard]] Result<api::GetCaResponse> FetchUnverifiedCa(const CommandContext& context,
                                                            const std::string& url);
 
 }  // namespace keel::ctl

@@ -35,9 +35,9 @@ class ContextTest : public testing::Test {
   ApiCluster cluster_{{.members = 3}};
   node_test::SimClock clock_{&cluster_.world(), 0};
   node_test::SimExecutor client_thread_{&cluster_.world(), {}};
-  const server_api::ContextPtr context_ = std::make_shared<server_api::Context>(
+  const server_api::ContextPtr context_ = std::make_shared<server_api::ApiContext>(
       server_api::ServiceOptions{.election_timeout_ms = 150, .id_seed = 1},
-      server_api::Context::Environment{
+      server_api::ApiContext::Environment{
           .node = &node(), .clock = &clock_, .client_thread = &client_thread_});
 };
 

@@ -83,7 +83,7 @@ struct Pair final : net::SessionHost {
   uint64_t now_us = 1'000'000;
   HelloReply verdict;
   std::string description;
-  SendQueue queue{size_t{1} << 20};
+  LinkQueue queue{size_t{1} << 20};
   std::unique_ptr<DialSession> dial;
   std::unique_ptr<AcceptSession> accept;
   net::OutputQueue to_accept;
@@ -275,8 +275,8 @@ WireFrame FrameOfSize(size_t size_bytes) {
   return QueuedFrame(std::string(size_bytes - kFrameHeaderBytes, 'x'));
 }
 
-TEST(SendQueue, RefusesNewMessagesAtItsLimit) {
-  SendQueue queue(100);
+TEST(LinkQueue, RefusesNewMessagesAtItsLimit) {
+  LinkQueue queue(100);
   EXPECT_TRUE(queue.Push(FrameOfSize(200)));
   EXPECT_FALSE(queue.Push(FrameOfSize(10)));
   EXPECT_EQ(queue.Pop().size_bytes(), 200u);

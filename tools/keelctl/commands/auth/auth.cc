@@ -16,7 +16,7 @@
 namespace keel::ctl {
 namespace {
 
-ExitCode WrongArguments(Context& context, std::string_view complaint) {
+ExitCode WrongArguments(CommandContext& context, std::string_view complaint) {
   return context.Fail(ExitCode::kBadArguments, complaint);
 }
 
@@ -26,7 +26,7 @@ std::vector<std::string> NamesOf(const google::protobuf::RepeatedPtrField<std::s
 
 // Returns the range of a permission: one key, a key and an end, a prefix, or a key and all greater
 // keys.
-Result<KeyRange> PermissionRange(const Context& context, size_t first) {
+Result<KeyRange> PermissionRange(const CommandContext& context, size_t first) {
   const auto& words = context.words();
   const bool prefix = context.flags().Switch("prefix");
   const bool from_key = context.flags().Switch("from-key");
@@ -64,7 +64,7 @@ Result<authpb::Permission::Type> PermissionNamed(const std::string& name) {
 }
 
 // Returns a warning if the caller will no longer be able to manage the cluster, otherwise "".
-std::string WarnOfLockout(Context& context) {
+std::string WarnOfLockout(CommandContext& context) {
   const std::string user = context.UserName();
   if (user.empty() || user == "root") return "";
   const auto get = [&context](const std::string& name) {
@@ -94,7 +94,7 @@ std::string WarnOfLockout(Context& context) {
 
 }  // namespace
 
-ExitCode RunAuthEnable(Context& context) {
+ExitCode RunAuthEnable(CommandContext& context) {
   if (const std::string warning = WarnOfLockout(context); !warning.empty()) {
     context.terminal().Note(warning);
     // A script for etcdctl must go on, and may well log in as root afterwards.
@@ -130,7 +130,7 @@ ExitCode RunAuthEnable(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunAuthDisable(Context& context) {
+ExitCode RunAuthDisable(CommandContext& context) {
   const auto answer =
       context.calls().Any<pb::AuthDisableResponse>(method::kAuthDisable, pb::AuthDisableRequest());
   if (!answer.ok()) return context.Fail(answer.status());
@@ -138,14 +138,14 @@ ExitCode RunAuthDisable(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunAuthStatus(Context& context) {
+ExitCode RunAuthStatus(CommandContext& context) {
   const auto answer =
       context.calls().Any<pb::AuthStatusResponse>(method::kAuthStatus, pb::AuthStatusRequest());
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintAuthStatus(context.style(), *answer));
 }
 
-ExitCode RunAuthRevokeTokens(Context& context) {
+ExitCode RunAuthRevokeTokens(CommandContext& context) {
   if (!context.words().empty()) {
     return WrongArguments(
         context, "auth revoke-tokens takes no argument; user passwd ends the tokens of one user");
@@ -157,7 +157,7 @@ ExitCode RunAuthRevokeTokens(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunRoleAdd(Context& context) {
+ExitCode RunRoleAdd(CommandContext& context) {
   if (context.words().size() != 1) {
     return WrongArguments(context, "role add command requires role name as its argument");
   }
@@ -169,7 +169,7 @@ ExitCode RunRoleAdd(Context& context) {
   return context.Print(PrintDone(context.style(), "Role " + name + " created", *answer));
 }
 
-ExitCode RunRoleGet(Context& context) {
+ExitCode RunRoleGet(CommandContext& context) {
   if (context.words().size() != 1) {
     return WrongArguments(context, "role get command requires role name as its argument");
   }
@@ -181,14 +181,14 @@ ExitCode RunRoleGet(Context& context) {
   return context.Print(PrintRole(context.style(), name, *answer));
 }
 
-ExitCode RunRoleList(Context& context) {
+ExitCode RunRoleList(CommandContext& context) {
   const auto answer =
       context.calls().Any<pb::AuthRoleListResponse>(method::kRoleList, pb::AuthRoleListRequest());
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintNames(context.style(), NamesOf(answer->roles()), *answer));
 }
 
-ExitCode RunRoleDelete(Context& context) {
+ExitCode RunRoleDelete(CommandContext& context) {
   if (context.words().size() != 1) {
     return WrongArguments(context, "role delete command requires role name as its argument");
   }
@@ -200,7 +200,7 @@ ExitCode RunRoleDelete(Context& context) {
   return context.Print(PrintDone(context.style(), "Role " + name + " deleted", *answer));
 }
 
-ExitCode RunRoleGrant(Context& context) {
+ExitCode RunRoleGrant(CommandContext& context) {
   const auto& words = context.words();
   if (words.size() < 3 || words.size() > 4) {
     return WrongArguments(context,
@@ -222,7 +222,7 @@ ExitCode RunRoleGrant(Context& context) {
   return context.Print(PrintDone(context.style(), "Role " + words[0] + " updated", *answer));
 }
 
-ExitCode RunRoleRevoke(Context& context) {
+ExitCode RunRoleRevoke(CommandContext& context) {
   const auto& words = context.words();
   if (words.size() < 2 || words.size() > 3) {
     return WrongArguments(context,

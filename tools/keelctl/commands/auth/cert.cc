@@ -87,7 +87,7 @@ Status IssueForClient(const std::string& directory, const std::string& client, i
 
 }  // namespace
 
-ExitCode RunCert(Context& context) {
+ExitCode RunCert(CommandContext& context) {
   const FlagValues& flags = context.flags();
   std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
   for (const std::string& host : flags.List("hosts")) {

@@ -8,7 +8,7 @@ namespace keel::ctl {
 namespace {
 
 // Prompts twice on a terminal. With --interactive=false, reads one line of standard input.
-Result<std::string> NewPassword(Context& context, const std::string& user) {
+Result<std::string> NewPassword(CommandContext& context, const std::string& user) {
   Terminal& terminal = context.terminal();
   if (!context.flags().Switch("interactive")) {
     std::string line = terminal.ReadLine(true).value_or("");
@@ -23,7 +23,7 @@ Result<std::string> NewPassword(Context& context, const std::string& user) {
   return *first;
 }
 
-bool WrongCount(Context& context, size_t count, std::string_view complaint, ExitCode* code) {
+bool WrongCount(CommandContext& context, size_t count, std::string_view complaint, ExitCode* code) {
   if (context.words().size() == count) return false;
   *code = context.Fail(ExitCode::kBadArguments, complaint);
   return true;
@@ -31,7 +31,7 @@ bool WrongCount(Context& context, size_t count, std::string_view complaint, Exit
 
 }  // namespace
 
-ExitCode RunUserAdd(Context& context) {
+ExitCode RunUserAdd(CommandContext& context) {
   ExitCode code{};
   if (WrongCount(context, 1, "user add command requires user name as its argument", &code)) {
     return code;
@@ -62,7 +62,7 @@ ExitCode RunUserAdd(Context& context) {
   return context.Print(PrintDone(context.style(), "User " + user + " created", *answer));
 }
 
-ExitCode RunUserGet(Context& context) {
+ExitCode RunUserGet(CommandContext& context) {
   ExitCode code{};
   if (WrongCount(context, 1, "user get command requires user name as its argument", &code)) {
     return code;
@@ -91,7 +91,7 @@ ExitCode RunUserGet(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunUserList(Context& context) {
+ExitCode RunUserList(CommandContext& context) {
   const auto answer =
       context.calls().Any<pb::AuthUserListResponse>(method::kUserList, pb::AuthUserListRequest());
   if (!answer.ok()) return context.Fail(answer.status());
@@ -99,7 +99,7 @@ ExitCode RunUserList(Context& context) {
       PrintNames(context.style(), {answer->users().begin(), answer->users().end()}, *answer));
 }
 
-ExitCode RunUserDelete(Context& context) {
+ExitCode RunUserDelete(CommandContext& context) {
   ExitCode code{};
   if (WrongCount(context, 1, "user delete command requires user name as its argument", &code)) {
     return code;
@@ -112,7 +112,7 @@ ExitCode RunUserDelete(Context& context) {
   return context.Print(PrintDone(context.style(), "User " + name + " deleted", *answer));
 }
 
-ExitCode RunUserPassword(Context& context) {
+ExitCode RunUserPassword(CommandContext& context) {
   ExitCode code{};
   if (WrongCount(context, 1, "user passwd command requires user name as its argument", &code)) {
     return code;
@@ -128,7 +128,7 @@ ExitCode RunUserPassword(Context& context) {
   return context.Print(PrintDone(context.style(), "Password updated", *answer));
 }
 
-ExitCode RunUserGrantRole(Context& context) {
+ExitCode RunUserGrantRole(CommandContext& context) {
   ExitCode code{};
   if (WrongCount(context, 2, "user grant command requires user name and role name as its argument",
                  &code)) {
@@ -145,7 +145,7 @@ ExitCode RunUserGrantRole(Context& context) {
       PrintDone(context.style(), "Role " + words[1] + " is granted to user " + words[0], *answer));
 }
 
-ExitCode RunUserRevokeRole(Context& context) {
+ExitCode RunUserRevokeRole(CommandContext& context) {
   ExitCode code{};
   if (WrongCount(context, 2, "user revoke-role requires user name and role name as its argument",
                  &code)) {

@@ -16,13 +16,13 @@
 namespace keel::ctl {
 namespace {
 
-Result<backup::Head> ChooseNamedHead(const Context& context, const std::string& key) {
+Result<backup::Head> ChooseNamedHead(const CommandContext& context, const std::string& key) {
   if (context.words().size() == 1) return ChooseHeadAt(context, context.words()[0], key);
   return InvalidArgument(std::string(context.command().name) +
                          " requires one argument: the address of the archive");
 }
 
-Result<backup::Archive> OpenNamedArchive(const Context& context) {
+Result<backup::Archive> OpenNamedArchive(const CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
   KEEL_ASSIGN_OR_RETURN(const backup::Head head, ChooseNamedHead(context, key));
   KEEL_ASSIGN_OR_RETURN(backup::Archive archive, backup::OpenHead(head, key));
@@ -148,7 +148,7 @@ std::string ArchiveAsJson(const backup::Archive& archive) {
 
 }  // namespace
 
-ExitCode RunArchiveStatus(Context& context) {
+ExitCode RunArchiveStatus(CommandContext& context) {
   auto archive = OpenNamedArchive(context);
   if (!archive.ok()) return FailForArchive(context, archive.status());
   // The leader's last check may be long ago.
@@ -164,7 +164,7 @@ ExitCode RunArchiveStatus(Context& context) {
       Show(context.style(), {.simple = describe, .json = [&] { return ArchiveAsJson(*archive); }}));
 }
 
-ExitCode RunArchiveVerify(Context& context) {
+ExitCode RunArchiveVerify(CommandContext& context) {
   const auto archive = OpenNamedArchive(context);
   if (!archive.ok()) return FailForArchive(context, archive.status());
   Progress progress(&context.terminal(), BytesOf("verified"));
@@ -192,7 +192,7 @@ ExitCode RunArchiveVerify(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunArchiveDropFork(Context& context) {
+ExitCode RunArchiveDropFork(CommandContext& context) {
   if (context.flags().Text("timeline").empty()) {
     return context.Fail(ExitCode::kBadArguments,
                         "name the history to drop with --timeline; `archive status` lists them");

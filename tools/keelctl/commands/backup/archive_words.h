@@ -34,7 +34,7 @@ namespace keel::ctl {
          HumanBytes(cost.disk_bytes) + " of disk";
 }
 
-inline ExitCode FailForArchive(const Context& context, const Status& status) {
+inline ExitCode FailForArchive(const CommandContext& context, const Status& status) {
   switch (status.code()) {
     case Code::kNotFound:
     case Code::kPermissionDenied:

@@ -17,7 +17,7 @@ namespace keel::ctl {
 
 class BackupSource {
  public:
-  explicit BackupSource(const Context& context) : context_(context) {}
+  explicit BackupSource(const CommandContext& context) : context_(context) {}
 
   [[nodiscard]] const std::string& address() const { return address_; }
   // Finds what a restore would bring back, and prints that. It reads little and writes nothing.
@@ -36,7 +36,7 @@ class BackupSource {
   [[nodiscard]] Result<std::string> PlanArchive();
   [[nodiscard]] Result<std::string> PlanSnapshot();
 
-  const Context& context_;
+  const CommandContext& context_;
   const std::string address_ = context_.words().front();
   SnapshotFiles files_{address_, &context_.terminal()};
   const net::SystemClock clock_;
@@ -48,6 +48,6 @@ class BackupSource {
 };
 
 // Sets up this host as the first member of the restored cluster, as `cluster init` does.
-Status InitClusterFrom(const Context& context, BackupSource* source);
+Status InitClusterFrom(const CommandContext& context, BackupSource* source);
 
 }  // namespace keel::ctl

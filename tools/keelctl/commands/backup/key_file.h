@@ -11,7 +11,7 @@
 namespace keel::ctl {
 
 // Returns an empty string if the flag is not set.
-[[nodiscard]] inline Result<std::string> KeyOf(const Context& context) {
+[[nodiscard]] inline Result<std::string> KeyOf(const CommandContext& context) {
   const std::string& path = context.flags().Text("key-file");
   if (path.empty()) return std::string();
   PosixFileSystem files;
@@ -19,7 +19,7 @@ namespace keel::ctl {
 }
 
 // Returns an empty string if neither flag is set.
-[[nodiscard]] inline Result<std::string> MemberKeyOf(const Context& context) {
+[[nodiscard]] inline Result<std::string> MemberKeyOf(const CommandContext& context) {
   PosixFileSystem files;
   return encryption::LoadKey(&files, {.file = context.flags().Text("encryption-key-file"),
                                       .command = context.flags().Text("encryption-key-command")});

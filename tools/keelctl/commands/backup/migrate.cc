@@ -26,14 +26,14 @@ namespace {
 // Copies and hashes read and write more at once than other commands.
 constexpr uint64_t kCopyTimeoutUsMin = 30'000'000;
 
-CallsOptions TargetOptions(const Context& context) {
+CallsOptions TargetOptions(const CommandContext& context) {
   CallsOptions options = context.settings().calls;
   options.command_timeout_us = std::max(options.command_timeout_us, kCopyTimeoutUsMin);
   if (context.flags().IsSet("to")) options.endpoints = Split(context.flags().Text("to"), ',');
   return options;
 }
 
-CallsOptions SourceOptions(const Context& context) {
+CallsOptions SourceOptions(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   CallsOptions options = TargetOptions(context);
   options.endpoints = Split(flags.Text("from"), ',');
@@ -49,7 +49,7 @@ CallsOptions SourceOptions(const Context& context) {
   return options;
 }
 
-Copier::Options CopierOptions(const Context& context) {
+Copier::Options CopierOptions(const CommandContext& context) {
   const CallsOptions source = SourceOptions(context);
   return {.target = TargetOptions(context),
           .source_user = source.user,
@@ -60,7 +60,7 @@ Copier::Options CopierOptions(const Context& context) {
 // is empty in the end.
 class WorkDirectory {
  public:
-  explicit WorkDirectory(const Context& context) : path_(context.flags().Text("work-dir")) {}
+  explicit WorkDirectory(const CommandContext& context) : path_(context.flags().Text("work-dir")) {}
   ~WorkDirectory() {
     if (lock_ == nullptr) return;
     (void)files_.Remove(path_ + "/keelctl.lock");
@@ -82,12 +82,12 @@ class WorkDirectory {
   std::unique_ptr<FileLock> lock_;
 };
 
-ExitCode FailToCopy(const Context& context, const Status& status) {
+ExitCode FailToCopy(const CommandContext& context, const Status& status) {
   if (status.code() != Code::kCancelled) return context.Fail(status);
   return context.Fail(ExitCode::kInterrupted, "interrupted; the same command continues the copy");
 }
 
-ExitCode FollowUntilPromoted(Context& context, Copier* copier) {
+ExitCode FollowUntilPromoted(CommandContext& context, Copier* copier) {
   Status status = copier->Copy(Copier::Round::kCatchUp);
   if (status.ok()) {
     context.Out("The standby has caught up, at revision " +
@@ -146,7 +146,8 @@ std::string ExplainHeldLeases(const CallsOptions& target) {
 
 class Migration {
  public:
-  explicit Migration(Context* context) : context_(*context), from_(SourceOptions(*context)) {}
+  explicit Migration(CommandContext* context)
+      : context_(*context), from_(SourceOptions(*context)) {}
 
   ExitCode Run() {
     if (context_.flags().Switch("dry-run")) {
@@ -363,7 +364,7 @@ class Migration {
     return Show(context_.style(), {.simple = simple, .json = json});
   }
 
-  Context& context_;
+  CommandContext& context_;
   Calls from_;
   bool is_source_keel_ = false;
   KeysDigest digest_;
@@ -372,7 +373,7 @@ class Migration {
 
 }  // namespace
 
-ExitCode RunMigrate(Context& context) {
+ExitCode RunMigrate(CommandContext& context) {
   if (!context.words().empty() || context.flags().Text("from").empty()) {
     return context.Fail(ExitCode::kBadArguments,
                         "migrate takes --from ENDPOINTS, --to ENDPOINTS and no arguments");
@@ -380,7 +381,7 @@ ExitCode RunMigrate(Context& context) {
   return Migration(&context).Run();
 }
 
-ExitCode RunStandbyFollow(Context& context) {
+ExitCode RunStandbyFollow(CommandContext& context) {
   if (!context.words().empty() || context.flags().Text("from").empty()) {
     return context.Fail(ExitCode::kBadArguments,
                         "standby follow takes --from ENDPOINTS and no arguments");
@@ -394,7 +395,7 @@ ExitCode RunStandbyFollow(Context& context) {
   return FollowUntilPromoted(context, &copier);
 }
 
-ExitCode RunStandbyPromote(Context& context) {
+ExitCode RunStandbyPromote(CommandContext& context) {
   const int64_t bump = context.flags().Integer("bump-revision");
   if (!context.words().empty() || bump < 0) {
     return context.Fail(
@@ -428,7 +429,7 @@ ExitCode RunStandbyPromote(Context& context) {
   return context.Print(Show(context.style(), {.simple = simple, .json = json}));
 }
 
-ExitCode RunSwitchoverConfirm(Context& context) {
+ExitCode RunSwitchoverConfirm(CommandContext& context) {
   const auto before = ReadStandby(context.calls());
   if (!before.ok()) return context.Fail(before.status());
   if (before->is_standby() || before->fence() != api::FENCE_NONE) {
@@ -447,7 +448,7 @@ ExitCode RunSwitchoverConfirm(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunSwitchoverUndo(Context& context) {
+ExitCode RunSwitchoverUndo(CommandContext& context) {
   const auto before = context.calls().Any<api::StandbyResponse>(
       method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
   if (before.status().code() == Code::kUnimplemented) {

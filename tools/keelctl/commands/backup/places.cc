@@ -102,7 +102,7 @@ std::string TemporaryDirectory() {
   return ::access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
 }
 
-Result<backup::Head> ChooseHeadAt(const Context& context, const std::string& address,
+Result<backup::Head> ChooseHeadAt(const CommandContext& context, const std::string& address,
                                   const std::string& key, std::vector<backup::Head>* all) {
   const backup::ArchiveChoice choice{.cluster = context.flags().Text("cluster-id"),
                                      .timeline = context.flags().Text("timeline")};

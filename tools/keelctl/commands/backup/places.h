@@ -18,8 +18,8 @@ namespace keel::ctl {
 
 // Chooses one history of the archive at the address, with the help of --cluster-id and --timeline.
 // `all` gets every history there; it may be null.
-[[nodiscard]] Result<backup::Head> ChooseHeadAt(const Context& context, const std::string& address,
-                                                const std::string& key,
+[[nodiscard]] Result<backup::Head> ChooseHeadAt(const CommandContext& context,
+                                                const std::string& address, const std::string& key,
                                                 std::vector<backup::Head>* all = nullptr);
 
 // Returns a directory for large temporary files.

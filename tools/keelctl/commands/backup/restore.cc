@@ -13,7 +13,7 @@
 namespace keel::ctl {
 namespace {
 
-Status CheckRestoreFlags(const Context& context) {
+Status CheckRestoreFlags(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (context.arguments().before_dashes != 1) {
     return InvalidArgument(
@@ -84,7 +84,7 @@ std::string RestoredAsJson(const BackupSource::Outcome& outcome) {
          "\n";
 }
 
-Status RestoreDirectory(Context& context, BackupSource* source) {
+Status RestoreDirectory(CommandContext& context, BackupSource* source) {
   const FlagValues& flags = context.flags();
   restore::RestoreOptions options{.name = flags.Text("name"),
                                   .data_dir = flags.Text("data-dir"),
@@ -107,7 +107,7 @@ Status RestoreDirectory(Context& context, BackupSource* source) {
 
 }  // namespace
 
-ExitCode RunRestore(Context& context) {
+ExitCode RunRestore(CommandContext& context) {
   if (const Printed known = CheckSimpleOrJson(context.style()); !known.ok())
     return context.Print(known);
   if (const Status bad = CheckRestoreFlags(context); !bad.ok()) return FailForArchive(context, bad);

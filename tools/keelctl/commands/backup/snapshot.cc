@@ -23,7 +23,7 @@ constexpr const char* kSaveOffline =
 
 constexpr uint64_t kMemberCheckTimeoutUs = 3'000'000;
 
-ExitCode ReportSaved(Context& context, const std::string& path) {
+ExitCode ReportSaved(CommandContext& context, const std::string& path) {
   // A stream may be standard output.
   if (IsStream(path)) {
     context.terminal().Note("Snapshot written to " + (path == "-" ? "standard output" : path));
@@ -34,7 +34,7 @@ ExitCode ReportSaved(Context& context, const std::string& path) {
 }
 
 // A member that answers a linearizable read has every acknowledged write.
-Result<std::string> FindCurrentMember(Context& context) {
+Result<std::string> FindCurrentMember(CommandContext& context) {
   etcdserverpb::RangeRequest read;
   read.set_key("health");
   std::string failures;
@@ -52,7 +52,7 @@ Result<std::string> FindCurrentMember(Context& context) {
                      failures);
 }
 
-ExitCode SaveDataDirectory(Context& context) {
+ExitCode SaveDataDirectory(CommandContext& context) {
   const std::string& path = context.words()[0];
   const auto key = KeyOf(context);
   if (!key.ok()) return context.Fail(ExitCode::kIo, key.status().message());
@@ -93,7 +93,7 @@ bool HasNoLeader(Calls& calls) {
 
 }  // namespace
 
-ExitCode RunSnapshotSave(Context& context) {
+ExitCode RunSnapshotSave(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "snapshot save expects one argument");
   }

@@ -69,7 +69,7 @@ uint32_t ShortHash(const std::string& sum) {
 }
 
 // Reads and checks the complete file.
-Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path,
+Result<CheckedSnapshot> CheckSnapshot(CommandContext& context, const std::string& path,
                                       bool requires_sum) {
   SnapshotFiles files(path, &context.terminal());
   KEEL_ASSIGN_OR_RETURN(const std::string key, KeyOf(context));
@@ -91,7 +91,7 @@ Result<CheckedSnapshot> CheckSnapshot(Context& context, const std::string& path,
 }
 
 // Prints an error and adds the path of the file if the message does not contain it.
-ExitCode FailFor(Context& context, const std::string& path, const Status& status) {
+ExitCode FailFor(CommandContext& context, const std::string& path, const Status& status) {
   const std::string words(status.message());
   const std::string named = words.find(path) == std::string::npos ? path + ": " + words : words;
   switch (status.code()) {
@@ -158,7 +158,8 @@ std::string Findings(const CheckedSnapshot& snapshot) {
          " in " + HumanBytes(snapshot.file.file_bytes) + "\n";
 }
 
-Result<restore::Restored> RestoreAny(Context& context, const restore::RestoreOptions& member) {
+Result<restore::Restored> RestoreAny(CommandContext& context,
+                                     const restore::RestoreOptions& member) {
   if (!restore::IsEtcdData(member.files, member.snapshot)) return restore::Restore(member);
   KEEL_RETURN_IF_ERROR(RefuseKeyForEtcd(member.snapshot, member.key));
   const FlagValues& flags = context.flags();
@@ -184,7 +185,7 @@ Result<restore::Restored> RestoreAny(Context& context, const restore::RestoreOpt
 
 }  // namespace
 
-ExitCode RunSnapshotStatus(Context& context) {
+ExitCode RunSnapshotStatus(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "snapshot status requires exactly one argument");
   }
@@ -193,7 +194,7 @@ ExitCode RunSnapshotStatus(Context& context) {
   return context.Print(PrintSummary(context.style(), *snapshot));
 }
 
-ExitCode RunSnapshotVerify(Context& context) {
+ExitCode RunSnapshotVerify(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "snapshot verify requires exactly one argument");
   }
@@ -203,7 +204,7 @@ ExitCode RunSnapshotVerify(Context& context) {
   return ExitCode::kSuccess;
 }
 
-ExitCode RunSnapshotRestore(Context& context) {
+ExitCode RunSnapshotRestore(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "snapshot restore requires exactly one argument");
   }

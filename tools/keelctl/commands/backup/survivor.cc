@@ -97,7 +97,7 @@ Result<std::vector<Survivor>> AskRunningMembers(Calls& calls) {
   return survivors;
 }
 
-Result<Survivor> InspectDataDirectory(const Context& context, const std::string& path) {
+Result<Survivor> InspectDataDirectory(const CommandContext& context, const std::string& path) {
   const net::SystemClock clock;
   const std::string temporary = context.Variable("TMPDIR");
   KEEL_ASSIGN_OR_RETURN(const std::string key, MemberKeyOf(context));
@@ -118,7 +118,7 @@ Result<Survivor> InspectDataDirectory(const Context& context, const std::string&
   return survivor;
 }
 
-Result<std::vector<Survivor>> CollectSurvivors(Context& context) {
+Result<std::vector<Survivor>> CollectSurvivors(CommandContext& context) {
   if (context.words().empty()) return AskRunningMembers(context.calls());
   std::vector<Survivor> survivors;
   for (const std::string& path : context.words()) {
@@ -220,7 +220,7 @@ std::string ChoiceAsJson(const SurvivorChoice& choice) {
 
 }  // namespace
 
-ExitCode RunSurvivor(Context& context) {
+ExitCode RunSurvivor(CommandContext& context) {
   const auto survivors = CollectSurvivors(context);
   if (!survivors.ok()) {
     const bool is_unreachable = survivors.status().code() == Code::kUnavailable;

@@ -3,13 +3,13 @@
 
 namespace keel::ctl {
 
-ExitCode RunAlarmList(Context& context) {
+ExitCode RunAlarmList(CommandContext& context) {
   const auto answer = context.calls().Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest());
   if (!answer.ok()) return context.Fail(answer.status());
   return context.Print(PrintAlarms(context.style(), *answer));
 }
 
-ExitCode RunAlarmDisarm(Context& context) {
+ExitCode RunAlarmDisarm(CommandContext& context) {
   const auto raised = context.calls().Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest());
   if (!raised.ok()) return context.Fail(raised.status());
   pb::AlarmResponse all;

@@ -116,7 +116,7 @@ class Puts {
 };
 
 // Returns true if no key begins with the prefix. Otherwise prints an error and sets *code.
-bool IsFree(Context& context, const std::string& prefix, ExitCode* code) {
+bool IsFree(CommandContext& context, const std::string& prefix, ExitCode* code) {
   pb::RangeRequest request;
   request.set_key(prefix);
   request.set_range_end(PrefixEnd(prefix));
@@ -135,7 +135,7 @@ bool IsFree(Context& context, const std::string& prefix, ExitCode* code) {
 }
 
 // Deletes the keys that the check has written. Compacts and defragments if the flags say so.
-Status CleanUp(Context& context, const std::string& prefix) {
+Status CleanUp(CommandContext& context, const std::string& prefix) {
   const Limits limits = {.timeout_us = kCleanupUs, .uninterruptible = true};
   pb::DeleteRangeRequest erase;
   erase.set_key(prefix);
@@ -163,7 +163,7 @@ Status CleanUp(Context& context, const std::string& prefix) {
   return {};
 }
 
-bool ShowErrors(Context& context, const Puts& puts) {
+bool ShowErrors(CommandContext& context, const Puts& puts) {
   if (puts.errors().empty()) return false;
   context.Out("FAIL: too many errors\n");
   for (const auto& [words, count] : puts.errors()) {
@@ -172,7 +172,7 @@ bool ShowErrors(Context& context, const Puts& puts) {
   return true;
 }
 
-ExitCode JudgePerf(Context& context, const Puts& puts, double rate, double wanted) {
+ExitCode JudgePerf(CommandContext& context, const Puts& puts, double rate, double wanted) {
   bool passed = !ShowErrors(context, puts);
   const auto say = [&](bool good, const std::string& well, const std::string& badly) {
     context.Out((good ? "PASS: " + well : badly) + "\n");
@@ -190,7 +190,7 @@ ExitCode JudgePerf(Context& context, const Puts& puts, double rate, double wante
 }
 
 // Sends puts at a steady rate for the given time. Returns how many seconds it took.
-double PutSteadily(Context& context, Puts* puts, const Load& load, double seconds) {
+double PutSteadily(CommandContext& context, Puts* puts, const Load& load, double seconds) {
   Progress progress(&context.terminal(), {.what = "written", .write = HumanCount});
   const auto total = static_cast<size_t>(load.puts_per_second * seconds);
   progress.SetTotal(total);
@@ -222,7 +222,7 @@ Result<double> MemoryOf(Calls& calls, const std::string& endpoint) {
 
 }  // namespace
 
-ExitCode RunCheckPerf(Context& context) {
+ExitCode RunCheckPerf(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const auto load = LoadNamed(flags.Text("load"));
   if (!load) {
@@ -241,7 +241,7 @@ ExitCode RunCheckPerf(Context& context) {
   return JudgePerf(context, puts, static_cast<double>(puts.count()) / took, load->puts_per_second);
 }
 
-ExitCode RunCheckDatascale(Context& context) {
+ExitCode RunCheckDatascale(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const auto load = LoadNamed(flags.Text("load"));
   if (!load) {

@@ -16,7 +16,7 @@ namespace {
 constexpr uint64_t kArchiveTrialTimeoutUs = 70'000'000;
 
 // Shows the setting that the command names, or else all.
-ExitCode CallSettings(Context& context, std::string_view path, const Calls::Message& request,
+ExitCode CallSettings(CommandContext& context, std::string_view path, const Calls::Message& request,
                       const Limits& limits = {}) {
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok()) {
     return context.Print(probe);
@@ -50,12 +50,12 @@ ExitCode CallSettings(Context& context, std::string_view path, const Calls::Mess
 
 }  // namespace
 
-ExitCode RunSettingsList(Context& context) {
+ExitCode RunSettingsList(CommandContext& context) {
   return CallSettings(context, method::kListSettings, api::ListSettingsRequest(),
                       {.is_idempotent = true});
 }
 
-ExitCode RunSettingsSet(Context& context) {
+ExitCode RunSettingsSet(CommandContext& context) {
   if (context.words().size() != 2) {
     return context.Fail(
         ExitCode::kBadArguments,
@@ -81,7 +81,7 @@ ExitCode RunSettingsSet(Context& context) {
   return CallSettings(context, method::kSetSetting, request, limits);
 }
 
-ExitCode RunSettingsReset(Context& context) {
+ExitCode RunSettingsReset(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "settings reset takes the name of one setting");
   }

@@ -136,7 +136,7 @@ std::string AsJson(const std::vector<Finding>& findings) {
   return array.End() + "\n";
 }
 
-std::string AsText(const Context& context, const std::vector<Finding>& findings,
+std::string AsText(const CommandContext& context, const std::vector<Finding>& findings,
                    const Survey& survey) {
   const Terminal& terminal = context.terminal();
   if (findings.empty()) {
@@ -156,7 +156,7 @@ std::string AsText(const Context& context, const std::vector<Finding>& findings,
 
 }  // namespace
 
-ExitCode RunDoctor(Context& context) {
+ExitCode RunDoctor(CommandContext& context) {
   const auto before = CollectSurvey(context.calls());
   if (!before.ok()) return context.Fail(before.status());
   interrupt::SleepUntil(std::chrono::steady_clock::now() +

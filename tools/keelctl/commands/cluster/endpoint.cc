@@ -24,7 +24,7 @@ std::string AlarmNames(const pb::AlarmResponse& alarms) {
 
 }  // namespace
 
-Result<std::string> InitialClusterOf(Context& context) {
+Result<std::string> InitialClusterOf(CommandContext& context) {
   const auto& flags = context.flags();
   std::string text = flags.Text("initial-cluster");
   if (text.empty()) text = flags.Text("name") + "=" + flags.Text("initial-advertise-peer-urls");
@@ -52,7 +52,7 @@ Result<pb::MemberListResponse> CommittedMembersOf(Calls& calls) {
   return calls.Any<pb::MemberListResponse>(method::kMemberList, request);
 }
 
-Result<std::vector<std::string>> EndpointsOf(Context& context) {
+Result<std::vector<std::string>> EndpointsOf(CommandContext& context) {
   if (!context.flags().Switch("cluster")) return context.endpoints();
   const auto members = MembersOf(context.calls());
   if (!members.ok()) {
@@ -91,7 +91,7 @@ EndpointHealth HealthOf(Calls& calls, const std::string& endpoint) {
   return health;
 }
 
-ExitCode RunEndpointHealth(Context& context) {
+ExitCode RunEndpointHealth(CommandContext& context) {
   const auto endpoints = EndpointsOf(context);
   if (!endpoints.ok()) return context.Fail(endpoints.status());
   Calls& calls = context.calls();
@@ -112,7 +112,7 @@ ExitCode RunEndpointHealth(Context& context) {
   return context.Fail(ExitCode::kError, "unhealthy cluster");
 }
 
-ExitCode RunEndpointStatus(Context& context) {
+ExitCode RunEndpointStatus(CommandContext& context) {
   const auto endpoints = EndpointsOf(context);
   if (!endpoints.ok()) return context.Fail(endpoints.status());
   Calls& calls = context.calls();
@@ -135,7 +135,7 @@ ExitCode RunEndpointStatus(Context& context) {
   return failed && printed == ExitCode::kSuccess ? ExitCode::kError : printed;
 }
 
-ExitCode RunEndpointHashKv(Context& context) {
+ExitCode RunEndpointHashKv(CommandContext& context) {
   const auto endpoints = EndpointsOf(context);
   if (!endpoints.ok()) return context.Fail(endpoints.status());
   const auto revision = FindRevisionAt(context, context.flags().Text("rev"));
@@ -158,7 +158,7 @@ ExitCode RunEndpointHashKv(Context& context) {
   return failure.ok() || printed != ExitCode::kSuccess ? printed : context.Fail(failure);
 }
 
-ExitCode RunDefrag(Context& context) {
+ExitCode RunDefrag(CommandContext& context) {
   if (!context.flags().Text("data-dir").empty()) {
     return context.Fail(
         ExitCode::kBadFeature,

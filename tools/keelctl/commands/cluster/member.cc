@@ -12,7 +12,7 @@ namespace {
 
 // Finds the member whose name or ID is the only argument. If that fails, prints an error, sets
 // *code and returns nothing.
-std::optional<uint64_t> TakeMember(Context& context, ExitCode* code) {
+std::optional<uint64_t> TakeMember(CommandContext& context, ExitCode* code) {
   if (context.words().size() != 1) {
     *code = context.Fail(ExitCode::kBadArguments, "give the name or the ID of one member");
     return std::nullopt;
@@ -31,7 +31,7 @@ std::optional<uint64_t> TakeMember(Context& context, ExitCode* code) {
 
 }  // namespace
 
-ExitCode RunMemberAdd(Context& context) {
+ExitCode RunMemberAdd(CommandContext& context) {
   const auto& words = context.words();
   if (words.empty()) return context.Fail(ExitCode::kBadArguments, "member name not provided");
   if (words.size() > 1) {
@@ -61,7 +61,7 @@ ExitCode RunMemberAdd(Context& context) {
   return printed;
 }
 
-ExitCode RunMemberRemove(Context& context) {
+ExitCode RunMemberRemove(CommandContext& context) {
   ExitCode code{};
   const auto id = TakeMember(context, &code);
   if (!id) return code;
@@ -72,7 +72,7 @@ ExitCode RunMemberRemove(Context& context) {
   return context.Print(PrintMemberRemove(context.style(), *id, *answer));
 }
 
-ExitCode RunMemberUpdate(Context& context) {
+ExitCode RunMemberUpdate(CommandContext& context) {
   const std::string& urls = context.flags().Text("peer-urls");
   if (urls.empty()) return context.Fail(ExitCode::kBadArguments, "member peer urls not provided");
   ExitCode code{};
@@ -86,7 +86,7 @@ ExitCode RunMemberUpdate(Context& context) {
   return context.Print(PrintMemberUpdate(context.style(), *id, *answer));
 }
 
-ExitCode RunMemberList(Context& context) {
+ExitCode RunMemberList(CommandContext& context) {
   pb::MemberListRequest request;
   request.set_linearizable(true);
   const auto answer = context.calls().Any<pb::MemberListResponse>(method::kMemberList, request);
@@ -94,7 +94,7 @@ ExitCode RunMemberList(Context& context) {
   return context.Print(PrintMemberList(context.style(), *answer));
 }
 
-ExitCode RunMemberPromote(Context& context) {
+ExitCode RunMemberPromote(CommandContext& context) {
   ExitCode code{};
   const auto id = TakeMember(context, &code);
   if (!id) return code;

@@ -76,7 +76,7 @@ const pb::Member* MemberAt(const pb::MemberListResponse& list, const std::string
 
 // Returns whether the member answers or is connected to one that answers. Returns true if the
 // survey fails, because a member is removed first only if it is known to be down.
-bool IsUp(Context& context, const pb::Member& member) {
+bool IsUp(CommandContext& context, const pb::Member& member) {
   const auto survey = CollectSurvey(context.calls());
   if (!survey.ok() || !survey->has_list) return true;
   return std::none_of(survey->members.begin(), survey->members.end(),
@@ -105,7 +105,7 @@ std::filesystem::path ReplacementFile(uint64_t cluster_id, const std::string& ur
 
 class Replacement {
  public:
-  explicit Replacement(Context* context)
+  explicit Replacement(CommandContext* context)
       : context_(*context), old_name_(context->words()[0]), url_(context->words()[1]) {}
 
   // Finds the old member, and the new one if an earlier run has added it. Returns INVALID_ARGUMENT
@@ -384,7 +384,7 @@ class Replacement {
     (void)context_.calls().Any<pb::MemberPromoteResponse>(method::kMemberPromote, request);
   }
 
-  Context& context_;
+  CommandContext& context_;
   const std::string old_name_;
   const std::string url_;
   std::filesystem::path file_;
@@ -398,7 +398,7 @@ class Replacement {
 
 // Returns the committed member list. A cluster that has just lost its leader has --command-timeout
 // to elect a new one.
-Result<pb::MemberListResponse> AwaitMembers(Context& context) {
+Result<pb::MemberListResponse> AwaitMembers(CommandContext& context) {
   const auto deadline = std::chrono::steady_clock::now() +
                         std::chrono::microseconds(context.settings().calls.command_timeout_us);
   while (true) {
@@ -410,7 +410,7 @@ Result<pb::MemberListResponse> AwaitMembers(Context& context) {
   }
 }
 
-ExitCode FailWithoutMembers(Context& context, const Status& status) {
+ExitCode FailWithoutMembers(CommandContext& context, const Status& status) {
   const bool lacks_majority = !NeverSent(status) && (status.code() == Code::kUnavailable ||
                                                      status.code() == Code::kDeadlineExceeded);
   if (!lacks_majority) return context.Fail(status);
@@ -421,14 +421,14 @@ ExitCode FailWithoutMembers(Context& context, const Status& status) {
 }
 
 // The error message says what was done and how to continue, also after an interruption.
-ExitCode FailHalfway(Context& context, const Status& status) {
+ExitCode FailHalfway(CommandContext& context, const Status& status) {
   return context.Fail(status.code() == Code::kCancelled ? ExitCode::kInterrupted : ExitCode::kError,
                       status.message());
 }
 
 }  // namespace
 
-ExitCode RunMemberReplace(Context& context) {
+ExitCode RunMemberReplace(CommandContext& context) {
   if (const Status allowed = CheckMembersAreAddedByHand(context); !allowed.ok())
     return context.Fail(allowed);
   if (context.words().size() != 2) {

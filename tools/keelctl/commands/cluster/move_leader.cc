@@ -15,7 +15,8 @@ struct LeaderEndpoint {
 
 // Only the leader takes the request. The given endpoints come first, because the addresses that the
 // members advertise may not be reachable from here.
-Result<LeaderEndpoint> FindLeaderEndpoint(Context& context, const pb::MemberListResponse& list) {
+Result<LeaderEndpoint> FindLeaderEndpoint(CommandContext& context,
+                                          const pb::MemberListResponse& list) {
   std::vector<std::string> endpoints = context.endpoints();
   uint64_t named = 0;
   Status failure = Unavailable("etcdserver: no leader");
@@ -42,7 +43,7 @@ Result<LeaderEndpoint> FindLeaderEndpoint(Context& context, const pb::MemberList
 
 }  // namespace
 
-ExitCode RunMoveLeader(Context& context) {
+ExitCode RunMoveLeader(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "give the name or the ID of the new leader");
   }

@@ -21,7 +21,7 @@ namespace {
 constexpr double kDay = 86400;
 constexpr std::array<double, 5> kMoments = {0, kDay, 30 * kDay, 182 * kDay, 365 * kDay};
 
-Result<double> NumberOf(const Context& context, std::string_view flag) {
+Result<double> NumberOf(const CommandContext& context, std::string_view flag) {
   const std::string& text = context.flags().Text(flag);
   const auto number = ParseNumber<double>(text);
   if (!number.has_value() || *number < 0) {
@@ -30,14 +30,14 @@ Result<double> NumberOf(const Context& context, std::string_view flag) {
   return *number;
 }
 
-Result<double> BytesOf(const Context& context, std::string_view flag) {
+Result<double> BytesOf(const CommandContext& context, std::string_view flag) {
   const auto bytes = ParseBytes(context.flags().Text(flag));
   if (bytes.ok()) return static_cast<double>(*bytes);
   return InvalidArgument("--" + std::string(flag) + ": " + std::string(bytes.status().message()));
 }
 
 // Reads the workload from the command line.
-Result<Workload> GivenWorkload(const Context& context) {
+Result<Workload> GivenWorkload(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   Workload workload;
   const auto key = BytesOf(context, "key-size");
@@ -75,7 +75,7 @@ struct Rates {
 };
 
 // Measures puts and new keys per second from the metrics of one member at two times.
-Result<Rates> MeasureRates(Context& context, const SurveyedMember& source) {
+Result<Rates> MeasureRates(CommandContext& context, const SurveyedMember& source) {
   const uint64_t duration_us = context.flags().DurationUs("measure");
   const auto began = std::chrono::steady_clock::now();
   interrupt::SleepUntil(began + std::chrono::microseconds(duration_us));
@@ -93,7 +93,7 @@ Result<Rates> MeasureRates(Context& context, const SurveyedMember& source) {
 }
 
 // Fills in the values that the command line does not set from the cluster's metrics.
-Status FillFromCluster(Context& context, const SurveyedMember& source, double voters,
+Status FillFromCluster(CommandContext& context, const SurveyedMember& source, double voters,
                        Workload* workload) {
   const double keys = source.metrics.ValueOr("etcd_debugging_mvcc_keys_total", 0);
   const double live = UsedBytes(source);
@@ -193,7 +193,7 @@ std::string AsJson(const Workload& workload, double disk_bytes, double horizon) 
 
 }  // namespace
 
-ExitCode RunPlan(Context& context) {
+ExitCode RunPlan(CommandContext& context) {
   auto workload = GivenWorkload(context);
   if (!workload.ok()) return context.Fail(ExitCode::kBadArguments, workload.status().message());
   auto disk = BytesOf(context, "disk");

@@ -15,7 +15,7 @@ namespace keel::ctl {
 namespace {
 
 // etcd reports no token, and ignores that of a member that joins.
-std::string ReadClusterToken(Context& context) {
+std::string ReadClusterToken(CommandContext& context) {
   const auto reply = context.calls().Any<api::GetClusterTokenResponse>(
       method::kClusterToken, api::GetClusterTokenRequest(), {.is_idempotent = true});
   if (reply.ok()) return reply->token();
@@ -26,7 +26,7 @@ std::string ReadClusterToken(Context& context) {
   return "TOKEN";
 }
 
-std::string ChooseClientUrls(const Context& context, const NewMember& added) {
+std::string ChooseClientUrls(const CommandContext& context, const NewMember& added) {
   if (context.flags().IsSet("client-url")) return context.flags().Text("client-url");
   const etcdserverpb::Member* const old = added.replaces_at_same_address;
   if (old != nullptr && !old->clienturls().empty()) {
@@ -72,7 +72,7 @@ std::string InitialClusterWith(const etcdserverpb::MemberListResponse& list,
 
 }  // namespace
 
-Status CheckMembersAreAddedByHand(Context& context) {
+Status CheckMembersAreAddedByHand(CommandContext& context) {
   Calls& calls = context.calls();
   if (!calls.options().tls.has_value() ||
       !calls.Any<api::GetCaResponse>(method::kGetCa, api::GetCaRequest()).ok())
@@ -82,7 +82,7 @@ Status CheckMembersAreAddedByHand(Context& context) {
       "command that it prints; add --replace NAME there to replace a lost member");
 }
 
-std::string ExplainStart(Context& context, const etcdserverpb::MemberListResponse& list,
+std::string ExplainStart(CommandContext& context, const etcdserverpb::MemberListResponse& list,
                          const NewMember& added) {
   const std::string clients = ChooseClientUrls(context, added);
   const std::vector<std::string> urls = Split(clients + "," + added.peer_url, ',');

@@ -20,11 +20,11 @@ struct NewMember {
 
 // Returns the end of a sentence that begins with "start it ", and the command on further lines.
 // `list` contains the new member. Reads the flags --data-dir and --client-url.
-[[nodiscard]] std::string ExplainStart(Context& context,
+[[nodiscard]] std::string ExplainStart(CommandContext& context,
                                        const etcdserverpb::MemberListResponse& list,
                                        const NewMember& added);
 
 // Fails in a cluster that `cluster init` has made, where a host needs a token to get certificates.
-[[nodiscard]] Status CheckMembersAreAddedByHand(Context& context);
+[[nodiscard]] Status CheckMembersAreAddedByHand(CommandContext& context);
 
 }  // namespace keel::ctl

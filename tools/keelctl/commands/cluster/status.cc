@@ -230,7 +230,7 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
          (alarms.empty() ? "none" : terminal.Paint(Colour::kRed, Join(alarms, ", "))) + "\n";
 }
 
-ExitCode RunStatus(Context& context) {
+ExitCode RunStatus(CommandContext& context) {
   const auto survey = CollectSurvey(context.calls());
   if (!survey.ok()) return context.Fail(survey.status());
   const auto printed = context.Print(

@@ -72,7 +72,7 @@ bool WaitsForQuit(Keyboard* keyboard, uint64_t pause_us) {
 
 }  // namespace
 
-ExitCode RunTop(Context& context) {
+ExitCode RunTop(CommandContext& context) {
   const uint64_t pause_us = std::max<uint64_t>(context.flags().DurationUs("interval"), 100'000);
   int64_t left = context.flags().Integer("count");
   if (left <= 0 && !context.terminal().is_terminal()) left = 1;

@@ -9,7 +9,7 @@
 namespace keel::ctl {
 namespace {
 
-ExitCode PrintProgress(Context& context, const UpgradeProgress& progress) {
+ExitCode PrintProgress(CommandContext& context, const UpgradeProgress& progress) {
   const auto as_json = [&] {
     JsonObject releases;
     auto groups = progress.releases;
@@ -35,7 +35,7 @@ ExitCode PrintProgress(Context& context, const UpgradeProgress& progress) {
   return context.Print(Show(context.style(), {.simple = as_text, .json = as_json}));
 }
 
-ExitCode PrintVersion(Context& context, uint32_t version, const std::string& text) {
+ExitCode PrintVersion(CommandContext& context, uint32_t version, const std::string& text) {
   return context.Print(Show(
       context.style(),
       {.simple = [&] { return text + "\n"; },
@@ -44,7 +44,7 @@ ExitCode PrintVersion(Context& context, uint32_t version, const std::string& tex
 
 }  // namespace
 
-ExitCode RunClusterUpgrade(Context& context) {
+ExitCode RunClusterUpgrade(CommandContext& context) {
   const auto survey = CollectSurvey(context.calls());
   if (!survey.ok()) return context.Fail(survey.status());
   if (!survey->read_ms) {

@@ -37,7 +37,7 @@ bool HasLeaseOrTtl(const mvccpb::KeyValue& kv) {
   return kv.lease() != 0 || kv.expires_at_ms() != 0;
 }
 
-Status CheckApplyFlags(const Context& context) {
+Status CheckApplyFlags(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (!flags.IsSet("file") || !context.words().empty()) {
     return InvalidArgument("apply takes its files by -f: keelctl apply -f app.yaml --prefix app/");
@@ -56,7 +56,7 @@ Status CheckApplyFlags(const Context& context) {
 }
 
 // Returns the keys of the files, with the prefix.
-Result<schema::Keys> ReadWantedKeys(const Context& context) {
+Result<schema::Keys> ReadWantedKeys(const CommandContext& context) {
   KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, ReadConfigFiles(context));
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   schema::Keys wanted;
@@ -89,7 +89,7 @@ std::vector<WalkOptions> RangesOfKeys(const schema::Keys& keys) {
   return ranges;
 }
 
-Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
+Result<ApplyPlan> PlanApply(CommandContext& context, const schema::Keys& wanted) {
   const bool prunes = context.flags().Switch("prune");
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   ApplyPlan plan;
@@ -141,7 +141,7 @@ Result<ApplyPlan> PlanApply(Context& context, const schema::Keys& wanted) {
   return plan;
 }
 
-client::WriteReport WritePlan(Context& context, const ApplyPlan& plan) {
+client::WriteReport WritePlan(CommandContext& context, const ApplyPlan& plan) {
   const bool is_dry = context.flags().Switch("dry-run");
   const client::Kv kv(&context.calls().client(), {.note = context.calls().options().note});
   client::WriteReport report = client::WriteAtOnce(
@@ -164,7 +164,7 @@ client::WriteReport WritePlan(Context& context, const ApplyPlan& plan) {
                               }});
 }
 
-ExitCode FailApply(const Context& context, const client::WriteReport& report) {
+ExitCode FailApply(const CommandContext& context, const client::WriteReport& report) {
   const std::string words = DescribeFailure(report.status);
   std::string result = report.written.empty() ? "nothing was written"
                                               : "only " + std::to_string(report.written.size()) +
@@ -188,7 +188,7 @@ ExitCode FailApply(const Context& context, const client::WriteReport& report) {
                       words + key + "; " + result + ": run the command again");
 }
 
-std::string ApplyText(const Context& context, const ApplyPlan& plan,
+std::string ApplyText(const CommandContext& context, const ApplyPlan& plan,
                       const client::WriteReport& report) {
   std::string text = DiffText(context.terminal(), plan.changes) + CountChanges(plan.changes);
   const std::vector<Revision>& revisions = report.revisions;
@@ -205,7 +205,7 @@ std::string ApplyText(const Context& context, const ApplyPlan& plan,
 }
 
 // Follows --keep-history. Returns a hint if the prefix's history is not kept, and could be.
-Result<std::string> KeepOrOfferHistory(Context& context) {
+Result<std::string> KeepOrOfferHistory(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::string prefix = AsDirectory(flags.Text("prefix"));
   if (prefix.empty() || flags.Switch("dry-run")) return std::string();
@@ -231,7 +231,7 @@ Result<std::string> KeepOrOfferHistory(Context& context) {
 
 }  // namespace
 
-ExitCode RunApply(Context& context) {
+ExitCode RunApply(CommandContext& context) {
   if (const Status status = CheckApplyFlags(context); !status.ok()) {
     return context.Fail(ExitCode::kBadArguments, status.message());
   }
@@ -268,7 +268,7 @@ ExitCode RunApply(Context& context) {
   return code;
 }
 
-ExitCode RunGetTree(Context& context) {
+ExitCode RunGetTree(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const bool wants_json = !flags.IsSet("output") && context.style().format == Format::kJson;
   const std::string format = wants_json ? "json" : flags.Text("output");

@@ -6,7 +6,7 @@
 
 namespace keel::ctl {
 
-Result<schema::Keys> ReadConfigFiles(const Context& context) {
+Result<schema::Keys> ReadConfigFiles(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (flags.Integer("depth") < 0) return InvalidArgument("--depth must not be negative");
   const auto depth = static_cast<size_t>(flags.Integer("depth"));
@@ -29,7 +29,7 @@ Result<schema::Keys> ReadConfigFiles(const Context& context) {
   return files.keys();
 }
 
-ExitCode FailToReadFile(const Context& context, const Status& status) {
+ExitCode FailToReadFile(const CommandContext& context, const Status& status) {
   const bool is_content = status.code() == Code::kInvalidArgument;
   return context.Fail(is_content ? ExitCode::kInvalidInput : ExitCode::kIo, status.message());
 }

@@ -7,8 +7,8 @@
 namespace keel::ctl {
 
 // Follows the flags --file, --format, --depth and --prune. The keys have no prefix.
-[[nodiscard]] Result<schema::Keys> ReadConfigFiles(const Context& context);
+[[nodiscard]] Result<schema::Keys> ReadConfigFiles(const CommandContext& context);
 // Prints the error, and returns the exit code for wrong contents or for a file that cannot be read.
-ExitCode FailToReadFile(const Context& context, const Status& status);
+ExitCode FailToReadFile(const CommandContext& context, const Status& status);
 
 }  // namespace keel::ctl

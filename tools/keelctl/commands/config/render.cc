@@ -31,7 +31,7 @@ client::CacheFile::Options RenderCacheOf(const RenderPlan& plan, const FlagValue
 
 class Renderer {
  public:
-  Renderer(Context* context, RenderPlan plan)
+  Renderer(CommandContext* context, RenderPlan plan)
       : context_(*context),
         client_(&context->calls().client()),
         plan_(std::move(plan)),
@@ -288,7 +288,7 @@ class Renderer {
     }
   }
 
-  Context& context_;
+  CommandContext& context_;
   const client::Client* const client_;
   const RenderPlan plan_;
   const bool is_once_;
@@ -312,7 +312,7 @@ class Renderer {
 
 }  // namespace
 
-ExitCode RunRender(Context& context) {
+ExitCode RunRender(CommandContext& context) {
   Result<RenderPlan> plan = ReadRenderPlan(context);
   if (!plan.ok()) {
     const bool is_input = plan.status().code() == Code::kInvalidArgument;

@@ -33,7 +33,7 @@ std::vector<SchemaTarget> TargetsOf(const std::string& prefix) {
 }
 
 // Returns the JSON of the schema in a file.
-Result<std::string> ReadSchemaFile(const Context& context, const std::string& path) {
+Result<std::string> ReadSchemaFile(const CommandContext& context, const std::string& path) {
   KEEL_ASSIGN_OR_RETURN(std::string text,
                         path == "-" ? context.terminal().ReadAll() : ReadFile(path));
   if (schema::ParseJson(text).ok()) return text;
@@ -44,7 +44,7 @@ Result<std::string> ReadSchemaFile(const Context& context, const std::string& pa
   return ToJson(documents->front(), schema::JsonStyle::kIndented) + "\n";
 }
 
-void WarnOfUselessParts(const Context& context, const schema::Schema& schema) {
+void WarnOfUselessParts(const CommandContext& context, const schema::Schema& schema) {
   const std::vector<std::string_view> keywords = schema::Schema::ListKeywords();
   for (const auto& [location, name] : schema.FindUnknownKeywords()) {
     const std::string meant = FindSimilarWord(name, keywords);
@@ -87,7 +87,7 @@ struct Violations {
   bool suggests_tree = false;
 };
 
-Result<Violations> FindViolations(Context& context, const schema::PrefixSchema& schema) {
+Result<Violations> FindViolations(CommandContext& context, const schema::PrefixSchema& schema) {
   const bool is_tree = schema.target.scope == SchemaTarget::Scope::kTree;
   const std::string directory = AsDirectory(schema.target.prefix);
   Violations found;
@@ -140,7 +140,7 @@ Result<int64_t> StoreSchema(Calls& calls, const SchemaTarget& target, const std:
 }
 
 // `revision` is 0 if the schema was not set.
-ExitCode ReportSchema(Context& context, const SchemaTarget& target, const Violations& found,
+ExitCode ReportSchema(CommandContext& context, const SchemaTarget& target, const Violations& found,
                       int64_t revision) {
   const auto simple = [&] {
     std::string text;
@@ -184,7 +184,7 @@ ExitCode ReportSchema(Context& context, const SchemaTarget& target, const Violat
 }
 
 // Runs `add` for all schemas of the prefix in one transaction.
-Result<pb::TxnResponse> CallForPrefix(Context& context,
+Result<pb::TxnResponse> CallForPrefix(CommandContext& context,
                                       void (*add)(pb::RequestOp*, const std::string&)) {
   pb::TxnRequest request;
   for (const SchemaTarget& target : TargetsOf(context.words()[0]))
@@ -192,14 +192,14 @@ Result<pb::TxnResponse> CallForPrefix(Context& context,
   return context.calls().Any<pb::TxnResponse>(method::kTxn, request);
 }
 
-ExitCode FailWithoutSchema(const Context& context) {
+ExitCode FailWithoutSchema(const CommandContext& context) {
   return context.Fail(ExitCode::kError,
                       Quote(context.words()[0]) + " has no schema; try: keelctl schema list");
 }
 
 }  // namespace
 
-ExitCode RunSchemaSet(Context& context) {
+ExitCode RunSchemaSet(CommandContext& context) {
   if (context.words().size() != 2) {
     return context.Fail(ExitCode::kBadArguments,
                         "schema set needs two arguments: the prefix and the file");
@@ -245,7 +245,7 @@ ExitCode RunSchemaSet(Context& context) {
   return ReportSchema(context, target, *found, *revision);
 }
 
-ExitCode RunSchemaShow(Context& context) {
+ExitCode RunSchemaShow(CommandContext& context) {
   if (context.words().size() != 1)
     return context.Fail(ExitCode::kBadArguments, "schema show needs one argument: the prefix");
   const auto answer = CallForPrefix(context, [](pb::RequestOp* op, const std::string& key) {
@@ -261,7 +261,7 @@ ExitCode RunSchemaShow(Context& context) {
   return text.empty() ? FailWithoutSchema(context) : context.Print(text);
 }
 
-ExitCode RunSchemaRemove(Context& context) {
+ExitCode RunSchemaRemove(CommandContext& context) {
   if (context.words().size() != 1)
     return context.Fail(ExitCode::kBadArguments, "schema remove needs one argument: the prefix");
   const auto answer = CallForPrefix(context, [](pb::RequestOp* op, const std::string& key) {
@@ -279,7 +279,7 @@ ExitCode RunSchemaRemove(Context& context) {
             [&] { return JsonObject().Number("revision", revision).End() + "\n"; }}));
 }
 
-ExitCode RunSchemaList(Context& context) {
+ExitCode RunSchemaList(CommandContext& context) {
   Table table{.heading = {"PREFIX", "CHECKS", "REVISION", "TITLE"}};
   JsonArray json;
   const auto take = [&](const mvccpb::KeyValue& kv) {

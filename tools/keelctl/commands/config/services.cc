@@ -69,7 +69,7 @@ Printed PrintServiceInstances(const Style& style, const InstancesByAddress& inst
                       [&] { return json.End() + "\n"; }});
 }
 
-Result<client::ServiceInstance> ReadInstanceToRegister(const Context& context) {
+Result<client::ServiceInstance> ReadInstanceToRegister(const CommandContext& context) {
   if (context.words().size() != 2) {
     return InvalidArgument(
         "services register needs a name and an address, such as: orders 10.0.0.7:8080");
@@ -94,7 +94,7 @@ Result<client::ServiceInstance> ReadInstanceToRegister(const Context& context) {
 
 }  // namespace
 
-ExitCode RunServices(Context& context) {
+ExitCode RunServices(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments,
                         "services takes at most one name; try: keelctl services --help");
@@ -113,7 +113,7 @@ ExitCode RunServices(Context& context) {
           : PrintServiceInstances(context.style(), (*services)[context.words()[0]]));
 }
 
-ExitCode RunServicesRegister(Context& context) {
+ExitCode RunServicesRegister(CommandContext& context) {
   constexpr std::chrono::milliseconds kRegistrationPollInterval(50);
   const Result<client::ServiceInstance> instance = ReadInstanceToRegister(context);
   if (!instance.ok()) return context.Fail(ExitCode::kBadArguments, instance.status().message());

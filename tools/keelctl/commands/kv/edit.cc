@@ -42,7 +42,7 @@ class DraftFile {
   bool made_ = false;
 };
 
-Result<std::string> Edited(const Context& context, const DraftFile& draft,
+Result<std::string> Edited(const CommandContext& context, const DraftFile& draft,
                            const std::string& value) {
   KEEL_RETURN_IF_ERROR(WriteFile(draft.path(), value));
   std::string editor = context.Variable("VISUAL");
@@ -67,7 +67,7 @@ Result<std::string> Edited(const Context& context, const DraftFile& draft,
 
 }  // namespace
 
-ExitCode RunEdit(Context& context) {
+ExitCode RunEdit(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "edit needs one argument: the key");
   }

@@ -61,7 +61,7 @@ Result<Position> PositionIn(const std::string& path, const std::string& prefix) 
 
 class Export {
  public:
-  Export(Context* context, std::string prefix, Position from)
+  Export(CommandContext* context, std::string prefix, Position from)
       : context_(*context), prefix_(std::move(prefix)), position_(std::move(from)) {}
 
   // Exports all remaining keys and passes each line to `write`.
@@ -139,12 +139,12 @@ class Export {
         ", at which this export was started, has been compacted: start over with --restart");
   }
 
-  Context& context_;
+  CommandContext& context_;
   const std::string prefix_;
   Position position_;
 };
 
-Status ExportToFile(Context& context, const std::string& prefix, const std::string& path) {
+Status ExportToFile(CommandContext& context, const std::string& prefix, const std::string& path) {
   const std::string part = path + ".part";
   const auto lock = PosixFileSystem().Lock(part);
   if (lock.status().code() == Code::kUnavailable) {
@@ -186,7 +186,7 @@ Status ExportToFile(Context& context, const std::string& prefix, const std::stri
 
 }  // namespace
 
-ExitCode RunExport(Context& context) {
+ExitCode RunExport(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments, "export takes at most one argument: a prefix");
   }

@@ -21,7 +21,7 @@ namespace keel::ctl {
 namespace {
 
 // A word names one key if that key exists or has changes, and otherwise a prefix.
-Result<client::KeyRange> KeyOrPrefix(const Context& context, const HistoryAccess& access) {
+Result<client::KeyRange> KeyOrPrefix(const CommandContext& context, const HistoryAccess& access) {
   const std::string& word = context.words().front();
   const auto prefix = client::KeyRange::Prefix(word);
   if (context.flags().Switch("prefix") || word.empty() || word.ends_with('/')) return prefix;
@@ -38,7 +38,8 @@ Result<client::KeyRange> KeyOrPrefix(const Context& context, const HistoryAccess
   return !first->kvs.empty() && first->kvs.front().key == word ? key : prefix;
 }
 
-Result<client::HistoryRequest> HistoryRequestOf(const Context& context, const HistoryAccess& access,
+Result<client::HistoryRequest> HistoryRequestOf(const CommandContext& context,
+                                                const HistoryAccess& access,
                                                 const client::DiffRequest& bounds) {
   const FlagValues& flags = context.flags();
   client::HistoryRequest request{.keys_only = flags.Switch("keys-only")};
@@ -73,7 +74,7 @@ std::string EntryText(const Terminal& terminal, const client::HistoryEntry& entr
   return text + (keys_only ? KeyLine(terminal, entry.change) : DiffText(terminal, entry.change));
 }
 
-Result<client::DiffRequest> BoundsOf(const Context& context) {
+Result<client::DiffRequest> BoundsOf(const CommandContext& context) {
   client::DiffRequest bounds;
   KEEL_ASSIGN_OR_RETURN(bounds.from, MomentOf(context, "from"));
   KEEL_RETURN_IF_ERROR(CheckIsPast(bounds.from).WithContext("--from"));
@@ -92,7 +93,7 @@ std::string HintAtOlderChanges(const HistoryAccess& access, const client::KeyRan
   return access.has_archive() ? "" : " Add --archive for older changes.";
 }
 
-ExitCode ShowHistory(Context& context, HistoryAccess& access) {
+ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
   const Result<client::DiffRequest> bounds = BoundsOf(context);
   if (!bounds.ok()) return context.Fail(ExitCode::kBadFeature, bounds.status().message());
   const Result<client::HistoryRequest> request = HistoryRequestOf(context, access, *bounds);
@@ -131,7 +132,7 @@ ExitCode ShowHistory(Context& context, HistoryAccess& access) {
   return ExitCode::kSuccess;
 }
 
-ExitCode ShowDiff(Context& context, HistoryAccess& access) {
+ExitCode ShowDiff(CommandContext& context, HistoryAccess& access) {
   Result<client::DiffRequest> request = BoundsOf(context);
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
   request->range = client::KeyRange::Prefix(context.words().front());
@@ -167,7 +168,7 @@ std::string DescribeLimits(const client::KeepRequest& limits) {
   return Join(parts, ", and at least ");
 }
 
-ExitCode PrintKept(Context& context, const std::vector<client::KeptPrefix>& all) {
+ExitCode PrintKept(CommandContext& context, const std::vector<client::KeptPrefix>& all) {
   Table table{.heading = {"PREFIX", "KEPT", "BEGINS AFTER"}};
   JsonArray json;
   for (const auto& [limits, start] : all) {
@@ -184,7 +185,7 @@ ExitCode PrintKept(Context& context, const std::vector<client::KeptPrefix>& all)
 }
 
 // Lower limits delete history at once, so the user must agree to them.
-ExitCode CheckNewLimits(const Context& context, const client::KeepRequest& wanted,
+ExitCode CheckNewLimits(const CommandContext& context, const client::KeepRequest& wanted,
                         const std::vector<client::KeptPrefix>& all) {
   for (const auto& [limits, start] : all) {
     if (limits.prefix == wanted.prefix) {
@@ -205,7 +206,7 @@ ExitCode CheckNewLimits(const Context& context, const client::KeepRequest& wante
 
 }  // namespace
 
-ExitCode RunHistoryKeep(Context& context) {
+ExitCode RunHistoryKeep(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::vector<std::string>& words = context.words();
   const bool has_limit = flags.DurationUs("for") > 0 || flags.Integer("versions") > 0;
@@ -233,7 +234,7 @@ ExitCode RunHistoryKeep(Context& context) {
   return all.ok() ? PrintKept(context, *all) : context.Fail(all.status());
 }
 
-ExitCode RunHistory(Context& context) {
+ExitCode RunHistory(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "history takes one key or prefix; '' is all keys");
   }
@@ -243,7 +244,7 @@ ExitCode RunHistory(Context& context) {
   return HistoryAccess::Run(context, ShowHistory);
 }
 
-ExitCode RunDiff(Context& context) {
+ExitCode RunDiff(CommandContext& context) {
   if (context.words().size() != 1 || !context.flags().IsSet("from")) {
     return context.Fail(ExitCode::kBadArguments,
                         "diff takes one prefix and --from, such as: diff app/ --from 15m");

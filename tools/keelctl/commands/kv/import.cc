@@ -65,7 +65,7 @@ class Import {
     std::string path;
     bool only_new = false;
   };
-  Import(Context* context, Options options)
+  Import(CommandContext* context, Options options)
       : context_(*context),
         options_(std::move(options)),
         note_path_(options_.path + ".imported"),
@@ -266,7 +266,7 @@ class Import {
     return {};
   }
 
-  Context& context_;
+  CommandContext& context_;
   const Options options_;
   const std::string note_path_;
   Progress progress_;
@@ -288,7 +288,7 @@ class Import {
 
 }  // namespace
 
-ExitCode RunImport(Context& context) {
+ExitCode RunImport(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "import needs one argument: the file");
   }

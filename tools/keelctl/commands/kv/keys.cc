@@ -48,7 +48,7 @@ Printed PrintTtl(const Style& style, const api::TxnResponse& reply, const mvccpb
 
 }  // namespace
 
-ExitCode RunPut(Context& context) {
+ExitCode RunPut(CommandContext& context) {
   const auto request = PutRequestOf(context.flags(), context.words(),
                                     [&context] { return context.terminal().ReadAll(); });
   if (!request.ok()) return context.Fail(CodeFor(request.status()), request.status().message());
@@ -57,7 +57,7 @@ ExitCode RunPut(Context& context) {
   return context.Print(PrintPut(context.style(), *answer));
 }
 
-ExitCode RunGet(Context& context) {
+ExitCode RunGet(CommandContext& context) {
   if (context.flags().Switch("tree") || context.flags().IsSet("output")) return RunGetTree(context);
   auto request = RangeRequestOf(context.flags(), context.words());
   if (!request.ok()) return context.Fail(CodeFor(request.status()), request.status().message());
@@ -82,7 +82,7 @@ ExitCode RunGet(Context& context) {
   return context.Print(PrintGet(context.style(), *answer));
 }
 
-ExitCode RunDelete(Context& context) {
+ExitCode RunDelete(CommandContext& context) {
   const auto request = DeleteRequestOf(context.flags(), context.words());
   if (!request.ok()) return context.Fail(CodeFor(request.status()), request.status().message());
   const auto answer = context.calls().Any<pb::DeleteRangeResponse>(method::kDelete, *request);
@@ -90,7 +90,7 @@ ExitCode RunDelete(Context& context) {
   return context.Print(PrintDelete(context.style(), *answer));
 }
 
-ExitCode RunAdd(Context& context) {
+ExitCode RunAdd(CommandContext& context) {
   const auto add = AddRequestOf(context.flags(), context.words());
   if (!add.ok()) return context.Fail(CodeFor(add.status()), add.status().message());
   if (const Printed format = CheckSimpleOrJson(context.style()); !format.ok()) {
@@ -114,7 +114,7 @@ ExitCode RunAdd(Context& context) {
       context.style(), {.simple = [&] { return std::to_string(value) + "\n"; }, .json = json}));
 }
 
-ExitCode RunTtl(Context& context) {
+ExitCode RunTtl(CommandContext& context) {
   const WordList& words = context.words();
   if (words.empty() || words.size() > 2) {
     return context.Fail(ExitCode::kBadArguments,
@@ -150,7 +150,7 @@ ExitCode RunTtl(Context& context) {
   return context.Print(PrintTtl(context.style(), *reply, kv));
 }
 
-ExitCode RunCompaction(Context& context) {
+ExitCode RunCompaction(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "compaction command needs 1 argument");
   }

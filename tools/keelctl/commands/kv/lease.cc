@@ -13,7 +13,8 @@ namespace {
 
 // Parses the lease id, which must be the only argument. If it is missing or invalid, prints an
 // error, sets *code and returns false.
-bool TakeLease(Context& context, std::string_view complaint, int64_t* lease, ExitCode* code) {
+bool TakeLease(CommandContext& context, std::string_view complaint, int64_t* lease,
+               ExitCode* code) {
   if (context.words().size() != 1) {
     *code = context.Fail(ExitCode::kBadArguments, complaint);
     return false;
@@ -33,7 +34,7 @@ std::string ExpiredLine(int64_t lease) {
 
 }  // namespace
 
-ExitCode RunLeaseGrant(Context& context) {
+ExitCode RunLeaseGrant(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "lease grant command needs TTL argument");
   }
@@ -49,7 +50,7 @@ ExitCode RunLeaseGrant(Context& context) {
   return context.Print(PrintGrant(context.style(), *answer));
 }
 
-ExitCode RunLeaseRevoke(Context& context) {
+ExitCode RunLeaseRevoke(CommandContext& context) {
   int64_t lease = 0;
   ExitCode code{};
   if (!TakeLease(context, "lease revoke command needs 1 argument", &lease, &code)) return code;
@@ -63,7 +64,7 @@ ExitCode RunLeaseRevoke(Context& context) {
   return context.Print(PrintRevoke(context.style(), lease, *answer));
 }
 
-ExitCode RunLeaseTimeToLive(Context& context) {
+ExitCode RunLeaseTimeToLive(CommandContext& context) {
   int64_t lease = 0;
   ExitCode code{};
   if (!TakeLease(context, "lease timetolive command needs lease ID as argument", &lease, &code)) {
@@ -78,14 +79,14 @@ ExitCode RunLeaseTimeToLive(Context& context) {
   return context.Print(PrintTimeToLive(context.style(), *answer, request.keys()));
 }
 
-ExitCode RunLeaseList(Context& context) {
+ExitCode RunLeaseList(CommandContext& context) {
   const auto answer =
       context.calls().Any<pb::LeaseLeasesResponse>(method::kLeaseLeases, pb::LeaseLeasesRequest());
   if (!answer.ok()) return context.Fail(ExitCode::kBadConnection, DescribeFailure(answer.status()));
   return context.Print(PrintLeases(context.style(), *answer));
 }
 
-ExitCode RunLeaseKeepAlive(Context& context) {
+ExitCode RunLeaseKeepAlive(CommandContext& context) {
   int64_t lease = 0;
   ExitCode code{};
   if (!TakeLease(context, "lease keep-alive command needs lease ID as argument", &lease, &code)) {

@@ -27,7 +27,7 @@ constexpr int64_t kInspectedQueueKeysMax = 1'000;
 constexpr Limits kForever = {.timeout_us = 0};
 
 // Grants a lease that is renewed until the object is destroyed, which revokes it.
-Result<client::Lease> KeepLease(Context& context, int64_t ttl_seconds) {
+Result<client::Lease> KeepLease(CommandContext& context, int64_t ttl_seconds) {
   pb::LeaseGrantRequest request;
   request.set_ttl(ttl_seconds);
   const auto granted = context.calls().Any<pb::LeaseGrantResponse>(method::kLeaseGrant, request);
@@ -39,7 +39,8 @@ Result<client::Lease> KeepLease(Context& context, int64_t ttl_seconds) {
 
 int64_t IdOf(const client::Lease& lease) { return static_cast<int64_t>(lease.id().value()); }
 
-Result<pb::RangeResponse> ReadQueue(Context& context, const std::string& queue, int64_t limit) {
+Result<pb::RangeResponse> ReadQueue(CommandContext& context, const std::string& queue,
+                                    int64_t limit) {
   pb::RangeRequest read;
   read.set_key(queue + "/");
   read.set_range_end(PrefixEnd(read.key()));
@@ -50,7 +51,7 @@ Result<pb::RangeResponse> ReadQueue(Context& context, const std::string& queue, 
 }
 
 // The two layouts do not exclude each other, so the user must choose if a library uses the name.
-Result<std::string> ChooseQueue(Context& context) {
+Result<std::string> ChooseQueue(CommandContext& context) {
   const std::string& name = context.words()[0];
   if (context.flags().IsSet("library-layout")) {
     return client::QueueName(name, !context.flags().Switch("library-layout"));
@@ -64,7 +65,7 @@ Result<std::string> ChooseQueue(Context& context) {
                             "name with that client, or --library-layout=false to ignore it");
 }
 
-void WarnOfKeyWithoutLease(Context& context, const std::string& queue) {
+void WarnOfKeyWithoutLease(CommandContext& context, const std::string& queue) {
   const auto ahead = ReadQueue(context, queue, kInspectedQueueKeysMax);
   if (!ahead.ok()) return;
   for (const auto& kv : ahead->kvs()) {
@@ -75,7 +76,7 @@ void WarnOfKeyWithoutLease(Context& context, const std::string& queue) {
   }
 }
 
-ExitCode FailInQueue(Context& context, const Status& status, const std::string& queue) {
+ExitCode FailInQueue(CommandContext& context, const Status& status, const std::string& queue) {
   // These services report a denial with the code UNKNOWN.
   const std::string words = DescribeFailure(status);
   if (!context.flags().Switch("library-layout") ||
@@ -88,7 +89,7 @@ ExitCode FailInQueue(Context& context, const Status& status, const std::string& 
 // Knows whether this process still has the lock or the election that a reply has granted.
 class QueueHolder {
  public:
-  QueueHolder(Context& context, const client::Lease& lease, const std::string& key,
+  QueueHolder(CommandContext& context, const client::Lease& lease, const std::string& key,
               const pb::ResponseHeader& granted)
       : lease_(lease),
         key_(key),
@@ -115,7 +116,8 @@ class QueueHolder {
 };
 
 // Prints the key. If it no longer exists, prints an error, sets *code and returns false.
-bool ShowKey(Context& context, const std::string& key, std::string_view lost, ExitCode* code) {
+bool ShowKey(CommandContext& context, const std::string& key, std::string_view lost,
+             ExitCode* code) {
   pb::RangeRequest read;
   read.set_key(key);
   const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, read);
@@ -140,7 +142,7 @@ bool WaitForInterrupt(const QueueHolder& holder) {
   return true;
 }
 
-Status Unlock(Context& context, const std::string& key) {
+Status Unlock(CommandContext& context, const std::string& key) {
   v3lockpb::UnlockRequest request;
   request.set_key(key);
   return context.calls()
@@ -149,7 +151,7 @@ Status Unlock(Context& context, const std::string& key) {
 }
 
 // Runs the user's program while the lock is held, and returns its exit code.
-ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
+ExitCode RunHolding(CommandContext& context, const v3lockpb::LockResponse& lock,
                     const QueueHolder& holder) {
   const std::vector<std::string> program(context.words().begin() + 1, context.words().end());
   bool is_lost = false;
@@ -179,7 +181,7 @@ ExitCode RunHolding(Context& context, const v3lockpb::LockResponse& lock,
 
 // Prints each leader. libkeel's Elections::Observe() does not fit: it returns no headers, which the
 // JSON output contains, and the user cannot interrupt it.
-ExitCode Observe(Context& context, const std::string& election) {
+ExitCode Observe(CommandContext& context, const std::string& election) {
   int64_t shown_revision = 0;  // a new stream begins with the current leader
   while (true) {
     auto stream = context.calls().Open(method::kObserve);
@@ -219,7 +221,8 @@ ExitCode Observe(Context& context, const std::string& election) {
   }
 }
 
-ExitCode Campaign(Context& context, const std::string& election, const std::string& proposal) {
+ExitCode Campaign(CommandContext& context, const std::string& election,
+                  const std::string& proposal) {
   const auto lease = KeepLease(context, kElectionTtlSeconds);
   if (!lease.ok()) return context.Fail(lease.status());
   WarnOfKeyWithoutLease(context, election);
@@ -245,7 +248,7 @@ ExitCode Campaign(Context& context, const std::string& election, const std::stri
 
 }  // namespace
 
-ExitCode RunLock(Context& context) {
+ExitCode RunLock(CommandContext& context) {
   if (context.words().empty()) {
     return context.Fail(ExitCode::kBadArguments,
                         "lock takes a lock name argument and an optional command to execute");
@@ -271,7 +274,7 @@ ExitCode RunLock(Context& context) {
   return unlocked.ok() ? ExitCode::kSuccess : context.Fail(unlocked);
 }
 
-ExitCode RunElect(Context& context) {
+ExitCode RunElect(CommandContext& context) {
   const auto& words = context.words();
   const bool listen = context.flags().Switch("listen");
   if (words.empty() || words.size() > 2) {

@@ -134,7 +134,7 @@ class Mirror {
     std::string to_prefix;
     bool deletes = false;  // also delete keys that only the destination has
   };
-  Mirror(Context* context, Calls* to, Options options)
+  Mirror(CommandContext* context, Calls* to, Options options)
       : context_(*context),
         from_(&context->terminal(), &context->calls(), "source"),
         to_(&context->terminal(), to, "destination"),
@@ -355,7 +355,7 @@ class Mirror {
     context_.Out(std::to_string(total_) + "\n");
   }
 
-  Context& context_;
+  CommandContext& context_;
   Side from_;
   Side to_;
   const Options options_;
@@ -377,7 +377,7 @@ class Mirror {
 
 }  // namespace
 
-ExitCode RunMakeMirror(Context& context) {
+ExitCode RunMakeMirror(CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "make-mirror takes one destination argument");

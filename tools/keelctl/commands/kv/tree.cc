@@ -21,7 +21,7 @@ namespace {
 constexpr std::chrono::milliseconds kWatchPollInterval(20);
 
 // Reads all keys under the command's prefix and shows a progress bar.
-Result<WalkResult> WalkShown(Context& context,
+Result<WalkResult> WalkShown(CommandContext& context,
                              const std::function<void(const mvccpb::KeyValue&)>& take) {
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
   Progress progress(&context.terminal(), {.what = "read", .write = HumanCount});
@@ -36,12 +36,12 @@ Result<WalkResult> WalkShown(Context& context,
       });
 }
 
-char SeparatorOf(const Context& context) {
+char SeparatorOf(const CommandContext& context) {
   const std::string& text = context.flags().Text("separator");
   return text.empty() ? '/' : text.front();
 }
 
-size_t DepthOf(const Context& context) {
+size_t DepthOf(const CommandContext& context) {
   return static_cast<size_t>(std::clamp<int64_t>(context.flags().Integer("depth"), 1, 64));
 }
 
@@ -65,7 +65,7 @@ struct Changes {
 };
 
 // Counts the changes under the prefix for the given time.
-Status CountEvents(Context& context, uint64_t duration_us,
+Status CountEvents(CommandContext& context, uint64_t duration_us,
                    const std::function<Changes*(const std::string&)>& changes_of) {
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
   client::Watcher watcher(&context.calls().client(), {.range = client::KeyRange::Prefix(prefix)});
@@ -129,7 +129,7 @@ std::string StatsJson(const Rows& rows, double seconds) {
 
 }  // namespace
 
-ExitCode RunTree(Context& context) {
+ExitCode RunTree(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments, "tree takes at most one argument, a prefix");
   }
@@ -154,7 +154,7 @@ ExitCode RunTree(Context& context) {
                         .json = [&] { return JsonNode(prefix, tree.root()) + "\n"; }}));
 }
 
-ExitCode RunStats(Context& context) {
+ExitCode RunStats(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments, "stats takes at most one argument, a prefix");
   }

@@ -20,7 +20,7 @@ const std::string kThreeLists =
     "txn reads the compares, the requests for success and those for failure, and needs an empty "
     "line after each of these lists, even after an empty one";
 
-Result<api::RequestOp> RequestOf(const std::string& line, Context& context) {
+Result<api::RequestOp> RequestOf(const std::string& line, CommandContext& context) {
   const Status wrong = InvalidArgument("invalid txn request: " + line);
   const auto words = SplitWords(line);
   if (!words.ok()) return words.status();
@@ -61,7 +61,7 @@ Result<api::RequestOp> RequestOf(const std::string& line, Context& context) {
 }
 
 // Reads the lines up to the next empty one.
-Result<std::vector<std::string>> ReadPart(Context& context, std::string_view prompt) {
+Result<std::vector<std::string>> ReadPart(CommandContext& context, std::string_view prompt) {
   if (context.flags().Switch("interactive")) context.Out(std::string(prompt) + "\n");
   std::vector<std::string> lines;
   while (true) {
@@ -74,7 +74,7 @@ Result<std::vector<std::string>> ReadPart(Context& context, std::string_view pro
   }
 }
 
-Status ReadRequests(Context& context, std::string_view prompt,
+Status ReadRequests(CommandContext& context, std::string_view prompt,
                     google::protobuf::RepeatedPtrField<api::RequestOp>* ops) {
   const auto lines = ReadPart(context, prompt);
   if (!lines.ok()) return lines.status();
@@ -86,7 +86,7 @@ Status ReadRequests(Context& context, std::string_view prompt,
   return {};
 }
 
-Result<api::TxnRequest> ReadTxn(Context& context) {
+Result<api::TxnRequest> ReadTxn(CommandContext& context) {
   api::TxnRequest request;
   const auto compares = ReadPart(context, "compares:");
   if (!compares.ok()) return compares.status();
@@ -108,7 +108,7 @@ Result<api::TxnRequest> ReadTxn(Context& context) {
 
 }  // namespace
 
-ExitCode RunTxn(Context& context) {
+ExitCode RunTxn(CommandContext& context) {
   const auto request = ReadTxn(context);
   if (!request.ok()) return context.Fail(ExitCode::kInvalidInput, request.status().message());
   const auto answer = SendTxn(context.calls(), *request);

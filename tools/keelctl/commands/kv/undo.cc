@@ -45,7 +45,7 @@ std::string KeyCount(size_t count) {
   return std::to_string(count) + (count == 1 ? " key" : " keys");
 }
 
-Result<client::UndoRequest> UndoRequestOf(const Context& context) {
+Result<client::UndoRequest> UndoRequestOf(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::string& word = flags.IsSet("prefix") ? flags.Text("prefix") : context.words().front();
   const bool is_prefix = flags.IsSet("prefix") || word.ends_with('/');
@@ -165,7 +165,7 @@ Status CheckIsKey(const client::Kv& kv, const client::KeyRange& range,
 }
 
 // Lets the cluster check the result of the undo against its schemas. It writes nothing.
-Status CheckUndo(const Context& context, const client::Kv& kv, const UndoPlan& plan) {
+Status CheckUndo(const CommandContext& context, const client::Kv& kv, const UndoPlan& plan) {
   if (plan.changes.size() <= kCheckedChangesMax) {
     Status status = client::WriteAtOnce(kv, plan.changes, {.only_checks = true}).status;
     if (status.code() == Code::kPermissionDenied) {
@@ -178,7 +178,7 @@ Status CheckUndo(const Context& context, const client::Kv& kv, const UndoPlan& p
   return {};
 }
 
-ExitCode ExplainUndoEnd(const Context& context, const UndoPlan& plan,
+ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
                         const client::WriteReport& report) {
   if (report.status.ok()) {
     if (report.conflicts.empty()) return ExitCode::kSuccess;
@@ -199,7 +199,7 @@ ExitCode ExplainUndoEnd(const Context& context, const UndoPlan& plan,
   return code;
 }
 
-ExitCode Undo(Context& context, HistoryAccess& access) {
+ExitCode Undo(CommandContext& context, HistoryAccess& access) {
   const Result<client::UndoRequest> request = UndoRequestOf(context);
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
   const Result<UndoPlan> plan = access.history().PlanUndo(*request);
@@ -243,7 +243,7 @@ ExitCode Undo(Context& context, HistoryAccess& access) {
 
 }  // namespace
 
-ExitCode RunUndo(Context& context) {
+ExitCode RunUndo(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::vector<std::string>& words = context.words();
   if (words.size() != (flags.IsSet("prefix") ? 0 : 1) || (!words.empty() && words[0].empty())) {

@@ -24,12 +24,12 @@ struct WatchCommand {
 };
 
 // Returns the variable KEELCTL_`name` or, if it is not set, ETCDCTL_`name`.
-std::string VariableOf(const Context& context, const std::string& name) {
+std::string VariableOf(const CommandContext& context, const std::string& name) {
   const std::string own = context.Variable("KEELCTL_" + name);
   return own.empty() ? context.Variable("ETCDCTL_" + name) : own;
 }
 
-Result<WatchCommand> WatchRequestOf(Context& context, const FlagValues& flags,
+Result<WatchCommand> WatchRequestOf(CommandContext& context, const FlagValues& flags,
                                     const Arguments& arguments) {
   const std::string key = VariableOf(context, "WATCH_KEY");
   const std::string end = VariableOf(context, "WATCH_RANGE_END");
@@ -109,7 +109,7 @@ bool IsCanceledByServer(const Status& status) {
 // The watches of one command. Show runs on one thread; the other functions may run on another.
 class Watches {
  public:
-  explicit Watches(Context* context) : context_(*context) {}
+  explicit Watches(CommandContext* context) : context_(*context) {}
 
   void Add(WatchCommand command) {
     const MutexLock lock(&mutex_);
@@ -211,7 +211,7 @@ class Watches {
     return ExitCode::kSuccess;
   }
 
-  Context& context_;
+  CommandContext& context_;
   std::atomic<bool> stopped_ = false;
   Mutex mutex_;
   std::vector<std::shared_ptr<Watch>> watches_ KEEL_GUARDED_BY(mutex_);
@@ -219,7 +219,7 @@ class Watches {
 };
 
 // Handles one line of the interactive mode.
-void HandleLine(Context& context, const std::string& line, Watches* watches) {
+void HandleLine(CommandContext& context, const std::string& line, Watches* watches) {
   const auto refuse = [&](const std::string& words) { context.terminal().Note(words); };
   const auto words = SplitWords(line);
   if (!words.ok() || words->empty()) {
@@ -244,7 +244,7 @@ void HandleLine(Context& context, const std::string& line, Watches* watches) {
 }
 
 // Reads the lines on this thread and shows the events on another one.
-ExitCode RunInteractive(Context& context) {
+ExitCode RunInteractive(CommandContext& context) {
   Watches watches(&context);
   ExitCode shown = ExitCode::kSuccess;
   std::atomic<bool> failed = false;
@@ -265,7 +265,7 @@ ExitCode RunInteractive(Context& context) {
 
 }  // namespace
 
-ExitCode RunWatch(Context& context) {
+ExitCode RunWatch(CommandContext& context) {
   WatchCommand command;
   const bool is_interactive = context.flags().Switch("interactive");
   if (!is_interactive) {

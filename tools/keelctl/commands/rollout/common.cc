@@ -7,8 +7,9 @@
 
 namespace keel::ctl {
 
-ExitCode RunWithRollout(Context& context, PrefixNeed need,
-                        const std::function<Status(Context&, const std::string& prefix)>& command) {
+ExitCode RunWithRollout(
+    CommandContext& context, PrefixNeed need,
+    const std::function<Status(CommandContext&, const std::string& prefix)>& command) {
   std::vector<std::string> given = context.words();
   if (context.flags().Find("prefix") != nullptr && context.flags().IsSet("prefix")) {
     given.push_back(context.flags().Text("prefix"));
@@ -38,7 +39,8 @@ ExitCode RunWithRollout(Context& context, PrefixNeed need,
       DescribeFailure(status) + ": the step may have taken effect; see keelctl rollout status");
 }
 
-Result<api::DescribeReleaseResponse> DescribeConfig(Context& context, const std::string& prefix) {
+Result<api::DescribeReleaseResponse> DescribeConfig(CommandContext& context,
+                                                    const std::string& prefix) {
   api::DescribeReleaseRequest request;
   request.set_prefix(prefix);
   return context.calls().Any<api::DescribeReleaseResponse>(method::kDescribeRelease, request);

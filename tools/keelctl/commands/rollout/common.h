@@ -12,13 +12,14 @@ namespace keel::ctl {
 
 enum class PrefixNeed : uint8_t { kRequired, kOptional };
 // Runs `command` for the prefix in --prefix or in the only argument, and prints its error.
-ExitCode RunWithRollout(Context& context, PrefixNeed need,
-                        const std::function<Status(Context&, const std::string& prefix)>& command);
+ExitCode RunWithRollout(
+    CommandContext& context, PrefixNeed need,
+    const std::function<Status(CommandContext&, const std::string& prefix)>& command);
 
-[[nodiscard]] Result<api::DescribeReleaseResponse> DescribeConfig(Context& context,
+[[nodiscard]] Result<api::DescribeReleaseResponse> DescribeConfig(CommandContext& context,
                                                                   const std::string& prefix);
 
-[[nodiscard]] inline bool WantsJson(Context& context) {
+[[nodiscard]] inline bool WantsJson(CommandContext& context) {
   return context.style().format == Format::kJson;
 }
 

@@ -28,7 +28,7 @@ std::vector<NewRole> ListRolloutRoles(const std::string& prefix) {
           {name + "-instance", {promoted, release, candidates}, {reports}}};
 }
 
-Status CreateRolloutRoles(Context& context, const std::string& prefix) {
+Status CreateRolloutRoles(CommandContext& context, const std::string& prefix) {
   std::string text;
   JsonArray json;
   for (const NewRole& role : ListRolloutRoles(prefix)) {
@@ -61,7 +61,7 @@ Status CreateRolloutRoles(Context& context, const std::string& prefix) {
 
 }  // namespace
 
-ExitCode RunRolloutRoles(Context& context) {
+ExitCode RunRolloutRoles(CommandContext& context) {
   return RunWithRollout(context, PrefixNeed::kRequired, CreateRolloutRoles);
 }
 

@@ -107,7 +107,7 @@ void AddDraft(const Terminal& terminal, const api::DescribeReleaseResponse::Draf
                                 .End());
 }
 
-Status ShowOneConfig(Context& context, const std::string& prefix) {
+Status ShowOneConfig(CommandContext& context, const std::string& prefix) {
   KEEL_ASSIGN_OR_RETURN(const auto config, DescribeConfig(context, prefix));
   KEEL_ASSIGN_OR_RETURN(const auto reports, ReadReports(context.calls().client(), prefix));
   StatusScreen screen{.prefix = prefix};
@@ -122,7 +122,7 @@ Status ShowOneConfig(Context& context, const std::string& prefix) {
   return {};
 }
 
-Status ShowAllConfigs(Context& context) {
+Status ShowAllConfigs(CommandContext& context) {
   Table table{.heading = {"PREFIX", "KIND", "VERSION", "GOES TO", "NOTE"}};
   JsonArray json;
   for (const std::string family : {releases::kReleasesPrefix, releases::kDraftsPrefix}) {
@@ -156,7 +156,7 @@ Status ShowAllConfigs(Context& context) {
   return {};
 }
 
-Status ShowInstances(Context& context, const std::string& prefix) {
+Status ShowInstances(CommandContext& context, const std::string& prefix) {
   const auto reports = ReadReports(context.calls().client(), prefix);
   if (reports.status().code() == Code::kPermissionDenied && prefix.empty()) {
     return FailedPrecondition("you may not list the instances of all configs: name a prefix");
@@ -197,14 +197,14 @@ Status ShowInstances(Context& context, const std::string& prefix) {
 
 }  // namespace
 
-ExitCode RunRolloutStatus(Context& context) {
+ExitCode RunRolloutStatus(CommandContext& context) {
   return RunWithRollout(
-      context, PrefixNeed::kOptional, [&](Context& /*same*/, const std::string& prefix) {
+      context, PrefixNeed::kOptional, [&](CommandContext& /*same*/, const std::string& prefix) {
         return prefix.empty() ? ShowAllConfigs(context) : ShowOneConfig(context, prefix);
       });
 }
 
-ExitCode RunInstances(Context& context) {
+ExitCode RunInstances(CommandContext& context) {
   return RunWithRollout(context, PrefixNeed::kOptional, ShowInstances);
 }
 

@@ -33,7 +33,7 @@ constexpr std::chrono::seconds kHarmlessOutageMax(5);
 
 // ---- requests ----
 
-Status ReadValues(const Context& context, StepRequest* request) {
+Status ReadValues(const CommandContext& context, StepRequest* request) {
   KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, ReadConfigFiles(context));
   if (keys.contains("")) return InvalidArgument("a config cannot have an empty name at the top");
   for (const auto& [name, value] : keys) {
@@ -66,7 +66,7 @@ Status ReadTarget(const FlagValues& flags, StepRequest* request) {
   return {};
 }
 
-Result<StepResponse> TakeStep(Context& context, const StepRequest& request) {
+Result<StepResponse> TakeStep(CommandContext& context, const StepRequest& request) {
   return context.calls().Any<StepResponse>(method::kTakeReleaseStep, request);
 }
 
@@ -120,7 +120,7 @@ Result<api::ReleaseUptake> FindUptake(const api::DescribeReleaseResponse& config
 
 // Asks the server until the candidate has passed or failed. It outlasts failures of the cluster
 // within the timeout.
-Result<api::ReleaseUptake> AwaitUptake(Context& context, const std::string& prefix,
+Result<api::ReleaseUptake> AwaitUptake(CommandContext& context, const std::string& prefix,
                                        UptakeWait wait) {
   const auto start = RolloutClock::now();
   std::optional<RolloutClock::time_point> soak_end;
@@ -173,14 +173,14 @@ Result<api::ReleaseUptake> AwaitUptake(Context& context, const std::string& pref
 }
 
 // Too few instances have stopped for an objection, but they may be the first.
-void WarnOfRestarts(const Context& context, const api::ReleaseUptake& uptake) {
+void WarnOfRestarts(const CommandContext& context, const api::ReleaseUptake& uptake) {
   if (uptake.stopped() == 0) return;
   context.terminal().Note("Warning: " + CountInstances(uptake.stopped()) +
                           " stopped since the last step: see keelctl instances.");
 }
 
 // Widens or promotes the release after the instances have had their say.
-Result<StepResponse> TakeStepIfAccepted(Context& context, StepRequest request) {
+Result<StepResponse> TakeStepIfAccepted(CommandContext& context, StepRequest request) {
   if (context.flags().Switch("force")) {
     for (int kind = Objection::REJECTED; kind <= Objection::Kind_MAX; ++kind)
       request.add_overruled(static_cast<Objection::Kind>(kind));
@@ -207,7 +207,7 @@ Result<StepResponse> TakeStepIfAccepted(Context& context, StepRequest request) {
 
 // ---- steps ----
 
-void PrintStep(Context& context, const std::string& text, const JsonObject& json) {
+void PrintStep(CommandContext& context, const std::string& text, const JsonObject& json) {
   context.Out((WantsJson(context) ? json.End() : text) + "\n");
 }
 
@@ -218,7 +218,7 @@ JsonObject StepJson(const StepRequest& request, const StepResponse& step) {
       .Unsigned("revision", step.is_written() ? step.header().revision() : 0);
 }
 
-void PrintChanges(Context& context, const StepRequest& request, const StepResponse& step) {
+void PrintChanges(CommandContext& context, const StepRequest& request, const StepResponse& step) {
   if (WantsJson(context)) return;
   context.Out(DiffText(context.terminal(), ToChanges(request.prefix(), step.changes())));
 }
@@ -242,7 +242,7 @@ Result<StepResponse> Abort(const CallsOptions& options, const std::string& prefi
 }
 
 // Aborts a release whose candidate has failed, and returns what became of it.
-std::string AbortFailed(Context& context, const std::string& prefix, int64_t seen_revision,
+std::string AbortFailed(CommandContext& context, const std::string& prefix, int64_t seen_revision,
                         bool* is_aborted) {
   CallsOptions options = context.calls().options();
   options.note = "aborted by --wait";
@@ -253,7 +253,7 @@ std::string AbortFailed(Context& context, const std::string& prefix, int64_t see
 }
 
 // Follows --wait for a release that has just been written, and prints the result.
-Status FinishStep(Context& context, const StepRequest& request, const StepResponse& step) {
+Status FinishStep(CommandContext& context, const StepRequest& request, const StepResponse& step) {
   if (step.chosen() == 0) {
     context.terminal().Note(
         "Warning: no instance gets the candidate now; keelctl instances lists " +
@@ -298,7 +298,7 @@ Status FinishStep(Context& context, const StepRequest& request, const StepRespon
   return FailedPrecondition(DescribeObjections(*uptake) + ending);
 }
 
-Status StartRelease(Context& context, const StepRequest& request) {
+Status StartRelease(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStep(context, request));
   if (step.changes().empty()) {
     PrintStep(context, "no changes, so no release was started", StepJson(request, step));
@@ -315,12 +315,12 @@ Status StartRelease(Context& context, const StepRequest& request) {
   return {};
 }
 
-Status WidenRelease(Context& context, const StepRequest& request) {
+Status WidenRelease(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStepIfAccepted(context, request));
   return FinishStep(context, request, step);
 }
 
-Status ProposeDraft(Context& context, const StepRequest& request) {
+Status ProposeDraft(CommandContext& context, const StepRequest& request) {
   const Result<StepResponse> step = TakeStep(context, request);
   if (step.status().message().ends_with("withdraw or replace it"))
     return FailedPrecondition(std::string(step.status().message()) + " with --force");
@@ -339,7 +339,7 @@ Status ProposeDraft(Context& context, const StepRequest& request) {
   return {};
 }
 
-Status PromoteRelease(Context& context, const StepRequest& request) {
+Status PromoteRelease(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStepIfAccepted(context, request));
   PrintStep(context,
             "Promoted " + step.version() + " at revision " +
@@ -349,7 +349,7 @@ Status PromoteRelease(Context& context, const StepRequest& request) {
   return {};
 }
 
-Status AbortRelease(Context& context, const StepRequest& request) {
+Status AbortRelease(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(
       const auto release,
       client::Kv(&context.calls().client()).Get(releases::ReleaseKey(request.prefix())));
@@ -363,17 +363,17 @@ Status AbortRelease(Context& context, const StepRequest& request) {
   return {};
 }
 
-Status WithdrawDraft(Context& context, const StepRequest& request) {
+Status WithdrawDraft(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStep(context, request));
   PrintStep(context, "Deleted the draft.", StepJson(request, step));
   return {};
 }
 
-ExitCode RunStep(Context& context, StepRequest::Step step,
-                 Status (*run)(Context&, const StepRequest&), StepRequest request = {}) {
+ExitCode RunStep(CommandContext& context, StepRequest::Step step,
+                 Status (*run)(CommandContext&, const StepRequest&), StepRequest request = {}) {
   request.set_step(step);
   return RunWithRollout(context, PrefixNeed::kRequired,
-                        [&](Context& /*same*/, const std::string& prefix) {
+                        [&](CommandContext& /*same*/, const std::string& prefix) {
                           request.set_prefix(prefix);
                           return run(context, request);
                         });
@@ -381,7 +381,7 @@ ExitCode RunStep(Context& context, StepRequest::Step step,
 
 }  // namespace
 
-ExitCode RunRolloutPropose(Context& context) {
+ExitCode RunRolloutPropose(CommandContext& context) {
   if (!context.flags().IsSet("file")) {
     return context.Fail(ExitCode::kBadArguments, "rollout propose takes its files by -f");
   }
@@ -392,7 +392,7 @@ ExitCode RunRolloutPropose(Context& context) {
   return RunStep(context, StepRequest::PROPOSE, ProposeDraft, std::move(request));
 }
 
-ExitCode RunRolloutStart(Context& context) {
+ExitCode RunRolloutStart(CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (flags.IsSet("file") == !flags.Text("draft").empty() || !IsUtf8(flags.Text("draft"))) {
     return context.Fail(
@@ -409,22 +409,22 @@ ExitCode RunRolloutStart(Context& context) {
   return RunStep(context, StepRequest::START, StartRelease, std::move(request));
 }
 
-ExitCode RunRolloutWiden(Context& context) {
+ExitCode RunRolloutWiden(CommandContext& context) {
   StepRequest request;
   if (const Status bad = ReadTarget(context.flags(), &request); !bad.ok())
     return context.Fail(ExitCode::kBadArguments, bad.message());
   return RunStep(context, StepRequest::WIDEN, WidenRelease, std::move(request));
 }
 
-ExitCode RunRolloutPromote(Context& context) {
+ExitCode RunRolloutPromote(CommandContext& context) {
   return RunStep(context, StepRequest::PROMOTE, PromoteRelease);
 }
 
-ExitCode RunRolloutAbort(Context& context) {
+ExitCode RunRolloutAbort(CommandContext& context) {
   return RunStep(context, StepRequest::ABORT, AbortRelease);
 }
 
-ExitCode RunRolloutWithdraw(Context& context) {
+ExitCode RunRolloutWithdraw(CommandContext& context) {
   return RunStep(context, StepRequest::WITHDRAW, WithdrawDraft);
 }
 

@@ -113,7 +113,7 @@ Status CheckNoOtherRights(Calls& calls, const std::string& user, const NewRole& 
 }
 
 // Keeps the password of an existing user, unless the operator wants a new one.
-Status ChoosePassword(Context& context, const std::filesystem::path& file, NewUser* user) {
+Status ChoosePassword(CommandContext& context, const std::filesystem::path& file, NewUser* user) {
   Calls& calls = context.calls();
   KEEL_ASSIGN_OR_RETURN(const auto users, calls.Any<pb::AuthUserListResponse>(
                                               method::kUserList, pb::AuthUserListRequest()));
@@ -132,7 +132,7 @@ Status ChoosePassword(Context& context, const std::filesystem::path& file, NewUs
   return {};
 }
 
-Status AddApp(Context& context) {
+Status AddApp(CommandContext& context) {
   const std::string name = context.words().size() == 1 ? context.words()[0] : "";
   if (name.empty() || name == "root" || name.find_first_of(":/\n") != std::string::npos)
     return InvalidArgument(
@@ -177,6 +177,6 @@ Status AddApp(Context& context) {
 
 }  // namespace
 
-ExitCode RunAppAdd(Context& context) { return RunSetupCommand(context, AddApp); }
+ExitCode RunAppAdd(CommandContext& context) { return RunSetupCommand(context, AddApp); }
 
 }  // namespace keel::ctl

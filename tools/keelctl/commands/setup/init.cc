@@ -28,7 +28,7 @@ using OldCluster = restore::RestoreOptions::OldCluster;
 class ClusterInit {
  public:
   // `source` is null for a cluster without data.
-  ClusterInit(const Context& context, Host* host, BackupSource* source)
+  ClusterInit(const CommandContext& context, Host* host, BackupSource* source)
       : context_(context), host_(host), source_(source) {}
 
   Status Run() {
@@ -257,7 +257,7 @@ class ClusterInit {
         .status();
   }
 
-  const Context& context_;
+  const CommandContext& context_;
   Host* const host_;
   BackupSource* const source_;
   const bool has_had_data_ = host_->HasData();
@@ -271,7 +271,7 @@ class ClusterInit {
   std::string about_cas_;
 };
 
-Status InitCluster(Context& context) {
+Status InitCluster(CommandContext& context) {
   if (context.arguments().before_dashes != 0)
     return InvalidArgument("cluster init takes no arguments: give the address as --address HOST");
   return InitClusterFrom(context, nullptr);
@@ -279,11 +279,11 @@ Status InitCluster(Context& context) {
 
 }  // namespace
 
-Status InitClusterFrom(const Context& context, BackupSource* source) {
+Status InitClusterFrom(const CommandContext& context, BackupSource* source) {
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
   return ClusterInit(context, host.get(), source).Run();
 }
 
-ExitCode RunClusterInit(Context& context) { return RunSetupCommand(context, InitCluster); }
+ExitCode RunClusterInit(CommandContext& context) { return RunSetupCommand(context, InitCluster); }
 
 }  // namespace keel::ctl

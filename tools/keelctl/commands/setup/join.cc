@@ -29,7 +29,7 @@ Result<JoinToken> ReadJoinToken(const FlagValues& flags) {
 }
 
 // The member has joined before, so it needs neither a valid secret nor a cluster that answers.
-Status CheckSameCluster(const Context& context, const Host& host, const std::string& url,
+Status CheckSameCluster(const CommandContext& context, const Host& host, const std::string& url,
                         const JoinToken& token) {
   KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host.ReadCas());
   const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
@@ -55,7 +55,7 @@ Status RefuseFalseCluster(const std::string& url) {
 }
 
 // Returns the file of the CA, after it has been compared with the token.
-Result<std::string> FetchCa(const Context& context, const Host& host, const std::string& url,
+Result<std::string> FetchCa(const CommandContext& context, const Host& host, const std::string& url,
                             const JoinToken& token) {
   const Result<api::GetCaResponse> there = FetchUnverifiedCa(context, url);
   if (!there.ok()) {
@@ -67,7 +67,7 @@ Result<std::string> FetchCa(const Context& context, const Host& host, const std:
   return host.PathOf("ca.pem");
 }
 
-Result<api::JoinResponse> RequestJoin(const Context& context, const Host& host,
+Result<api::JoinResponse> RequestJoin(const CommandContext& context, const Host& host,
                                       const std::string& url, const JoinToken& token) {
   KEEL_ASSIGN_OR_RETURN(const std::string ca_file, FetchCa(context, host, url, token));
   // Every member's certificate has this name, and no client's has. So any way to a member will do.
@@ -119,7 +119,7 @@ Host::Cluster ClusterOf(const api::JoinResponse& joined) {
 }
 
 // On a host that has joined before, the flags have had no effect, and may contradict the facts.
-Status ReportRole(const Context& context, const Host& host) {
+Status ReportRole(const CommandContext& context, const Host& host) {
   KEEL_ASSIGN_OR_RETURN(const auto list,
                         host.calls().Any<pb::MemberListResponse>(
                             method::kMemberList, pb::MemberListRequest(), {.is_idempotent = true}));
@@ -142,7 +142,7 @@ Status ReportRole(const Context& context, const Host& host) {
   return {};
 }
 
-Status JoinCluster(Context& context) {
+Status JoinCluster(CommandContext& context) {
   if (context.arguments().before_dashes != 1)
     return InvalidArgument(
         "name the address of one member; `keelctl token create` prints the whole command");
@@ -166,6 +166,6 @@ Status JoinCluster(Context& context) {
 
 }  // namespace
 
-ExitCode RunClusterJoin(Context& context) { return RunSetupCommand(context, JoinCluster); }
+ExitCode RunClusterJoin(CommandContext& context) { return RunSetupCommand(context, JoinCluster); }
 
 }  // namespace keel::ctl

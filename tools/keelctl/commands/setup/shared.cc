@@ -10,7 +10,7 @@
 
 namespace keel::ctl {
 
-Status PrintInvitation(const Context& context, Calls& calls, const Invitation& invitation) {
+Status PrintInvitation(const CommandContext& context, Calls& calls, const Invitation& invitation) {
   api::CreateTokenRequest request;
   request.set_for_ms(invitation.ttl_us / 1000);
   KEEL_ASSIGN_OR_RETURN(
@@ -43,7 +43,8 @@ Status PrintInvitation(const Context& context, Calls& calls, const Invitation& i
   return {};
 }
 
-ExitCode RunSetupCommand(Context& context, const std::function<Status(Context&)>& work) {
+ExitCode RunSetupCommand(CommandContext& context,
+                         const std::function<Status(CommandContext&)>& work) {
   if (const Printed known = CheckSimpleOrJson(context.style()); !known.ok())
     return context.Print(known);
   const Status status = work(context);
@@ -52,7 +53,7 @@ ExitCode RunSetupCommand(Context& context, const std::function<Status(Context&)>
   return context.Fail(ExitCode::kBadArguments, status.message());
 }
 
-void PrintAdvice(const Context& context, const std::string& text) {
+void PrintAdvice(const CommandContext& context, const std::string& text) {
   if (context.settings().style.format != Format::kJson) return context.Out(text);
   context.terminal().Note(std::string(Trim(text)));
 }

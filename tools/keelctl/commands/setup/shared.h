@@ -13,13 +13,13 @@ struct Invitation {
   std::string token_file = {};  // empty: print the token
 };
 // Makes a join token, and prints the command that uses it.
-Status PrintInvitation(const Context& context, Calls& calls, const Invitation& invitation);
+Status PrintInvitation(const CommandContext& context, Calls& calls, const Invitation& invitation);
 
 // Runs the work unless the output format is wrong, and turns its result into an exit code.
-[[nodiscard]] ExitCode RunSetupCommand(Context& context,
-                                       const std::function<Status(Context&)>& work);
+[[nodiscard]] ExitCode RunSetupCommand(CommandContext& context,
+                                       const std::function<Status(CommandContext&)>& work);
 
 // Prints text for people. With `-w json` it goes to standard error.
-void PrintAdvice(const Context& context, const std::string& text);
+void PrintAdvice(const CommandContext& context, const std::string& text);
 
 }  // namespace keel::ctl

@@ -14,13 +14,13 @@ namespace {
 
 constexpr size_t kTokenIdDigits = 8;
 
-Status CreateToken(Context& context) {
+Status CreateToken(CommandContext& context) {
   return PrintInvitation(context, context.calls(),
                          {.ttl_us = context.flags().DurationUs("ttl"),
                           .token_file = context.flags().Text("token-file")});
 }
 
-Status RevokeToken(Context& context) {
+Status RevokeToken(CommandContext& context) {
   if (context.words().size() != 1)
     return InvalidArgument("name one token, or its id from `keelctl token list`");
   // The id goes into the audit log, so it must never be a part of a token.
@@ -40,10 +40,10 @@ Status RevokeToken(Context& context) {
 
 }  // namespace
 
-ExitCode RunTokenCreate(Context& context) { return RunSetupCommand(context, CreateToken); }
-ExitCode RunTokenRevoke(Context& context) { return RunSetupCommand(context, RevokeToken); }
+ExitCode RunTokenCreate(CommandContext& context) { return RunSetupCommand(context, CreateToken); }
+ExitCode RunTokenRevoke(CommandContext& context) { return RunSetupCommand(context, RevokeToken); }
 
-ExitCode RunTokenList(Context& context) {
+ExitCode RunTokenList(CommandContext& context) {
   const auto list = context.calls().Any<api::ListTokensResponse>(
       method::kListTokens, api::ListTokensRequest(), {.is_idempotent = true});
   if (!list.ok()) return context.Fail(list.status());

@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds kIndexPollInterval(200);
 constexpr size_t kCellBytesMax = 60;  // on a terminal
 
 // Lists the table again until none of its indexes is being built.
-Result<api::TablesResponse> AwaitIndexes(Context& context, const std::string& name) {
+Result<api::TablesResponse> AwaitIndexes(CommandContext& context, const std::string& name) {
   Progress progress(&context.terminal(), {.what = "indexed", .write = HumanCount});
   while (true) {
     KEEL_ASSIGN_OR_RETURN(api::TablesResponse reply, ListTables(context, name));
@@ -61,7 +61,7 @@ std::string RowPageJson(const RowPage& page) {
 
 }  // namespace
 
-std::optional<ExitCode> RefuseUsage(Context& context, WordCount count) {
+std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count) {
   const std::vector<std::string>& words = context.words();
   if (words.size() < count.min || words.size() > count.max ||
       (!words.empty() && words[0].empty())) {
@@ -93,7 +93,7 @@ std::string FormatCell(const Terminal& terminal, const schema::Value* value) {
   return cell + "...";
 }
 
-Result<api::TablesResponse> ListTables(Context& context, const std::string& name) {
+Result<api::TablesResponse> ListTables(CommandContext& context, const std::string& name) {
   api::ListTablesRequest request;
   request.set_name(name);
   auto reply = context.calls().Any<api::TablesResponse>(method::kListTables, request,
@@ -108,7 +108,7 @@ std::string DescribeIndex(const api::Index& index) {
   return (index.unique() ? "unique " : "") + Printable(Join(index.fields(), ","));
 }
 
-ExitCode CreateAndWait(Context& context, const api::CreateTableRequest& request,
+ExitCode CreateAndWait(CommandContext& context, const api::CreateTableRequest& request,
                        TablesPrinter print) {
   const auto created = context.calls().Any<api::TablesResponse>(method::kCreateTable, request,
                                                                 {.is_idempotent = true});
@@ -132,7 +132,7 @@ ExitCode CreateAndWait(Context& context, const api::CreateTableRequest& request,
   return code == ExitCode::kSuccess ? print(context, *reply) : code;
 }
 
-ExitCode ConfirmAndDrop(Context& context, const api::DropTableRequest& request,
+ExitCode ConfirmAndDrop(CommandContext& context, const api::DropTableRequest& request,
                         bool must_be_queue) {
   const Result<api::TablesResponse> listed = ListTables(context, request.name());
   if (!listed.ok()) return context.Fail(listed.status());
@@ -157,7 +157,7 @@ ExitCode ConfirmAndDrop(Context& context, const api::DropTableRequest& request,
                                               .json = [&] { return JsonOf(*reply) + "\n"; }}));
 }
 
-Result<RowPage> QueryRows(Context& context, const api::QueryRequest& query) {
+Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query) {
   api::TxnRequest request;
   *request.add_success()->mutable_request_query() = query;
   const auto reply =
@@ -171,7 +171,7 @@ Result<RowPage> QueryRows(Context& context, const api::QueryRequest& query) {
   return page;
 }
 
-ExitCode PrintQuery(Context& context, api::QueryRequest query,
+ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
                     Table (*to_columns)(const Terminal&, const RowPage&)) {
   const FlagValues& flags = context.flags();
   const std::optional<std::string> cursor = DecodeUrlBase64(flags.Text("cursor"));
@@ -194,7 +194,7 @@ ExitCode PrintQuery(Context& context, api::QueryRequest query,
   return ExitCode::kSuccess;
 }
 
-Result<api::TxnResponse> WriteRows(Context& context, const api::TxnRequest& request) {
+Result<api::TxnResponse> WriteRows(CommandContext& context, const api::TxnRequest& request) {
   Result<api::TxnResponse> reply = SendTxn(context.calls(), request);
   if (client::IsOutcomeUnknown(reply.status())) {
     return Unavailable(DescribeFailure(reply.status()) +
@@ -206,7 +206,7 @@ Result<api::TxnResponse> WriteRows(Context& context, const api::TxnRequest& requ
   return reply;
 }
 
-ExitCode InsertAndPrint(Context& context, const api::TxnRequest& request) {
+ExitCode InsertAndPrint(CommandContext& context, const api::TxnRequest& request) {
   const Result<api::TxnResponse> reply = WriteRows(context, request);
   if (!reply.ok()) return context.Fail(reply.status());
   const api::InsertResponse& inserted = reply->responses(0).response_insert();

@@ -21,7 +21,7 @@ struct WordCount {
 };
 // Checks the arguments and the output format. After a mistake it prints the error, and returns the
 // exit code.
-[[nodiscard]] std::optional<ExitCode> RefuseUsage(Context& context, WordCount count);
+[[nodiscard]] std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count);
 
 // Returns the JSON for a word of the command line: an integer, a boolean or a string.
 [[nodiscard]] std::string WordToJson(const std::string& word);
@@ -31,15 +31,16 @@ struct WordCount {
 // ---- definitions ----
 
 // Describes the table or queue with this name, or all of them if it is empty.
-[[nodiscard]] Result<api::TablesResponse> ListTables(Context& context, const std::string& name);
+[[nodiscard]] Result<api::TablesResponse> ListTables(CommandContext& context,
+                                                     const std::string& name);
 // Returns "user,status" or "unique email".
 [[nodiscard]] std::string DescribeIndex(const api::Index& index);
-using TablesPrinter = ExitCode (*)(Context&, const api::TablesResponse&);
+using TablesPrinter = ExitCode (*)(CommandContext&, const api::TablesResponse&);
 // Creates a table or a queue, waits for its indexes, and prints it.
-[[nodiscard]] ExitCode CreateAndWait(Context& context, const api::CreateTableRequest& request,
-                                     TablesPrinter print);
+[[nodiscard]] ExitCode CreateAndWait(CommandContext& context,
+                                     const api::CreateTableRequest& request, TablesPrinter print);
 // Drops a table, a queue or an index, after the user has agreed.
-[[nodiscard]] ExitCode ConfirmAndDrop(Context& context, const api::DropTableRequest& request,
+[[nodiscard]] ExitCode ConfirmAndDrop(CommandContext& context, const api::DropTableRequest& request,
                                       bool must_be_queue);
 
 // ---- rows ----
@@ -54,14 +55,15 @@ struct RowPage {
   std::vector<TableRow> rows;
   std::string cursor;
 };
-[[nodiscard]] Result<RowPage> QueryRows(Context& context, const api::QueryRequest& query);
+[[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query);
 // Prints the page that --limit and --cursor choose. `to_columns` lays it out for people.
-[[nodiscard]] ExitCode PrintQuery(Context& context, api::QueryRequest query,
+[[nodiscard]] ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
                                   Table (*to_columns)(const Terminal&, const RowPage&));
 
 // Runs the operations exactly once, in one transaction.
-[[nodiscard]] Result<api::TxnResponse> WriteRows(Context& context, const api::TxnRequest& request);
+[[nodiscard]] Result<api::TxnResponse> WriteRows(CommandContext& context,
+                                                 const api::TxnRequest& request);
 // Runs an insert or an enqueue, and prints its number.
-[[nodiscard]] ExitCode InsertAndPrint(Context& context, const api::TxnRequest& request);
+[[nodiscard]] ExitCode InsertAndPrint(CommandContext& context, const api::TxnRequest& request);
 
 }  // namespace keel::ctl

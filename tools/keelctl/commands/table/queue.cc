@@ -17,7 +17,7 @@ namespace {
 // Below the 128 operations that a server accepts in one transaction by default.
 constexpr size_t kRetriedTasksPerTxn = 100;
 
-ExitCode PrintQueues(Context& context, const api::TablesResponse& reply) {
+ExitCode PrintQueues(CommandContext& context, const api::TablesResponse& reply) {
   Table columns{.heading = {"QUEUE", "READY", "LATER", "DEAD", "OLDEST", "ATTEMPTS", "BACKOFF"}};
   JsonArray json;
   for (const api::Table& table : reply.tables()) {
@@ -64,7 +64,7 @@ Table DeadLettersToColumns(const Terminal& terminal, const RowPage& page) {
 }
 
 // All are listed before the first retry, or tasks that die again could keep the command running.
-Result<std::vector<int64_t>> ListDeadLetters(Context& context) {
+Result<std::vector<int64_t>> ListDeadLetters(CommandContext& context) {
   std::vector<int64_t> numbers;
   api::QueryRequest query = DeadLetterQuery(context.words()[0]);
   query.set_limit(static_cast<int64_t>(kRetriedTasksPerTxn));
@@ -78,7 +78,7 @@ Result<std::vector<int64_t>> ListDeadLetters(Context& context) {
   return numbers;
 }
 
-ExitCode RetryDeadLetters(Context& context, const std::vector<int64_t>& numbers) {
+ExitCode RetryDeadLetters(CommandContext& context, const std::vector<int64_t>& numbers) {
   for (size_t done = 0; done < numbers.size(); done += kRetriedTasksPerTxn) {
     api::TxnRequest request;
     for (size_t i = done; i < std::min(numbers.size(), done + kRetriedTasksPerTxn); ++i) {
@@ -103,7 +103,7 @@ ExitCode RetryDeadLetters(Context& context, const std::vector<int64_t>& numbers)
 
 }  // namespace
 
-ExitCode RunQueueCreate(Context& context) {
+ExitCode RunQueueCreate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::CreateTableRequest request;
   request.set_name(context.words()[0]);
@@ -113,13 +113,13 @@ ExitCode RunQueueCreate(Context& context) {
   return CreateAndWait(context, request, PrintQueues);
 }
 
-ExitCode RunQueueList(Context& context) {
+ExitCode RunQueueList(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.min = 0, .max = 1})) return *refusal;
   const auto reply = ListTables(context, context.words().empty() ? "" : context.words()[0]);
   return reply.ok() ? PrintQueues(context, *reply) : context.Fail(reply.status());
 }
 
-ExitCode RunQueueEnqueue(Context& context) {
+ExitCode RunQueueEnqueue(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.min = 2, .max = 2})) return *refusal;
   api::TxnRequest request;
   api::EnqueueRequest* enqueue = request.add_success()->mutable_request_enqueue();
@@ -129,12 +129,12 @@ ExitCode RunQueueEnqueue(Context& context) {
   return InsertAndPrint(context, request);
 }
 
-ExitCode RunQueueDead(Context& context) {
+ExitCode RunQueueDead(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   return PrintQuery(context, DeadLetterQuery(context.words()[0]), DeadLettersToColumns);
 }
 
-ExitCode RunQueueRetry(Context& context) {
+ExitCode RunQueueRetry(CommandContext& context) {
   const bool retries_all = context.flags().Switch("all");
   const WordCount count = retries_all ? WordCount{.max = 1} : WordCount{.min = 2};
   if (const auto refusal = RefuseUsage(context, count)) return *refusal;
@@ -154,7 +154,7 @@ ExitCode RunQueueRetry(Context& context) {
   return RetryDeadLetters(context, numbers);
 }
 
-ExitCode RunQueueDrop(Context& context) {
+ExitCode RunQueueDrop(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::DropTableRequest request;
   request.set_name(context.words()[0]);

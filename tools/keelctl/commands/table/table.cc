@@ -57,7 +57,7 @@ std::string TableJson(const api::Table& table) {
       .End();
 }
 
-ExitCode PrintTables(Context& context, const api::TablesResponse& reply) {
+ExitCode PrintTables(CommandContext& context, const api::TablesResponse& reply) {
   Table columns{.heading = {"TABLE", "ROWS", "INDEX", "STATE"}};
   JsonArray json;
   for (const api::Table& table : reply.tables()) {
@@ -113,7 +113,7 @@ std::string WordToRowId(const std::string& word) {
   return word.starts_with('"') && quoted.ok() ? quoted->text : word;
 }
 
-Result<api::QueryRequest> QueryRequestOf(const Context& context) {
+Result<api::QueryRequest> QueryRequestOf(const CommandContext& context) {
   api::QueryRequest query;
   query.set_table(context.words()[0]);
   query.set_order_by(context.flags().Text("order-by"));
@@ -157,7 +157,7 @@ Table RowsToColumns(const Terminal& terminal, const RowPage& page) {
   return columns;
 }
 
-Result<api::UpdateRequest> UpdateRequestOf(const Context& context) {
+Result<api::UpdateRequest> UpdateRequestOf(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   api::UpdateRequest update;
   update.set_table(context.words()[0]);
@@ -184,7 +184,7 @@ Result<api::UpdateRequest> UpdateRequestOf(const Context& context) {
 
 }  // namespace
 
-ExitCode RunTableCreate(Context& context) {
+ExitCode RunTableCreate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::CreateTableRequest request;
   request.set_name(context.words()[0]);
@@ -192,20 +192,20 @@ ExitCode RunTableCreate(Context& context) {
   return CreateAndWait(context, request, PrintTables);
 }
 
-ExitCode RunTableList(Context& context) {
+ExitCode RunTableList(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.min = 0, .max = 1})) return *refusal;
   const auto reply = ListTables(context, context.words().empty() ? "" : context.words()[0]);
   return reply.ok() ? PrintTables(context, *reply) : context.Fail(reply.status());
 }
 
-ExitCode RunTableQuery(Context& context) {
+ExitCode RunTableQuery(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {})) return *refusal;
   const Result<api::QueryRequest> query = QueryRequestOf(context);
   if (!query.ok()) return context.Fail(ExitCode::kBadArguments, query.status().message());
   return PrintQuery(context, *query, RowsToColumns);
 }
 
-ExitCode RunTableInsert(Context& context) {
+ExitCode RunTableInsert(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.min = 2, .max = 2})) return *refusal;
   api::TxnRequest request;
   api::InsertRequest* insert = request.add_success()->mutable_request_insert();
@@ -218,7 +218,7 @@ ExitCode RunTableInsert(Context& context) {
   return InsertAndPrint(context, request);
 }
 
-ExitCode RunTableUpdate(Context& context) {
+ExitCode RunTableUpdate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.min = 2})) return *refusal;
   const Result<api::UpdateRequest> update = UpdateRequestOf(context);
   if (!update.ok()) return context.Fail(ExitCode::kBadArguments, update.status().message());
@@ -233,7 +233,7 @@ ExitCode RunTableUpdate(Context& context) {
   return context.Print(Show(context.style(), {[&] { return Printable(row) + "\n"; }, json}));
 }
 
-ExitCode RunTableVerify(Context& context) {
+ExitCode RunTableVerify(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   if (const Status status = context.calls().AwaitLeader(); !status.ok())
     return context.Fail(status);
@@ -260,7 +260,7 @@ ExitCode RunTableVerify(Context& context) {
                       "differs, drop it and create it again");
 }
 
-ExitCode RunTableDrop(Context& context) {
+ExitCode RunTableDrop(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   const std::vector<api::Index> indexes = IndexesOfFlags(context.flags());
   if (indexes.size() > 1 || (!indexes.empty() && indexes[0].fields().empty())) {

@@ -16,7 +16,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/histogram.h"
-#include "server/client_port.h"
+#include "server/ports/client_port.h"
 
 namespace keel::api {
 class MemberReport;

@@ -1,4 +1,4 @@
-#include "server/console_reports.h"
+#include "server/monitoring/console_reports.h"
 
 #include "api/keel/console.pb.h"
 

@@ -1,4 +1,4 @@
-#include "server/scheduling.h"
+#include "server/threads/scheduling.h"
 
 #include <sched.h>
 

@@ -12,9 +12,9 @@
 
 namespace keel::peers {
 
-class SendQueue {
+class LinkQueue {
  public:
-  explicit SendQueue(size_t bytes_max) : bytes_max_(bytes_max) {}
+  explicit LinkQueue(size_t bytes_max) : bytes_max_(bytes_max) {}
 
   // Returns false if the queue is full. An empty queue accepts a frame of any size.
   [[nodiscard]] bool Push(WireFrame frame) {

@@ -15,8 +15,8 @@
 #include "base/once_callback.h"
 #include "base/result.h"
 #include "server/backup/founding_restore.h"
+#include "server/bootstrap/join.h"
 #include "server/config/config.h"
-#include "server/join.h"
 #include "server/node/members/bootstrap.h"
 #include "server/threads/inbox.h"
 

@@ -11,16 +11,16 @@
 #include "server/admin/metrics.h"
 #include "server/api/audit/audit_file.h"
 #include "server/backup/archive_runner.h"
-#include "server/client_ports.h"
 #include "server/config/config.h"
-#include "server/data_directory.h"
+#include "server/disk/data_directory.h"
 #include "server/node/node.h"
 #include "server/peer/peer_transport.h"
+#include "server/ports/client_ports.h"
+#include "server/ports/tls_contexts.h"
 #include "server/space/space_keepers.h"
 #include "server/start/start_monitor.h"
 #include "server/telemetry/trace_exporter.h"
 #include "server/threads/role_threads.h"
-#include "server/tls_contexts.h"
 
 namespace keel::server {
 

@@ -1,4 +1,4 @@
-#include "server/tls_contexts.h"
+#include "server/ports/tls_contexts.h"
 
 #include <ctime>
 #include <filesystem>

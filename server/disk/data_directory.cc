@@ -1,4 +1,4 @@
-#include "server/data_directory.h"
+#include "server/disk/data_directory.h"
 
 #include <chrono>
 #include <filesystem>

@@ -1,4 +1,4 @@
-#include "server/load_sampler.h"
+#include "server/monitoring/load_sampler.h"
 
 #include <unistd.h>
 

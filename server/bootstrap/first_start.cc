@@ -1,4 +1,4 @@
-#include "server/first_start.h"
+#include "server/bootstrap/first_start.h"
 
 #include <algorithm>
 #include <chrono>
@@ -9,7 +9,7 @@
 
 #include "base/text.h"
 #include "base/timestamp.h"
-#include "server/discovery.h"
+#include "server/bootstrap/discovery.h"
 #include "server/observe/log.h"
 #include "server/start/start_check.h"
 

@@ -1,4 +1,4 @@
-#include "server/node_options.h"
+#include "server/disk/node_options.h"
 
 #include <algorithm>
 #include <random>

@@ -1,4 +1,4 @@
-#include "server/discovery.h"
+#include "server/bootstrap/discovery.h"
 
 #include <chrono>
 #include <memory>

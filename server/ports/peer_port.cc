@@ -1,4 +1,4 @@
-#include "server/peer_port.h"
+#include "server/ports/peer_port.h"
 
 #include <utility>
 

@@ -1,4 +1,4 @@
-#include "server/client_ports.h"
+#include "server/ports/client_ports.h"
 
 #include <algorithm>
 #include <atomic>

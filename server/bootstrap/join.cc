@@ -1,4 +1,4 @@
-#include "server/join.h"
+#include "server/bootstrap/join.h"
 
 #include <algorithm>
 

@@ -18,7 +18,7 @@
 #include "server/backup/archive_runner.h"
 #include "server/backup/archive_trial.h"
 #include "server/config/config.h"
-#include "server/load_sampler.h"
+#include "server/monitoring/load_sampler.h"
 #include "server/node/members/bootstrap.h"
 #include "server/node/node.h"
 #include "server/peer/peer_transport.h"

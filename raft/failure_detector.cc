@@ -54,7 +54,7 @@ bool FailureDetector::OnLeaderMessage(const Message& message) {
   heard_at_ = now_;
   suspects_ = false;
   excused_ms_ = heartbeat_ms_ / 10;
-  if (timeout_ms_min_ != 0) deadline_ = now_ + TimeoutMs();
+  deadline_ = now_ + TimeoutMs();
   return true;
 }
 
@@ -106,7 +106,6 @@ void FailureDetector::Suspect() {
 }
 
 DurationMs FailureDetector::TimeoutMs() const {
-  if (timeout_ms_min_ == 0) return timeout_ms_max_;
   const DurationMs wanted_ms = std::max(2 * std::max(gap_ms_, previous_gap_ms_), PatienceMs());
   return std::clamp(wanted_ms, timeout_ms_min_, timeout_ms_max_);
 }

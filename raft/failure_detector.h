@@ -9,8 +9,7 @@
 // leader then tells all members to tolerate such a silence for a quarter of an hour. During
 // that time they also forget no gap.
 //
-// The core owns the detector and gives it every time. Without Options::suspicion_ms_min it
-// suspects only a leader whose process has ended.
+// The core owns the detector and gives it every time.
 #pragma once
 
 #include "raft/message.h"

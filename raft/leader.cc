@@ -106,7 +106,6 @@ bool Raft::IsUnanswered(const Progress& peer) const {
 }
 
 bool Raft::LacksMajority(NodeId even_with) const {
-  if (options_.suspicion_ms_min == 0) return false;
   return CountVotes(config(), [&](NodeId voter) {
            const Progress* peer = Peer(voter);
            const bool is_silent = peer != nullptr && voter != even_with && IsUnanswered(*peer);
@@ -134,7 +133,7 @@ void Raft::Broadcast() {
     HeartbeatRequest heartbeat{
         .commit = std::min(CommitFor(peer), known),
         .round = round_,
-        .is_unanswered = (is_unanswered || lacks_majority) && options_.suspicion_ms_min != 0,
+        .is_unanswered = is_unanswered || lacks_majority,
         .patience_ms = detector_.PatienceMs()};
     // Tells a damaged peer when it counts as healthy again: once a majority without it holds
     // everything up to its target, including an entry of this term.

@@ -10,7 +10,7 @@ std::string Options::Validate() const {
     return "election_timeout_ms must be at least three times heartbeat_ms, or one or two lost "
            "heartbeats would start elections; ten times is usual";
   }
-  if (suspicion_ms_min != 0 && suspicion_ms_min < 2 * heartbeat_ms) {
+  if (suspicion_ms_min < 2 * heartbeat_ms) {
     return "suspicion_ms_min must be at least twice heartbeat_ms";
   }
   if (entry_bytes_max == 0) return "entry_bytes_max must be at least 1";

@@ -20,9 +20,9 @@ struct Options {
   // A follower suspects a silent leader after this time at the latest. All members must have the
   // same value, because check-quorum and stickiness depend on it.
   DurationMs election_timeout_ms = 1000;
-  // The lower limit of that time; failure_detector.h chooses between the two. 0: a follower
-  // campaigns after one to two election timeouts, as in the Raft paper.
-  DurationMs suspicion_ms_min = 0;
+  // The lower limit of that time; failure_detector.h chooses between the two. If it is not lower,
+  // a follower always waits for the whole election timeout.
+  DurationMs suspicion_ms_min = UINT32_MAX;
   // When they suspect the leader, the voters campaign one after the other, this far apart.
   DurationMs campaign_gap_ms = 5;
   // Whether a member that starts asks for pre-votes without waiting for an election timeout. The

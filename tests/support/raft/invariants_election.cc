@@ -9,11 +9,10 @@ namespace keel::raft {
 namespace {
 
 DurationMs ShortestTimeoutMs(const Options& options) {
-  return options.suspicion_ms_min != 0 ? options.suspicion_ms_min : options.election_timeout_ms;
+  return std::min(options.suspicion_ms_min, options.election_timeout_ms);
 }
 
 bool HearsMajority(const Raft& leader, Instant now) {
-  if (leader.options().suspicion_ms_min == 0) return true;
   return CountVotes(leader.config(), [&](NodeId voter) {
            const auto peer = std::ranges::find(leader.peers(), voter, &Progress::id);
            const bool is_heard = peer != leader.peers().end() &&

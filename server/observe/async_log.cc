@@ -63,6 +63,7 @@ AsyncLog::AsyncLog(Options options)
   for (int severity = 0; severity < google::NUM_SEVERITIES; ++severity) {
     google::SetLogDestination(severity, "");
   }
+  SetLogFormat(options_.format);
   google::InitGoogleLogging(options_.program);
   google::AddLogSink(this);
 }
@@ -70,21 +71,17 @@ AsyncLog::AsyncLog(Options options)
 AsyncLog::~AsyncLog() {
   google::RemoveLogSink(this);
   google::ShutdownGoogleLogging();
+  SetLogFormat(LogFormat::kConsole);
 }
 
 void AsyncLog::send(google::LogSeverity severity, const char* full_filename,
                     const char* /*base_filename*/, int file_line,
                     const google::LogMessageTime& time, const char* message, size_t message_bytes) {
-  constexpr std::string_view kLevels[] = {"info", "warn", "error", "fatal"};
-  const LogStatement* const statement = LogStatement::Current();
-  const bool is_debug = statement != nullptr && statement->level() == LogLevel::kDebug;
-  const LogLine entry{.level = is_debug ? "debug" : kLevels[severity],
-                      .at_s = time.timestamp(),
+  const LogLine entry{.at_s = time.timestamp(),
                       .at_us = time.usec(),
                       .file = full_filename,
                       .file_line = file_line,
-                      .event = statement == nullptr ? nullptr : &statement->event(),
-                      .text = {message, message_bytes}};
+                      .message = {message, message_bytes}};
   if (severity != google::GLOG_INFO) return AddLimited(entry, kWarningsLimit);
   writer_.Add(FormatLogLine(entry, options_.format));
 }
@@ -102,23 +99,21 @@ void AsyncLog::AddPrinted(std::string_view text) {
   if (text.ends_with('\n')) text.remove_suffix(1);
   const LogEvent event = LogEvent("library_output").Text("text", text);
   const int64_t now_us = ReadClockUs<std::chrono::system_clock>();
-  AddLimited({.level = "error",
-              .at_s = now_us / 1'000'000,
+  AddLimited({.at_s = now_us / 1'000'000,
               .at_us = static_cast<int>(now_us % 1'000'000),
               .file = __FILE__,
               .file_line = __LINE__,
-              .event = &event},
+              .message = FormatLogMessage(LogLevel::kError, event, options_.format)},
              kPrintedLinesLimit);
 }
 
 void AsyncLog::Write(std::string lines, uint64_t dropped) const {
   if (dropped > 0) {
     const LogEvent note = LogEvent("log_lines_dropped").Number("count", dropped);
-    lines += FormatLogLine({.level = "warn",
-                            .at_s = std::time(nullptr),
+    lines += FormatLogLine({.at_s = std::time(nullptr),
                             .file = __FILE__,
                             .file_line = __LINE__,
-                            .event = &note},
+                            .message = FormatLogMessage(LogLevel::kWarning, note, options_.format)},
                            options_.format);
   }
   // Ignore write errors, so that the process keeps running if an output is closed.

@@ -10,6 +10,7 @@
 #include <glog/logging.h>
 
 #include <cstdint>
+#include <string>
 #include <utility>
 
 #include "base/log_event.h"
@@ -28,6 +29,15 @@ enum class LogLevel : uint8_t { kDebug, kInfo, kWarning, kError };
   return level == LogLevel::kDebug ? FLAGS_v >= 1 : SeverityOf(level) >= FLAGS_minloglevel;
 }
 
+// kConsole is key=value, for people. kJson has the field names of etcd's log.
+enum class LogFormat : uint8_t { kConsole, kJson };
+
+// Sets the format of all later messages.
+void SetLogFormat(LogFormat format);
+
+// Returns the message that glog gets: the level and the fields, without the time and the caller.
+[[nodiscard]] std::string FormatLogMessage(LogLevel level, const LogEvent& event, LogFormat format);
+
 // The temporary object behind KEEL_LOG. Its destructor passes the event to glog.
 class LogStatement {
  public:
@@ -37,12 +47,6 @@ class LogStatement {
   LogStatement(const LogStatement&) = delete;
   LogStatement& operator=(const LogStatement&) = delete;
 
-  // glog gives its sinks only text, but calls them on the thread that logs. So a sink finds the
-  // fields here. Returns null during a message that does not come from KEEL_LOG.
-  [[nodiscard]] static const LogStatement* Current();
-
-  [[nodiscard]] LogLevel level() const { return level_; }
-  [[nodiscard]] const LogEvent& event() const { return event_; }
   LogEvent& event() { return event_; }
 
  private:

@@ -28,14 +28,10 @@ std::string TimeText(std::tm time, int at_us) {
 std::string JsonLogLine(const LogLine& line) {
   std::tm utc{};
   ::gmtime_r(&line.at_s, &utc);
-  std::string out = "{\"level\":\"" + std::string(line.level) + "\",\"ts\":\"" +
-                    TimeText(utc, line.at_us) + "Z\",\"caller\":";
+  std::string out = '{' + std::string(line.message) + ",\"ts\":\"" + TimeText(utc, line.at_us) + "Z\",\"caller\":";
   const std::string caller =
       std::string(ShortPath(line.file)) + ':' + std::to_string(line.file_line);
   AppendJsonString(&out, caller, JsonEscapes::kInvalidUtf8);
-  if (line.event != nullptr) return out + ',' + line.event->ToJsonMembers() + "}\n";
-  out += ",\"msg\":";
-  AppendJsonString(&out, line.text, JsonEscapes::kInvalidUtf8);
   return out + "}\n";
 }
 
@@ -45,8 +41,7 @@ std::string FormatLogLine(const LogLine& line, LogFormat format) {
   if (format == LogFormat::kJson) return JsonLogLine(line);
   std::tm local{};
   ::localtime_r(&line.at_s, &local);
-  return "time=" + TimeText(local, line.at_us) + " level=" + std::string(line.level) + ' ' +
-         (line.event != nullptr ? line.event->ToString() : std::string(line.text)) + '\n';
+  return "time=" + TimeText(local, line.at_us) + ' ' + std::string(line.message) + '\n';
 }
 
 }  // namespace keel::server

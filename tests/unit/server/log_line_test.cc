@@ -8,6 +8,8 @@
 
 #include <cstdio>
 #include <fstream>
+#include <functional>
+#include <nlohmann/json.hpp>
 #include <sstream>
 
 #include "server/observe/async_log.h"
@@ -15,59 +17,64 @@
 namespace keel::server {
 namespace {
 
-std::string JsonLine(const LogEvent* event, std::string_view text = "") {
-  return FormatLogLine({.level = "info",
-                        .at_s = 1'767'225'599,
-                        .at_us = 42,
-                        .file = "/source/server/member.cc",
-                        .file_line = 7,
-                        .event = event,
-                        .text = text},
-                       LogFormat::kJson);
-}
-
-constexpr std::string_view kHead =
-    R"({"level":"info","ts":"2025-12-31T23:59:59.000042Z","caller":"server/member.cc:7",)";
-
 TEST(LogLine, JsonHasEtcdsFieldNames) {
   LogEvent event("ready");
   event.Text("msg", "ready to serve client requests").Number("took_ms", 12).Bool("self", true);
-  EXPECT_EQ(JsonLine(&event), std::string(kHead) +
-                                  R"("msg":"ready to serve client requests","event":"ready",)"
-                                  R"("took_ms":12,"self":true})"
-                                  "\n");
-}
-
-TEST(LogLine, PlainTextBecomesTheMessage) {
-  EXPECT_EQ(JsonLine(nullptr, "a=\"b\"\n"), std::string(kHead) + R"("msg":"a=\"b\"\n"})" + "\n");
-  EXPECT_EQ(JsonLine(nullptr), std::string(kHead) + R"("msg":""})" + "\n");
+  EXPECT_EQ(FormatLogLine({.at_s = 1'767'225'599,
+                           .at_us = 42,
+                           .file = "/source/server/member.cc",
+                           .file_line = 7,
+                           .message = FormatLogMessage(LogLevel::kInfo, event, LogFormat::kJson)},
+                          LogFormat::kJson),
+            R"({"level":"info","msg":"ready to serve client requests","event":"ready",)"
+            R"("took_ms":12,"self":true,"ts":"2025-12-31T23:59:59.000042Z",)"
+            R"("caller":"server/member.cc:7"})"
+            "\n");
 }
 
 TEST(LogLine, ConsoleFormatHasTheTimeTheLevelAndTheEvent) {
-  const LogEvent event = LogEvent("x").Text("a", "b");
-  const std::string line = FormatLogLine({.level = "warn", .event = &event}, LogFormat::kConsole);
+  const std::string message =
+      FormatLogMessage(LogLevel::kWarning, LogEvent("x").Text("a", "b"), LogFormat::kConsole);
+  const std::string line = FormatLogLine({.message = message}, LogFormat::kConsole);
   EXPECT_TRUE(line.starts_with("time=19")) << line;
   EXPECT_TRUE(line.ends_with(".000000 level=warn event=x a=\"b\"\n")) << line;
 }
 
-// Logs one event of each level, with the number of statements that have been evaluated so far.
-std::string LogAtLevel(const std::string& level, LogFormat format = LogFormat::kConsole) {
+std::string LogOf(const std::string& level, LogFormat format, const std::function<void()>& logs) {
   const gflags::FlagSaver saver;
   const std::string path = testing::TempDir() + "keeld_levels_" + std::to_string(::getpid());
   const std::vector<int> outputs = OpenLogOutputs({path}).value();
   {
     const AsyncLog log({.program = "test", .level = level, .format = format, .outputs = outputs});
-    uint64_t evaluated = 0;
-    KEEL_LOG(kDebug, "d").Number("n", ++evaluated);
-    KEEL_LOG(kInfo, "i").Number("n", ++evaluated);
-    KEEL_LOG(kWarning, "w").Number("n", ++evaluated);
-    KEEL_LOG(kError, "e").Number("n", ++evaluated);
+    logs();
   }
   ::close(outputs.front());
   std::ostringstream text;
   text << std::ifstream(path).rdbuf();
   std::remove(path.c_str());
   return text.str();
+}
+
+// Logs one event of each level, with the number of statements that have been evaluated so far.
+std::string LogAtLevel(const std::string& level, LogFormat format = LogFormat::kConsole) {
+  return LogOf(level, format, [] {
+    uint64_t evaluated = 0;
+    KEEL_LOG(kDebug, "d").Number("n", ++evaluated);
+    KEEL_LOG(kInfo, "i").Number("n", ++evaluated);
+    KEEL_LOG(kWarning, "w").Number("n", ++evaluated);
+    KEEL_LOG(kError, "e").Number("n", ++evaluated);
+  });
+}
+
+TEST(LogLine, AnEventThatIsTooLongForGlogIsStillValidJson) {
+  for (const char byte : {'a', '"', '\1', '\xff'}) {
+    const std::string log = LogOf("info", LogFormat::kJson, [&] {
+      KEEL_LOG(kInfo, "huge").Word("name", std::string(100'000, byte));
+    });
+    const auto line = nlohmann::json::parse(log, nullptr, /*allow_exceptions=*/false);
+    ASSERT_TRUE(line.is_object()) << log.substr(0, 200);
+    EXPECT_THAT(line.value("beginning", ""), testing::StartsWith("event=huge name="));
+  }
 }
 
 TEST(LogLevels, AStatementBelowTheLevelIsNotEvaluated) {
@@ -82,9 +89,8 @@ TEST(LogLevels, AStatementBelowTheLevelIsNotEvaluated) {
 
 TEST(LogLevels, JsonHasTheLevelTheCallerAndTheFieldsOfAStatement) {
   const std::string log = LogAtLevel("debug", LogFormat::kJson);
-  EXPECT_THAT(log, testing::StartsWith(R"({"level":"debug",)"));
   EXPECT_THAT(log, testing::HasSubstr(R"("caller":"server/log_line_test.cc:)"));
-  EXPECT_THAT(log, testing::HasSubstr(R"("msg":"d","event":"d","n":1})"));
+  EXPECT_THAT(log, testing::StartsWith(R"({"level":"debug","msg":"d","event":"d","n":1,)"));
 }
 
 TEST(LogOutputs, AreStderrStdoutAndFiles) {
@@ -96,7 +102,7 @@ TEST(LogOutputs, AreStderrStdoutAndFiles) {
   EXPECT_EQ((*outputs)[1], STDOUT_FILENO);
   {
     const AsyncLog log({.program = "test", .outputs = {outputs->back()}});
-    LOG(INFO) << "event=written";
+    KEEL_LOG(kInfo, "written");
   }
   ::close(outputs->back());
   std::ostringstream text;

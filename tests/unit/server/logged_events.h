@@ -29,9 +29,9 @@ class LoggedEvents final : private google::LogSink {
  private:
   using google::LogSink::send;
   void send(google::LogSeverity, const char*, const char*, int, const google::LogMessageTime&,
-            const char*, size_t) override {
-    const LogStatement* const statement = LogStatement::Current();
-    if (statement != nullptr) lines_.push_back(statement->event().ToString());
+            const char* message, size_t size) override {
+    const std::string_view text(message, size);
+    lines_.emplace_back(text.substr(text.find(' ') + 1));  // without the level
   }
 
   std::vector<std::string> lines_;

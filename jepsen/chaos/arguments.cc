@@ -198,7 +198,7 @@ std::string Row(std::string_view name, std::string_view help) {
 }  // namespace
 
 Result<ChaosArguments> ParseChaosArguments(int argc, const char* const* argv) {
-  KEEL_ASSIGN_OR_RETURN(const flags::CommandLine line, flags::Parse(__FILE__, argc, argv));
+  const flags::CommandLine line = flags::Parse(__FILE__, argc, argv);
   if (line.wants_help) return ChaosArguments{.wants_help = true};
   if (!line.words.empty()) {
     return InvalidArgument("unexpected argument '" + line.words.front() + "'; see --help");

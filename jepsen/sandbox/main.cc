@@ -189,20 +189,11 @@ Result<std::string> BreakAtRandom(const RemoteSandbox& sandbox) {
   return std::string();
 }
 
-Result<flags::CommandLine> ParseCommandLine(int argc, char** argv) {
-  Result<flags::CommandLine> line = flags::Parse(__FILE__, argc, argv);
-  const bool starts_members = std::any_of(argv, argv + argc, [](std::string_view word) {
-    return word == "start" || word == "restart";
-  });
-  if (!starts_members || !line.status().message().starts_with("unknown flag")) return line;
-  return InvalidArgument(std::string(line.status().message()) +
-                         ". Flags for keeld follow --, as in: start -- --election-timeout=500");
-}
-
 // Returns the text to print.
 Result<std::string> Run(int argc, char** argv) {
   const std::string program = argv[0];
-  KEEL_ASSIGN_OR_RETURN(flags::CommandLine line, ParseCommandLine(argc, argv));
+  flags::CommandLine line = flags::Parse(__FILE__, argc, argv,
+      "See --help. Flags for keeld follow --, as in: start -- --election-timeout=500");
   if (line.wants_help || line.words == Words{"help"}) return MakeHelp(program);
   if (line.words.empty()) return InvalidArgument("name a command, such as start; see --help");
   const std::string name = line.words.front();

@@ -3,6 +3,8 @@
 #include <gflags/gflags.h>
 
 #include <algorithm>
+#include <cstdio>
+#include <cstdlib>
 #include <utility>
 
 #include "base/text.h"
@@ -27,42 +29,38 @@ std::string HelpRow(const std::string& usage, std::string_view description) {
   return text + line + '\n';
 }
 
+const char* advice_while_parsing = nullptr;
+
+// gflags exits with 1 after a mistake, but for these tools 1 is a verdict.
+void ExitIfParsing() {
+  if (advice_while_parsing == nullptr) return;
+  std::fprintf(stderr, "%s\n", advice_while_parsing);
+  std::_Exit(2);
+}
+
 }  // namespace
 
-Result<CommandLine> Parse(std::string_view file, int argc, const char* const* argv) {
-  CommandLine line;
-  for (int at = 1; at < argc; ++at) {
-    const std::string argument = argv[at];
-    if (argument == "--help" || argument == "-h") return CommandLine{.wants_help = true};
-    if (argument == "--") {
-      line.words.insert(line.words.end(), argv + at + 1, argv + argc);
-      break;
-    }
-    if (argument.size() < 2 || !argument.starts_with('-')) {
-      line.words.push_back(argument);
-      continue;
-    }
-    const size_t equals = argument.find('=');
-    const std::string given = argument.substr(0, equals);
-    const std::string name = given.substr(given.starts_with("--") ? 2 : 1);
-    gflags::CommandLineFlagInfo flag;
-    if (!gflags::GetCommandLineFlagInfo(name.c_str(), &flag) || flag.filename != file) {
-      return InvalidArgument("unknown flag " + given + "; see --help");
-    }
-    const bool is_switch = flag.type == "bool";
-    std::string value = "true";
-    if (equals != std::string::npos) {
-      value = argument.substr(equals + 1);
-    } else if (!is_switch) {
-      if (++at == argc) return InvalidArgument(given + " needs a value");
-      value = argv[at];
-    }
-    if (gflags::SetCommandLineOption(name.c_str(), value.c_str()).empty()) {
-      return InvalidArgument(given + " must be " +
-                             (is_switch ? "true or false" : "a whole number") + ", not '" + value +
-                             "'");
-    }
+CommandLine Parse(std::string_view file, int argc, const char* const* argv, const char* advice) {
+  // gflags would put the words after "--" before the others.
+  const auto* const dashes = std::find(argv, argv + argc, std::string_view("--"));
+  const auto is_help = [](std::string_view word) { return word == "--help" || word == "-h"; };
+  if (std::any_of(argv, dashes, is_help)) return {.wants_help = true};
+  std::vector<const char*> arguments(argv, dashes);
+  int count = static_cast<int>(arguments.size());
+  char** rest = const_cast<char**>(arguments.data());  // gflags changes only their order
+  std::atexit(ExitIfParsing);
+  advice_while_parsing = advice;
+  gflags::ParseCommandLineNonHelpFlags(&count, &rest, /*remove_flags=*/true);
+  std::vector<gflags::CommandLineFlagInfo> all;
+  gflags::GetAllFlags(&all);
+  for (const gflags::CommandLineFlagInfo& flag : all) {
+    if (flag.is_default || flag.filename == file) continue;
+    std::fprintf(stderr, "ERROR: unknown command line flag '%s'\n", flag.name.c_str());
+    ExitIfParsing();
   }
+  advice_while_parsing = nullptr;
+  CommandLine line{.words = {rest + 1, rest + count}};
+  if (dashes != argv + argc) line.words.insert(line.words.end(), dashes + 1, argv + argc);
   return line;
 }
 

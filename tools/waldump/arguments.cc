@@ -15,7 +15,7 @@ DEFINE_string(encryption_key_command, "", "COMMAND: a shell command that prints 
 namespace keel::waldump {
 
 Result<Arguments> ParseArguments(int argc, const char* const* argv) {
-  KEEL_ASSIGN_OR_RETURN(const flags::CommandLine line, flags::Parse(__FILE__, argc, argv));
+  const flags::CommandLine line = flags::Parse(__FILE__, argc, argv);
   if (line.wants_help) return Arguments{.wants_help = true};
   if (line.words.size() != 1) {
     return InvalidArgument("give one path: the directory of a log, or a vote file");

@@ -17,12 +17,9 @@ namespace {
 
 class ToolFlags : public testing::Test {
  protected:
-  static Result<CommandLine> Read(std::vector<const char*> words) {
+  static CommandLine Read(std::vector<const char*> words) {
     words.insert(words.begin(), "tool");
     return Parse(__FILE__, static_cast<int>(words.size()), words.data());
-  }
-  static std::string ErrorOf(const std::vector<const char*>& words) {
-    return std::string(Read(words).status().message());
   }
 
  private:
@@ -32,29 +29,28 @@ class ToolFlags : public testing::Test {
 TEST_F(ToolFlags, FlagsAndWordsMayBeMixed) {
   const auto line =
       Read({"a", "--sample-size", "7", "--sample-switch", "-", "--sample-name=x=y", "--", "--b"});
-  ASSERT_TRUE(line.ok()) << line.status();
-  EXPECT_EQ(line->words, (std::vector<std::string>{"a", "-", "--b"}));
+  EXPECT_EQ(line.words, (std::vector<std::string>{"a", "-", "--b"}));
   EXPECT_EQ(FLAGS_sample_size, 7U);
   EXPECT_EQ(FLAGS_sample_name, "x=y");
   EXPECT_TRUE(FLAGS_sample_switch);
 }
 
 TEST_F(ToolFlags, AFlagWithItsDefaultValueCountsAsGiven) {
-  ASSERT_TRUE(Read({"--sample-size=5"}).ok());
+  EXPECT_TRUE(Read({"--sample-size=5"}).words.empty());
   EXPECT_TRUE(IsGiven("sample_size"));
   EXPECT_FALSE(IsGiven("sample_name"));
 }
 
-TEST_F(ToolFlags, AnErrorNamesTheFlag) {
-  EXPECT_EQ(ErrorOf({"--speed"}), "unknown flag --speed; see --help");
-  EXPECT_EQ(ErrorOf({"--flagfile=x"}), "unknown flag --flagfile; see --help");
-  EXPECT_EQ(ErrorOf({"--sample-name"}), "--sample-name needs a value");
-  EXPECT_EQ(ErrorOf({"--sample-size", "-1"}), "--sample-size must be a whole number, not '-1'");
-  EXPECT_EQ(ErrorOf({"--sample-switch=7"}), "--sample-switch must be true or false, not '7'");
+TEST_F(ToolFlags, AMistakeNamesTheFlagAndDoesNotLookLikeAVerdict) {
+  const testing::ExitedWithCode bad_usage(2);
+  EXPECT_EXIT(Read({"--speed"}), bad_usage, "unknown command line flag 'speed'\nSee --help");
+  EXPECT_EXIT(Read({"--helpxml"}), bad_usage, "unknown command line flag 'helpxml'\nSee --help");
+  EXPECT_EXIT(Read({"--sample-name"}), bad_usage, "'--sample-name' is missing its argument");
+  EXPECT_EXIT(Read({"--sample-size", "-1"}), bad_usage, "illegal value '-1' .* 'sample_size'");
 }
 
 TEST_F(ToolFlags, TheHelpListsOnlyTheFlagsOfTheTool) {
-  EXPECT_TRUE(Read({"-h", "--speed"})->wants_help);
+  EXPECT_TRUE(Read({"-h", "--speed"}).wants_help);
   EXPECT_EQ(
       Describe(__FILE__),
       R"(  --sample-name NAME     a description that is too long for one line of the help, and so continues

@@ -130,11 +130,10 @@ void Raft::Broadcast() {
     if (is_unanswered) peer.steady_since = Instant();
     if (peer.unanswered_since.IsNone()) peer.unanswered_since = now_;
     const Index known = KEEL_MUTANT(kCommitBeyondVerified6) ? commit_ : peer.match;
-    HeartbeatRequest heartbeat{
-        .commit = std::min(CommitFor(peer), known),
-        .round = round_,
-        .is_unanswered = is_unanswered || lacks_majority,
-        .patience_ms = detector_.PatienceMs()};
+    HeartbeatRequest heartbeat{.commit = std::min(CommitFor(peer), known),
+                               .round = round_,
+                               .is_unanswered = is_unanswered || lacks_majority,
+                               .patience_ms = detector_.PatienceMs()};
     // Tells a damaged peer when it counts as healthy again: once a majority without it holds
     // everything up to its target, including an entry of this term.
     const bool is_covered = peer.heal_target >= term_start_ && majority >= peer.heal_target;

@@ -7,7 +7,7 @@
 #include "jepsen/chaos/run.h"
 #include "jepsen/chaos/save.h"
 #include "jepsen/chaos/summary.h"
-#include "jepsen/cluster/namespaces.h"
+#include "jepsen/network/namespaces.h"
 
 namespace {
 

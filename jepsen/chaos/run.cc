@@ -8,9 +8,9 @@
 #include "base/text.h"
 #include "jepsen/chaos/attach.h"
 #include "jepsen/chaos/monitor.h"
-#include "jepsen/cluster/command.h"
 #include "jepsen/cluster/shims.h"
 #include "jepsen/nemesis/liveness.h"
+#include "jepsen/network/command.h"
 
 namespace keel::jepsen {
 namespace {

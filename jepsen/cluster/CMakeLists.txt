@@ -1,3 +1,2 @@
-# This library starts clusters of real server processes and connects them through a network that can
-# fail.
-keel_library(jepsen_cluster DEPS base base_process net)
+# This library starts clusters of real server processes on the network of jepsen/network.
+keel_library(jepsen_cluster DEPS jepsen_network base base_process net)

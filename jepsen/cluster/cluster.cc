@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "base/process/ports.h"
-#include "jepsen/cluster/ping.h"
+#include "jepsen/network/ping.h"
 
 namespace keel::jepsen {
 namespace {

@@ -18,7 +18,7 @@
 #include "base/process/ports.h"
 #include "base/result.h"
 #include "jepsen/cluster/adaptive_timeout.h"
-#include "jepsen/cluster/network.h"
+#include "jepsen/network/network.h"
 
 namespace keel::jepsen {
 

@@ -21,8 +21,8 @@
 
 #include "base/prng.h"
 #include "jepsen/cluster/cluster.h"
-#include "jepsen/cluster/links.h"
 #include "jepsen/cluster/shims.h"
+#include "jepsen/network/links.h"
 #include "jepsen/workload/client.h"
 
 namespace keel::jepsen {

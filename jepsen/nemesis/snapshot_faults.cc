@@ -10,8 +10,8 @@
 #include "base/numbers.h"
 #include "base/process/ports.h"
 #include "jepsen/cluster/adaptive_timeout.h"
-#include "jepsen/cluster/command.h"
 #include "jepsen/nemesis/fault.h"
+#include "jepsen/network/command.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

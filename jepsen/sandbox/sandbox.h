@@ -13,7 +13,7 @@
 
 #include "base/result.h"
 #include "jepsen/cluster/cluster.h"
-#include "jepsen/cluster/links.h"
+#include "jepsen/network/links.h"
 #include "jepsen/sandbox/survey.h"
 
 namespace keel::jepsen {

@@ -11,7 +11,7 @@
 
 #include "base/status.h"
 #include "jepsen/cluster/cluster.h"
-#include "jepsen/cluster/links.h"
+#include "jepsen/network/links.h"
 
 namespace keel::jepsen {
 

@@ -1,4 +1,3 @@
-# This library contains the workloads: the operations that clients run, and the checkers for their
-# histories.
-keel_library(jepsen_workload DEPS jepsen_cluster jepsen_checker jepsen_history keel_client net api
-             base)
+# This library contains the workloads: the operations that clients run.
+keel_library(jepsen_workload DEPS jepsen_cluster jepsen_judge jepsen_checker jepsen_history
+             keel_client net api base)

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "jepsen/cluster/network.h"
+#include "jepsen/network/network.h"
 #include "net/transport/asio_channel.h"
 
 namespace keel::jepsen {

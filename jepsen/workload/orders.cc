@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "api/keel/kv.pb.h"
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "jepsen/cluster/network.h"
+#include "jepsen/network/network.h"
 #include "keel/client.h"
 #include "keel/raw.h"
 

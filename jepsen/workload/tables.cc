@@ -18,7 +18,7 @@
 #include "api/keel/kv.pb.h"
 #include "api/keel/tables.pb.h"
 #include "base/schema_prefix.h"
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

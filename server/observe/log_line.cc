@@ -28,7 +28,8 @@ std::string TimeText(std::tm time, int at_us) {
 std::string JsonLogLine(const LogLine& line) {
   std::tm utc{};
   ::gmtime_r(&line.at_s, &utc);
-  std::string out = '{' + std::string(line.message) + ",\"ts\":\"" + TimeText(utc, line.at_us) + "Z\",\"caller\":";
+  std::string out = '{' + std::string(line.message) + ",\"ts\":\"" + TimeText(utc, line.at_us) +
+                    "Z\",\"caller\":";
   const std::string caller =
       std::string(ShortPath(line.file)) + ':' + std::to_string(line.file_line);
   AppendJsonString(&out, caller, JsonEscapes::kInvalidUtf8);

@@ -1,10 +1,10 @@
 // Tests the nft and tc commands as text. A run of keel-jepsen in namespaces shows that the kernel
 // obeys them.
-#include "jepsen/cluster/namespace_network.h"
+#include "jepsen/network/namespace_network.h"
 
 #include <gtest/gtest.h>
 
-#include "jepsen/cluster/command.h"
+#include "jepsen/network/command.h"
 
 namespace keel::jepsen {
 namespace {

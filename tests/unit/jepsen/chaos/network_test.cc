@@ -1,12 +1,12 @@
 // Tests the proxies: which bytes pass, which links a cut affects, and how long a slow link takes.
 // There are no servers behind the proxies.
-#include "jepsen/cluster/network.h"
+#include "jepsen/network/network.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>
 
-#include "jepsen/cluster/peer_of.h"
-#include "jepsen/cluster/ping.h"
+#include "jepsen/network/peer_of.h"
+#include "jepsen/network/ping.h"
 
 namespace keel::jepsen {
 namespace {

@@ -8,10 +8,10 @@
 #include <array>
 #include <chrono>
 
-#include "jepsen/cluster/firewall.h"
-#include "jepsen/cluster/name_servers.h"
-#include "jepsen/cluster/packet_link.h"
-#include "jepsen/cluster/packet_switch.h"
+#include "jepsen/network/firewall.h"
+#include "jepsen/network/name_servers.h"
+#include "jepsen/network/packet_link.h"
+#include "jepsen/network/packet_switch.h"
 
 namespace keel::jepsen {
 namespace {

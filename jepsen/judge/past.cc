@@ -3,7 +3,7 @@
 #include <set>
 
 #include "jepsen/checker/search/verdict.h"
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
 namespace {

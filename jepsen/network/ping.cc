@@ -1,4 +1,4 @@
-#include "jepsen/cluster/ping.h"
+#include "jepsen/network/ping.h"
 
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/io_context.hpp>

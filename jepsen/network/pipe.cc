@@ -1,4 +1,4 @@
-#include "jepsen/cluster/pipe.h"
+#include "jepsen/network/pipe.h"
 
 #include <algorithm>
 #include <span>

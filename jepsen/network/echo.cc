@@ -1,4 +1,4 @@
-#include "jepsen/cluster/echo.h"
+#include "jepsen/network/echo.h"
 
 #include <array>
 #include <functional>

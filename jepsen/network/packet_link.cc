@@ -1,4 +1,4 @@
-#include "jepsen/cluster/packet_link.h"
+#include "jepsen/network/packet_link.h"
 
 #include <algorithm>
 

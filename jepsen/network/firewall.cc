@@ -1,4 +1,4 @@
-#include "jepsen/cluster/firewall.h"
+#include "jepsen/network/firewall.h"
 
 #include <netinet/in.h>
 #include <netinet/ip.h>

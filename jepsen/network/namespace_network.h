@@ -18,11 +18,11 @@
 #include <vector>
 
 #include "base/result.h"
-#include "jepsen/cluster/echo.h"
-#include "jepsen/cluster/links.h"
-#include "jepsen/cluster/name_servers.h"
-#include "jepsen/cluster/namespaces.h"
-#include "jepsen/cluster/packet_switch.h"
+#include "jepsen/network/echo.h"
+#include "jepsen/network/links.h"
+#include "jepsen/network/name_servers.h"
+#include "jepsen/network/namespaces.h"
+#include "jepsen/network/packet_switch.h"
 
 namespace keel::jepsen {
 

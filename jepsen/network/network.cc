@@ -1,10 +1,10 @@
-#include "jepsen/cluster/network.h"
+#include "jepsen/network/network.h"
 
 #include <charconv>
 #include <thread>
 
-#include "jepsen/cluster/peer_of.h"
-#include "jepsen/cluster/ping.h"
+#include "jepsen/network/peer_of.h"
+#include "jepsen/network/ping.h"
 
 namespace keel::jepsen {
 namespace {

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/namespace_network.h"
+#include "jepsen/network/namespace_network.h"
 
 #include <arpa/inet.h>
 #include <unistd.h>
@@ -6,8 +6,8 @@
 #include <sstream>
 #include <thread>
 
-#include "jepsen/cluster/command.h"
-#include "jepsen/cluster/ping.h"
+#include "jepsen/network/command.h"
+#include "jepsen/network/ping.h"
 
 namespace keel::jepsen {
 namespace {

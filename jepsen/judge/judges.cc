@@ -1,4 +1,4 @@
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/judges.h"
 
 #include <string>
 

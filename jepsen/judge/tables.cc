@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
 namespace {

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <tuple>
 
-#include "jepsen/cluster/links.h"
+#include "jepsen/network/links.h"
 
 namespace keel::jepsen {
 

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/peer_of.h"
+#include "jepsen/network/peer_of.h"
 
 #include <arpa/inet.h>
 #include <linux/inet_diag.h>

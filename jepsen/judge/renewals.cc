@@ -1,8 +1,8 @@
 #include <algorithm>
 #include <map>
 
-#include "jepsen/workload/excuses.h"
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/excuses.h"
+#include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
 namespace {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "jepsen/cluster/loop_thread.h"
+#include "jepsen/network/loop_thread.h"
 #include "net/io/tcp.h"
 
 namespace keel::jepsen {

@@ -17,7 +17,7 @@
 
 #include "base/mutex.h"
 #include "base/result.h"
-#include "jepsen/cluster/loop_thread.h"
+#include "jepsen/network/loop_thread.h"
 
 namespace keel::jepsen {
 

@@ -3,8 +3,8 @@
 #include <string>
 #include <utility>
 
-#include "jepsen/workload/excuses.h"
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/excuses.h"
+#include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
 namespace {

@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <map>
 
-#include "jepsen/workload/judges.h"
+#include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
 namespace {

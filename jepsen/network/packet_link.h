@@ -12,7 +12,7 @@
 #include <string>
 
 #include "base/prng.h"
-#include "jepsen/cluster/links.h"
+#include "jepsen/network/links.h"
 
 namespace keel::jepsen {
 

@@ -20,11 +20,11 @@
 
 #include "base/result.h"
 #include "base/run_on.h"
-#include "jepsen/cluster/echo.h"
-#include "jepsen/cluster/links.h"
-#include "jepsen/cluster/loop_thread.h"
-#include "jepsen/cluster/namespace_network.h"
-#include "jepsen/cluster/pipe.h"
+#include "jepsen/network/echo.h"
+#include "jepsen/network/links.h"
+#include "jepsen/network/loop_thread.h"
+#include "jepsen/network/namespace_network.h"
+#include "jepsen/network/pipe.h"
 #include "net/io/tcp.h"
 
 namespace keel::jepsen {

@@ -18,10 +18,10 @@
 #include "base/mutex.h"
 #include "base/prng.h"
 #include "base/result.h"
-#include "jepsen/cluster/firewall.h"
-#include "jepsen/cluster/links.h"
-#include "jepsen/cluster/loop_thread.h"
-#include "jepsen/cluster/packet_link.h"
+#include "jepsen/network/firewall.h"
+#include "jepsen/network/links.h"
+#include "jepsen/network/loop_thread.h"
+#include "jepsen/network/packet_link.h"
 
 namespace keel::jepsen {
 

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "jepsen/cluster/links.h"
+#include "jepsen/network/links.h"
 #include "net/io/tcp.h"
 #include "net/lifetime_token.h"
 

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/name_servers.h"
+#include "jepsen/network/name_servers.h"
 
 #include <sched.h>
 #include <sys/mount.h>

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/namespaces.h"
+#include "jepsen/network/namespaces.h"
 
 #include <fcntl.h>
 #include <sched.h>

@@ -1,4 +1,4 @@
-#include "jepsen/cluster/packet_switch.h"
+#include "jepsen/network/packet_switch.h"
 
 #include <fcntl.h>
 #include <linux/if_tun.h>

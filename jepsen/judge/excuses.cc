@@ -1,4 +1,4 @@
-#include "jepsen/workload/excuses.h"
+#include "jepsen/judge/excuses.h"
 
 #include <algorithm>
 

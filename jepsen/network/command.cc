@@ -1,4 +1,4 @@
-#include "jepsen/cluster/command.h"
+#include "jepsen/network/command.h"
 
 #include <fcntl.h>
 #include <sys/wait.h>

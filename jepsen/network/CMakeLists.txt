@@ -1,0 +1,2 @@
+# This library connects processes through a network that can fail.
+keel_library(jepsen_network DEPS base base_process net)

@@ -79,8 +79,14 @@ void OwnDisk::CutOffRewrites(raft::AppendRequest* append) {
     rewritten_.Add(entry->index, size_bytes);
     // The leader has admitted the newest entries against this disk, and cannot commit without it.
     if (need_ != DiskNeed::kSpare && entry->index > append->commit) continue;
-    if (rewritten_.After(report_.applied) > room_bytes)
-      return void(entries->erase(entry, entries->end()));
+    // An estimate can be far too high, and must not stop the cluster. So a needed member takes such
+    // entries one at a time, as long as its measurements show half of the reserve.
+    const uint64_t unmeasured_bytes = rewritten_.After(report_.applied);
+    if (need_ == DiskNeed::kNeeded && unmeasured_bytes == size_bytes &&
+        report_.RoomAbove(DiskFloor::kSpareMember) > 0) {
+      continue;
+    }
+    if (unmeasured_bytes > room_bytes) return void(entries->erase(entry, entries->end()));
   }
 }
 

@@ -216,3 +216,25 @@ def test_a_mirror_leaves_the_tables_of_both_sides_alone(cluster, destination):
     finally:
         end_client(mirror)
     assert verify(destination) == 5
+
+
+@pytest.mark.parametrize("command", ["import", "make-mirror"])
+def test_a_copy_does_not_lower_the_counter_of_a_table(cluster, destination, command):
+    create_orders(cluster)
+    run(destination, *CREATE_ORDERS)
+    assert [insert(destination, {}) for _ in range(7)][-1] == 7
+    run(destination, "del", "orders/", "--prefix")
+    if command == "import":
+        run(cluster, "export", f"--output={cluster.directory}/keys.jsonl")
+        run(destination, "import", f"{cluster.directory}/keys.jsonl")
+    else:
+        mirror = cluster.start_client(KEELCTL, "make-mirror", "--delete", destination.members[0].endpoint)
+        try:
+            wait_for("the first copy", lambda: ids(destination, "user=ann") == [1, 3, 4])
+            insert(cluster, {"user": "ann"})
+            run(cluster, "del", "__keel/counters/orders")
+            run(cluster, "put", "last", "copied")
+            destination.members[0].await_values({"last": "copied"})
+        finally:
+            end_client(mirror)
+    assert insert(destination, {}) == 8

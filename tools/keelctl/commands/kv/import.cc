@@ -8,7 +8,8 @@
 // first line.
 //
 // Schemas are written last, because they could refuse a part of a tree, or keys older than they
-// are. The keys in which a server keeps its tables are left out.
+// are. The keys in which a server keeps its tables are left out, and no counter of a table is
+// lowered.
 #include <unistd.h>
 
 #include <algorithm>
@@ -27,6 +28,7 @@
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/table_counters.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/output/export_lines.h"
@@ -121,8 +123,7 @@ class Import {
       if (is_schema) schemas_.push_back(line->kv);
       const bool is_new = is_key && !is_schema && read_.lines >= skipped_ &&
                           !line->kv.key().starts_with(kTablesPrefix);
-      if (is_new && !HasRoomFor(line->kv)) KEEL_RETURN_IF_ERROR(Commit());
-      if (is_new) Add(line->kv);
+      if (is_new) KEEL_RETURN_IF_ERROR(Put(line->kv));
       if (line->kind == ExportLine::Kind::kHeader) progress_.SetTotal(line->key_count);
       checksum.Append(text);
       checksum.Append("\n");
@@ -201,6 +202,14 @@ class Import {
                         batch_bytes_ + kv.key().size() + kv.value().size() <= kBatchBytesMax);
   }
 
+  Status Put(const mvccpb::KeyValue& kv) {
+    KEEL_ASSIGN_OR_RETURN(const bool may_put, counters_.MayPut(kv.key(), kv.value()));
+    if (!may_put) return {};
+    if (!HasRoomFor(kv)) KEEL_RETURN_IF_ERROR(Commit());
+    Add(kv);
+    return {};
+  }
+
   void Add(const mvccpb::KeyValue& kv) {
     if (options_.only_new) {
       api::Compare* compare = request_.add_compare();
@@ -275,6 +284,9 @@ class Import {
   uint64_t skipped_ = 0;        // lines that an earlier run has imported
   bool has_deadlines_ = true;   // the server supports them
   bool has_noted_deadlines_ = false;
+  TableCounters counters_{[this](const pb::RangeRequest& request) {
+    return context_.calls().Any<pb::RangeResponse>(method::kRange, request);
+  }};
   Position read_;
   std::vector<mvccpb::KeyValue> schemas_;
   api::TxnRequest request_;

@@ -8,7 +8,8 @@
 // compacted changes that were not copied yet, or was restored, it copies all keys again, and
 // removes the keys that it has copied before and that are gone.
 //
-// Each cluster keeps its own tables and indexes, so the mirror ignores their keys on both sides.
+// Each cluster keeps its own tables and indexes, so the mirror ignores their keys on both sides. It
+// neither lowers nor deletes the counter of a table.
 #include <algorithm>
 #include <chrono>
 #include <optional>
@@ -23,6 +24,7 @@
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/calls/table_counters.h"
 #include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -298,6 +300,8 @@ class Mirror {
   }
 
   Status AddPut(const std::string& key, const std::string& value, int64_t expires_at_ms) {
+    KEEL_ASSIGN_OR_RETURN(const bool may_put, counters_.MayPut(Renamed(key), value));
+    if (!may_put) return {};
     if (ops_.success_size() == kMirrorOpsMax) KEEL_RETURN_IF_ERROR(Commit());
     api::PutRequest* put = ops_.add_success()->mutable_request_put();
     put->set_key(Renamed(key));
@@ -311,6 +315,7 @@ class Mirror {
     return {};
   }
   Status AddDeletion(const std::string& key) {
+    if (key.starts_with(kCountersPrefix)) return {};
     if (ops_.success_size() == kMirrorOpsMax) KEEL_RETURN_IF_ERROR(Commit());
     ops_.add_success()->mutable_request_delete_range()->set_key(key);
     copied_.erase(key);
@@ -359,6 +364,9 @@ class Mirror {
   Side from_;
   Side to_;
   const Options options_;
+  TableCounters counters_{[this](const pb::RangeRequest& request) {
+    return to_.Call<pb::RangeResponse>(method::kRange, request);
+  }};
   api::TxnRequest ops_;
   bool keeps_deadlines_ = true;  // until the destination turns out to be etcd
   size_t batch_bytes_ = 0;       // size of the values in ops_

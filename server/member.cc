@@ -130,6 +130,7 @@ Status Member::OpenDirectory() {
                 .roles = threads_->roles(),
                 .prober = peers_->transport(),
                 .start_bootstrap = std::bind_front(&PeerPort::StartBootstrap, peers_.get()),
+                .early_callers = std::bind_front(&PeerPort::EarlyCallers, peers_.get()),
                 .on_waiting = [waiting_ports] { waiting_ports->Open(); },
                 .on_needs_others = end_systemd_start,
                 .absolute_data_dir = directory_.AbsolutePath()});

@@ -20,6 +20,8 @@ namespace {
 constexpr uint64_t kIdentityRetryMs = 500;
 constexpr int kIdentityTriesBeforeLog = 10;
 constexpr uint64_t kWaitLogIntervalMs = 5'000;
+// A member calls a missing peer at least this often.
+constexpr std::chrono::seconds kCallersWait(3);
 
 Status JoinAs(const Identity& identity, node::MemberFiles* files) {
   // A start that tried to create a cluster has drawn an id that nobody knows.
@@ -68,7 +70,9 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
   KEEL_ASSIGN_OR_RETURN(const std::vector<node::MemberInfo> members,
                         FindInitialMembers(files->record().member));
   witnesses_ = members;
-  Status agreed = Agree(members, files);
+  const bool is_new = files->record().phase == node::MemberPhase::kNew;
+  Status agreed = is_new ? CheckNobodyCalls(members) : Status();
+  if (agreed.ok()) agreed = Agree(members, files);
   if (agreed.code() != Code::kFailedPrecondition) return agreed;
   if (files->record().phase != node::MemberPhase::kNew) return agreed;
   restore_.Discard();
@@ -77,6 +81,21 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
   const Result<Identity> added = TryFindIdentity(witnesses_);
   if (added.ok()) return JoinAs(*added, files);
   return added.status().code() == Code::kUnavailable ? agreed : added.status();
+}
+
+// If a cluster has grown from this member, its flags name nobody whom it could ask after the loss
+// of its disk. But the others keep calling its address.
+Status FirstStart::CheckNobodyCalls(const std::vector<node::MemberInfo>& initial) {
+  if (initial.size() > 1 || !HasPublicPeerPort(config_)) return {};
+  if (environment_.inbox->TakeFor(kCallersWait).has_value())
+    return Cancelled("the process was asked to stop before this member had started its cluster");
+  const auto survivor = FindSurvivor(environment_.early_callers(), initial);
+  if (!survivor.has_value()) return {};
+  witnesses_ = {*survivor};
+  needs_operator_ = true;
+  return FailedPrecondition("the member at " + Join(survivor->peer_urls, ",") +
+                            " belongs to a running cluster with a member at this address: run "
+                            "`keelctl member replace`, or choose another --initial-cluster-token");
 }
 
 Result<std::vector<node::MemberInfo>> FirstStart::FindInitialMembers(NodeId self) {
@@ -135,7 +154,8 @@ Status FirstStart::Restore(const std::vector<node::MemberInfo>& members, node::M
       !built.ok() && built.code() != Code::kUnavailable && built.code() != Code::kNotFound;
   // This code makes the member remove its new directory.
   if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
-  if (const auto survivor = FindSurvivor(members); survivor.has_value()) {
+  if (const auto survivor = FindSurvivor(restore_.former_members(), members);
+      survivor.has_value()) {
     witnesses_ = {*survivor};
     needs_operator_ = true;
     return FailedPrecondition(
@@ -179,8 +199,8 @@ JoiningMember FirstStart::Self() const {
 
 // A cluster may have grown, so that --initial-cluster names none of the members that still run.
 std::optional<node::MemberInfo> FirstStart::FindSurvivor(
-    const std::vector<node::MemberInfo>& initial) {
-  for (const node::MemberInfo& former : restore_.former_members()) {
+    const std::vector<node::MemberInfo>& candidates, const std::vector<node::MemberInfo>& initial) {
+  for (const node::MemberInfo& former : candidates) {
     if (std::ranges::count(initial, former.peer_urls, &node::MemberInfo::peer_urls) > 0) continue;
     const Result<node::MemberDescription> description = Probe(former);
     if (!description.ok() || description->cluster_token != config_.token) continue;

@@ -32,6 +32,8 @@ class FirstStart {
     node::MemberProber* prober = nullptr;
     // Creates a Bootstrap on the node role, starts it, and keeps it until the roles have ended.
     std::function<void(node::Bootstrap::Options, OnceCallback<Status> done)> start_bootstrap;
+    // Returns the members that have tried to reach this one so far.
+    std::function<std::vector<node::MemberInfo>()> early_callers;
     // Called on the node role whenever the bootstrap logs a missing member. May be null.
     std::function<void()> on_waiting;
     // Called on any thread when the start cannot go on without other members.
@@ -49,18 +51,20 @@ class FirstStart {
   // the cluster refuses this member, and CANCELLED after a signal. After an error, a bootstrap may
   // use `files` until the roles have ended.
   [[nodiscard]] Status BecomeMember(node::MemberFiles* files, std::string encryption_key = {});
-  // Returns whether a restore was refused, and must not be repeated without an operator. Each
-  // attempt reads the whole backup. And if the cluster still runs, an attempt during a partition
-  // would start a second one.
+  // Returns whether the start was refused, and must not be repeated without an operator. Each
+  // attempt to restore reads the whole backup. And if the cluster still runs, an attempt during a
+  // partition would start a second one.
   [[nodiscard]] bool needs_operator() const { return needs_operator_; }
 
  private:
   [[nodiscard]] Status JoinOrFound(node::MemberFiles* files);
   [[nodiscard]] Result<node::MemberDescription> Probe(const node::MemberInfo& member);
   [[nodiscard]] JoiningMember Self() const;
-  // Returns a member of the backup's cluster that still runs and counts this one among its own.
+  // Returns one of the candidates that still runs and counts this member among its own.
   [[nodiscard]] std::optional<node::MemberInfo> FindSurvivor(
+      const std::vector<node::MemberInfo>& candidates,
       const std::vector<node::MemberInfo>& initial);
+  [[nodiscard]] Status CheckNobodyCalls(const std::vector<node::MemberInfo>& initial);
   [[nodiscard]] Status RunBootstrap(node::Bootstrap::Options options);
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
   [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,

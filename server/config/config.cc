@@ -207,6 +207,10 @@ Status FillMembers(std::string_view initial_cluster, Config* config) {
                          "\": correct --name or --initial-cluster");
 }
 
+bool HasPublicPeerPort(const Config& config) {
+  return !std::ranges::all_of(config.peer_addresses, IsLoopback);
+}
+
 std::vector<std::string> ListOpenDoors(const Config& config, bool has_logins) {
   std::set<std::string> doors;
   for (const auto* const addresses : {&config.client_addresses, &config.http_addresses}) {

@@ -170,6 +170,9 @@ struct Config {
 // it.
 [[nodiscard]] Status FillMembers(std::string_view initial_cluster, Config* config);
 
+// Returns whether members on other machines can reach this one.
+[[nodiscard]] bool HasPublicPeerPort(const Config& config);
+
 // Returns the names of the protections that ports beyond loopback lack, for `keelctl doctor`.
 [[nodiscard]] std::vector<std::string> ListOpenDoors(const Config& config, bool has_logins);
 

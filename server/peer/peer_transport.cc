@@ -382,8 +382,13 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   }
   if (hello_reply.refusal != Refusal::kNone) {
     ++refused_;
-    if (hello_reply.refusal == Refusal::kNotReady) return hello_reply;
-    LogRefusal(hello, incoming_[number].address, hello_reply);
+    constexpr size_t kEarlyCallersMax = 8;
+    if (hello_reply.refusal != Refusal::kNotReady) {
+      LogRefusal(hello, incoming_[number].address, hello_reply);
+    } else if (early_callers_.size() < kEarlyCallersMax &&
+               std::ranges::count(early_callers_, hello.from, &node::MemberInfo::id) == 0) {
+      early_callers_.push_back({.id = hello.from, .peer_urls = hello.peer_urls});
+    }
     return hello_reply;
   }
   if (peers_.size() >= 2 * raft::Config::kMembersMax && !peers_.contains(hello.from)) {

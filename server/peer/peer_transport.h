@@ -100,6 +100,10 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
 
   [[nodiscard]] std::vector<PeerCounts> counts() const;
   [[nodiscard]] uint64_t refused_count() const { return refused_; }
+  // Some of the members that have called before Join(), and so expect a member at this address.
+  [[nodiscard]] const std::vector<node::MemberInfo>& early_callers() const {
+    return early_callers_;
+  }
   // The actual addresses on which it listens.
   [[nodiscard]] std::vector<net::Address> addresses() const;
 
@@ -154,6 +158,7 @@ class PeerTransport final : public node::Transport, public node::MemberProber {
   std::map<uint64_t, std::unique_ptr<IdentityProbe>> identity_probes_;
   uint64_t next_identity_probe_ = 1;
   uint64_t refused_ = 0;
+  std::vector<node::MemberInfo> early_callers_;
   LogThrottle tls_failures_;
   LogThrottle protocol_errors_;
   net::LifetimeToken alive_;

@@ -51,6 +51,10 @@ void PeerPort::StartBootstrap(node::Bootstrap::Options options, OnceCallback<Sta
   });
 }
 
+std::vector<node::MemberInfo> PeerPort::EarlyCallers() const {
+  return RunOn(environment_.core, [this] { return transport_->early_callers(); });
+}
+
 // The member says that it leaves its cluster before it asks the others. So of two members that are
 // forced at the same time, at least one notices the other.
 Status PeerPort::PrepareToForce(const node::MemberRecord& record,

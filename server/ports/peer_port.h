@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/executor.h"
@@ -46,6 +47,7 @@ class PeerPort {
   void StartBootstrap(node::Bootstrap::Options options, OnceCallback<Status> done);
   // Called on the core's executor, after StartBootstrap().
   [[nodiscard]] std::string ExplainBootstrapWait() const { return bootstrap_->ExplainWait(); }
+  [[nodiscard]] std::vector<node::MemberInfo> EarlyCallers() const;
   // Fails if the answers of the other members forbid --force-new-cluster.
   [[nodiscard]] Status PrepareToForce(const node::MemberRecord& record,
                                       const node::ConfigAndMembers& cluster);

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import PATIENT_ENVIRONMENT, STEADY_LEADER, Cluster
+from tests.support.network import own_network
 from tests.support.settings import program_path
 from tests.support.verdicts import SLOW_MACHINE
 
@@ -94,6 +95,30 @@ def test_a_refused_start_leaves_nothing_and_the_printed_commands_replace_the_mem
     lost.stop()
     lost.start()
     lost.await_values({"before": "kept"})
+
+
+def test_the_member_from_which_a_cluster_has_grown_starts_no_second_one(keeld, root):
+    with own_network(), Cluster(keeld, nodes=1, extra=[STEADY_LEADER, "--insecure"], starts=False) as cluster:
+        first = cluster.members[0]
+        first.peer_url = first.listen_peer_url = "http://10.77.0.254:2380"
+        original = cluster.initial
+        cluster.start()
+        for name in ("n2", "n3"):
+            added = cluster.new_member(name)
+            added.join(cluster.add(added))
+            cluster.wait_healthy([added])
+        assert cluster.etcdctl("put", "before", "kept").returncode == 0
+        first.kill()
+        shutil.rmtree(first.data_dir)
+
+        first.start(initial_cluster=original)
+        assert wait_for_end(first.process, 60) not in (None, 0)
+        assert not first.data_dir.exists()
+        with running(cluster, re.search(r"`(keelctl member replace n1 [^`]+)`", first.log())[1]) as (process, said):
+            wait_for("it waits", lambda: "waiting until it starts" in said())
+            first.start(initial_cluster=original)
+            assert wait_for_end(process, 60) == 0
+        assert cluster.etcdctl("get", "before", "--print-value-only", endpoints=[first]).stdout == "kept\n"
 
 
 def test_the_usual_flags_suffice_after_remove_and_add(cluster):

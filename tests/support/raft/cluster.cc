@@ -133,7 +133,22 @@ void Cluster::Advance(DurationMs duration_ms) {
   now_ = std::max(now_, end);
 }
 
+// A follower that got no ticks would take the silence for its own pause, and keep its leader.
+void Cluster::SuspectLeaders() {
+  while (true) {
+    const Node* next = nullptr;
+    for (const auto& [id, one] : nodes_) {
+      const bool follows = one.IsUp() && !core(id).leader().IsNone() && core(id).leader() != id;
+      if (follows && (next == nullptr || one.wake_at() < next->wake_at())) next = &one;
+    }
+    if (next == nullptr) return;
+    now_ = std::max(now_, next->wake_at());
+    Tick(next->id());
+  }
+}
+
 void Cluster::Campaign(NodeId id) {
+  SuspectLeaders();
   // A member that may not campaign resets its election timer each time, so this loop gives up.
   for (int timeouts = 0; timeouts < 100; ++timeouts) {
     now_ = std::max(now_, node(id).wake_at());

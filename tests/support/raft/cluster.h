@@ -66,7 +66,8 @@ class Cluster final : public TraceSink {
   // Moves the clock without running any timer; members notice the new time at their next event.
   void Jump(DurationMs duration_ms) { now_ = now_ + duration_ms; }
   void Tick(NodeId id);
-  // Moves the clock and ticks only this member until it campaigns. Delivers no message.
+  // Moves the clock until all followers suspect their leader, and then ticks only this member until
+  // it campaigns. Delivers no message.
   void Campaign(NodeId id);
   // Calls Campaign and Settle until the member leads, three times at most.
   void Elect(NodeId id);
@@ -112,6 +113,7 @@ class Cluster final : public TraceSink {
   void WriteLine(NodeId who, std::string_view line) override;
   void Report(const Node& member, const Output& out);
   void KeepResults(Node& member, const Output& out);
+  void SuspectLeaders();
   bool WorkOnce(Node& member);
 
   const Options options_;

@@ -84,6 +84,10 @@ class BenchMember {
   void BecomeLeaderWith(NodeId supporter) {
     now_ = now_ + 10'000;
     Take(Tick{});
+    while (core_->role() == Role::kFollower) {
+      now_ = out_.wake_at;
+      Take(Tick{});
+    }
     Take(Ballot(supporter));
     Persisted();
     Take(Ballot(supporter));

@@ -61,10 +61,9 @@ TEST(Reads, LeaderThatStepsDownRefusesUnconfirmedReads) {
 
 TEST(Reads, ForwardedReadWithoutAReplyTimesOut) {
   auto cluster = ClusterWithLeader();
-  cluster->Hold(3_node, 1_node);
   const size_t read = cluster->Read(3_node);
-  // The follower still receives heartbeats, so it does not doubt its leader, but the reply to the
-  // read never arrives.
+  // Only the request is lost, so the follower does not doubt its leader.
+  ASSERT_EQ(cluster->wire().DropAll({3_node, 1_node}), 1U);
   cluster->Advance(2'500);
   EXPECT_EQ(cluster->read(read).fate, Fate::kRefused);
   EXPECT_EQ(cluster->read(read).refusal, ReadRefusal::kTimedOut);

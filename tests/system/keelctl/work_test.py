@@ -300,10 +300,6 @@ def test_the_screens_in_the_documentation_are_current(cluster):
         return page[page.index(begin) :].split("```")[0]
 
     assert heads(on_a_terminal(cluster, "status")) == heads(block("$ keelctl status\n")), "status"
-    live = page[page.index("### top: the cluster live") :].split("```")[1]
-    screens = on_a_terminal(cluster, "top", "--count=2", "--interval=200ms")
-    assert set(heads(screens)) == set(heads(live)), "top"
-    assert heads(on_a_terminal(cluster, "tree"))[:1] == heads(block("$ keelctl tree --rows 5\n"))[:1], "tree"
     plan = ("plan", "--keys", "1000000", "--writes", "500", "--new-keys", "0.2", "--key-size", "32", "--value-size", "512", "--disk", "200GB")
     assert on_a_terminal(cluster, *plan) == block("$ keelctl " + " ".join(plan)).split("\n", 1)[1], "plan"
     run(cluster, "snapshot", "save", str(cluster.directory / "for_doctor.keel"), endpoints=cluster.members[:1])

@@ -1,5 +1,5 @@
 // Serves /metrics for Prometheus. Metrics that mean the same as one of etcd's have etcd's name; all
-// others are named keel_*. docs/reference/metrics.md lists them all.
+// others are named keel_*.
 //
 // Metrics are collected only when a client requests the page: each role adds its part, and the page
 // is printed on its own executor. This class belongs to the first client thread. If a role

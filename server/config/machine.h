@@ -27,7 +27,7 @@ struct Machine {
   uint64_t files = 65'536;  // without those of the client threads
 };
 
-// These are upper limits, and reserve no memory. docs/reference/limits.md lists them.
+// These are upper limits, and reserve no memory.
 struct MachineLimits {
   server_api::MemoryShares memory;
   int open_tables = 0;

@@ -1,5 +1,4 @@
-// Divides a member's memory limit. Every size that follows from the limit is in this file, and
-// docs/reference/limits.md explains them.
+// Divides a member's memory limit. Every size that follows from the limit is in this file.
 //
 // The sizes are upper bounds, and nothing takes its share before it needs it. They add up to more
 // than the limit; the MemoryMonitor holds the total. Members may have different limits, so none of

@@ -99,7 +99,6 @@ nav:
       - Tables and queues: docs/design/tables.md
       - The archive: docs/design/archive.md
       - Time: docs/design/time.md
-      - Network: docs/design/net.md
       - Releases and services: docs/design/config_and_services.md
       - Values: docs/design/values.md
       - Large and old stores: docs/design/growth.md

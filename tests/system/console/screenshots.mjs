@@ -93,13 +93,8 @@ if (takesAll) {
 } else {
   await take({ viewport: { width: 1280, height: 900 } }, { overview: ['overview'] });
   await take({ viewport: { width: 1280, height: 920 } }, { release: [RELEASE] });
-  await take({ viewport: { width: 1280, height: 760 }, colorScheme: 'dark' }, { key: [KEY], editor: EDIT });
-  await take({ viewport: { width: 1280, height: 560 } }, { services: ['services'] });
+  await take({ viewport: { width: 1280, height: 760 }, colorScheme: 'dark' }, { key: [KEY] });
   await take({ viewport: { width: 1280, height: 900 }, locale: 'zh-CN', colorScheme: 'dark' }, { 'overview-zh': ['overview'], 'release-zh': [RELEASE] });
-  await take(PHONE, { 'phone-undo': [KEY, 'Undo'] });
-  await ask('kill');
-  await sleep(2000);
-  await take(PHONE, { 'phone-overview': ['overview'], 'phone-alarms': ['alarms'] });
 }
 console.log(problems.join('\n'));
 await finish(problems.length);

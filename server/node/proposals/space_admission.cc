@@ -53,7 +53,10 @@ bool StoresData(const kv::Operation& operation, uint64_t rewritten_bytes, bool h
 
 void SpaceAdmission::OnReport(NodeId member, const DiskReport& report, uint64_t now_ms) {
   Member& known = members_[member];
-  if (!report.is_full || report.applied != known.report.applied) known.advanced_ms = now_ms;
+  // A member that has just got room needs time to go on with the log.
+  if (!report.is_full || known.report.is_low || report.applied != known.report.applied) {
+    known.advanced_ms = now_ms;
+  }
   known.report = report;
   known.present_until_ms = now_ms + options_.election_timeout_ms;
 }

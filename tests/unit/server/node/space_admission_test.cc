@@ -208,6 +208,10 @@ TEST_F(SpaceAdmissionTest, AFullMemberWithRoomGetsASnapshotOnlyIfItIsStuck) {
   disks_[3].is_full = true;
   EXPECT_EQ(skipped_after(1'000), Index());
   EXPECT_EQ(skipped_after(5'000), Index(8));
+  disks_[3].is_low = true;
+  Update(60'000);
+  disks_[3].is_low = false;
+  EXPECT_EQ(skipped_after(100), Index()) << "the time without room does not count";
 }
 
 using OwnDiskTest = SpaceAdmissionTest;

@@ -2,8 +2,7 @@
 //
 // In ordinary builds KEEL_MUTANT(x) is the constant false and costs nothing. In the test-only build
 // (KEEL_MUTANTS defined) at most one mutant is active at a time; the test program sets it before it
-// starts a simulated cluster, and no production code writes it. Each name ends in the number of the
-// bug's line in docs/design/pitfalls.md.
+// starts a simulated cluster, and no production code writes it.
 #pragma once
 
 #ifdef KEEL_MUTANTS

@@ -1,5 +1,5 @@
-// The bugs that the mutant build can switch on. The number at the end of a name is the bug's line
-// in docs/design/pitfalls.md. The canary is no historical bug; the tests must always find it.
+// The bugs that the mutant build can switch on. Each name ends in a number of its own, under which
+// docs/design/pitfalls.md lists the bugs of other systems. The tests must always find the canary.
 #pragma once
 
 #include <cstdint>

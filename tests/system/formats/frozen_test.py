@@ -35,12 +35,16 @@ def expect_contents(sample, expected):
 
 
 def expect_writes(sample, **flags):
-    """Checks that the old users, schema and counter still work, and that old and new data survive a crash."""
+    """Checks that the old users, schema, counter, table, setting and release still work, and that old and new data survive a crash."""
     ann = f"ann:{PASSWORD}"
     sample.keelctl("put", "config/shop", '{"limit": 4}', user=ann)
     assert "limit" in sample.run("put", "config/shop", "{}", user=ann).stderr
     assert "permission denied" in sample.run("put", "stock/1", "0", user=ann).stderr
     assert sample.keelctl("add", "stock/1", 1).strip() == "6"
+    assert sample.keelctl("table", "insert", "users", '{"mail": "a"}').strip() == "3"
+    assert "mail" in sample.run("table", "insert", "users", '{"mail": "c"}').stderr
+    assert "key is too long" in sample.run("put", "k" * 3_000, "v").stderr
+    assert "a higher limit" in sample.keelctl("rollout", "status", "--prefix=staged/")
     sample.keelctl("put", "large/new", stdin="new" * 10_000)
     keys = sample.keys()
     sample.member.kill()

@@ -98,6 +98,10 @@ def write_new_part(sample):
     sample.keelctl("table", "update", "users", 1, "mail=c", "--add=age=1")
     sample.keelctl("queue", "create", "mails")
     sample.keelctl("queue", "enqueue", "mails", '{"user": 1}')
+    sample.keelctl("settings", "set", "max-key-bytes", "2KiB")
+    candidate = sample.cluster.directory / "candidate.json"
+    candidate.write_text('{"limit": 5}')
+    sample.keelctl("rollout", "start", f"--file={candidate}", "--prefix=staged/", "--percent=10", "--note=a higher limit")
     add_members(sample)
     wait_for("the key expires", lambda: "ttl/expired" not in sample.keys())
 

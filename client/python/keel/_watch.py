@@ -69,7 +69,7 @@ class Watcher(Generic[T]):
             if not await self._store.waiter.wait(subscription.created, timeout_s):
                 raise UnavailableError(
                     f"no member has accepted the watch within {timeout_s:g} s; "
-                    f"the last failure was at {self._engine.last_failure or 'none'}"
+                    f"the last failure was at {self._engine.cluster.last_failure or 'none'}"
                 )
             if subscription.error is not None and not subscription.was_accepted:
                 raise copy.copy(subscription.error)

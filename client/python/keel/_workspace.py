@@ -72,7 +72,7 @@ class Workspace:
         self._store = store
         self._timeout_s = timeout_s
         self._deadline = deadline
-        self._is_etcd = store.engine.is_etcd
+        self._is_etcd = store.engine.cluster.is_etcd
         self._revision = 0
         self._keys_read: dict[bytes, pb.KeyValue | None] = {}
         self._ranges_read: list[tuple[Range, list[bytes]]] = []

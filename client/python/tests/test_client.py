@@ -70,19 +70,19 @@ def test_closing_ends_a_blocked_call_and_a_blocked_watch(member, client, request
 
 
 def test_a_write_moves_to_a_new_session_if_the_old_one_has_ended(member, client):
-    number = int(dict(client._store.engine.session.describe(0, 0))["keel-session"])
+    number = int(dict(client._store.engine.cluster.session.describe(0, 0))["keel-session"])
     # The only field of a CloseRequest has the type and the number of a lease's id.
     member.call(
         "/keel.api.Session/Close", keel._proto.LeaseRevokeRequest(ID=number).SerializeToString()
     )
-    old = client._store.engine.session
+    old = client._store.engine.cluster.session
     assert client.add("n") == 1
-    assert client._store.engine.session is not old
+    assert client._store.engine.cluster.session is not old
 
 
 def test_a_clone_never_gets_the_reply_of_its_original(client):
     for lead in 1, 2:  # With 2, the original has acknowledged the clone's next sequence.
-        session = client._store.engine.session
+        session = client._store.engine.cluster.session
         before = session._last
         last = [client.add("n") for _ in range(lead)][-1]
         session._last = session._acknowledged = before
@@ -214,9 +214,10 @@ def test_a_call_notices_a_fork_that_has_run_no_hooks(run_python):
     program = """if True:
         import os, keel
         client = keel.Client()
-        lease, session = client.lease(3600), client._store.engine.session
+        lease, session = client.lease(3600), client._store.engine.cluster.session
         os.getpid = lambda: 0
-        print(client.add("n"), lease.alive, client._store.engine.session is session, flush=True)
+        total = client.add("n")
+        print(total, lease.alive, client._store.engine.cluster.session is session, flush=True)
         os._exit(0)
     """
     assert run_python("-c", program) == "1 False False\n"

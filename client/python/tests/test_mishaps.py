@@ -22,7 +22,7 @@ def patch_next_put(client, instead):
     """Makes a put call `instead` while it holds a lock that its channel needs for closing.
     Returns an event that is set when the channel is closed."""
     client.put("a", 1)
-    (connection,) = client._store.engine.connector._current.values()
+    (connection,) = client._store.engine.cluster.connector._current.values()
     channel, lock = connection.borrow(), threading.RLock()
     raw = channel.raw
     is_closed = threading.Event()
@@ -68,7 +68,7 @@ def test_a_signal_handler_can_close_the_client_in_the_middle_of_a_call(client):
 
 
 def test_an_interrupt_leaks_no_sequence(client):
-    session, take = client._store.engine.session, Session.take
+    session, take = client._store.engine.cluster.session, Session.take
 
     def interrupt(*arguments):
         take(*arguments)
@@ -126,10 +126,10 @@ def test_a_proxy_that_has_once_answered_404_is_not_taken_for_etcd(member):
         error = keel.UnsupportedError("Received http2 header with status: 404")
         with mock.patch.object(engine, "call", side_effect=error):
             ended = threading.Event()
-            opening = engine._open_session()
+            opening = engine.cluster._open_session()
             engine.post(lambda: engine.spawn(opening).add_done_callback(lambda _: ended.set()))
             ended.wait()
-        wait_for("a write opens a session", lambda: client.put("a", 1) and engine.session)
+        wait_for("a write opens a session", lambda: client.put("a", 1) and engine.cluster.session)
 
 
 def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, member):
@@ -139,7 +139,7 @@ def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, memb
         cluster.start(advertise_client_urls=f"{alias},{member.client_url}")
         for command in "user add root:pw", "user grant-role root root", "auth enable":
             cluster.etcdctl(*command.split())
-        spy = mock.patch("keel._core.engine.Attempt", wraps=transport.Attempt)
+        spy = mock.patch("keel._core.sender.Attempt", wraps=transport.Attempt)
         with spy as attempts, keel.Client(own.endpoint, user="root", password="pw") as client:
 
             def sent_to_stranger():
@@ -151,7 +151,7 @@ def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, memb
 
             def has_alias():
                 client.get("a")
-                return len(client._store.engine.members.voters()) == 2
+                return len(client._store.engine.cluster.members.voters()) == 2
 
             wait_for("both addresses are asked", lambda: has_alias() and sent_to_stranger())
         assert set(sent_to_stranger()) == {()}
@@ -173,7 +173,7 @@ def test_a_login_that_is_refused_unchecked_is_no_outage(keeld):
 
 def test_a_watch_outlasts_too_many_wrong_passwords(client):
     revision = client.put("a", "seen")
-    login = client._store.engine.login
+    login = client._store.engine.cluster.login
     text = "etcdserver: too many wrong passwords: try again in a second"
     refusals = [Failure("RESOURCE_EXHAUSTED", text).to_error() for _ in range(3)]
 

@@ -6,9 +6,10 @@ import asyncio
 import copy
 import os
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any, Callable
 
 from .._errors import KeelError, OutcomeUnknownError, UnavailableError
+from .cluster import Cluster
 from .failure import Failure, Outcome
 from .hedging import stay_s
 from .members import Member
@@ -16,9 +17,6 @@ from .methods import AUTHENTICATE, Method
 from .session import Session
 from .transport import Attempt
 from .waiting import Signal, backoff_s
-
-if TYPE_CHECKING:
-    from .engine import Engine
 
 # A member that returns internal errors or refuses new tokens this often will go on doing so.
 _STRIKES_MAX = 3
@@ -58,6 +56,16 @@ class Call:
             session.release(self)
             self.session = None
 
+    def make_attempt(self, cluster: Cluster, member: Member) -> Attempt:
+        metadata = () if self.method is AUTHENTICATE else cluster.login.metadata + self.metadata
+        if self.session is not None:
+            metadata += self.session.describe(self.sequence, self.nonce)
+        connection = cluster.connector.connect(member.address)
+        attempt = Attempt(connection, self.method.path, self.request, metadata)
+        if self.session is None:
+            attempt.is_repeatable = self.is_repeatable
+        return attempt
+
     def finish(self, reply: bytes = b"", error: BaseException | None = None) -> None:
         if not self.done.is_set:
             self.reply, self.error = reply, error
@@ -69,9 +77,16 @@ class Call:
 class Retrier:
     """Runs the attempts of one call, by rules 2, 3 and 6 for silent members."""
 
-    def __init__(self, engine: Engine, call: Call, first: tuple[Attempt, Member] | None) -> None:
-        self._engine = engine
+    def __init__(
+        self,
+        cluster: Cluster,
+        call: Call,
+        first: tuple[Attempt, Member] | None,
+        on_end: Callable[[], object],
+    ) -> None:
+        self._cluster = cluster
         self._call = call
+        self._on_end = on_end
         self._running: dict[Attempt, Member] = dict([first] if first else [])
         self._replaced: set[Attempt] = set()  # attempts at silent members that have a successor
         self._ended: asyncio.Queue[Attempt] = asyncio.Queue()
@@ -82,14 +97,14 @@ class Retrier:
         self._is_hedged = False
         self._moves = 0
         self._retries = self._internal_errors = self._refused_tokens = 0
-        self._timer = engine.loop.call_at(call.began + call.timeout_s, self._give_up)
-        self._task = engine.spawn(self._run())
+        self._timer = cluster.thread.loop.call_at(call.began + call.timeout_s, self._give_up)
+        self._task = cluster.thread.spawn(self._run())
 
     def note_end(self, attempt: Attempt) -> None:
         if attempt.failure is not None:
             self._ended.put_nowait(attempt)
         elif attempt in self._running:
-            self._engine.note_reply(self._call, attempt, self._running.pop(attempt))
+            self._cluster.note_reply(self._call.method, attempt, self._running.pop(attempt))
             self._finish(attempt.reply)
 
     def check(self, now: float) -> None:
@@ -97,12 +112,12 @@ class Retrier:
 
         They have no time limit, because a slow request would be just as slow at the next member.
         """
-        call, engine = self._call, self._engine
-        delay_s = engine.hedging.latency_of(call.method).delay_s
+        call, cluster = self._call, self._cluster
+        delay_s = cluster.hedging.latency_of(call.method).delay_s
         for attempt, member in list(self._running.items()):
             age_s = now - attempt.sent_at
             if attempt not in self._replaced and (age_s >= delay_s or member.is_silent):
-                engine.silence.note_late_call(member, attempt.sent_at)
+                cluster.silence.note_late_call(member, attempt.sent_at)
                 if call.is_repeatable and self._verdict is None:
                     self._send_elsewhere(attempt, member, now)
 
@@ -116,22 +131,22 @@ class Retrier:
             return
         elif call.method.writes and call.session is None:
             return  # The second copy could take effect long after the first.
-        other = self._engine.members.pick_another(now, self._running.values())
+        other = self._cluster.members.pick_another(now, self._running.values())
         if other is None or other is member:
             return
         if member.is_silent:
             self._replaced.add(late)
             self._moves += 1
-        elif self._engine.hedging.take_token():
+        elif self._cluster.hedging.take_token():
             self._is_hedged = True
         else:
             return
         self._send(other)
 
     def _send(self, member: Member) -> None:
-        attempt = self._engine.make_attempt(self._call, member)
+        attempt = self._call.make_attempt(self._cluster, member)
         self._running[attempt] = member
-        attempt.start(lambda: self._engine.post(self.note_end, attempt))
+        attempt.start(lambda: self._cluster.thread.post(self.note_end, attempt))
 
     def _has_active_attempt(self) -> bool:
         return any(
@@ -149,30 +164,30 @@ class Retrier:
             self.fail(error)
 
     async def _try_again(self) -> None:
-        call, engine = self._call, self._engine
-        await engine.prepare(needs_login=call.method is not AUTHENTICATE)
+        call, cluster = self._call, self._cluster
+        await cluster.prepare(needs_login=call.method is not AUTHENTICATE)
         has_waited = False
-        while call.method.writes and call.session is None and not engine.is_etcd:
-            session = engine.session
+        while call.method.writes and call.session is None and not cluster.is_etcd:
+            session = cluster.session
             if session is None:
-                await engine.prepare(needs_session=True)
+                await cluster.prepare(needs_session=True)
             elif not call.join_session(session, has_waited):
                 await session.wait_for_room()
                 has_waited = True
-        self._send(engine.members.pick(time.monotonic(), avoid=self._failed_at))
+        self._send(cluster.members.pick(time.monotonic(), avoid=self._failed_at))
 
     async def _handle_failure(self, attempt: Attempt) -> None:
         failure, member = attempt.failure, self._running.pop(attempt)
         assert failure is not None
         outcome = failure.outcome
         self._failed_at, self._last_failure = member, f"{member.address}: {failure}"
-        self._engine.note_failure(member, attempt.connection, failure)
+        self._cluster.note_failure(member, attempt.connection, failure)
         self._may_be_executed |= outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
         self._internal_errors += failure.is_ambiguous
         self._refused_tokens = self._refused_tokens + 1 if outcome is Outcome.NEEDS_LOGIN else 0
 
         if outcome is Outcome.NEEDS_LOGIN:
-            can_log_in = self._engine.login.note_refusal(attempt.metadata)
+            can_log_in = self._cluster.login.note_refusal(attempt.metadata)
             is_lasting = not can_log_in or self._refused_tokens > _STRIKES_MAX
         elif outcome is Outcome.UNKNOWN:
             is_lasting = not self._call.is_repeatable or self._internal_errors >= _STRIKES_MAX
@@ -196,7 +211,7 @@ class Retrier:
     async def _apply(self, verdict: Failure) -> None:
         if verdict.outcome is not Outcome.SESSION_GONE:
             raise verdict.to_error()
-        self._engine.forget_session(self._call.session)
+        self._cluster.forget_session(self._call.session)
         if self._may_be_executed and not self._call.method.is_idempotent:
             raise verdict.to_error()
         self._call.leave_session()
@@ -211,22 +226,22 @@ class Retrier:
             return await self._call.session.wait_until_oldest(self._call.sequence)
         # Each other member gets an attempt at once, and then the client waits.
         self._retries += 1
-        rounds, place = divmod(self._retries, max(1, len(self._engine.members.voters())))
+        rounds, place = divmod(self._retries, max(1, len(self._cluster.members.voters())))
         if place == 0 or outcome is Outcome.NOT_DONE:
             await asyncio.sleep(backoff_s(max(0, rounds - 1)))
 
     def _give_up(self) -> None:
-        engine = self._engine
-        if not engine.discovery.connected.is_set:
-            return self.fail(engine.discovery.explain())
-        names = ", ".join(str(member.address) for member in engine.members.all)
+        cluster = self._cluster
+        if not cluster.discovery.connected.is_set:
+            return self.fail(cluster.discovery.explain())
+        names = ", ".join(str(member.address) for member in cluster.members.all)
         message = f"no answer within {self._call.timeout_s:.3g} s from {names}"
-        if last_failure := self._last_failure or engine.last_failure:
+        if last_failure := self._last_failure or cluster.last_failure:
             message += f"; the last failure was at {last_failure}"
         # A member without a leader may hold a request until the call times out.
         if leaderless := ", ".join(
             str(member.address)
-            for member in engine.members.voters()
+            for member in cluster.members.voters()
             if member.leaderless_at is not None and member.leaderless_at > self._call.began
         ):
             message += f"; these members answer but have no leader: {leaderless}"
@@ -245,7 +260,7 @@ class Retrier:
         self._finish(error=error)
 
     def _finish(self, reply: bytes = b"", error: Exception | None = None) -> None:
-        self._engine.retriers.pop(self._call, None)
+        self._on_end()
         self._timer.cancel()
         self._task.cancel()
         running, self._running = self._running, {}

@@ -7,19 +7,17 @@ import contextlib
 import math
 import threading
 import time
-from typing import TYPE_CHECKING
 
 from .. import _proto as pb
 from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError
-from .._settings import Address
+from .._settings import Address, Settings
 from .failure import Failure, Outcome
+from .loop import LoopThread
 from .members import Member
 from .methods import AUTH_STATUS, MEMBER_LIST, STATUS
+from .sender import Sender
 from .tls import diagnose
 from .waiting import ASYNCIO, SharedTask, Signal
-
-if TYPE_CHECKING:
-    from .engine import Engine
 
 _QUERY_TIMEOUT_S = 2.0
 _CONNECT_STEP_S = 0.1
@@ -29,12 +27,13 @@ _REFRESH_WITHOUT_LEADER_S = 0.5
 
 
 class Discovery:
-    def __init__(self, engine: Engine, has_connected: bool) -> None:
+    def __init__(self, settings: Settings, thread: LoopThread, sender: Sender) -> None:
         self.connected = Signal()
-        self.connected.is_set = has_connected
         self.connect = SharedTask(self._connect)
-        self._engine = engine
-        self._members = engine.members
+        self._settings = settings
+        self._thread = thread
+        self._sender = sender
+        self._members = sender.members
         self._querying: set[Member] = set()
         self._again: set[Member] = set()
         self._failures: dict[Member, Failure] = {}
@@ -44,7 +43,7 @@ class Discovery:
 
     async def _connect(self) -> None:
         """Waits for the first answer of any seed, or raises the reason why there is none."""
-        left_s = self._engine.settings.connect_timeout_s
+        left_s = self._settings.connect_timeout_s
         self._failures, self._diagnoses = {}, {}
         while True:
             self.refresh()
@@ -61,7 +60,7 @@ class Discovery:
                 raise self.explain()
 
     def _diagnose(self, member: Member) -> None:
-        diagnoses, tls = self._diagnoses, self._engine.settings.tls
+        diagnoses, tls = self._diagnoses, self._settings.tls
         diagnoses[member] = None
 
         def run() -> None:
@@ -98,7 +97,7 @@ class Discovery:
         self._again.add(member)
         if member not in self._querying:
             self._querying.add(member)
-            self._engine.spawn(self._keep_querying(member))
+            self._thread.spawn(self._keep_querying(member))
 
     async def _keep_querying(self, member: Member) -> None:
         try:
@@ -111,7 +110,7 @@ class Discovery:
 
     async def _may_get_token(self, member: Member) -> bool:
         """Tries to learn the cluster of an advertised address without showing it the token."""
-        reply = await self._engine.query(
+        reply = await self._sender.query(
             member, AUTH_STATUS, pb.StatusRequest(), _QUERY_TIMEOUT_S, sends_token=False
         )
         if isinstance(reply, Failure):
@@ -119,14 +118,14 @@ class Discovery:
         return reply.header.cluster_id == self._members.cluster_id
 
     async def _query(self, member: Member) -> None:
-        is_stranger = self._engine.settings.user and not self._members.belongs(member)
+        is_stranger = self._settings.user and not self._members.belongs(member)
         if is_stranger and not await self._may_get_token(member):
             return
         began = time.monotonic()
         timeout_s = _QUERY_TIMEOUT_S
         if not self.connected.is_set:
-            timeout_s = max(timeout_s, self._engine.settings.connect_timeout_s)
-        status = await self._engine.query(member, STATUS, pb.StatusRequest(), timeout_s)
+            timeout_s = max(timeout_s, self._settings.connect_timeout_s)
+        status = await self._sender.query(member, STATUS, pb.StatusRequest(), timeout_s)
         if isinstance(status, Failure):
             self._failures[member] = status
             if status.is_from_server:
@@ -147,9 +146,9 @@ class Discovery:
             await self._list(member)
 
     async def _list(self, member: Member) -> None:
-        if not self._engine.settings.discovers:
+        if not self._settings.discovers:
             return
-        reply = await self._engine.query(
+        reply = await self._sender.query(
             member, MEMBER_LIST, pb.MemberListRequest(), _QUERY_TIMEOUT_S
         )
         if isinstance(reply, Failure):
@@ -166,7 +165,7 @@ class Discovery:
         # A client that uses TLS must never send its password or its data without it.
         secure = [each for each in addresses if each.has_tls or not member.address.has_tls]
         for gone in self._members.set_listed(secure):
-            self._engine.connector.retire(gone.address)
+            self._sender.connector.retire(gone.address)
         for each in self._members.all:
             if each not in known:
                 self._query_soon(each)

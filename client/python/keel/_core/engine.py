@@ -8,41 +8,40 @@ thread that removes a call from `_direct` decides how it goes on.
 from __future__ import annotations
 
 import asyncio
-import logging
 import math
 import threading
 import time
-from typing import Any
+from typing import Any, Protocol
 
 from .. import _proto as pb
-from .._errors import ClosedError, OutcomeUnknownError, UnavailableError, UnsupportedError
+from .._errors import ClosedError, OutcomeUnknownError, UnsupportedError
 from .._settings import Settings
 from . import greenlets
 from .call import Call, Retrier
-from .discovery import Discovery
-from .failure import Failure, Outcome
-from .hedging import Hedging
-from .leases import LeaseKeeper
-from .login import Login
+from .cluster import Cluster
+from .failure import Outcome
 from .loop import LoopThread
-from .members import Member, Members
-from .methods import AUTHENTICATE, OPEN_SESSION, Method, Reply
-from .session import Session
-from .silence import TICK_S, SilenceDetector
+from .members import Member
+from .methods import Method, Reply
+from .silence import TICK_S
 from .telemetry import find_telemetry
 from .tls import TlsFiles
-from .transport import Attempt, Connection, Connector
-from .waiting import ASYNCIO, SharedTask, Signal, Waiter, backoff_s
+from .transport import Attempt, Connector
+from .waiting import ASYNCIO, Signal, Waiter
 from .watches import WatchStream
-
-_log = logging.getLogger("keel")
 
 # The ticks go on for this time after a call, so that the next one need not wake the thread.
 _LINGER_S = 0.25
 # A lease that cannot be revoked within this time is left to expire.
 _CLOSE_TIMEOUT_S = 1.0
-# If something other than etcd has refused a session as unimplemented, the client asks again.
-_NO_SESSION_S = 0.1
+
+
+class OpenLease(Protocol):
+    """A lease that must end with its client."""
+
+    ended: Signal
+
+    async def try_to_revoke(self, timeout_s: float) -> None: ...
 
 
 class Engine:
@@ -51,36 +50,25 @@ class Engine:
     def __init__(self, settings: Settings, files: TlsFiles, parent: Engine | None) -> None:
         """`parent` is the client's engine in the process from which this one was forked."""
         self.settings = settings
-        self.connector = Connector(files)
-        self.members = Members(settings.seeds)
-        if parent is not None:
-            self.members.set_listed(member.address for member in parent.members.all)
-            self.members.cluster_id = parent.members.cluster_id
-        self.hedging = Hedging()
         self._telemetry = find_telemetry()
-        self.discovery: Discovery = Discovery(
-            self, bool(parent and parent.discovery.connected.is_set)
-        )
-        self.silence = SilenceDetector(self)
-        self.login = Login(self)
-        self.watches = WatchStream(self)
-        self.leases: set[LeaseKeeper] = set()
+        connector = Connector(files)
+        self.thread = LoopThread(self._on_stop)
+        self.loop, self.post, self.spawn = self.thread.loop, self.thread.post, self.thread.spawn
+        self.cluster = Cluster(settings, connector, self.thread, self._call_own)
+        if parent is not None:
+            self.cluster.inherit(parent.cluster)
+        self.watches = WatchStream(self.cluster, self.wake)
+        self.leases: set[OpenLease] = set()
         self.jobs: set[asyncio.Task[None]] = set()  # of configs, registrations and resolvers
         self.known_outage_ends_at = -math.inf  # until then, jobs start without the cluster
         self.is_closing = False
-        self.session: Session | None = None
-        self.is_etcd = False
         self.retriers: dict[Call, Retrier] = {}
-        self.last_failure = ""
-        self._open_session_task = SharedTask(self._open_session)
         self._direct: dict[Call, tuple[Attempt, Member]] = {}
         self._used_at = -math.inf
         self._is_ticking = False  # whether a tick is due within TICK_S
         self._has_skipped_tick = False
         self._checks_term = False
         self._timer: asyncio.TimerHandle | None = None
-        self.thread = LoopThread(self._on_stop)
-        self.loop, self.post, self.spawn = self.thread.loop, self.thread.post, self.thread.spawn
 
     # ---- any thread ----
 
@@ -93,6 +81,9 @@ class Engine:
             return await self._complete(waiter, call, method)
         with self._telemetry.observe(method.path) as call.metadata:
             return await self._complete(waiter, call, method)
+
+    async def _call_own(self, method: Method[Reply], request: pb.Message) -> Reply:
+        return await self.call(ASYNCIO, method, request, self.settings.timeout_s)
 
     async def _complete(self, waiter: Waiter, call: Call, method: Method[Reply]) -> Reply:
         try:
@@ -112,8 +103,8 @@ class Engine:
     def _check_term(self, reply: Any) -> None:
         """Notices a change of the leader that has failed no call. Once per tick is enough."""
         self._checks_term = False
-        if reply.header.raft_term > self.members.term > 0:
-            self.post(self.discovery.refresh)
+        if reply.header.raft_term > self.cluster.members.term > 0:
+            self.post(self.cluster.discovery.refresh)
 
     def _begin(self, waiter: Waiter, call: Call) -> None:
         if self.thread.is_inherited:
@@ -128,8 +119,8 @@ class Engine:
             if not self.post(self._take_over, call, None):
                 call.finish(error=self.closed_error())
             return
-        member = self.members.pick(call.began)
-        attempt = self.make_attempt(call, member)
+        member = self.cluster.members.pick(call.began)
+        attempt = call.make_attempt(self.cluster, member)
         self._direct[call] = attempt, member
         if not self._is_ticking:
             self.post(self.wake)
@@ -141,27 +132,17 @@ class Engine:
 
     def _reserve(self, call: Call) -> bool:
         """Returns whether the call can start at once, and gives a write its sequence."""
-        if self.login.is_needed or not self.discovery.connected.is_set:
+        if self.cluster.login.is_needed or not self.cluster.discovery.connected.is_set:
             return False
-        if self.is_etcd or not call.method.writes:
+        if self.cluster.is_etcd or not call.method.writes:
             return True
-        session = self.session
+        session = self.cluster.session
         return session is not None and call.join_session(session)
-
-    def make_attempt(self, call: Call, member: Member) -> Attempt:
-        metadata = () if call.method is AUTHENTICATE else self.login.metadata + call.metadata
-        if call.session is not None:
-            metadata += call.session.describe(call.sequence, call.nonce)
-        connection = self.connector.connect(member.address)
-        attempt = Attempt(connection, call.method.path, call.request, metadata)
-        if call.session is None:
-            attempt.is_repeatable = call.is_repeatable
-        return attempt
 
     def _end_direct(self, call: Call, attempt: Attempt) -> None:
         first = self._direct.pop(call, None)
         if first is not None and attempt.failure is None:
-            self.note_reply(call, *first)
+            self.cluster.note_reply(call.method, *first)
             call.finish(attempt.reply)
         elif not self.post(self._report_end, call, attempt, first) and first is not None:
             assert attempt.failure is not None
@@ -169,16 +150,6 @@ class Engine:
             if call.method.writes and attempt.failure.outcome is not Outcome.NOT_SENT:
                 error = OutcomeUnknownError(f"the outcome of the write is unknown: {error}")
             call.finish(error=error)
-
-    def note_reply(self, call: Call, attempt: Attempt, member: Member) -> None:
-        now = time.monotonic()
-        self.hedging.note_reply(call.method, attempt.sent_at, now)
-        if attempt.queued_bytes:
-            self.hedging.note_upload(attempt.queued_bytes, now - attempt.sent_at)
-        member.note_data(attempt.sent_at, now)
-        if member.failures:
-            member.note_answer()
-        self.last_failure = ""
 
     def closed_error(self) -> ClosedError:
         if self.thread.is_inherited:
@@ -189,7 +160,9 @@ class Engine:
 
     def _take_over(self, call: Call, first: tuple[Attempt, Member] | None) -> None:
         if not call.done.is_set:
-            self.retriers[call] = Retrier(self, call, first)
+            self.retriers[call] = Retrier(
+                self.cluster, call, first, lambda: self.retriers.pop(call, None)
+            )
             self.wake()
 
     def _report_end(
@@ -206,90 +179,6 @@ class Engine:
         if call in self.retriers:
             self.retriers[call].fail(self.closed_error())
         call.finish(error=self.closed_error())
-
-    async def prepare(self, needs_login: bool = True, needs_session: bool = False) -> None:
-        """Waits for the first contact, the login and the session, as long as the caller does."""
-        if not self.discovery.connected.is_set:
-            await self.discovery.connect.join()
-        while True:
-            try:
-                if needs_login and self.login.is_needed:
-                    await self.login.task.join()
-                if needs_session and self.session is None and not self.is_etcd:
-                    await self._open_session_task.join()
-                return
-            except UnavailableError:
-                await asyncio.sleep(backoff_s(0))
-
-    async def _open_session(self) -> None:
-        try:
-            reply = await self.call(
-                ASYNCIO, OPEN_SESSION, pb.OpenRequest(), self.settings.timeout_s
-            )
-            self.session = Session(reply.session)
-        except UnsupportedError as error:
-            self.is_etcd = True
-            # A proxy's 404 has the same code, but not etcd's words.
-            if "unknown service" not in str(error):
-                self.loop.call_later(_NO_SESSION_S, setattr, self, "is_etcd", False)
-
-    def forget_session(self, session: Session | None) -> None:
-        if session is not None and session is self.session:
-            self.session = None
-            session.wake(everyone=True)
-
-    async def query(
-        self,
-        member: Member,
-        method: Method[Reply],
-        request: pb.Message,
-        timeout_s: float,
-        sends_token: bool = True,
-        is_probe: bool = False,
-    ) -> Reply | Failure:
-        """Sends one attempt to one member."""
-        connection = self.connector.connect(member.address, is_probe)
-        metadata = self.login.metadata if sends_token else ()
-        attempt = Attempt(connection, method.path, request.SerializeToString(), metadata)
-        ended = Signal()
-        attempt.start(ended.set, timeout_s)
-        await ASYNCIO.wait(ended)
-        failure = attempt.failure
-        if failure is None:
-            member.note_answer()
-            return method.reply.FromString(attempt.reply)
-        if failure.outcome is Outcome.NEEDS_LOGIN:
-            # Only a token that has expired is renewed here; a call reports a failed first login.
-            # A member of another cluster would refuse every token.
-            if metadata and not self.login.is_needed and self.members.belongs(member):
-                self.login.note_refusal(attempt.metadata)
-                self.login.task.start()
-        elif not failure.is_answer and not failure.is_from_server:
-            self._note_unreachable(member, connection, failure)
-            self.connector.close_retired()
-        return failure
-
-    def note_failure(self, member: Member, connection: Connection, failure: Failure) -> None:
-        """Learns what the failure of a call or a stream says about its member."""
-        _log.debug("an attempt at %s has failed: %s", member.address, failure)
-        self.last_failure = f"{member.address}: {failure}"
-        if "not supported for learner" in failure.message:
-            member.is_learner = True
-        if failure.is_answer or (failure.is_from_server and failure.code != "UNAVAILABLE"):
-            return
-        if failure.is_from_server:
-            self.silence.note_no_leader(member, time.monotonic())
-            self.members.forget_leader(member)
-        else:
-            self._note_unreachable(member, connection, failure)
-        self.discovery.refresh()
-
-    def _note_unreachable(self, member: Member, connection: Connection, failure: Failure) -> None:
-        # A new connection has the newest certificates, and does not wait for gRPC's backoff.
-        connection.is_retired = True
-        if failure.code != "CANCELLED":
-            member.note_unreachable(time.monotonic())
-            self.members.forget_leader(member)
 
     # ---- ticks ----
 
@@ -310,18 +199,18 @@ class Engine:
         if self._has_skipped_tick:
             return self._tick_at(now + TICK_S)
         for call, (attempt, member) in self._direct.copy().items():
-            patience_s = min(self.hedging.latency_of(call.method).delay_s, call.timeout_s)
+            patience_s = min(self.cluster.hedging.latency_of(call.method).delay_s, call.timeout_s)
             is_late = now >= attempt.sent_at + patience_s or member.is_silent
             if is_late and self._direct.pop(call, None) is not None:
                 self._take_over(call, (attempt, member))
         for retrier in list(self.retriers.values()):
             retrier.check(now)
-        if self.session is not None:
-            self.session.wake()
+        if self.cluster.session is not None:
+            self.cluster.session.wake()
         self._checks_term = True
-        due = self.silence.check(now)
-        self.discovery.refresh_if_due(now)
-        self.connector.close_retired()
+        due = self.cluster.silence.check(now)
+        self.cluster.discovery.refresh_if_due(now)
+        self.cluster.connector.close_retired()
         # A caller that misses the flag has registered its call before the next line looks.
         self._is_ticking = False
         if self._direct or self.retriers or now < self._used_at + _LINGER_S:
@@ -362,4 +251,4 @@ class Engine:
         for lease in self.leases:
             lease.ended.set()
         self._tick_at(math.inf)
-        await self.connector.close()
+        await self.cluster.connector.close()

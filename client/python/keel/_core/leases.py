@@ -5,16 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from typing import TYPE_CHECKING
 
 from .. import _proto as pb
 from .._errors import ClusterChangedError, KeelError, LeaseNotFoundError
+from .engine import Engine
 from .home_cluster import HomeCluster
 from .methods import GRANT, KEEP_ALIVE, REVOKE
 from .waiting import ASYNCIO, Signal, Waiter
-
-if TYPE_CHECKING:
-    from .engine import Engine
 
 _RETRY_S = 0.2
 # A lease that cannot be revoked in the background within this time is left to expire.

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import Callable
 
 from .. import _proto as pb
 from .._errors import KeelError, LoginError
-from .methods import AUTHENTICATE
+from .._settings import Settings
+from .methods import AUTHENTICATE, OwnCall
 from .transport import Metadata
-from .waiting import ASYNCIO, SharedTask
-
-if TYPE_CHECKING:
-    from .engine import Engine
+from .waiting import SharedTask
 
 # With this metadata, a denial names the user and the key.
 _WANTS_DETAILS = ("keel-details", "true")
@@ -25,25 +23,27 @@ def is_unchecked_login(error: KeelError) -> bool:
 class Login:
     """The client's token. Any thread may read `is_needed` and `metadata`."""
 
-    def __init__(self, engine: Engine) -> None:
-        self.is_needed = bool(engine.settings.user)
+    def __init__(self, settings: Settings, call: OwnCall, on_login: Callable[[], None]) -> None:
+        self.is_needed = bool(settings.user)
         self.metadata: tuple[tuple[str, str], ...] = (_WANTS_DETAILS,)
         self.task = SharedTask(self._log_in)
-        self._engine = engine
+        self._settings = settings
+        self._call = call
+        self._on_login = on_login
 
     def note_refusal(self, sent: Metadata) -> bool:
         """Forgets the token if it is the one that was sent. Returns whether a login can help."""
-        if not self._engine.settings.user:
+        if not self._settings.user:
             return False
         if dict(sent).get("token") == dict(self.metadata).get("token"):
             self.is_needed = True
         return True
 
     async def _log_in(self) -> None:
-        settings = self._engine.settings
+        settings = self._settings
         request = pb.AuthenticateRequest(name=settings.user, password=settings.password)
         try:
-            reply = await self._engine.call(ASYNCIO, AUTHENTICATE, request, settings.timeout_s)
+            reply = await self._call(AUTHENTICATE, request)
             self.metadata = (_WANTS_DETAILS, ("token", reply.token))
         except LoginError as error:
             raise LoginError(
@@ -54,5 +54,4 @@ class Login:
                 raise
             self.metadata = ()
         self.is_needed = False
-        # The members may have refused discovery for lack of a token.
-        self._engine.discovery.refresh()
+        self._on_login()

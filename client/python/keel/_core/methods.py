@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
-from typing import Generic, TypeVar
+from collections.abc import Awaitable
+from typing import Any, Callable, Generic, TypeVar
 
 from .. import _proto as pb
 
@@ -21,6 +22,9 @@ class Method(Generic[Reply]):
     # A long call is not hedged, and its latency says nothing about its member.
     is_long: bool = False
 
+
+# Makes a call for the client itself, such as a login, with the usual retries and timeout.
+OwnCall = Callable[[Method[Any], pb.Message], Awaitable[Any]]
 
 RANGE = Method("/etcdserverpb.KV/Range", pb.RangeResponse)
 SCAN = Method(RANGE.path, pb.RangeResponse, is_long=True)

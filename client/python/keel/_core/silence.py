@@ -10,16 +10,16 @@ import logging
 import math
 import time
 import weakref
-from typing import TYPE_CHECKING, Callable
+from typing import Callable
 
 from .. import _proto as pb
+from .discovery import Discovery
 from .failure import Failure
-from .hedging import DELAY_S_MIN
+from .hedging import DELAY_S_MIN, Hedging
+from .loop import LoopThread
 from .members import Member
 from .methods import MEMBER_LIST
-
-if TYPE_CHECKING:
-    from .engine import Engine
+from .sender import Sender
 
 _log = logging.getLogger("keel")
 
@@ -45,10 +45,16 @@ class _Probing:
 
 
 class SilenceDetector:
-    def __init__(self, engine: Engine) -> None:
+    def __init__(
+        self, thread: LoopThread, sender: Sender, hedging: Hedging, discovery: Discovery
+    ) -> None:
         # The member that serves the watches, and the function that moves them.
         self.watched: tuple[Member, Callable[[], None]] | None = None
-        self._engine = engine
+        self._thread = thread
+        self._sender = sender
+        self._members = sender.members
+        self._hedging = hedging
+        self._discovery = discovery
         self._states: weakref.WeakKeyDictionary[Member, _Probing] = weakref.WeakKeyDictionary()
 
     def _state_of(self, member: Member) -> _Probing:
@@ -65,9 +71,7 @@ class SilenceDetector:
 
     def check(self, now: float) -> float:
         """Sends the probes that are due, and returns the time of the next check."""
-        return min(
-            (self._check(each, now) for each in self._engine.members.voters()), default=math.inf
-        )
+        return min((self._check(each, now) for each in self._members.voters()), default=math.inf)
 
     def _next_probe_at(self, member: Member, state: _Probing, now: float) -> float:
         late_at, state.late_call_at = state.late_call_at, _NEVER
@@ -80,7 +84,7 @@ class SilenceDetector:
 
     def _check(self, member: Member, now: float) -> float:
         state = self._state_of(member)
-        delay_s = self._engine.hedging.probe_delay_s(now)
+        delay_s = self._hedging.probe_delay_s(now)
         if member.is_silent and now >= state.sent_at + _PROBE_INTERVAL_S:
             self._probe(member, now)
         probe_at = self._next_probe_at(member, state, now)
@@ -91,7 +95,7 @@ class SilenceDetector:
         if not state.is_suspected:
             if now < probe_at:
                 return probe_at
-            if len(self._engine.members.voters()) < 2:
+            if len(self._members.voters()) < 2:
                 return now + _PROBE_INTERVAL_S  # There is nowhere to go.
             self._suspect(member, now, delay_s)
         self._probe(member, now)
@@ -111,12 +115,12 @@ class SilenceDetector:
         state.is_suspected, state.overtaken_at = True, None
         # This is fixed now, because the replies that wait for an election lengthen the delay.
         state.grace_s = delay_s / 2
-        upload_bytes = self._engine.connector.upload_bytes(member.address)
-        member.probed_at, member.busy_until = now, now + self._engine.hedging.upload_s(upload_bytes)
+        upload_bytes = self._sender.connector.upload_bytes(member.address)
+        member.probed_at, member.busy_until = now, now + self._hedging.upload_s(upload_bytes)
 
     def _probe_all(self, now: float, delay_s: float) -> None:
         # All of them become suspects, because a partition may have taken several members.
-        for member in self._engine.members.voters():
+        for member in self._members.voters():
             if not member.is_silent:
                 self._probe(member, now)
                 state = self._state_of(member)
@@ -130,11 +134,11 @@ class SilenceDetector:
         pause_s = min(TICK_S * (1 << min(state.failures, 8)), _PROBE_INTERVAL_S)
         if not state.is_running and (state.failures < 2 or now >= state.sent_at + pause_s):
             state.is_running, state.sent_at = True, now
-            self._engine.spawn(self._run_probe(member, state))
+            self._thread.spawn(self._run_probe(member, state))
 
     async def _run_probe(self, member: Member, state: _Probing) -> None:
         request = pb.MemberListRequest(linearizable=True)
-        reply = await self._engine.query(
+        reply = await self._sender.query(
             member, MEMBER_LIST, request, _PROBE_TIMEOUT_S, is_probe=True
         )
         now = time.monotonic()
@@ -146,15 +150,15 @@ class SilenceDetector:
                 self._probe(member, now)
             return
         state.failures, state.is_suspected = 0, False
-        limit_s = self._engine.hedging.probe_delay_s(now) + 2 * member.round_trip_s
+        limit_s = self._hedging.probe_delay_s(now) + 2 * member.round_trip_s
         if not isinstance(reply, Failure):
-            self._engine.hedging.note_reply(MEMBER_LIST, state.sent_at, now)
+            self._hedging.note_reply(MEMBER_LIST, state.sent_at, now)
         if member.is_silent:
             if now > state.sent_at + limit_s:
                 return
             _log.info("%s answers again", member.address)
             member.is_silent = False
-            self._engine.discovery.refresh()
+            self._discovery.refresh()
         for other in self._states.values():
             if other.is_suspected and other.overtaken_at is None:
                 other.overtaken_at = now
@@ -163,7 +167,7 @@ class SilenceDetector:
         if not member.is_silent:
             _log.info("%s is silent: using the other members", member.address)
             member.is_silent = True
-            self._engine.members.forget_leader(member)
-            self._engine.discovery.refresh()
+            self._members.forget_leader(member)
+            self._discovery.refresh()
         if self.watched is not None and self.watched[0] is member:
             self.watched[1]()

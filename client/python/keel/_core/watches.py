@@ -8,10 +8,11 @@ import copy
 import functools
 import threading
 import time
-from typing import TYPE_CHECKING
+from typing import Callable
 
 from .. import _proto as pb
 from .._errors import CompactedError, KeelError, PermissionDeniedError
+from .cluster import Cluster
 from .failure import Failure, Outcome
 from .hedging import stay_s
 from .home_cluster import HomeCluster
@@ -20,9 +21,6 @@ from .members import Member
 from .methods import WATCH
 from .transport import Stream
 from .waiting import ASYNCIO, Signal, backoff_s
-
-if TYPE_CHECKING:
-    from .engine import Engine
 
 # A watch whose reader is this far behind pauses, and continues when the reader has caught up.
 _BUFFER_BYTES_MAX = 16 << 20
@@ -94,8 +92,9 @@ class Subscription:
 
 
 class WatchStream:
-    def __init__(self, engine: Engine) -> None:
-        self._engine = engine
+    def __init__(self, cluster: Cluster, start_ticks: Callable[[], None]) -> None:
+        self._cluster = cluster
+        self._start_ticks = start_ticks
         self._subscriptions: set[Subscription] = set()
         self._is_running = False
         self._failures = self._refusals = 0
@@ -116,7 +115,7 @@ class WatchStream:
         self._create(subscription)
         if not self._is_running:
             self._is_running = True
-            self._engine.spawn(self._run())
+            self._cluster.thread.spawn(self._run())
 
     def resume(self, subscription: Subscription) -> None:
         if subscription.is_paused and subscription in self._subscriptions:
@@ -149,7 +148,7 @@ class WatchStream:
             if self._stream is stream and subscription in self._subscriptions:
                 self._create(subscription, subscription.early_start)
 
-        self._engine.loop.call_later(backoff_s(subscription.rejections), create)
+        self._cluster.thread.loop.call_later(backoff_s(subscription.rejections), create)
         subscription.rejections += 1
 
     def _cancel(self, subscription: Subscription) -> None:
@@ -165,17 +164,17 @@ class WatchStream:
         member = None
         while self._subscriptions:
             try:
-                await self._engine.prepare()
+                await self._cluster.prepare()
             except KeelError as error:
                 if is_unchecked_login(error):
-                    self._engine.last_failure = f"the login: {error}"
+                    self._cluster.last_failure = f"the login: {error}"
                     await asyncio.sleep(backoff_s(self._failures))
                     self._failures += 1
                     continue
                 self.fail_all(error)
             if not self._subscriptions:
                 break
-            member = self._engine.members.pick(time.monotonic(), member, wants_leader=False)
+            member = self._cluster.members.pick(time.monotonic(), member, wants_leader=False)
             await self._serve(member)
             # The first failure may concern only one member, so another one is tried at once.
             self._failures += 1
@@ -185,20 +184,20 @@ class WatchStream:
         self._failures = self._refusals = 0
 
     async def _serve(self, member: Member) -> None:
-        engine = self._engine
+        cluster = self._cluster
         # With "hasleader", a member without a leader ends the stream.
-        metadata = (*engine.login.metadata, ("hasleader", "true"))
-        connection = engine.connector.connect(member.address)
+        metadata = (*cluster.login.metadata, ("hasleader", "true"))
+        connection = cluster.connector.connect(member.address)
         self._ended = Signal()
         self._progress_requests = self._progress_replies = 0
         receive = functools.partial(self._receive, member)
-        stream = Stream(connection, WATCH, metadata, engine.post, receive, self._end)
+        stream = Stream(connection, WATCH, metadata, cluster.thread.post, receive, self._end)
         self._stream = stream
         for subscription in self._subscriptions:
             self._create(subscription)
         stays_until = time.monotonic() + stay_s(max(each.moves for each in self._subscriptions))
-        engine.silence.watched = member, lambda: self._move(stays_until)
-        engine.wake()
+        cluster.silence.watched = member, lambda: self._move(stays_until)
+        self._start_ticks()
         while not await ASYNCIO.wait(self._ended, _PROGRESS_INTERVAL_S):
             if self._by_id:
                 self._progress_requests += 1
@@ -206,10 +205,10 @@ class WatchStream:
         failure = self._failure
         if failure is None:
             return
-        engine.note_failure(member, connection, failure)
+        cluster.note_failure(member, connection, failure)
         is_lasting = failure.outcome is Outcome.REFUSED and failure.code != "RESOURCE_EXHAUSTED"
         if failure.outcome is Outcome.NEEDS_LOGIN:
-            is_lasting = not engine.login.note_refusal(metadata)
+            is_lasting = not cluster.login.note_refusal(metadata)
         if failure.outcome is not Outcome.NOT_DONE:
             self._refusals += failure.is_answer or failure.is_ambiguous
         if is_lasting or self._refusals >= _REFUSALS_MAX:
@@ -225,7 +224,7 @@ class WatchStream:
         if self._stream is not None:
             self._stream.close()
             self._stream, self._failure = None, failure
-            self._engine.silence.watched = None
+            self._cluster.silence.watched = None
             self._creating.clear()
             self._by_id.clear()
             self._ids.clear()
@@ -291,7 +290,7 @@ class WatchStream:
         reason = reply.cancel_reason.rpartition("desc = ")[2]
         failure = Failure("UNKNOWN", reason or "etcdserver: the watch was cancelled")
         if reply.created and "too many requests" in reason:
-            self._engine.last_failure = f"the creation of a watch: {reason}"
+            self._cluster.last_failure = f"the creation of a watch: {reason}"
             return self._create_later(subscription)
         if subscription.early_start and 0 < reply.compact_revision <= subscription.next_revision:
             self._cancel(subscription)

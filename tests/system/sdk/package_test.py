@@ -20,7 +20,7 @@ from tests.support.settings import BUILD, ROOT
 # The recipes come first, because they need an empty store.
 PAGES = ("docs/guides/recipes.md", "docs/tutorial/quick_start.md", "docs/reference/sdk.md", "docs/guides/live_config.md", "docs/guides/services.md")
 INCLUDE = re.compile(r"^#include .*\n", re.MULTILINE)
-MORE_INCLUDES = ("coroutines", "recipes", "live_config", "services")
+MORE_INCLUDES = ("coroutines", "recipes", "config", "services")
 ENDPOINT = '"127.0.0.1:2379"'
 
 CONSUMER = """cmake_minimum_required(VERSION 3.25)

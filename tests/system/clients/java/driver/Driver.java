@@ -19,7 +19,6 @@ import java.util.function.Function;
 import keel.client.Event;
 import keel.client.KeelClient;
 import keel.client.KeelClientBuilder;
-import keel.client.KeelException;
 import keel.client.Leadership;
 import keel.client.Lease;
 import keel.client.Listing;
@@ -27,6 +26,7 @@ import keel.client.Lock;
 import keel.client.Watch;
 import keel.client.WatchOptions;
 import keel.client.config.LiveConfig;
+import keel.client.errors.KeelException;
 import keel.client.services.Resolver;
 
 /** Turns lines of JSON into calls of the Java library. ../../README.md describes the protocol. */

@@ -62,7 +62,7 @@ final class Live {
     if (request.path("allow_empty").asBoolean()) {
       options.allowEmpty();
     }
-    loaded.complete(client.loadConfig(request.get("prefix").asText(), options));
+    loaded.complete(LiveConfig.load(client, request.get("prefix").asText(), options));
     return loaded.join();
   }
 
@@ -70,7 +70,7 @@ final class Live {
     var instance =
         new ServiceInstance(
             request.get("address").asText(), request.path("weight").asInt(1), labels(request));
-    return client.register(request.get("service").asText(), instance);
+    return Registration.start(client, request.get("service").asText(), instance);
   }
 
   static Resolver resolve(KeelClient client, JsonNode request) {
@@ -81,7 +81,7 @@ final class Live {
     if (request.has("cache_directory")) {
       options.cacheDirectory(Path.of(request.get("cache_directory").asText()));
     }
-    return client.resolve(request.get("service").asText(), options);
+    return Resolver.start(client, request.get("service").asText(), options);
   }
 
   static ObjectNode pick(Resolver resolver, JsonNode request) {

@@ -11,10 +11,10 @@ import java.util.Optional;
 import java.util.concurrent.CompletionException;
 import keel.client.Bounds;
 import keel.client.Expiry;
-import keel.client.KeelException;
 import keel.client.Key;
 import keel.client.KeyValue;
 import keel.client.Range;
+import keel.client.errors.KeelException;
 
 /** Converts between the JSON of the protocol and the types of the library. */
 final class Wire {

@@ -7,6 +7,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
+import keel.client.errors.KeelException;
 
 /**
  * The calls of a {@link KeelClient}, with futures instead of waiting. A future fails with the

@@ -1,5 +1,7 @@
 package keel.client;
 
+import keel.client.errors.KeelException;
+
 /**
  * The values that a counter may have after a change.
  *

@@ -9,6 +9,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import keel.client.errors.KeelException;
 import keel.client.internal.Dispatcher;
 import keel.client.internal.Request;
 import keel.client.internal.Time;

@@ -3,6 +3,7 @@ package keel.client;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import keel.client.internal.WatchStream;
 import keel.client.internal.etcdserverpb.RangeRequest;

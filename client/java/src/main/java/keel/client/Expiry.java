@@ -2,6 +2,7 @@ package keel.client;
 
 import java.time.Duration;
 import java.time.Instant;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import keel.client.internal.api.PutRequest;
 

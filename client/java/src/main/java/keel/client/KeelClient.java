@@ -8,13 +8,8 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
-import keel.client.config.ConfigOptions;
-import keel.client.config.LiveConfig;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
-import keel.client.services.Registration;
-import keel.client.services.Resolver;
-import keel.client.services.ResolverOptions;
-import keel.client.services.ServiceInstance;
 
 /**
  * A client of a Keel cluster, with blocking calls. {@link #async} has the same calls with futures.
@@ -400,51 +395,6 @@ public final class KeelClient implements AutoCloseable {
    */
   public Watch<KeyValue> observe(CharSequence election) {
     return LeaderSource.open(caller, election);
-  }
-
-  /** Like {@link #loadConfig(String, ConfigOptions)}, with the default options. */
-  public <T> LiveConfig<T> loadConfig(String prefix, Class<T> type) {
-    return loadConfig(prefix, ConfigOptions.of(type));
-  }
-
-  /**
-   * Loads the keys under a prefix that ends in {@code /} as an object, and follows their changes.
-   * If the cluster is unavailable for three seconds, or offers nothing acceptable, it takes the
-   * cache.
-   *
-   * @throws KeelException.Unavailable if the cluster is unavailable and there is no usable cache
-   * @throws KeelException.InvalidArgument if all versions are rejected; the message has the reason
-   */
-  public <T> LiveConfig<T> loadConfig(String prefix, ConfigOptions<T> options) {
-    return LiveConfig.load(this, prefix, options);
-  }
-
-  /** Like {@link #register(String, ServiceInstance)}, with the weight 1 and no labels. */
-  public Registration register(String service, String address) {
-    return register(service, new ServiceInstance(address));
-  }
-
-  /**
-   * Adds an instance to a service for as long as this process lives. If the cluster is unavailable
-   * for three seconds, the call returns, and the registration goes on in the background.
-   */
-  public Registration register(String service, ServiceInstance instance) {
-    return Registration.start(this, service, instance);
-  }
-
-  /** Like {@link #resolve(String, ResolverOptions)}, with the default options. */
-  public Resolver resolve(String service) {
-    return resolve(service, ResolverOptions.defaults());
-  }
-
-  /**
-   * Lists the instances of a service, and follows their changes. Keep the resolver for all calls.
-   *
-   * @throws KeelException.Unavailable if the cluster is unavailable for three seconds and there is
-   *     no usable cache
-   */
-  public Resolver resolve(String service, ResolverOptions options) {
-    return Resolver.start(this, service, options);
   }
 
   /**

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import keel.client.errors.KeelException;
 import keel.client.internal.Dispatcher;
 import keel.client.internal.Endpoint;
 import keel.client.internal.Settings;

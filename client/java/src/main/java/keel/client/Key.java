@@ -2,6 +2,7 @@ package keel.client;
 
 import com.google.protobuf.ByteString;
 import java.util.Objects;
+import keel.client.errors.KeelException;
 
 /**
  * A key of any bytes. Every method that takes a key as text also takes this class, and keeps its

@@ -2,6 +2,7 @@ package keel.client;
 
 import java.time.Instant;
 import java.util.Optional;
+import keel.client.errors.KeelException;
 
 /** A key with its value and its metadata, at one revision. It is immutable. */
 public final class KeyValue {

@@ -3,6 +3,7 @@ package keel.client;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
+import keel.client.errors.KeelException;
 import keel.client.internal.Dispatcher;
 import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;

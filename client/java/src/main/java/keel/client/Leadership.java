@@ -1,6 +1,7 @@
 package keel.client;
 
 import java.util.concurrent.CompletableFuture;
+import keel.client.errors.KeelException;
 
 /**
  * An election that this client has won: a lock with a value that others can read. Close it to

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import keel.client.errors.KeelException;
 import keel.client.internal.HomeCluster;
 import keel.client.internal.KeyMonitor;
 import keel.client.internal.Renewer;

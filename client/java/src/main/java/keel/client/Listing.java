@@ -7,6 +7,7 @@ import java.util.Spliterators;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
+import keel.client.errors.KeelException;
 
 /**
  * All keys of a range at one revision. An iteration fetches further pages as it needs them, so it

@@ -1,6 +1,7 @@
 package keel.client;
 
 import java.util.concurrent.CompletableFuture;
+import keel.client.errors.KeelException;
 
 /**
  * A lock that this client holds. It excludes all clients that use the same name, also those of

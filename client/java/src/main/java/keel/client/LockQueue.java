@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
+import keel.client.errors.KeelException;
 import keel.client.internal.Dispatcher;
 import keel.client.internal.Time;
 import keel.client.internal.etcdserverpb.RangeRequest;

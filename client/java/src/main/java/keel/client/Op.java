@@ -3,6 +3,7 @@ package keel.client;
 import com.google.protobuf.ByteString;
 import java.security.SecureRandom;
 import java.util.function.Function;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.AddRequest;
 import keel.client.internal.api.RequestOp;
 import keel.client.internal.etcdserverpb.DeleteRangeRequest;

@@ -7,6 +7,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import keel.client.errors.KeelException;
 
 /** The leases of a client that are neither lost nor revoked yet. It is thread-safe. */
 final class OpenLeases {

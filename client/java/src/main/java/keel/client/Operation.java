@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.function.Function;
 import java.util.function.Predicate;
+import keel.client.errors.KeelException;
 import keel.client.internal.Request;
 import keel.client.internal.Request.Kind;
 import keel.client.internal.Rpc;

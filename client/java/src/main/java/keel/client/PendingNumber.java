@@ -1,6 +1,7 @@
 package keel.client;
 
 import com.fasterxml.jackson.annotation.JsonValue;
+import keel.client.errors.KeelException;
 
 /**
  * A number that the cluster computes at the commit of a transaction, such as the value of a counter

@@ -7,6 +7,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BiConsumer;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.QueryRequest;
 
 /**

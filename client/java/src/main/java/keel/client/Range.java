@@ -2,6 +2,7 @@ package keel.client;
 
 import com.google.protobuf.ByteString;
 import java.util.Arrays;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
 /**

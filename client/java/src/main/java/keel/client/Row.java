@@ -1,5 +1,7 @@
 package keel.client;
 
+import keel.client.errors.KeelException;
+
 /**
  * A row that a query has found.
  *

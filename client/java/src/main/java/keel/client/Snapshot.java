@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
 import java.util.stream.Stream;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.Compare;
 import keel.client.internal.api.Compare.CompareTarget;
 import keel.client.internal.api.QueryCondition;

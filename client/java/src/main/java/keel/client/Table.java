@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.CreateTableRequest;
 import keel.client.internal.api.Index;
 import keel.client.internal.api.InsertRequest;

@@ -3,6 +3,7 @@ package keel.client;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import keel.client.errors.KeelException;
 import keel.client.internal.Request;
 import keel.client.internal.Request.Kind;
 import keel.client.internal.Rpc;

@@ -3,6 +3,7 @@ package keel.client;
 import com.google.protobuf.ByteString;
 import java.time.Duration;
 import java.util.Optional;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.RequestOp;
 import keel.client.internal.api.SettleRequest;
 import keel.client.internal.api.SettleRequest.Action;

@@ -7,6 +7,7 @@ import java.util.Optional;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;

@@ -2,6 +2,7 @@ package keel.client;
 
 import java.util.List;
 import java.util.Optional;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.ResponseOp;
 import keel.client.internal.api.ResponseOp.ResponseCase;
 import keel.client.internal.api.TxnResponse;

@@ -2,6 +2,7 @@ package keel.client;
 
 import java.util.HashMap;
 import java.util.Map;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.UpdateRequest;
 
 /**

@@ -11,6 +11,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.function.Function;
 import java.util.regex.Pattern;
+import keel.client.errors.KeelException;
 
 /** Encodes and decodes values by the rules that {@link Codec} describes. */
 final class Values {

@@ -12,6 +12,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;

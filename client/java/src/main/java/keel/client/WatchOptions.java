@@ -1,5 +1,7 @@
 package keel.client;
 
+import keel.client.errors.KeelException;
+
 /** Says where a watch begins, and what its events contain. It is immutable. */
 public final class WatchOptions {
   final long startRevision;

@@ -12,6 +12,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
+import keel.client.errors.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

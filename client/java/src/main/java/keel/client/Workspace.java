@@ -11,6 +11,7 @@ import java.util.NavigableMap;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.regex.Pattern;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.Compare;
 import keel.client.internal.api.InsertRequest;
 import keel.client.internal.api.PutRequest;

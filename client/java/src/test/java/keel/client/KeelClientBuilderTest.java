@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.util.List;
 import java.util.Map;
+import keel.client.errors.KeelException;
 import keel.client.internal.Settings;
 import org.junit.jupiter.api.Test;
 

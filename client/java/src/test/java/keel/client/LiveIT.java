@@ -12,7 +12,9 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import keel.client.config.ConfigOptions;
+import keel.client.config.LiveConfig;
 import keel.client.config.RawConfig;
+import keel.client.errors.KeelException;
 import keel.client.services.Resolver;
 import keel.client.services.ResolverOptions;
 import keel.client.services.ServiceInstance;
@@ -60,7 +62,7 @@ class LiveIT {
                 });
     try (var member = new RealMember(folder, "http");
         KeelClient keel = connect(member);
-        Resolver resolver = keel.resolve("s", options)) {
+        Resolver resolver = Resolver.start(keel, "s", options)) {
       announce(keel, "a");
       assertEquals(List.of("a"), calls.take());
       announce(keel, "b");
@@ -84,7 +86,7 @@ class LiveIT {
     }
     var first = new RealMember(folder, "http");
     try (KeelClient keel = connect(first);
-        Resolver resolver = keel.resolve("s")) {
+        Resolver resolver = Resolver.start(keel, "s")) {
       for (String address : List.of("a", "b")) {
         announce(keel, address);
         awaitAddress(resolver, address);
@@ -110,7 +112,7 @@ class LiveIT {
             .onChange(version -> versions.add(version.raw().text("n").orElseThrow()));
     try (var member = new RealMember(folder, "http");
         KeelClient keel = connect(member)) {
-      keel.loadConfig("c/", options);
+      LiveConfig.load(keel, "c/", options);
       long startNs = System.nanoTime();
       for (int i = 0; i < 20; i++) {
         keel.put("c/n", i);
@@ -134,7 +136,7 @@ class LiveIT {
       assertTrue(keel.unavailableFor().toSeconds() >= 3);
       try (var second = new RealMember(data, "http", URI.create(first.endpoint).getPort())) {
         connect(second).close();
-        assertEquals(List.of("a"), addresses(keel.resolve("s").instances()));
+        assertEquals(List.of("a"), addresses(Resolver.start(keel, "s").instances()));
         assertEquals(Duration.ZERO, keel.unavailableFor());
       }
     }

@@ -6,6 +6,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import keel.client.errors.KeelException;
 
 /** A keeld from the folder that KEEL_BIN names. */
 final class RealMember implements AutoCloseable {

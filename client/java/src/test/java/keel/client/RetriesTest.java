@@ -21,7 +21,9 @@ import java.util.concurrent.Phaser;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import keel.client.config.ConfigOptions;
+import keel.client.config.LiveConfig;
 import keel.client.config.RawConfig;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.ClaimRequest;
 import keel.client.internal.api.ClaimResponse;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
@@ -271,13 +273,16 @@ class RetriesTest {
   void aConfigMustNotContainItsOwnReports() {
     assertThrows(
         KeelException.InvalidArgument.class,
-        () -> keel.loadConfig("__keel/instances/", ConfigOptions.of(RawConfig.class).allowEmpty()));
+        () ->
+            LiveConfig.load(
+                keel, "__keel/instances/", ConfigOptions.of(RawConfig.class).allowEmpty()));
   }
 
   @Test
   void aConfigDoesNotTakeARefusedLoginForAMissingPermission() throws Exception {
     try (KeelClient user = member.builder().login("ann", "old").build()) {
-      var load = CompletableFuture.runAsync(() -> user.loadConfig("config/", RawConfig.class));
+      var load =
+          CompletableFuture.runAsync(() -> LiveConfig.load(user, "config/", RawConfig.class));
       member.next("Authenticate").reply(AuthenticateResponse.newBuilder().setToken("t").build());
       var read = member.next("Config");
       while (!ByteString.copyFrom(read.bytes()).toStringUtf8().contains("__keel/releases/")) {

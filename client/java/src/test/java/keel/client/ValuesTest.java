@@ -16,6 +16,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import keel.client.errors.KeelException;
 import org.junit.jupiter.api.Test;
 
 class ValuesTest {

@@ -3,7 +3,7 @@ package keel.spring;
 import java.net.InetAddress;
 import java.time.Duration;
 import java.util.Objects;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.boot.availability.AvailabilityChangeEvent;

@@ -9,8 +9,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
-import keel.client.KeelException;
 import keel.client.Range;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import keel.client.services.Resolver;
 import keel.client.services.ResolverOptions;
@@ -100,7 +100,7 @@ final class KeelDiscoveryClient implements DiscoveryClient {
       if (connection.settings().cacheDirectory() != null) {
         options.cacheDirectory(connection.settings().cacheDirectory());
       }
-      var created = new Entry(connection.client().resolve(service, options));
+      var created = new Entry(Resolver.start(connection.client(), service, options));
       entry = resolvers.computeIfAbsent(service, unused -> created);
       if (entry != created) {
         created.resolver.close();

@@ -30,7 +30,9 @@ final class KeelServiceRegistry implements ServiceRegistry<Registration> {
     var instance = new ServiceInstance(addressOf(registration), weight, labels);
     // The key has its new lease before the old one is revoked, so the instance never disappears.
     var old =
-        open.put(nameOf(registration), client.register(registration.getServiceId(), instance));
+        open.put(
+            nameOf(registration),
+            keel.client.services.Registration.start(client, registration.getServiceId(), instance));
     if (old != null) {
       old.close();
     }

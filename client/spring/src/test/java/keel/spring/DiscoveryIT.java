@@ -13,6 +13,7 @@ import java.util.stream.Stream;
 import keel.client.KeelClient;
 import keel.client.Range;
 import keel.client.internal.live.Json;
+import keel.client.services.Registration;
 import keel.client.services.ServiceInstance;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -173,9 +174,9 @@ class DiscoveryIT {
 
   private static void checkWeights(
       KeelClient client, DiscoveryClient discovery, LoadBalancerClient balancer) throws Exception {
-    var heavy = client.register("stock", new ServiceInstance("heavy:80", 3, Map.of()));
-    client.register("stock", new ServiceInstance("light:80", 1, Map.of()));
-    client.register("stock", new ServiceInstance("drained:80", 0, Map.of()));
+    var heavy = Registration.start(client, "stock", new ServiceInstance("heavy:80", 3, Map.of()));
+    Registration.start(client, "stock", new ServiceInstance("light:80", 1, Map.of()));
+    Registration.start(client, "stock", new ServiceInstance("drained:80", 0, Map.of()));
     assertEquals(
         List.of("heavy", "heavy", "heavy", "light"),
         Stream.generate(() -> balancer.choose("stock").getHost()).limit(4).sorted().toList());

@@ -13,7 +13,7 @@ import io.micrometer.observation.transport.SenderContext;
 import java.net.InetSocketAddress;
 import java.util.HexFormat;
 import keel.client.KeelClient;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.testing.KeelSandbox;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;

@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.FirstContact;
 
 /**

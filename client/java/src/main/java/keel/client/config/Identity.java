@@ -11,7 +11,7 @@ import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.CacheFile;
 import keel.client.internal.live.Json;
 

@@ -13,11 +13,11 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 import keel.client.Event;
 import keel.client.KeelClient;
-import keel.client.KeelException;
 import keel.client.Range;
 import keel.client.Watch;
 import keel.client.WatchOptions;
 import keel.client.config.Offers.Offer;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.CacheFile;
 import keel.client.internal.live.FirstContact;
 import keel.client.internal.live.Json;
@@ -34,7 +34,7 @@ import org.slf4j.LoggerFactory;
  * <pre>{@code
  * record Shop(String greeting, int limit) {}
  *
- * LiveConfig<Shop> config = keel.loadConfig("shop/", Shop.class);
+ * LiveConfig<Shop> config = LiveConfig.load(keel, "shop/", Shop.class);
  * Shop shop = config.current().value();  // Take it once for each request.
  * }</pre>
  *
@@ -94,7 +94,19 @@ public final class LiveConfig<T> implements AutoCloseable {
     judge = new Judge<>(prefix, options, worker);
   }
 
-  /** Does the same as {@link KeelClient#loadConfig(String, ConfigOptions)}. */
+  /** Like {@link #load(KeelClient, String, ConfigOptions)}, with the default options. */
+  public static <T> LiveConfig<T> load(KeelClient keel, String prefix, Class<T> type) {
+    return load(keel, prefix, ConfigOptions.of(type));
+  }
+
+  /**
+   * Loads the keys under a prefix that ends in {@code /} as an object, and follows their changes.
+   * If the cluster is unavailable for three seconds, or offers nothing acceptable, it takes the
+   * cache.
+   *
+   * @throws KeelException.Unavailable if the cluster is unavailable and there is no usable cache
+   * @throws KeelException.InvalidArgument if all versions are rejected; the message has the reason
+   */
   public static <T> LiveConfig<T> load(KeelClient keel, String prefix, ConfigOptions<T> options) {
     LiveConfig<T> config = prepare(keel, prefix, options);
     config.start();

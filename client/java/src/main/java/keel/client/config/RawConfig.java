@@ -11,9 +11,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.SortedMap;
 import java.util.TreeMap;
-import keel.client.KeelException;
 import keel.client.Key;
 import keel.client.KeyValue;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.CacheFile;
 
 /**

@@ -1,4 +1,5 @@
 /**
- * Config that changes while the program runs. Begin with {@link keel.client.KeelClient#loadConfig}.
+ * Config that changes while the program runs. Begin with {@link
+ * keel.client.config.LiveConfig#load}.
  */
 package keel.client.config;

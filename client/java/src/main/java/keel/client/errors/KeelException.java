@@ -1,4 +1,4 @@
-package keel.client;
+package keel.client.errors;
 
 import java.util.Optional;
 

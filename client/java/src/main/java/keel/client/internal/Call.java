@@ -5,7 +5,7 @@ import io.grpc.Status;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /**
  * One request with all its attempts. It picks a member, adds another one if the reply is late,

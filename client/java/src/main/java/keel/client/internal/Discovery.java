@@ -8,7 +8,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.MemberListResponse;
 import keel.client.internal.etcdserverpb.ResponseHeader;
 import keel.client.internal.etcdserverpb.StatusResponse;

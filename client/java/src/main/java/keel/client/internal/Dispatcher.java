@@ -13,7 +13,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

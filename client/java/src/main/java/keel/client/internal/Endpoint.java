@@ -5,7 +5,7 @@ import java.net.URISyntaxException;
 import java.util.Locale;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /** The address of a member. */
 public record Endpoint(String host, int port, boolean usesTls) {

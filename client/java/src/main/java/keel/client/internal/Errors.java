@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.function.Function;
 import javax.net.ssl.SSLException;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /** Turns the statuses of gRPC into the exceptions of the API, and into words. */
 final class Errors {

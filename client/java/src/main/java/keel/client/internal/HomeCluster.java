@@ -1,6 +1,6 @@
 package keel.client.internal;
 
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.ResponseHeader;
 
 /**

@@ -3,7 +3,7 @@ package keel.client.internal;
 import com.google.protobuf.ByteString;
 import java.util.List;
 import java.util.function.Consumer;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.RangeRequest;
 import keel.client.internal.etcdserverpb.RangeResponse;
 import keel.client.internal.etcdserverpb.WatchCreateRequest;

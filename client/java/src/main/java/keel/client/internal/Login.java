@@ -4,7 +4,7 @@ import io.grpc.Metadata;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.AuthenticateRequest;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
 

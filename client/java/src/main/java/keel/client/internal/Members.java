@@ -9,7 +9,7 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /** The members that the client knows, and the choice among them. */
 final class Members {

@@ -3,7 +3,7 @@ package keel.client.internal;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.LeaseKeepAliveRequest;
 import keel.client.internal.etcdserverpb.LeaseKeepAliveResponse;
 

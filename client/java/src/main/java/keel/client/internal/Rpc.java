@@ -10,7 +10,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.UncheckedIOException;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /**
  * The methods that the client calls. They carry bytes, so that the caller's thread encodes and

@@ -10,7 +10,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.api.CloseRequest;
 import keel.client.internal.api.OpenResponse;
 

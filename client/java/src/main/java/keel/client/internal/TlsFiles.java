@@ -13,7 +13,7 @@ import java.security.GeneralSecurityException;
 import java.security.cert.X509Certificate;
 import java.util.List;
 import javax.net.ssl.SSLException;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

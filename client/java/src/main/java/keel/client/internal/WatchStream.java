@@ -6,7 +6,7 @@ import io.grpc.Metadata;
 import io.grpc.Status;
 import java.util.ArrayList;
 import java.util.List;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.etcdserverpb.WatchCreateRequest;
 import keel.client.internal.etcdserverpb.WatchProgressRequest;
 import keel.client.internal.etcdserverpb.WatchRequest;

@@ -3,7 +3,7 @@ package keel.client.services;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.Optional;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.Json;
 
 /** The keys and values of services, which extend those of etcd's package naming/endpoints. */

@@ -1,7 +1,7 @@
 package keel.client.services;
 
 import keel.client.KeelClient;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.FirstContact;
 import keel.client.internal.live.KeptKey;
 import org.slf4j.Logger;
@@ -21,7 +21,15 @@ public final class Registration implements AutoCloseable {
     this.key = key;
   }
 
-  /** Does the same as {@link KeelClient#register(String, ServiceInstance)}. */
+  /** Like {@link #start(KeelClient, String, ServiceInstance)}, with the weight 1 and no labels. */
+  public static Registration start(KeelClient keel, String service, String address) {
+    return start(keel, service, new ServiceInstance(address));
+  }
+
+  /**
+   * Adds an instance to a service for as long as this process lives. If the cluster is unavailable
+   * for three seconds, the call returns, and the registration goes on in the background.
+   */
   public static Registration start(KeelClient keel, String service, ServiceInstance instance) {
     String name = Layout.prefixOf(service) + instance.address();
     boolean isReachable = isReachable(keel, name);

@@ -15,13 +15,13 @@ import java.util.TreeMap;
 import java.util.function.Consumer;
 import keel.client.Event;
 import keel.client.KeelClient;
-import keel.client.KeelException;
 import keel.client.KeyValue;
 import keel.client.Listing;
 import keel.client.Page;
 import keel.client.Range;
 import keel.client.Watch;
 import keel.client.WatchOptions;
+import keel.client.errors.KeelException;
 import keel.client.internal.Time;
 import keel.client.internal.live.CacheFile;
 import keel.client.internal.live.FirstContact;
@@ -36,7 +36,7 @@ import org.slf4j.LoggerFactory;
  * the cluster. It is thread-safe, and ends when it or its client is closed.
  *
  * <pre>{@code
- * Resolver orders = keel.resolve("orders");
+ * Resolver orders = Resolver.start(keel, "orders");
  * String address = orders.pick().orElseThrow().address();
  * }</pre>
  */
@@ -86,7 +86,17 @@ public final class Resolver implements AutoCloseable {
     notifier = new Worker("the callback of the service " + service);
   }
 
-  /** Does the same as {@link KeelClient#resolve(String, ResolverOptions)}. */
+  /** Like {@link #start(KeelClient, String, ResolverOptions)}, with the default options. */
+  public static Resolver start(KeelClient keel, String service) {
+    return start(keel, service, ResolverOptions.defaults());
+  }
+
+  /**
+   * Lists the instances of a service, and follows their changes. Keep the resolver for all calls.
+   *
+   * @throws KeelException.Unavailable if the cluster is unavailable for three seconds and there is
+   *     no usable cache
+   */
   public static Resolver start(KeelClient keel, String service, ResolverOptions options) {
     var resolver = new Resolver(keel, service, options);
     resolver.findFirstList();

@@ -1,7 +1,7 @@
 package keel.client.services;
 
 import java.util.Map;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /**
  * One instance of a service.

@@ -1,5 +1,5 @@
 /**
- * Service discovery. Begin with {@link keel.client.KeelClient#register} and {@link
- * keel.client.KeelClient#resolve}.
+ * Service discovery. Begin with {@link keel.client.services.Registration#start} and {@link
+ * keel.client.services.Resolver#start}.
  */
 package keel.client.services;

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.stream.IntStream;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import keel.client.internal.live.Json;
 import org.junit.jupiter.api.Test;
 

@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 

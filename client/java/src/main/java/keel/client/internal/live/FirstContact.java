@@ -2,7 +2,7 @@ package keel.client.internal.live;
 
 import java.time.Duration;
 import keel.client.KeelClient;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 
 /** Decides at the start of a config, a registration or a resolver whether the cluster is there. */
 public final class FirstContact {

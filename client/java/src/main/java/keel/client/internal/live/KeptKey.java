@@ -9,11 +9,11 @@ import java.util.function.LongFunction;
 import keel.client.Event;
 import keel.client.Expiry;
 import keel.client.KeelClient;
-import keel.client.KeelException;
 import keel.client.Lease;
 import keel.client.Range;
 import keel.client.Watch;
 import keel.client.WatchOptions;
+import keel.client.errors.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

@@ -3,7 +3,7 @@ package keel.client.internal.live;
 import java.time.Duration;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import keel.client.KeelException;
+import keel.client.errors.KeelException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 

@@ -12,6 +12,8 @@ from tests.support.settings import ROOT
 def complaints_about(sources):
     yield from structure.check_folder_sizes(sources)
     yield from structure.check_folder_cycles(sources)
+    yield from structure.check_python_cycles(sources)
+    yield from structure.check_java_cycles(sources)
     for file in sources.values():
         if file.is_cpp:
             yield from layers.check_arrows(file)

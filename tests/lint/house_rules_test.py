@@ -36,6 +36,25 @@ def test_folders_must_not_include_each_other():
     assert "include each other" in found
 
 
+def test_python_modules_must_not_import_each_other():
+    tree = {"client/python/keel/__init__.py": "from ._a import A\n", "client/python/keel/_a.py": "from ._core import b\n",
+            "client/python/keel/_core/b.py": "import os\nfrom .. import _c\n", "client/python/keel/_c.py": ""}
+    assert complaints(tree) == {}
+    for text in ("from ._a import A\n", "from . import A\n", "import keel._core.b\n", "def f():\n    from keel import _a\n",
+                 "if TYPE_CHECKING:\n    from ._core.b import B\n"):
+        found, = complaints({**tree, "client/python/keel/_c.py": text}).values()
+        assert "import each other" in found
+
+
+def test_java_packages_must_not_import_each_other():
+    folder = "client/java/src/main/java/keel/client"
+    tree = {f"{folder}/A.java": "import keel.client.internal.B;\n", f"{folder}/internal/B.java": "/** {@link keel.client.A} */\n"}
+    assert complaints(tree) == {}
+    for text in ("import keel.client.A;\n", "import keel.client.*;\n", "import static keel.client.A.b;\n", "class B { keel.client.A a; }\n"):
+        found, = complaints({**tree, f"{folder}/internal/B.java": text}).values()
+        assert "import each other" in found
+
+
 def test_a_class_has_at_most_thirty_fields():
     fields = "".join(f"  int a{n}_;\n  Map<A, B> b{n}_ = {{1}};\n  std::function<void(int)> c{n}_{{}};\n" for n in range(10))
     methods = "  A() : a0_{1} {}\n  int Get() { return a0_; }\n  struct Inner { int x_; };\n"

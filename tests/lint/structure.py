@@ -1,5 +1,6 @@
-"""Checks that the tree shows its design: folders and classes stay small, and includes between folders point one way."""
+"""Checks that the tree shows its design: folders and classes stay small, and includes and imports point one way."""
 
+import ast
 import collections
 import graphlib
 import posixpath
@@ -15,6 +16,11 @@ CLASS_FIELDS_MAX = 30
 LARGE_CLASSES = {
     ("raft/raft.h", "Raft"): 50,  # the state of the Raft paper, whose rules each read most of it
 }
+
+PYTHON_LIBRARY = "client/python/keel/"
+JAVA_LIBRARIES = ("client/java/src/main/java/", "client/spring/src/main/java/")
+# The package in an import or in a qualified name.
+JAVA_PACKAGE = re.compile(r"(?<![\w.])(keel(?:\.[a-z]\w*)+)\.[A-Z*]")
 
 CLASS = re.compile(r"\b(?:class|struct)\s+(?:\[\[\w+\]\]\s+)?((?:\w+::)*\w+)[^()]*$")
 # Google's style ends the fields of a class with an underscore. Plain structs, such as options, hold no state of their own.
@@ -34,20 +40,57 @@ def check_folder_sizes(sources):
             yield Complaint(paths[0], 1, f"{folder}/ has {len(paths)} files of C++, but the limit is {FOLDER_FILES_MAX}: split it by subject")
 
 
+def check_cycles(uses, problem):
+    """For each part, `uses` has the parts that it uses, each with the path and the line of an example."""
+    try:
+        graphlib.TopologicalSorter(uses).prepare()
+    except graphlib.CycleError as error:
+        cycle = error.args[1][::-1]
+        yield Complaint(*uses[cycle[0]][cycle[1]], f"{problem}: {' -> '.join(cycle)}: move the shared code to the lower one")
+
+
 def check_folder_cycles(sources):
     """The table of layers orders the large folders. This rule also holds for the folders inside them."""
-    includes = collections.defaultdict(dict)  # for each folder, the folders that it includes, each with an example
+    includes = collections.defaultdict(dict)
     for source in filter(is_product, sources.values()):
         folder = posixpath.dirname(source.path)
         for number, _, name in layers.includes_of(source):
             if name in sources and posixpath.dirname(name) != folder:
                 includes[folder].setdefault(posixpath.dirname(name), (source.path, number))
-    try:
-        graphlib.TopologicalSorter(includes).prepare()
-    except graphlib.CycleError as error:
-        cycle = error.args[1][::-1]
-        yield Complaint(*includes[cycle[0]][cycle[1]],
-                        f"these folders include each other: {' -> '.join(cycle)}: move the shared code to the lower one")
+    return check_cycles(includes, "these folders include each other")
+
+
+def python_imports_of(source, modules):
+    """Yields the line and the module of each import, also of those in functions and under TYPE_CHECKING."""
+    package = source.path.removeprefix("client/python/").split("/")[:-1]
+    for node in ast.walk(ast.parse(source.text)):
+        if isinstance(node, ast.Import):
+            yield from ((node.lineno, alias.name) for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            parents = package[:len(package) + 1 - node.level] if node.level else []
+            origin = ".".join(parents + ([node.module] if node.module else []))
+            for alias in node.names:
+                yield node.lineno, f"{origin}.{alias.name}" if f"{origin}.{alias.name}" in modules else origin
+
+
+def check_python_cycles(sources):
+    modules = {path.removeprefix("client/python/").removesuffix(".py").removesuffix("/__init__").replace("/", "."): source
+               for path, source in sources.items() if path.startswith(PYTHON_LIBRARY) and source.suffix == ".py"}
+    imports = {name: {module: (source.path, number) for number, module in python_imports_of(source, modules)}
+               for name, source in modules.items()}
+    return check_cycles(imports, "these modules import each other")
+
+
+def check_java_cycles(sources):
+    imports = collections.defaultdict(dict)
+    for source in sources.values():
+        if source.path.startswith(JAVA_LIBRARIES):
+            package = posixpath.dirname(source.path).partition("/main/java/")[2].replace("/", ".")
+            # Java has the same comments and literals as C++.
+            for number, line in enumerate(source.code_lines, start=1):
+                for other in set(JAVA_PACKAGE.findall(line)) - {package}:
+                    imports[package].setdefault(other, (source.path, number))
+    return check_cycles(imports, "these packages import each other")
 
 
 def classes_of(source):

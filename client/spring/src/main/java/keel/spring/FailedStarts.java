@@ -39,18 +39,40 @@ final class FailedStarts {
     }
   }
 
-  synchronized void add(ConfigVersion<?> version, String reason) {
+  /** The address is that of the version if the start has failed at a port in use, or else null. */
+  synchronized void add(ConfigVersion<?> version, String reason, String busyAddress) {
     byVersion
         .putObject(version.version())
         .put("reason", reason)
-        .put("candidate", version.isCandidate());
-    file.write(byVersion.toString().getBytes(UTF_8));
+        .put("candidate", version.isCandidate())
+        .put("busyAddress", busyAddress);
+    save();
+  }
+
+  /** Forgets the starts that have found this address in use, and returns whether there were any. */
+  synchronized boolean forgetBusyAddress(String address) {
+    boolean hasForgotten =
+        byVersion
+            .properties()
+            .removeIf(note -> address.equals(note.getValue().path("busyAddress").textValue()));
+    if (hasForgotten) {
+      save();
+    }
+    return hasForgotten;
   }
 
   synchronized void clear() {
     if (!byVersion.isEmpty()) {
       byVersion.removeAll();
+      save();
+    }
+  }
+
+  private void save() {
+    if (byVersion.isEmpty()) {
       file.delete();
+    } else {
+      file.write(byVersion.toString().getBytes(UTF_8));
     }
   }
 }

@@ -137,8 +137,12 @@ final class KeelImport {
   }
 
   /** Makes the next start reject the running version, if it can take another one. */
-  void noteFailedStart(String reason) {
-    failedStarts.add(live != null ? live.current() : previewed, reason);
+  void noteFailedStart(Throwable error) {
+    ConfigVersion<RawConfig> version = live != null ? live.current() : previewed;
+    failedStarts.add(
+        version,
+        "the last start failed: " + Problem.describeFailure(error),
+        Problem.isPortInUse(error) ? parse(version.raw()).describeAddress() : null);
   }
 
   void close() {
@@ -156,7 +160,11 @@ final class KeelImport {
       try {
         ConfigVersion<RawConfig> other =
             LiveConfig.prepare(keel, resource.prefix, options).current();
-        // An optional import must not lose its promoted keys only because a port was in use.
+        // A version is not to blame for a port in use if the other one would take the same port.
+        if (failedStarts.forgetBusyAddress(parse(other.raw()).describeAddress())) {
+          return avoidFailedVersions(keel, options);
+        }
+        // An optional import must not lose its promoted keys only because a database was down.
         if (!other.raw().names().isEmpty() || failedStarts.hasCandidate()) {
           return other;
         }

@@ -32,6 +32,13 @@ record Problem(String reason, String value) {
     return NestedExceptionUtils.getMostSpecificCause(error).getClass().getSimpleName() + bean;
   }
 
+  // In Spring Boot 4, an application without a web server lacks the class of this exception.
+  static boolean isPortInUse(Throwable error) {
+    return error != null
+        && (error.getClass().getSimpleName().equals("PortInUseException")
+            || isPortInUse(error.getCause()));
+  }
+
   @Override
   public String toString() {
     return reason;

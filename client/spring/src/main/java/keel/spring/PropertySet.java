@@ -4,6 +4,7 @@ import java.util.HashSet;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.TreeMap;
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
 
 /**
@@ -30,6 +31,15 @@ record PropertySet(Map<String, Object> values, Map<ConfigurationPropertyName, St
     texts.removeIf(name -> Objects.equals(json.get(name), other.json.get(name)));
     texts.forEach(name -> names.add(name.toString()));
     return names;
+  }
+
+  /**
+   * Returns a text that is equal for two sets if their web servers listen at the same addresses.
+   */
+  String describeAddress() {
+    var settings = new TreeMap<>(values);
+    settings.keySet().removeIf(name -> !name.matches("(management\\.)?server\\.(address|port)"));
+    return settings.toString();
   }
 
   boolean hasKeysUnder(ConfigurationPropertyName prefix) {

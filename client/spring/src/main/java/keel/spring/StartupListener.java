@@ -33,8 +33,7 @@ public final class StartupListener implements ApplicationListener<SpringApplicat
         environment.getPropertySources().addLast(new MapPropertySource("keelDefaults", DEFAULTS));
       }
     } else if (event instanceof ApplicationFailedEvent failed && environment != null) {
-      String reason = "the last start failed: " + Problem.describeFailure(failed.getException());
-      KeelImport.findAll(environment).forEach(each -> each.noteFailedStart(reason));
+      KeelImport.findAll(environment).forEach(each -> each.noteFailedStart(failed.getException()));
     }
   }
 }

@@ -7,6 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicReference;
@@ -20,8 +22,11 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.beans.factory.BeanCreationException;
 import org.springframework.boot.ApplicationRunner;
+import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
+import org.springframework.boot.autoconfigure.web.servlet.ServletWebServerFactoryAutoConfiguration;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
 import org.springframework.boot.availability.ReadinessState;
+import org.springframework.context.ApplicationContextException;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
@@ -54,6 +59,28 @@ class StartIT {
     ApplicationRunner runner(ConfigurableApplicationContext context) {
       CONTEXT.set(context);
       return RUNNER.get();
+    }
+  }
+
+  @Import(Shop.class)
+  @ImportAutoConfiguration(ServletWebServerFactoryAutoConfiguration.class)
+  static class WithServer {}
+
+  /** Fails one start, because another program has the port. PORT in the keys stands for it. */
+  private void failAtPortInUse(String prefix, String cached, String promoted) throws IOException {
+    try (var other = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+      String port = "" + other.getLocalPort();
+      member.write(prefix, "greeting=old", cached.replace("PORT", port));
+      run(member, "keel:" + prefix).close();
+      member.write(prefix, "greeting=new", promoted.replace("PORT", port));
+      String[] server = {
+        "spring.main.web-application-type=servlet",
+        "server.address=127.0.0.1",
+        "server.port=" + port
+      };
+      assertThrows(
+          ApplicationContextException.class,
+          () -> run(WithServer.class, member, "keel:" + prefix, server));
     }
   }
 
@@ -165,6 +192,24 @@ class StartIT {
     assertThrows(IllegalStateException.class, () -> runWith("optional:keel:j/", failing));
     try (var app = run(member, "optional:keel:j/")) {
       assertEquals("hello [] null", greet(app));
+    }
+  }
+
+  @Test
+  void aPortInUseDoesNotBringBackAnOlderVersion() throws IOException {
+    for (String setting : List.of("unrelated=1", "server/port=PORT")) {
+      failAtPortInUse("l/", setting, setting);
+      try (var app = run(member, "keel:l/")) {
+        assertEquals("new [] null", greet(app), setting);
+      }
+    }
+  }
+
+  @Test
+  void aVersionThatMovesToAPortInUseFailsOnlyOneStart() throws IOException {
+    failAtPortInUse("m/", "server/port=0", "server/port=PORT");
+    try (var app = run(member, "keel:m/")) {
+      assertEquals("old [] null", greet(app));
     }
   }
 

@@ -1,13 +1,15 @@
 """Tests live config and services with missing permissions and a refused certificate."""
 
+import os
+
 import pytest
 
 from tests.support.cluster import CHEAP_PASSWORDS
 from tests.support.tls_cluster import TlsCluster
 from tests.system.clients.direct import Gateway, key_range
-from tests.system.clients.drivers import CallError, fails, for_each
-from tests.system.clients.live.caches import fill_cache
-from tests.system.clients.live.configs import ONE, THREE, TWO, await_report, with_config
+from tests.system.clients.drivers import ENVIRONMENT, CallError, Driver, fails, for_each
+from tests.system.clients.live.caches import files_of, fill_cache
+from tests.system.clients.live.configs import BAD, ONE, REASON, THREE, TWO, await_report, refusal_of, with_config
 from tests.system.clients.live.handles import LiveConfig, Resolver, addresses_of
 from tests.system.clients.live.layout import Prefix
 from tests.system.clients.live.releases import CANDIDATE, EVERYONE
@@ -111,3 +113,21 @@ def test_a_refused_certificate_does_not_lead_to_the_cache(cluster, drivers):
             LiveConfig(client, keys, cache_directory=str(folder))
 
     for_each(drivers, run)
+
+
+@pytest.mark.languages("java")
+@pytest.mark.cluster(nodes=1)
+@pytest.mark.usefixtures("root")
+def test_java_as_a_user_without_a_name_trusts_only_its_own_cache(cluster, library):
+    java, endpoint, folder = library("java"), cluster.members[0].endpoint, cluster.directory / "cache"
+    keys = with_config(Gateway(endpoint), "app/", ONE)
+    command = ["unshare", "--user", "--map-user=54321", *java.command("driver")]
+    with Driver(java, "java", command, ENVIRONMENT) as driver, driver.connect(endpoint) as client:
+        fill_cache(client, keys, ONE, folder)
+        keys.apply(BAD)
+        with LiveConfig(client, keys, cache_directory=str(folder)) as live:
+            assert live.first["from_cache"]
+        for path in files_of(folder):
+            path.chmod(0o644)
+            os.chown(path, 54322, -1)
+        assert REASON in refusal_of(client, keys, cache_directory=str(folder))

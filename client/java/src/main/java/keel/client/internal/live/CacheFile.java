@@ -151,13 +151,17 @@ public final class CacheFile {
       throw new IOException("it is not a regular file");
     }
     String owner = file.owner().getName();
-    // In a container the user may have no name.
-    String user = ProcessHandle.current().info().user().orElse(owner);
-    if (!(owner.equals(user) || owner.equals("root"))
+    if (!(owner.equals("root") || owner.equals(findUser()))
         || file.permissions().contains(PosixFilePermission.GROUP_WRITE)
         || file.permissions().contains(PosixFilePermission.OTHERS_WRITE)) {
       throw new IOException("other users may write it");
     }
+  }
+
+  // In a container the user may have no name. Java then gives the owners of files as numbers.
+  private static String findUser() throws IOException {
+    Optional<String> name = ProcessHandle.current().info().user();
+    return name.isPresent() ? name.get() : Files.getOwner(Path.of("/proc/self")).getName();
   }
 
   private boolean hasPermissions() {

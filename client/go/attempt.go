@@ -55,11 +55,12 @@ var (
 	methodGrant  = method{path: "/etcdserverpb.Lease/LeaseGrant", effect: idempotent}
 	methodRevoke = method{path: "/etcdserverpb.Lease/LeaseRevoke", effect: idempotent}
 	// This is a stream in both directions. With one message of each, it works like a unary call.
-	methodKeepAlive = method{path: "/etcdserverpb.Lease/LeaseKeepAlive"}
-	methodLogin     = method{path: "/etcdserverpb.Auth/Authenticate"}
-	methodStatus    = method{path: "/etcdserverpb.Maintenance/Status", isLong: true}
-	methodMembers   = method{path: "/etcdserverpb.Cluster/MemberList", isLong: true}
-	methodProbe     = method{path: "/etcdserverpb.Cluster/MemberList"}
+	methodKeepAlive  = method{path: "/etcdserverpb.Lease/LeaseKeepAlive"}
+	methodLogin      = method{path: "/etcdserverpb.Auth/Authenticate"}
+	methodAuthStatus = method{path: "/etcdserverpb.Auth/AuthStatus", isLong: true}
+	methodStatus     = method{path: "/etcdserverpb.Maintenance/Status", isLong: true}
+	methodMembers    = method{path: "/etcdserverpb.Cluster/MemberList", isLong: true}
+	methodProbe      = method{path: "/etcdserverpb.Cluster/MemberList"}
 	// A repetition leaves an unused session behind. That is harmless, but too much for a hedge.
 	methodOpenSession  = method{path: "/keel.api.Session/Open", isLong: true}
 	methodCloseSession = method{path: "/keel.api.Session/Close", effect: writes}
@@ -93,7 +94,7 @@ func (a *attempt) blamesMember() bool {
 // send makes one attempt.
 func (c *Client) send(ctx context.Context, to *member, m method, request []byte, t *ticket) *attempt {
 	a := &attempt{member: to}
-	if m != methodLogin {
+	if m != methodLogin && m != methodAuthStatus {
 		a.token = c.login.token.Load()
 	}
 	ctx = metadata.AppendToOutgoingContext(ctx, t.appendTo(appendToken(make([]string, 0, 12), a.token))...)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +40,11 @@ type fakeMember struct {
 	listed    []string
 	clusterID uint64
 	leads     bool
+	// successor is the member that has taken over the address.
+	successor atomic.Pointer[fakeMember]
+	// A member that needs a login refuses every token, and counts those that it gets.
+	needsLogin             bool
+	tokens, identityChecks atomic.Int64
 
 	mu       sync.Mutex
 	sessions int64
@@ -62,12 +68,22 @@ func (f *fakeMember) seenTickets() string {
 }
 
 func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
+	if successor := f.successor.Load(); successor != nil {
+		return successor.serve(nil, stream)
+	}
 	var request []byte
 	if err := stream.RecvMsg(&request); err != nil {
 		return err
 	}
+	f.tokens.Add(int64(len(metadata.ValueFromIncomingContext(stream.Context(), "token"))))
+	path, _ := grpc.MethodFromServerStream(stream)
+	if path == "/etcdserverpb.Auth/AuthStatus" {
+		f.identityChecks.Add(1)
+	} else if f.needsLogin {
+		return errOldToken
+	}
 	header := &pb.ResponseHeader{ClusterId: f.clusterID, MemberId: 1, Revision: 1}
-	switch path, _ := grpc.MethodFromServerStream(stream); path {
+	switch path {
 	case methodOpenSession.path:
 		f.mu.Lock()
 		defer f.mu.Unlock()

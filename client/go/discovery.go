@@ -90,10 +90,31 @@ func (d *discovery) takeRequest(m *member) bool {
 	return true
 }
 
+// identifyWithoutToken asks for the cluster of an advertised address with a request that needs no
+// login. It reports whether the address may get the token.
+func (d *discovery) identifyWithoutToken(m *member) bool {
+	var reply pb.AuthStatusResponse
+	if a := d.client.ask(m, methodAuthStatus, &pb.AuthStatusRequest{}, &reply); a.err != nil {
+		// etcd may refuse this request, and can then be identified only with the token.
+		return a.outcome == final || a.outcome == refused || a.outcome == tokenRefused
+	}
+	p := &d.client.pool
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.identify(m, reply.Header)
+}
+
 func (d *discovery) askStatus(m *member) {
+	if d.client.config.User != "" && !d.client.pool.isVerified(m) && !d.identifyWithoutToken(m) {
+		return
+	}
 	var status pb.StatusResponse
 	a := d.client.ask(m, methodStatus, &pb.StatusRequest{}, &status)
 	if a.outcome == unreachable {
+		return
+	}
+	// The address may have passed to another cluster, which refuses every token.
+	if a.outcome == tokenRefused && !m.isSeed && !d.identifyWithoutToken(m) {
 		return
 	}
 	if a.err == nil {
@@ -114,8 +135,7 @@ func (d *discovery) onStatus(m *member, status *pb.StatusResponse, took time.Dur
 	p := &d.client.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m.isVerified = m.isVerified || status.Header.GetClusterId() == m.listedBy
-	if !m.isVerified {
+	if !p.identify(m, status.Header) {
 		return
 	}
 	m.isLearner, m.leaderlessAt = status.IsLearner, time.Time{}
@@ -137,10 +157,8 @@ func (d *discovery) onStatus(m *member, status *pb.StatusResponse, took time.Dur
 // onList adds the listed members. If the list is current, it also removes those that have left.
 func (d *discovery) onList(from *member, list *pb.MemberListResponse, isCurrent bool) {
 	p := &d.client.pool
-	cluster := list.Header.GetClusterId()
 	p.mu.Lock()
-	from.isVerified = from.isVerified || cluster == from.listedBy
-	if !from.isVerified || d.client.tasks.isClosed() {
+	if !p.identify(from, list.Header) || d.client.tasks.isClosed() {
 		p.mu.Unlock()
 		return
 	}
@@ -157,7 +175,6 @@ func (d *discovery) onList(from *member, list *pb.MemberListResponse, isCurrent 
 			continue
 		}
 		if m, err := d.client.dialer.newMember(address); err == nil {
-			m.listedBy = cluster
 			members = append(members, m)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 )
 
@@ -31,10 +32,9 @@ type member struct {
 
 	// The mutex of the pool guards the other fields.
 
-	// An address from a member list gets calls only after it has answered from the same cluster.
+	// An address from a member list gets calls only while it answers from the cluster of the seeds.
 	// Behind a NAT, it may lead nowhere, or to another cluster.
 	isVerified bool
-	listedBy   uint64 // the id of the cluster that has listed the address
 	isLearner  bool
 	isSilent   bool
 	failures   int
@@ -75,6 +75,7 @@ type pool struct {
 	members    []*member // replaced, never changed
 	leader     *member
 	leaderTerm uint64
+	clusterID  uint64 // as a seed has last named it
 	turn       int
 	// hasWorked is set when any member has answered. Until then, the settings may be wrong.
 	hasWorked bool
@@ -97,6 +98,19 @@ func (p *pool) voters() []*member {
 func (p *pool) isVerified(m *member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return m.isVerified
+}
+
+// identify notes the cluster from which a member has answered, and reports whether that is the
+// client's cluster. The caller holds the mutex.
+func (p *pool) identify(m *member, header *pb.ResponseHeader) bool {
+	if m.isSeed {
+		p.clusterID = header.GetClusterId()
+	}
+	m.isVerified = header.GetClusterId() == p.clusterID
+	if !m.isVerified {
+		p.forgetLeader(m)
+	}
 	return m.isVerified
 }
 

@@ -14,6 +14,7 @@ from keel._core.leases import LeaseKeeper
 from keel._core.session import Session
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import Cluster
+from tests.support.proxy import Proxy
 
 pytestmark = pytest.mark.usefixtures("client")
 
@@ -155,6 +156,24 @@ def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, memb
 
             wait_for("both addresses are asked", lambda: has_alias() and sent_to_stranger())
         assert set(sent_to_stranger()) == {()}
+
+
+def test_an_address_that_passes_to_a_cluster_with_logins_is_left(keeld):
+    def count_voters():
+        engine.post(engine.cluster.discovery.refresh)
+        return len(engine.cluster.members.voters())
+
+    with Cluster(keeld, 1, extra=["--bcrypt-cost=4"]) as stranger:
+        for command in "user add root:pw", "user grant-role root root", "auth enable":
+            stranger.etcdctl(*command.split())
+        with Cluster(keeld, 1, starts=False) as cluster, Proxy(cluster) as proxy:
+            cluster.start(advertise_client_urls=f"http://{proxy.endpoint}")
+            with keel.Client(cluster.members[0].endpoint) as client:
+                engine = client._store.engine
+                wait_for("the address is used", lambda: count_voters() == 2)
+                proxy.switch_to(stranger)
+                wait_for("the address is left", lambda: count_voters() == 1)
+                client.put("a", 1)
 
 
 def test_a_login_that_is_refused_unchecked_is_no_outage(keeld):

@@ -108,18 +108,19 @@ class Discovery:
         finally:
             self._querying.remove(member)
 
-    async def _may_get_token(self, member: Member) -> bool:
-        """Tries to learn the cluster of an advertised address without showing it the token."""
+    async def _identify_without_token(self, member: Member) -> bool:
+        """Asks an advertised address for its cluster. Returns whether it may get the token."""
         reply = await self._sender.query(
             member, AUTH_STATUS, pb.StatusRequest(), _QUERY_TIMEOUT_S, sends_token=False
         )
         if isinstance(reply, Failure):
             return reply.is_answer  # This server can be identified only with the token.
-        return reply.header.cluster_id == self._members.cluster_id
+        self._members.identify(member, reply.header.cluster_id, reply.header.member_id)
+        return self._members.belongs(member)
 
     async def _query(self, member: Member) -> None:
         is_stranger = self._settings.user and not self._members.belongs(member)
-        if is_stranger and not await self._may_get_token(member):
+        if is_stranger and not await self._identify_without_token(member):
             return
         began = time.monotonic()
         timeout_s = _QUERY_TIMEOUT_S
@@ -134,6 +135,9 @@ class Discovery:
                 # Some versions of etcd tell only root their status.
                 self._is_status_refused = True
                 await self._list(member)
+            elif status.outcome is Outcome.NEEDS_LOGIN and not member.is_seed:
+                # The address may have passed to another cluster, which refuses every token.
+                await self._identify_without_token(member)
             return
         took_s = time.monotonic() - began
         member.round_trip_s = min(member.round_trip_s or took_s, took_s)

@@ -20,6 +20,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 import keel.client.internal.api.OpenResponse;
 import keel.client.internal.etcdserverpb.StatusResponse;
 
@@ -28,9 +29,15 @@ final class FakeMember implements AutoCloseable {
   private final Map<String, BlockingQueue<Received>> requests = new ConcurrentHashMap<>();
   private final AtomicLong sessions = new AtomicLong();
   private final Server server;
+  // If this is set, it gets all requests, also those that the member would answer by itself.
+  volatile Consumer<Received> handler;
 
   /** The first message of a call, which waits for the test's answer. */
   record Received(ServerCall<byte[], byte[]> call, Metadata metadata, byte[] bytes) {
+    String method() {
+      return call.getMethodDescriptor().getBareMethodName();
+    }
+
     String header(String name) {
       return metadata.get(Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER));
     }
@@ -111,7 +118,11 @@ final class FakeMember implements AutoCloseable {
       @Override
       public void onMessage(byte[] message) {
         var received = new Received(call, metadata, message);
-        String method = call.getMethodDescriptor().getBareMethodName();
+        if (handler != null) {
+          handler.accept(received);
+          return;
+        }
+        String method = received.method();
         if (new String(message, StandardCharsets.UTF_8).contains("config/")) {
           method = "Config";
         }

@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
 import keel.client.errors.KeelException;
+import keel.client.internal.etcdserverpb.AuthStatusResponse;
 import keel.client.internal.etcdserverpb.MemberListResponse;
 import keel.client.internal.etcdserverpb.ResponseHeader;
 import keel.client.internal.etcdserverpb.StatusResponse;
@@ -93,8 +94,31 @@ final class Discovery {
   }
 
   private void requestStatus(Member member) {
-    if (waitingFor.add(member)) {
+    if (!waitingFor.add(member)) {
+      return;
+    }
+    if (member.isCandidate() || !dispatcher.login.hasUser()) {
       send(member, Rpc.STATUS, this::onStatus);
+      return;
+    }
+    // This request needs no login, so an address of another cluster does not get the token.
+    send(
+        member,
+        Rpc.AUTH_STATUS,
+        exchange -> {
+          onAuthStatus(exchange);
+          // etcd may refuse it, and can then be identified only with the token.
+          if (exchange.status.isOk() ? member.isVerified : exchange.outcome().isRefusal()) {
+            send(member, Rpc.STATUS, this::onStatus);
+          } else {
+            waitingFor.remove(member);
+          }
+        });
+  }
+
+  private void onAuthStatus(Exchange exchange) {
+    if (exchange.status.isOk()) {
+      identify(exchange.member, Rpc.parse(AuthStatusResponse.parser(), exchange.reply).getHeader());
     }
   }
 
@@ -110,6 +134,10 @@ final class Discovery {
       member.roundTripUs = member.roundTripUs == 0 ? tookUs : Math.min(member.roundTripUs, tookUs);
       noteStatus(member, Rpc.parse(StatusResponse.parser(), exchange.reply));
     } else if (!exchange.outcome().isRefusal()) {
+      return;
+    } else if (!member.isSeed && Login.isRefusal(Errors.textOf(exchange.status))) {
+      // The address may have passed to another cluster, which refuses every token.
+      send(member, Rpc.AUTH_STATUS, this::onAuthStatus);
       return;
     } else if (!member.isCandidate()) {
       // etcd shows its status only to root. The header of the member list identifies it too.

@@ -2,6 +2,7 @@ package keel.client.internal;
 
 import com.google.protobuf.Parser;
 import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
 import io.grpc.Status;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -207,7 +208,8 @@ public final class Dispatcher {
         };
     if (!isClosed) {
       new Exchange(member, connection, unlessClosed)
-          .start(rpc, request, login.newMetadata(), limitUs);
+          .start(
+              rpc, request, rpc == Rpc.AUTH_STATUS ? new Metadata() : login.newMetadata(), limitUs);
     }
   }
 

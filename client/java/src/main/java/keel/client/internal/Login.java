@@ -31,8 +31,16 @@ final class Login {
     this.settings = settings;
   }
 
+  static boolean isRefusal(String error) {
+    return REFUSALS.stream().anyMatch(error::contains);
+  }
+
+  boolean hasUser() {
+    return !settings.user().isEmpty();
+  }
+
   boolean isNeeded() {
-    return !isValid && !settings.user().isEmpty();
+    return !isValid && hasUser();
   }
 
   /** Counts the logins, so that the late refusal of an old token does not discard the new one. */
@@ -51,7 +59,7 @@ final class Login {
 
   /** Returns whether a new login can cure the error. If so, the refused token is given up. */
   boolean noteRefusal(String error, int refusedGeneration) {
-    if (settings.user().isEmpty() || REFUSALS.stream().noneMatch(error::contains)) {
+    if (!hasUser() || !isRefusal(error)) {
       return false;
     }
     isValid &= refusedGeneration != generation;

@@ -31,6 +31,7 @@ public enum Rpc {
   // This is a stream, which works like a unary call if it carries one request.
   KEEP_ALIVE("etcdserverpb.Lease/LeaseKeepAlive"),
   AUTHENTICATE("etcdserverpb.Auth/Authenticate"),
+  AUTH_STATUS("etcdserverpb.Auth/AuthStatus"),
   STATUS("etcdserverpb.Maintenance/Status"),
   MEMBER_LIST("etcdserverpb.Cluster/MemberList"),
   OPEN_SESSION("keel.api.Session/Open"),

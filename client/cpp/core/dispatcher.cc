@@ -43,6 +43,7 @@ Dispatcher::Dispatcher(Options options)
                          .operation_timeout_us = ToUs(options_.timeout),
                          .discover = options_.discover,
                          .picks_first = options_.balance == Balance::kPickFirst,
+                         .has_credentials = !options_.user.empty() || options_.credentials,
                          .credentials = [this] { return Credentials(); },
                          .on_picked = [this](const Status& status) { OnMemberPicked(status); }}),
       silence_detector_({.pool = &pool_,

@@ -1,6 +1,6 @@
 #include "client/cpp/core/login.h"
 
-#include <string_view>
+#include "client/cpp/core/outcome.h"
 
 namespace keel::client {
 
@@ -16,17 +16,9 @@ void Login::Await(std::function<void(const Status&)> then) {
 }
 
 bool Login::IsRefusal(const Status& status) {
-  if (!is_wanted_ || status.ok()) return false;
-  const std::string_view words = status.message();
-  // The last of these errors means that authentication was enabled after the client had learned
-  // that it was off.
-  for (const std::string_view refusal :
-       {"invalid auth token", "revision of auth store is old", "user name is empty"}) {
-    if (words.find(refusal) == std::string_view::npos) continue;
-    is_done_ = false;
-    return true;
-  }
-  return false;
+  if (!is_wanted_ || !IsTokenRefusal(status)) return false;
+  is_done_ = false;
+  return true;
 }
 
 }  // namespace keel::client

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "client/cpp/core/outcome.h"
@@ -68,11 +69,44 @@ void MemberDiscovery::Round(uint64_t answer_timeout_us) {
     if (endpoint->seed || endpoint->listed) all.push_back(endpoint.get());
   }
   running_ = all.size();
-  for (EndpointPool::Endpoint* const endpoint : all) RequestStatus(endpoint);
+  for (EndpointPool::Endpoint* const endpoint : all) Query(endpoint);
+}
+
+void MemberDiscovery::Query(EndpointPool::Endpoint* endpoint) {
+  endpoint->status_requested = true;
+  if (endpoint->IsCandidate() || !environment_.has_credentials) return RequestStatus(endpoint);
+  RequestIdentity(endpoint, [this, endpoint](bool is_trusted) {
+    is_trusted ? RequestStatus(endpoint) : OnAnswer();
+  });
+}
+
+void MemberDiscovery::RequestIdentity(EndpointPool::Endpoint* endpoint,
+                                      std::function<void(bool)> then) {
+  net::CallUnary(
+      environment_.pool->ChannelOf(endpoint),
+      {.path = "/etcdserverpb.Auth/AuthStatus", .timeout_us = answer_timeout_us_}, Payload(),
+      alive_.Guard([this, endpoint, then = std::move(then)](const net::UnaryResult& result) {
+        etcdserverpb::AuthStatusResponse reply;
+        if (result.status.ok() && reply.ParseFromString(result.response)) {
+          Identify(endpoint, reply.header().cluster_id());
+          return then(endpoint->verified);
+        }
+        // etcd may refuse this request, and can then be identified only with the token.
+        then(IsTokenRefusal(result.status) || result.status.code() == Code::kPermissionDenied ||
+             result.status.code() == Code::kUnimplemented);
+      }));
+}
+
+void MemberDiscovery::Identify(EndpointPool::Endpoint* endpoint, uint64_t cluster_id) {
+  endpoint->verified = cluster_id == cluster_id_;
+  if (endpoint->verified || endpoint->seed) return;
+  if (endpoint == environment_.pool->first()) again_ = true;
+  if (endpoint == second_best_) second_best_ = nullptr;
+  endpoint->member = NodeId();
+  environment_.pool->OnUnreachable(endpoint);
 }
 
 void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
-  endpoint->status_requested = true;
   const uint64_t now_us = environment_.clock->MonotonicUs();
   net::CallUnary(environment_.pool->ChannelOf(endpoint),
                  {.path = "/etcdserverpb.Maintenance/Status",
@@ -80,7 +114,9 @@ void MemberDiscovery::RequestStatus(EndpointPool::Endpoint* endpoint) {
                   .timeout_us = answer_timeout_us_},
                  Payload(), alive_.Guard([this, endpoint, now_us](const net::UnaryResult& result) {
                    OnStatus(endpoint, now_us, result);
-                   OnAnswer();
+                   if (endpoint->seed || !IsTokenRefusal(result.status)) return OnAnswer();
+                   // The address may have passed to another cluster, which refuses every token.
+                   RequestIdentity(endpoint, [this](bool /*is_trusted*/) { OnAnswer(); });
                  }));
 }
 
@@ -89,7 +125,7 @@ void MemberDiscovery::OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_
   EndpointPool* const pool = environment_.pool;
   etcdserverpb::StatusResponse status;
   const bool has_status = result.status.ok() && status.ParseFromString(result.response);
-  if (has_status && status.header().cluster_id() == cluster_id_) endpoint->verified = true;
+  if (has_status) Identify(endpoint, status.header().cluster_id());
   if (!endpoint->IsCandidate()) return;
   endpoint->refuses_tls = IsTlsRefusal(result.status);
   if (IsReplyOfMember(result.status)) pool->OnContact();
@@ -165,7 +201,7 @@ void MemberDiscovery::OnAnswer() {
     if (endpoint->listed && !endpoint->status_requested) strangers.push_back(endpoint.get());
   }
   running_ = strangers.size();
-  for (EndpointPool::Endpoint* const endpoint : strangers) RequestStatus(endpoint);
+  for (EndpointPool::Endpoint* const endpoint : strangers) Query(endpoint);
   if (running_ > 0) return;
   // The waiting calls have no timers, and a watch asks for further rounds throughout an outage. So
   // the calls wait for the next round only if this one has found a suitable member.

@@ -30,6 +30,7 @@ class MemberDiscovery {
     uint64_t operation_timeout_us = 0;  // 0: none
     bool discover = true;
     bool picks_first = false;  // Balance::kPickFirst
+    bool has_credentials = false;
     std::function<net::Metadata()> credentials;
     // Called when the pool has a first member, or with an error if no member replies.
     std::function<void(const Status&)> on_picked;
@@ -51,6 +52,11 @@ class MemberDiscovery {
 
   void Round(uint64_t answer_timeout_us = kAnswerTimeoutUs);
   [[nodiscard]] uint64_t LongTimeoutUs() const;
+  void Query(EndpointPool::Endpoint* endpoint);
+  // Asks for the cluster with a request that needs no login. Tells `then` whether the endpoint may
+  // get the credentials.
+  void RequestIdentity(EndpointPool::Endpoint* endpoint, std::function<void(bool)> then);
+  void Identify(EndpointPool::Endpoint* endpoint, uint64_t cluster_id);
   void RequestStatus(EndpointPool::Endpoint* endpoint);
   void OnStatus(EndpointPool::Endpoint* endpoint, uint64_t began_us,
                 const net::UnaryResult& result);

@@ -86,6 +86,16 @@ bool IsTlsRefusal(const Status& status) {
   });
 }
 
+bool IsTokenRefusal(const Status& status) {
+  // The last of these errors means that authentication was enabled after the client had learned
+  // that it was off.
+  for (const std::string_view refusal :
+       {"invalid auth token", "revision of auth store is old", "user name is empty"}) {
+    if (status.message().find(refusal) != std::string_view::npos) return true;
+  }
+  return false;
+}
+
 bool IsRefusalAtEntry(const Status& status) {
   return status.code() == Code::kUnimplemented || status.code() == Code::kResourceExhausted ||
          status.code() == Code::kPermissionDenied || status.code() == Code::kUnauthenticated;

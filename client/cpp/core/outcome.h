@@ -44,6 +44,8 @@ enum class Outcome : uint8_t {
 // Returns whether the client or the member has refused the other's certificate, or their TLS
 // settings do not fit. The member has not read the request then, and a retry would fail again.
 [[nodiscard]] bool IsTlsRefusal(const Status& status);
+// Returns whether a member has refused the token, or wants one.
+[[nodiscard]] bool IsTokenRefusal(const Status& status);
 // Returns whether a member may have refused the request before it looked into the session. Such an
 // error says nothing about other attempts of the same write.
 [[nodiscard]] bool IsRefusalAtEntry(const Status& status);

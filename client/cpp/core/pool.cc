@@ -90,7 +90,14 @@ EndpointPool::Endpoint* EndpointPool::Add(const std::string& text) {
 
 void EndpointPool::SetListed(const std::vector<std::string>& addresses) {
   for (const auto& endpoint : endpoints_) endpoint->listed = false;
+  const auto is_plain = [this](const std::string& text) {
+    const Result<net::Address> address = Parse(text);
+    return address.ok() && address->tls == net::Address::Tls::kOff;
+  };
+  // A client that was given only TLS endpoints must not send its password or its data without TLS.
+  const bool needs_tls = std::ranges::none_of(environment_.options->endpoints, is_plain);
   for (const std::string& address : addresses) {
+    if (needs_tls && is_plain(address)) continue;
     if (Endpoint* const endpoint = Add(address)) endpoint->listed = true;
   }
 }

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <future>
 
+#include "api/etcdserverpb/auth.pb.h"
 #include "keel/kv.h"
 #include "keel/watch.h"
 #include "tests/unit/client/cpp/fake_members.h"
@@ -98,6 +99,73 @@ TEST(FirstContact, AnAdvertisedAddressThatLeadsToAnotherClusterGetsNoCalls) {
   }
   EXPECT_EQ(reads[kStranger], 0);
 }
+
+// The second member's address leads to another cluster once `has_passed_` is set.
+class PassingAddress : public testing::TestWithParam<bool> {
+ protected:
+  static constexpr const char* kStatusMethod = "/etcdserverpb.Maintenance/Status";
+  static constexpr const char* kIdentityMethod = "/etcdserverpb.Auth/AuthStatus";
+
+  PassingAddress() {
+    members_.Serve(kRangeMethod, [](const ReceivedRequest&) { return FakeMembers::Answer{}; });
+    members_.Serve("/etcdserverpb.Auth/Authenticate", [](const ReceivedRequest&) {
+      etcdserverpb::AuthenticateResponse response;
+      response.set_token("valid");
+      return FakeMembers::Answer{.message = response.SerializeAsString()};
+    });
+    for (const char* path : {kStatusMethod, kIdentityMethod}) {
+      members_.Serve(path, [this](const ReceivedRequest& received) { return Describe(received); });
+    }
+    options_.user = "ann";
+    options_.refresh_interval = Milliseconds(1);
+  }
+
+  FakeMembers::Answer Describe(const ReceivedRequest& received) {
+    if (received.member == 0 || !has_passed_) return {};
+    ++questions_;
+    const bool needs_login = GetParam();
+    if (needs_login && received.path == kStatusMethod) {
+      return {.status = Status(Code::kUnauthenticated, "etcdserver: invalid auth token")};
+    }
+    etcdserverpb::StatusResponse response;
+    response.mutable_header()->set_cluster_id(7);
+    return {.message = response.SerializeAsString()};
+  }
+
+  // Returns the member that has got the read.
+  size_t Read(const Client& client) {
+    EXPECT_TRUE(Kv(&client).Get("k").ok());
+    return members_.RequestsTo(kRangeMethod).back().member;
+  }
+
+  FakeMembers members_{2};
+  Options options_ = members_.ClientOptions();
+  std::atomic<bool> has_passed_ = false;
+  std::atomic<int> questions_ = 0;  // since the address has passed
+};
+
+TEST_P(PassingAddress, AnAddressThatPassesToAnotherClusterGetsNoMoreCalls) {
+  const Client client(options_);
+  while (Read(client) == 0) {
+  }
+  has_passed_ = true;
+  while (questions_ < 3) Read(client);
+  for (int i = 0; i < 4; ++i) EXPECT_EQ(Read(client), 0U);
+}
+
+TEST_P(PassingAddress, AnAddressOfAnotherClusterGetsNoToken) {
+  has_passed_ = true;
+  const Client client(options_);
+  Read(client);
+  for (const int before = questions_; questions_ < before + 3;) Read(client);
+  for (const char* path : {kStatusMethod, kIdentityMethod}) {
+    for (const ReceivedRequest& received : members_.RequestsTo(path)) {
+      EXPECT_TRUE(received.member == 0 || received.token.empty()) << path;
+    }
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(WithAndWithoutLogins, PassingAddress, testing::Bool());
 
 TEST(FirstContact, ACallEndsAlthoughAWatchKeepsLookingForAMember) {
   FakeMembers members(2);

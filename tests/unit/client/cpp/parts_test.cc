@@ -230,5 +230,12 @@ TEST_F(PoolOfThree, FollowsTheMemberListOfTheCluster) {
   EXPECT_EQ(Spread({}, 4), (std::map<std::string, int>{{"a:1", 4}}));
 }
 
+TEST_F(PoolOfThree, AClientWithTlsIgnoresAdvertisedAddressesWithout) {
+  options_.endpoints = {"https://a:1"};
+  Fill();
+  pool_->SetListed({"http://a:2", "https://d:1"});
+  EXPECT_EQ(pool_->Names(), "https://a:1,https://d:1");
+}
+
 }  // namespace
 }  // namespace keel::client

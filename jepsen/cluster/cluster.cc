@@ -8,6 +8,7 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
+#include <numeric>
 #include <thread>
 
 #include "base/process/ports.h"
@@ -30,8 +31,8 @@ constexpr std::streamoff kAdviceBytes = 4096;
 constexpr uint16_t kPeerPort = 2380;
 constexpr uint16_t kClientPort = 2379;
 
-std::string Url(const std::string& host, uint16_t port) {
-  return "http://" + host + ":" + std::to_string(port);
+std::string Url(const std::string& host, uint16_t port, bool has_tls) {
+  return (has_tls ? "https://" : "http://") + host + ":" + std::to_string(port);
 }
 
 std::string HowItEnded(int status) {
@@ -84,16 +85,17 @@ Status Cluster::BeginNetwork() {
   }
   std::vector<Network::NodePorts> proxies;
   if (options_.attached.empty()) {
-    // Each node needs four ports. With fixed client ports the fourth is a spare, because the claim
-    // may contain those.
-    KEEL_ASSIGN_OR_RETURN(claim_, PortClaim::Make(4 * size()));
+    // With fixed client ports each node has a spare port, because the claim may contain those.
+    KEEL_ASSIGN_OR_RETURN(claim_, PortClaim::Make(kPortsPerNode * size()));
     std::vector<uint16_t> free = claim_->ports();
     const uint16_t first = options_.first_client_port;
+    if (options_.has_fixed_ports) std::iota(free.begin(), free.end(), first);
     std::erase_if(free, [&](uint16_t port) { return port >= first && port < first + size(); });
     for (size_t i = 0; i < size(); i++) {
-      ports_.push_back({.peer = free[3 * i], .client = free[3 * i + 1]});
-      const auto client = static_cast<uint16_t>(first == 0 ? free[3 * size() + i] : first + i);
-      proxies.push_back({.peer = free[3 * i + 2], .client = client});
+      ports_.push_back({.peer = free[4 * i], .client = free[4 * i + 1]});
+      if (HasFlag("--cert-file")) ports_.back().metrics = free[4 * i + 3];
+      const auto client = static_cast<uint16_t>(first == 0 ? free[4 * size() + i] : first + i);
+      proxies.push_back({.peer = free[4 * i + 2], .client = client});
     }
   }
   for (const net::Address& address : options_.attached) {
@@ -117,8 +119,18 @@ Status Cluster::Begin() {
 std::string Cluster::DataOf(size_t node) const { return options_.directory + "/" + NameOf(node); }
 std::string Cluster::LogOf(size_t node) const { return DataOf(node) + ".log"; }
 std::string Cluster::PeerUrl(size_t node) const {
-  if (options_.has_names) return Url(NamespaceNetwork::PeerNameOf(node), kPeerPort);
-  return Url(network_->PortsOf(node).host, network_->PortsOf(node).peer);
+  const bool has_tls = HasFlag("--peer-cert-file");
+  if (options_.has_names) return Url(NamespaceNetwork::PeerNameOf(node), kPeerPort, has_tls);
+  return Url(network_->PortsOf(node).host, network_->PortsOf(node).peer, has_tls);
+}
+
+net::Address Cluster::MetricsAddressOf(size_t node) const {
+  const Network::NodePorts& ports = ports_[node];
+  return {.host = ports.host, .port = ports.metrics != 0 ? ports.metrics : ports.client};
+}
+
+bool Cluster::HasFlag(std::string_view name) const {
+  return std::ranges::any_of(options_.flags, [&](auto& flag) { return flag.starts_with(name); });
 }
 
 std::vector<std::string> Cluster::CommandOf(size_t node, const Origin& origin) const {
@@ -126,20 +138,22 @@ std::vector<std::string> Cluster::CommandOf(size_t node, const Origin& origin) c
   for (const size_t member : origin.members) {
     initial += (initial.empty() ? "" : ",") + NameOf(member) + "=" + PeerUrl(member);
   }
+  const bool has_tls = ports_[node].metrics != 0;
   std::vector<std::string> command = {
       options_.program,
       "--name=" + NameOf(node),
       "--data-dir=" + DataOf(node),
-      "--listen-client-urls=" + Url(ports_[node].host, ports_[node].client),
+      "--listen-client-urls=" + Url(ports_[node].host, ports_[node].client, has_tls),
       "--advertise-client-urls=" +
-          Url(network_->PortsOf(node).host, network_->PortsOf(node).client),
-      "--listen-peer-urls=" +
-          Url(options_.has_names ? "0.0.0.0" : ports_[node].host, ports_[node].peer),
+          Url(network_->PortsOf(node).host, network_->PortsOf(node).client, has_tls),
+      "--listen-peer-urls=" + Url(options_.has_names ? "0.0.0.0" : ports_[node].host,
+                                  ports_[node].peer, HasFlag("--peer-cert-file")),
       "--initial-advertise-peer-urls=" + PeerUrl(node),
       "--initial-cluster=" + initial,
       "--initial-cluster-state=" + std::string(origin.state),
-      "--initial-cluster-token=chaos",
   };
+  if (has_tls)
+    command.push_back("--listen-metrics-urls=http://" + MetricsAddressOf(node).ToString());
   // Keel listens on other addresses than the loopback only with --insecure. That is safe here,
   // because only this test can connect to the namespaces.
   const bool is_apart = options_.network != NetworkKind::kLoopback;

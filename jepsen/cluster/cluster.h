@@ -48,6 +48,8 @@ class Cluster {
     // With proxies, clients reach the first node at this port and the others at the next ones. If
     // it is 0, the cluster takes free ports.
     uint16_t first_client_port = 0;
+    // Whether all other ports follow the client ports, so that a later cluster can reuse the data.
+    bool has_fixed_ports = false;
     // Whether the servers get neither the environment of the tool nor the signals of its terminal.
     bool is_isolated = false;
     uint64_t seed = 1;
@@ -57,6 +59,7 @@ class Cluster {
     // Returns the environment variables of a node. Every start of the node calls this.
     std::function<std::vector<std::string>(size_t node)> environment;
   };
+  static constexpr size_t kPortsPerNode = 5;
   // Starts the network and every node, and waits until each node has opened its client port.
   static Result<std::unique_ptr<Cluster>> Start(Options options);
   Cluster(const Cluster&) = delete;
@@ -78,6 +81,8 @@ class Cluster {
   [[nodiscard]] net::Address DirectAddressOf(size_t node) const {
     return {.host = ports_[node].host, .port = ports_[node].client};
   }
+  // Returns the address at which the node serves its probes and metrics without TLS.
+  [[nodiscard]] net::Address MetricsAddressOf(size_t node) const;
   // Returns 0 if the node is down.
   [[nodiscard]] pid_t ProcessOf(size_t node) const {
     return StateOf(node) == NodeState::kDown ? 0 : nodes_[node].process->pid();
@@ -157,6 +162,7 @@ class Cluster {
   explicit Cluster(Options options) : options_(std::move(options)), nodes_(options_.nodes) {}
   Status Begin();
   Status BeginNetwork();
+  [[nodiscard]] bool HasFlag(std::string_view name) const;
   struct Origin {
     std::string_view state;
     std::vector<size_t> members;

@@ -35,6 +35,7 @@ class Network {
     std::string host = "127.0.0.1";
     uint16_t peer = 0;  // 0 if the node has no proxy before its peer port
     uint16_t client = 0;
+    uint16_t metrics = 0;  // 0 if the client port serves the metrics; it never has a proxy
   };
   // Starts the proxies. `nodes` has the ports on which the nodes listen, and `seed` determines the
   // random choices of the links. `proxies` has the ports of the proxies; if it is empty, the system

@@ -28,6 +28,9 @@ DEFINE_bool(detach, false, "start in the background, and return when the cluster
 DEFINE_bool(fixture, false,
             "for test fixtures: take free ports, print only the endpoints when the cluster "
             "serves, and stop when the standard input ends");
+DEFINE_string(dir, "",
+              "DIRECTORY: keep the data and the logs in this existing directory for the next "
+              "start; each member then takes five ports from --port on");
 DEFINE_string(server, "", "PROGRAM: start this server instead of the keeld beside this tool");
 DEFINE_bool(clients, false, "also cut or delay the links to the clients");
 DEFINE_bool(one_way, false, "cut or delay only the data from A to B");
@@ -47,7 +50,7 @@ using Words = std::vector<std::string>;
 constexpr size_t kAnyNumber = SIZE_MAX;
 constexpr size_t kHelpColumn = 22;
 constexpr uint16_t kPortMin = 1'024;
-constexpr uint16_t kPortMax = 65'531;
+constexpr uint16_t kPortMax = 65'511;
 constexpr uint32_t kRandomSeedMax = 1'000'000'000;
 
 struct CommandEntry {
@@ -60,9 +63,9 @@ struct CommandEntry {
 };
 
 constexpr std::array<CommandEntry, 14> kCommands = {{
-    {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,fixture,server",
+    {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,fixture,dir,server",
      "Run a cluster until Ctrl-C or stop. FLAGS go to keeld."},
-    {"stop", "", 0, 0, "", "Stop the members and delete their data."},
+    {"stop", "", 0, 0, "", "Stop the members and delete their data, except in --dir."},
     {"status", "", 0, 0, "json", "Show the members, their roles and the faults."},
     {"endpoints", "", 0, 0, "", "Print the addresses for clients."},
     {"leader", "", 0, 0, "", "Wait for a leader that reaches a majority, and print its name."},
@@ -170,6 +173,7 @@ Result<std::string> Start(uint16_t port, const Words& server_flags, const std::s
   }
   const SandboxOptions options{.port = FLAGS_fixture ? uint16_t{0} : port,
                                .nodes = FLAGS_nodes,
+                               .directory = FLAGS_dir,
                                .server = server,
                                .server_flags = server_flags,
                                .program = program,

@@ -12,6 +12,7 @@
 #include <csignal>
 #include <cstdio>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -61,7 +62,8 @@ Result<ControlSocket> ClaimPorts(const SandboxOptions& options) {
     return FailedPrecondition("a sandbox already runs at port " + std::to_string(options.port) +
                               ": stop it first, or choose another --port");
   }
-  for (size_t port = options.port; port < options.port + options.nodes; port++) {
+  const size_t count = options.nodes * (options.directory.empty() ? 1 : Cluster::kPortsPerNode);
+  for (size_t port = options.port; port < options.port + count; port++) {
     if (IsPortFree("127.0.0.1", static_cast<uint16_t>(port))) continue;
     return FailedPrecondition("port " + std::to_string(port) +
                               " is in use: stop the program that has it, or choose another --port");
@@ -111,11 +113,15 @@ std::optional<ControlSocket> ExecuteCommands(const SandboxOptions& options,
   return std::nullopt;
 }
 
-// Returns the connection of the command `stop` when the members and their data are gone.
+// Returns the connection of the command `stop` when the members and temporary data are gone.
 Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
                                                 const OnReady& on_ready) {
+  const bool keeps_data = !options.directory.empty();
   // This comes first, so that its helper process inherits no socket.
-  KEEL_ASSIGN_OR_RETURN(const auto directory, TempDirectory::Start("keel-sandbox"));
+  std::unique_ptr<TempDirectory> temporary;
+  if (!keeps_data) {
+    KEEL_ASSIGN_OR_RETURN(temporary, TempDirectory::Start("keel-sandbox"));
+  }
   Interrupt interrupt;
   std::optional<ControlSocket> listener;
   if (options.port != 0) {
@@ -124,12 +130,15 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
   }
   RaiseDescriptorLimit();
   // The user's variables, such as KEEL_ARCHIVE, are meant for another cluster.
-  KEEL_ASSIGN_OR_RETURN(const auto cluster, Cluster::Start({.program = options.server,
-                                                            .directory = directory->directory(),
-                                                            .nodes = options.nodes,
-                                                            .first_client_port = options.port,
-                                                            .is_isolated = true,
-                                                            .flags = options.server_flags}));
+  KEEL_ASSIGN_OR_RETURN(
+      const auto cluster,
+      Cluster::Start({.program = options.server,
+                      .directory = keeps_data ? options.directory : temporary->directory(),
+                      .nodes = options.nodes,
+                      .first_client_port = options.port,
+                      .has_fixed_ports = keeps_data && options.port != 0,
+                      .is_isolated = true,
+                      .flags = options.server_flags}));
   if (!listener) {
     KEEL_ASSIGN_OR_RETURN(ControlSocket claimed,
                           ListenForControl(cluster->network()->PortsOf(0).client));
@@ -143,9 +152,11 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
 
 Status Serve(const SandboxOptions& options, const OnReady& on_ready) {
   KEEL_ASSIGN_OR_RETURN(std::optional<ControlSocket> stopper, RunCluster(options, on_ready));
-  PrintEvent("stopped the members and deleted their data");
+  const std::string text = options.directory.empty() ? "stopped the members and deleted their data"
+                                                     : "stopped the members";
+  PrintEvent(text);
   if (stopper) {
-    SendControl(*stopper, std::string("stopped the members and deleted their data"));
+    SendControl(*stopper, text);
     (void)stopper->Release();  // the caller waits until the end of this process closes it
   }
   return {};

@@ -1,8 +1,8 @@
 // The process of `keel-sandbox start`: it runs the members and their proxies, and executes the
 // commands that arrive on the control socket.
 //
-// The members and their data disappear with the process, even if it is killed. Call one of these
-// functions once, on the main thread, before any other thread exists.
+// The members and their temporary data disappear with the process, even if it is killed. Call one
+// of these functions once, on the main thread, before any other thread exists.
 #pragma once
 
 #include <cstdint>
@@ -16,6 +16,7 @@ namespace keel::jepsen {
 struct SandboxOptions {
   uint16_t port = 0;  // the client port of the first member; 0: any free ports
   size_t nodes = 0;
+  std::string directory;  // keeps the data and the logs; empty: a temporary directory
   std::string server;
   std::vector<std::string> server_flags;
   std::string program;  // the name under which the user has called this tool

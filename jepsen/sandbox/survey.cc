@@ -22,7 +22,7 @@ std::vector<std::optional<std::string>> FetchPages(const Cluster& cluster,
   std::vector<PendingPage> fetches(cluster.size());
   for (size_t node = 0; node < cluster.size(); node++) {
     if (!is_chosen[node]) continue;
-    fetches[node] = FetchPage(cluster.DirectAddressOf(node), path, kSurveyTimeoutUs);
+    fetches[node] = FetchPage(cluster.MetricsAddressOf(node), path, kSurveyTimeoutUs);
   }
   std::vector<std::optional<std::string>> pages;
   for (PendingPage& fetch : fetches) pages.push_back(fetch.valid() ? fetch.get() : std::nullopt);
@@ -174,6 +174,8 @@ std::string Survey::ToJson() const {
   for (size_t node = 0; node < replies_.size(); node++) {
     members.push_back("{\"name\":" + QuoteJson(cluster_->NameOf(node)) +
                       ",\"endpoint\":" + QuoteJson(EndpointOf(cluster_, node)) +
+                      ",\"peer_url\":" + QuoteJson(cluster_->PeerUrl(node)) +
+                      ",\"metrics\":" + QuoteJson(cluster_->MetricsAddressOf(node).ToString()) +
                       ",\"state\":" + QuoteJson(DescribeProcess(*cluster_, node)) +
                       ",\"role\":" + QuoteJson(RoleOf(node)) +
                       ",\"term\":" + std::to_string(replies_[node].value_or(Reply()).term) +

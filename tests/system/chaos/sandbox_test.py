@@ -15,6 +15,7 @@ import urllib.request
 import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
+from tests.support.ports import free_ports
 from tests.support.sandbox import TIMEOUT_S, Sandbox
 
 SILENCE_S = 0.3  # a slow machine can only make a reply later
@@ -240,6 +241,17 @@ def test_nothing_is_left_after_a_signal(sandbox):
         sandbox.process.send_signal(number)
         assert wait_for_end(sandbox.process, TIMEOUT_S) == code
         wait_for("nothing is left", lambda: not sandbox.leftovers(), TIMEOUT_S)
+
+
+@pytest.mark.cluster(starts=False)
+def test_a_sandbox_with_a_directory_keeps_its_data(sandbox):
+    sandbox.environment["KEEL_SANDBOX_PORT"] = str(free_ports(15)[0])
+    start = ("start", "--detach", f"--dir={sandbox.home}", f"--server={sandbox.program}")
+    sandbox.run(*start)
+    call(sandbox.member("n1")["endpoint"], "kv/put", {"key": key("kept"), "value": key("yes")})
+    assert sandbox.run("stop") == "stopped the members"
+    sandbox.run(*start)
+    assert call(sandbox.member("n3")["endpoint"], "kv/range", {"key": key("kept")})["kvs"][0]["value"] == key("yes")
 
 
 @pytest.mark.cluster(starts=False)

@@ -61,10 +61,7 @@ def chaos(shop, checks_goals=True, faults=None, interruption_s_max=INTERRUPTION_
             processes = [find_target(shop, target, choose) for target in fault.targets]
             for target, process in zip(fault.targets, processes):
                 shop.report("frozen" if fault.freeze_s else "killed", process.name + (" (leader)" if target == "leader" else ""))
-                popen = process.popen
                 process.send(signal.SIGSTOP if fault.freeze_s else signal.SIGKILL)
-                if not fault.freeze_s:
-                    popen.wait()
             if fault.freeze_s:
                 time.sleep(fault.freeze_s)
                 for process in processes:
@@ -102,8 +99,7 @@ def upgrade(shop):
     """Stops and starts the agent, one instance of every service, the other instances, and then each member."""
     def restart(process):
         shop.report("upgraded", process.name)
-        require(process.stop() == 0, f"{process.name} did not stop cleanly: see {process.log_path}")
-        process.start()
+        process.restart()
     services = [[process for process in instances if process.is_wanted] for instances in shop.instances.values()]
     steps = [[shop.agent], *itertools.zip_longest(*services), *([member] for member in shop.home.members)]
     with Customers(shop) as customers, concurrent.futures.ThreadPoolExecutor(len(services)) as pool:

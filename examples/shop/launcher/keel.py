@@ -1,4 +1,4 @@
-"""A Keel cluster for the shop: TLS, one user for each service, and a continuous archive."""
+"""A Keel cluster for the shop, which keel-sandbox runs: TLS, one user for each service, and a continuous archive."""
 
 import base64
 import concurrent.futures
@@ -10,7 +10,7 @@ import signal
 import subprocess
 import urllib.request
 
-from .processes import ShopError, wait_for
+from .processes import WAIT_LIMIT_S, ShopError, wait_for
 
 # The key prefixes that each service may use. All may also read services/ and tokens/, and write their
 # own entry below services/.
@@ -33,39 +33,71 @@ def run(*command):
     return done.stdout
 
 
-class Cluster:
-    """Each member uses three of the `ports`: for clients, for peers and for metrics."""
+class Member:
+    """A member has the methods of a `Process`, so the supervisor and the drills treat both alike."""
 
-    def __init__(self, shop, name, ports):
+    def __init__(self, cluster, status):
+        self.cluster = cluster
+        self.id, self.pid, self.metrics, self.peer_url = (status[field] for field in ("name", "pid", "metrics", "peer_url"))
+        self.name = f"{cluster.name}/{self.id}"
+        self.is_wanted, self.ended_at = True, None
+
+    def is_running(self):
+        return os.path.exists(f"/proc/{self.pid}")
+
+    def describe_crash(self):
+        status = self.cluster.status()[self.id]
+        return status["state"] == "exited" and f"{self.name} has exited: see {status['log']}"
+
+    def start(self, command="heal"):
+        self.cluster.sandbox(command, self.id)
+        self.pid, self.is_wanted, self.ended_at = self.cluster.status()[self.id]["pid"], True, None
+        return self
+
+    def restart(self):
+        self.is_wanted = False
+        self.start("restart")
+
+    def send(self, number):
+        self.cluster.sandbox({signal.SIGKILL: "kill", signal.SIGSTOP: "freeze", signal.SIGCONT: "heal"}[number], self.id)
+
+    def stop(self, number):
+        self.is_wanted = False
+        self.send(number)
+
+
+class Cluster:
+    """The sandbox takes 15 ports from `port` on."""
+
+    def __init__(self, shop, name, port):
         self.shop = shop
         self.name = name
-        self.ports = {f"{name}-{number + 1}": ports[3 * number:3 * number + 3] for number in range(3)}
-        self.endpoints = ",".join(f"127.0.0.1:{client}" for client, _, _ in self.ports.values())
-        self.initial = ",".join(f"{member}=https://127.0.0.1:{peer}" for member, (_, peer, _) in self.ports.items())
+        self.directory = shop.directory / name
         self.archive = shop.directory / f"{name}-archive"
-        # Each restore makes a new cluster, which has its own token.
-        self.token_file = shop.directory / f"{name}-token"
+        self.command = [shop.options.programs / "keel-sandbox", f"--port={port}", f"--timeout={WAIT_LIMIT_S}"]
+        self.endpoints = None
         self.members = []
 
     def start(self):
-        self.archive.mkdir(exist_ok=True)
-        self.members = [self.shop.supervisor.start(member, self._command(member)) for member in self.ports]
-        wait_for(f"the cluster {self.name} is healthy", self.is_healthy)
-        if "true" not in self.keelctl("auth", "status"):
-            self._create_users()
-
-    def _command(self, member):
-        client, peer, metrics = self.ports[member]
+        for folder in (self.directory, self.archive):
+            folder.mkdir(exist_ok=True)
         certificates = self.shop.certificates
         tls = [f"--{prefix}{flag}" for prefix, name in (("", "server"), ("peer-", "peer"))
                for flag in (f"cert-file={certificates}/{name}.pem", f"key-file={certificates}/{name}.key",
                             f"trusted-ca-file={certificates}/{prefix}ca.pem", "client-cert-auth")]
-        token = self.token_file.read_text() if self.token_file.exists() else self.name
-        return [self.shop.options.programs / "keeld", f"--name={member}", f"--data-dir={self.shop.directory / member}",
-                f"--listen-client-urls=https://127.0.0.1:{client}", f"--advertise-client-urls=https://127.0.0.1:{client}",
-                f"--listen-peer-urls=https://127.0.0.1:{peer}", f"--initial-advertise-peer-urls=https://127.0.0.1:{peer}",
-                f"--listen-metrics-urls=http://127.0.0.1:{metrics}", f"--initial-cluster={self.initial}",
-                f"--initial-cluster-token={token}", f"--archive={self.archive}", "--auto-compaction-retention=24h", *tls]
+        self.shop.supervisor.start(self.name, [*self.command, "start", f"--dir={self.directory}", "--",
+                                               f"--archive={self.archive}", "--auto-compaction-retention=24h", *tls])
+        self.endpoints = wait_for(f"the cluster {self.name} serves (see {self.directory}.log)", lambda: self.sandbox("endpoints"))
+        self.members = [Member(self, status) for status in self.status().values()]
+        self.shop.supervisor.members += self.members
+        if "true" not in self.keelctl("auth", "status"):
+            self._create_users()
+
+    def sandbox(self, *arguments):
+        return run(*self.command, *arguments).strip()
+
+    def status(self):
+        return {member["name"]: member for member in json.loads(self.sandbox("status", "--json"))["members"]}
 
     def _create_users(self):
         with concurrent.futures.ThreadPoolExecutor(len(PERMISSIONS) + 1) as pool:
@@ -112,17 +144,15 @@ class Cluster:
         return float(re.search(rf"^{name} (\S+)$", self._page(self.members[0], "/metrics"), re.MULTILINE)[1])
 
     def _page(self, member, path):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[member.name][2]}{path}", timeout=10) as page:
+        with urllib.request.urlopen(f"http://{member.metrics}{path}", timeout=10) as page:
             return page.read().decode()
 
     def is_healthy(self):
         return all('"health":"true"' in self._page(member, "/health") for member in self.members)
 
     def leader(self):
-        def find():
-            return next((member for member in self.members
-                         if member.is_running() and "\netcd_server_is_leader 1" in self._page(member, "/metrics")), None)
-        return wait_for(f"the cluster {self.name} has a leader", find)
+        name = self.sandbox("leader")
+        return next(member for member in self.members if member.id == name)
 
     def archived_until_ms(self):
         return json.loads(run(self.shop.options.programs / "keelctl", "archive", "status", self.archive, "-w", "json"))["wholeUntilMs"]
@@ -134,9 +164,10 @@ class Cluster:
             shutil.rmtree(self.shop.directory / member.name)
 
     def restore(self, time_ms):
-        token = f"{self.name}-restored-{time_ms}"
-        first = min(self.ports)  # the others join it
-        run(self.shop.options.programs / "keelctl", "restore", self.archive, f"--to={time_ms}", f"--name={first}",
-            f"--data-dir={self.shop.directory / first}", f"--initial-cluster={self.initial}", f"--initial-cluster-token={token}")
-        self.token_file.write_text(token)
-        self.start()
+        """Restores the first member, and the others join it."""
+        peers = ",".join(f"{member.id}={member.peer_url}" for member in self.members)
+        run(self.shop.options.programs / "keelctl", "restore", self.archive, f"--to={time_ms}", "--name=n1",
+            f"--data-dir={self.directory}/n1", f"--initial-cluster={peers}")
+        self.sandbox("heal")
+        for member in self.members:
+            member.start()

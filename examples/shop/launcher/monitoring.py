@@ -79,8 +79,7 @@ class Monitoring:
 
     def watch(self, cluster):
         self._write(f"members-{cluster.name}.json", [
-            {"targets": [f"127.0.0.1:{metrics}"], "labels": {"job": cluster.name, "instance": member}}
-            for member, (_, _, metrics) in cluster.ports.items()])
+            {"targets": [member.metrics], "labels": {"job": cluster.name, "instance": member.name}} for member in cluster.members])
 
     def start(self):
         configuration = self._write("prometheus.yml", {

@@ -61,6 +61,15 @@ class Process:
     def is_running(self):
         return self.popen is not None and self.popen.poll() is None
 
+    def describe_crash(self):
+        code = self.popen.returncode
+        return code not in (0, -signal.SIGKILL, -signal.SIGTERM) and f"{self.name} ended with code {code}: see {self.log_path}"
+
+    def restart(self):
+        if self.stop() != 0:
+            raise ShopError(f"{self.name} did not stop cleanly: see {self.log_path}")
+        self.start()
+
     def start(self):
         self.supervisor.spawner.submit(self._spawn).result()
         return self
@@ -79,6 +88,8 @@ class Process:
     def send(self, number):
         """Sends a signal. If the process ends, the supervisor starts it again."""
         self.popen.send_signal(number)
+        if number == signal.SIGKILL:
+            self.popen.wait()
 
     def stop(self, number=signal.SIGTERM):
         """Ends the process for good, and returns its exit code."""
@@ -103,6 +114,7 @@ class Supervisor:
         self.directory = directory
         self.on_restart = on_restart
         self.processes = {}
+        self.members = []  # of Keel's clusters; they end with their sandbox
         self.crashes = []
         # One thread starts all children, because the kernel stops a child when that thread ends.
         self.spawner = concurrent.futures.ThreadPoolExecutor(1)
@@ -117,23 +129,23 @@ class Supervisor:
 
     def _supervise(self):
         while not self.is_closed.wait(0.1):
-            for process in list(self.processes.values()):
+            for process in [*self.processes.values(), *self.members]:
                 if process.is_wanted and not process.is_running():
                     process.ended_at = process.ended_at or time.monotonic()
                     if time.monotonic() - process.ended_at >= RESTART_DELAY_S:
-                        self._restart(process)
+                        with contextlib.suppress(ShopError):  # the next round tries again
+                            self._restart(process)
 
     def _restart(self, process):
-        code = process.popen.returncode
-        if code not in (0, -signal.SIGKILL, -signal.SIGTERM):
-            self.crashes.append(f"{process.name} ended with code {code}: see {process.log_path}")
-            print(self.crashes[-1], file=sys.stderr, flush=True)
+        if crash := process.describe_crash():
+            self.crashes.append(crash)
+            print(crash, file=sys.stderr, flush=True)
         self.on_restart(process.start())
 
     def close(self):
         self.is_closed.set()
         self.thread.join()
         for process in reversed(self.processes.values()):
-            # The balancer has to stop its workers. All others lose nothing if they are killed.
-            process.stop(signal.SIGTERM if process.name == "balancer" else signal.SIGKILL)
+            # The balancer and the sandboxes have to stop their children. All others lose nothing if they are killed.
+            process.stop(signal.SIGTERM if process.name.startswith(("balancer", "keel")) else signal.SIGKILL)
         self.spawner.shutdown()

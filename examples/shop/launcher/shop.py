@@ -20,8 +20,8 @@ from .processes import ROOT, ShopError, Supervisor, find_tool, wait_for
 
 SHOP = ROOT / "examples/shop"
 SERVICES = ("user", "order", "payment", "article", "bank", "operator")
-# 2 for the balancer, 2 for monitoring, 9 for each of two clusters, and the rest for instances.
-PORTS = 50
+# 2 for the balancer, 2 for monitoring, 15 for each of two clusters, and the rest for instances.
+PORTS = 60
 # A service ends a request this much earlier than the balancer, so that its log says what was slow.
 TIMEOUT_MARGIN_MS = 100
 STATUS_WAIT_MS = 5000
@@ -43,10 +43,10 @@ class Shop:
         self.ports = list(range(options.port, options.port + PORTS))
         self.http_url = f"http://127.0.0.1:{self.ports[0]}"
         self.https_url = f"https://127.0.0.1:{self.ports[1]}"
-        self.instance_ports = iter(self.ports[22:])
+        self.instance_ports = iter(self.ports[34:])
         self.addresses = {}
         self.alerts = []
-        self.clusters = [Cluster(self, "keel", self.ports[4:13])]
+        self.clusters = [Cluster(self, "keel", self.ports[4])]
         self.home = self.clusters[0]
         self.instances = {service: [] for service in SERVICES}
         self.supervisor = self.monitoring = self.agent = self.clerk_password = self.clerk_token = None
@@ -110,7 +110,7 @@ class Shop:
         say("starting Keel")
         self.home.start()
         self.monitoring.watch(self.home)
-        if (self.directory / "keel2-1").exists():
+        if (self.directory / "keel2").exists():
             self.add_cluster()
         say("starting the services")
         for service in SERVICES * 2:
@@ -155,7 +155,7 @@ class Shop:
         return self.instances[service][-1]
 
     def add_cluster(self):
-        self.clusters.append(Cluster(self, "keel2", self.ports[13:22]))
+        self.clusters.append(Cluster(self, "keel2", self.ports[19]))
         self.clusters[-1].start()
         self.monitoring.watch(self.clusters[-1])
         return self.clusters[-1]

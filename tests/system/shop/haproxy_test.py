@@ -115,7 +115,7 @@ def test_a_customer_buys_in_a_browser_while_the_leader_is_killed(shop):
         for line in browser.stdout:
             assert line == "kill the leader\n"
             leader = shop.home.leader()
-            leader.popen.kill()
+            leader.send(signal.SIGKILL)
             shop.report("killed", f"{leader.name} (leader)")
             print("done", file=browser.stdin, flush=True)
     assert browser.returncode == 0

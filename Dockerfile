@@ -6,7 +6,7 @@ FROM ${BASE} AS build
 ARG SOURCE=/src/keel
 WORKDIR ${SOURCE}
 COPY . .
-RUN bash run build keeld keelctl
+RUN bash run build keeld keelctl keel-sandbox
 # These are the same files as in the image of `./run release`: the programs, their libraries and BusyBox.
 RUN apt-get update \
  && python3 -B -m scripts.packaging.image /image.tar \

@@ -36,8 +36,7 @@ command_release() {
   python3 -B -m scripts.packaging.version >/dev/null
   if [[ "${parts}" =~ debs|tarball|arm64 ]]; then ensure_packages packaging; fi
   if [[ "${parts}" == *debs* ]]; then build release keeld keelctl keel-sandbox keel; fi
-  if [[ "${parts}" == *tarball* ]]; then build release keeld keelctl keel-sandbox; fi
-  if [[ "${parts}" == *image* ]]; then build release keeld keelctl; fi
+  if [[ "${parts}" =~ tarball|image ]]; then build release keeld keelctl keel-sandbox; fi
   if [[ "${parts}" == *arm64* ]]; then
     build "$([[ "$(uname -m)" == aarch64 ]] && say release || say arm64)" keeld keelctl keel-sandbox
   fi

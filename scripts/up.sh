@@ -30,7 +30,8 @@ help_up() {
 Usage: ./run up [--nodes N] [--tls]
 
 Builds keeld and starts a cluster on this machine in the background. While the cluster serves, it
-builds keelctl, and then prints how to use both. Members that already run are not restarted.
+builds keelctl and keel-sandbox, and then prints how to use the cluster. Members that already run
+are not restarted.
 
   --nodes N  Start N members, 1 to 5 (default 3).
   --tls      Make certificates, and encrypt and authenticate all connections.
@@ -70,8 +71,8 @@ command_up() {
   wait_until_healthy "${nodes}"
   if [[ -z "${KEEL_CLUSTER_PROGRAM:-}" ]]; then
     say "The cluster serves, and its console is at $(url_of "$(client_port_of 1)")/console." >&2
-    say "Building keelctl. If you interrupt this, the cluster keeps running." >&2
-    build release keelctl >&2
+    say "Building keelctl and keel-sandbox. If you interrupt this, the cluster keeps running." >&2
+    build release keelctl keel-sandbox >&2
   fi
   print_cluster "${nodes}"
 }

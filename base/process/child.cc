@@ -20,7 +20,7 @@ Result<std::unique_ptr<Child>> Child::Start(const Options& options) {
                                    .inherits_environment = !options.is_isolated,
                                    .has_own_session = options.is_isolated,
                                    .death_signal = SIGKILL,
-                                   .input = SpawnOptions::kNullDevice,
+                                   .input = options.input,
                                    .output = log,
                                    .errors = log,
                                    .inherits_descriptors = false,

@@ -2,7 +2,8 @@
 //
 // The kernel kills the process when the thread that started it ends (PR_SET_PDEATHSIG), and the
 // destructor kills and reaps it, so no process outlives the tool. The process inherits no file
-// descriptor except its log. Call all methods on one thread that lives as long as the tool.
+// descriptor except its input and its log. Call all methods on one thread that lives as long as the
+// tool.
 #pragma once
 
 #include <sys/types.h>
@@ -14,6 +15,7 @@
 #include <thread>
 #include <vector>
 
+#include "base/process/spawn.h"
 #include "base/result.h"
 
 namespace keel {
@@ -24,6 +26,7 @@ class Child {
     std::vector<std::string> arguments;    // the program, then its arguments
     std::vector<std::string> environment;  // NAME=VALUE pairs, added to the environment of the tool
     std::string log_path;                  // file to which the output of the process is appended
+    int input = SpawnOptions::kNullDevice;
     int network = -1;  // descriptor of a network namespace; -1 selects that of the tool
     // The process gets neither the environment of the tool nor the signals of its terminal.
     bool is_isolated = false;

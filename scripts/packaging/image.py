@@ -1,4 +1,4 @@
-"""Makes the container image and its SBOM from keeld, keelctl and the Debian packages that they need.
+"""Makes the container image and its SBOM from Keel's programs and the Debian packages that they need.
 
 The packages are only unpacked: no maintainer script runs, so this needs neither root nor Docker.
 
@@ -17,7 +17,7 @@ import tempfile
 import time
 
 from scripts.packaging.common import COPYRIGHT, DOWNLOADS, Archive, project_version, run, sha256, source_time_s
-from scripts.packaging.programs import Program, download_packages, native_architecture
+from scripts.packaging.programs import PACKAGE_OF, Program, download_packages, native_architecture
 from scripts.packaging.sbom import write_sbom
 
 USER_ID = 65532
@@ -80,7 +80,7 @@ def bundle_public_cas(layer):
 
 def make_layer(architecture, scratch):
     """Returns the files of the image, and its packages as `write_sbom` takes them."""
-    programs = [Program(name, architecture) for name in ("keeld", "keelctl")]
+    programs = [Program(name, architecture) for name in PACKAGE_OF]
     debs = download_packages(architecture, ["busybox", *(name for each in programs for name in each.dependencies)],
                              alone=["base-files", "ca-certificates"])
     layer, packages = Archive(), [(deb.fields, deb.path) for deb in debs]

@@ -71,14 +71,14 @@ def test_the_tour_has_five_steps_and_ends_at_a_prompt(place):
     assert place.is_clean(), "nothing is left"
 
 
-def test_a_user_can_leave_the_tour_and_keeld_may_be_in_the_path(place):
+def test_a_user_can_leave_the_tour_and_the_sandbox_may_be_in_the_path(place):
     program = shutil.copy(KEELCTL, place.directory)
     def demo(path):
         return subprocess.run(place.client_command(f"PATH={path}", program, "demo"), input="\ne\nget shop/stock/tea\n",
                               env=ENVIRONMENT, text=True, capture_output=True, timeout=200, check=False)
     missing = demo("/none")
     assert (missing.returncode, missing.stdout) == (1, "")
-    assert "install the package keel-server" in missing.stderr
+    assert "install the package keel-sandbox" in missing.stderr
     found = demo(f"/none:{place.keeld.parent}")
     assert found.returncode == 0, found.stderr
     assert "shop/stock/tea\n11\n" in found.stdout.split("The cluster is yours")[1]

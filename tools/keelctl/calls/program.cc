@@ -31,16 +31,18 @@ Result<int> RunProgram(const std::vector<std::string>& words,
   }
 }
 
-Result<std::string> FindKeeld(const std::string& path) {
+Result<std::string> FindProgram(std::string_view name, const std::string& path) {
+  const std::string file(name);
   std::error_code error;
   const std::string beside = std::filesystem::read_symlink("/proc/self/exe", error).parent_path();
   for (const std::string& directory : Split(beside + ":" + path, ':')) {
-    const std::string program = directory + "/keeld";
+    const std::string program = directory + "/" + file;
     if (!directory.empty() && access(program.c_str(), X_OK) == 0)
       return std::filesystem::absolute(program, error).string();
   }
-  return NotFound("this command needs keeld, which is neither in " + beside +
-                  " nor in PATH: install the package keel-server, or run ./run build keeld");
+  return NotFound("this command needs " + file + ", which is neither in " + beside +
+                  " nor in PATH: install the package " + (name == "keeld" ? "keel-server" : file) +
+                  ", or run ./run build " + file);
 }
 
 int ExitCodeOfStatus(int status) {

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.h"
@@ -19,7 +20,7 @@ namespace keel::ctl {
 // Converts the status from waitpid to an exit code as RunProgram does.
 [[nodiscard]] int ExitCodeOfStatus(int status);
 
-// Looks beside this program, and then in the directories of `path`.
-[[nodiscard]] Result<std::string> FindKeeld(const std::string& path);
+// Finds keeld or keel-sandbox. Looks beside this program, and then in the directories of `path`.
+[[nodiscard]] Result<std::string> FindProgram(std::string_view name, const std::string& path);
 
 }  // namespace keel::ctl

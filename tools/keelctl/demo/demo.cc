@@ -1,25 +1,38 @@
 // demo: a temporary cluster with a shop's data, a tour in five steps, and a prompt to explore it.
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
+#include <cerrno>
 #include <chrono>
 #include <filesystem>
+#include <functional>
+#include <memory>
 #include <string>
 #include <system_error>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "base/fs/read_file.h"
+#include "base/process/child.h"
+#include "base/process/temp_directory.h"
 #include "base/text.h"
 #include "keel/archive.h"
+#include "keel/cluster.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/calls/program.h"
 #include "tools/keelctl/commands/all.h"
-#include "tools/keelctl/demo/demo_cluster.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 namespace {
 
+constexpr std::chrono::minutes kDemoTimeout(1);
+constexpr std::chrono::milliseconds kDemoPollInterval(10);
 constexpr std::pair<std::string_view, std::string_view> kShopKeys[] = {
     {"shop/config/checkout", "currency: EUR\nshipping: 4.90\nfree_shipping_from: 40\n"},
     {"shop/config/features/gift-cards", "off"},
@@ -34,12 +47,91 @@ constexpr std::pair<std::string_view, std::string_view> kShopKeys[] = {
     {"shop/stock/teapot", "3"},
 };
 
+// Polls until `is_done` returns true or an error.
+Status WaitInDemo(const std::string& what, const std::function<Result<bool>()>& is_done) {
+  const auto deadline = std::chrono::steady_clock::now() + kDemoTimeout;
+  while (!interrupt::StopRequested()) {
+    KEEL_ASSIGN_OR_RETURN(const bool done, is_done());
+    if (done) return {};
+    const auto now = std::chrono::steady_clock::now();
+    if (now > deadline) return Unavailable("gave up waiting for " + what + " after a minute");
+    interrupt::SleepUntil(now + kDemoPollInterval);
+  }
+  return Cancelled("interrupted");
+}
+
+// keel-sandbox runs three members, with their data, logs and archive in a temporary directory. All
+// of them disappear when keelctl ends, even if it is killed. The object belongs to the main thread.
+class DemoCluster {
+ public:
+  ~DemoCluster();
+  // Looks for keel-sandbox beside this program, and then in the directories of `path`.
+  Status Start(const std::string& path);
+  // Runs a command of keel-sandbox, such as "kill n1", and returns its output.
+  Result<std::string> Run(const std::string& line) const;
+
+  std::string PortFlag() const { return "--port=" + Split(endpoints_[0], ':').back(); }
+  const std::vector<std::string>& endpoints() const { return endpoints_; }
+  const client::Client& client() const { return *client_; }
+  const std::string& directory() const { return directory_->directory(); }
+  std::string archive() const { return directory() + "/archive"; }
+
+ private:
+  std::string program_;
+  std::unique_ptr<TempDirectory> directory_;
+  std::array<int, 2> input_ = {-1, -1};  // the sandbox stops when this pipe is closed
+  std::unique_ptr<Child> sandbox_;
+  std::vector<std::string> endpoints_;
+  std::unique_ptr<client::Client> client_;
+};
+
+Status DemoCluster::Start(const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(program_, FindProgram("keel-sandbox", path));
+  KEEL_ASSIGN_OR_RETURN(directory_, TempDirectory::Start("keel-demo"));
+  if (::mkdir(archive().c_str(), S_IRWXU) != 0) return ErrnoStatus(errno, archive());
+  if (::pipe2(input_.data(), O_CLOEXEC) != 0) return ErrnoStatus(errno, "pipe");
+  const Child::Options options{.arguments = {program_, "start", "--fixture", "--dir=" + directory(),
+                                             "--", "--archive=" + archive()},
+                               .log_path = directory() + "/sandbox.log",
+                               .input = input_[0],
+                               .is_isolated = true};
+  KEEL_ASSIGN_OR_RETURN(sandbox_, Child::Start(options));
+  KEEL_RETURN_IF_ERROR(WaitInDemo("the members", [&]() -> Result<bool> {
+    const bool is_running = sandbox_->IsRunning();
+    KEEL_ASSIGN_OR_RETURN(const std::string output, ReadFile(options.log_path));
+    if (!is_running) return Aborted(std::string(Trim(output)));
+    endpoints_ = Split(Trim(output), ',');
+    return output.starts_with("127.") && output.ends_with('\n');
+  }));
+  const interrupt::BlockedSignals blocked;
+  client_ = std::make_unique<client::Client>(client::Options{.endpoints = endpoints_});
+  return {};
+}
+
+DemoCluster::~DemoCluster() {
+  for (const int end : input_) ::close(end);
+  // A sandbox that does not serve yet ignores its input, so the destructor of Child kills it.
+  while (client_ && sandbox_->IsRunning()) std::this_thread::sleep_for(kDemoPollInterval);
+}
+
+Result<std::string> DemoCluster::Run(const std::string& line) const {
+  Child::Options options{
+      .arguments = Split(line, ' '), .log_path = directory() + "/command.log", .is_isolated = true};
+  options.arguments.insert(options.arguments.begin(), {program_, PortFlag(), "--timeout=1m"});
+  ::unlink(options.log_path.c_str());
+  KEEL_ASSIGN_OR_RETURN(const auto command, Child::Start(options));
+  KEEL_RETURN_IF_ERROR(WaitInDemo("keel-sandbox " + line, [&] { return !command->IsRunning(); }));
+  KEEL_ASSIGN_OR_RETURN(const std::string output, ReadFile(options.log_path));
+  if (!command->has_succeeded()) return Aborted(std::string(Trim(output)));
+  return std::string(Trim(output));
+}
+
 class Tour {
  public:
   Tour(CommandContext* context, DemoCluster* cluster)
       : terminal_(context->terminal()), cluster_(*cluster) {
     // The user's own settings are for another cluster.
-    environment_["KEELCTL_ENDPOINTS"] = Join(cluster->Endpoints(), ",");
+    environment_["KEELCTL_ENDPOINTS"] = Join(cluster->endpoints(), ",");
     environment_["KEELCTL_COMMAND_TIMEOUT"] = "20s";
     for (const char* name : {"EDITOR", "VISUAL"}) environment_[name] = context->Variable(name);
   }
@@ -100,9 +192,8 @@ Status Tour::Welcome() {
   }
   KEEL_RETURN_IF_ERROR(client::Kv(&cluster_.client()).Commit(std::move(txn)).status());
   // The tour kills the leader, so the console is that of a follower.
-  KEEL_ASSIGN_OR_RETURN(const DemoCluster::Member* const leader, cluster_.FindLeader());
-  const auto& members = cluster_.members();
-  console_ = "http://" + members[leader == &members[0] ? 1 : 0].endpoint + "/console";
+  KEEL_ASSIGN_OR_RETURN(const std::string leader, cluster_.Run("leader"));
+  console_ = "http://" + cluster_.endpoints()[leader == "n1" ? 1 : 0] + "/console";
   terminal_.Out("Three members are running, with the data of a small shop.\n\n  Console    " +
                 terminal_.Paint(Colour::kBold, console_) + "\n  Endpoints  " +
                 environment_["KEELCTL_ENDPOINTS"] + "\n  Files      " + cluster_.directory() +
@@ -121,12 +212,18 @@ Status Tour::Watch() {
   const std::string line =
       "watch --prefix shop/orders/ --rev " + std::to_string(header.revision.value() + 1);
   Echo(line + " &");
-  KEEL_ASSIGN_OR_RETURN(const auto watch, cluster_.StartKeelctl(Split(line, ' '), "watch"));
+  const std::string output = cluster_.directory() + "/watch.log";
+  KEEL_ASSIGN_OR_RETURN(
+      const auto watch,
+      Child::Start({.arguments = Split("/proc/self/exe " + line, ' '),
+                    .environment = {"KEELCTL_ENDPOINTS=" + environment_["KEELCTL_ENDPOINTS"]},
+                    .log_path = output,
+                    .is_isolated = true}));
   const std::string order = R"({"customer":"c-17","item":"tea","count":1})";
   KEEL_RETURN_IF_ERROR(Run({"put shop/orders/1003 '" + order + "'"}));
   std::string events;
   const Status seen = WaitInDemo("the watch", [&]() -> Result<bool> {
-    KEEL_ASSIGN_OR_RETURN(events, ReadFile(cluster_.LogPath("watch")));
+    KEEL_ASSIGN_OR_RETURN(events, ReadFile(output));
     return events.ends_with(order + "\n");
   });
   if (seen.ok())
@@ -135,18 +232,18 @@ Status Tour::Watch() {
 }
 
 Status Tour::KillLeader() {
-  KEEL_ASSIGN_OR_RETURN(DemoCluster::Member* const leader, cluster_.FindLeader());
-  Say(leader->name + " is the leader. The tour kills it without warning.\n\n" +
-      terminal_.Paint(Colour::kCyan, "$ kill -9 " + std::to_string(leader->process->pid())));
+  KEEL_ASSIGN_OR_RETURN(const std::string leader, cluster_.Run("leader"));
+  Say(leader + " is the leader. The tour kills it without warning.\n\n" +
+      terminal_.Paint(Colour::kCyan, "$ keel-sandbox " + cluster_.PortFlag() + " kill " + leader));
   const auto killed = std::chrono::steady_clock::now();
-  leader->process.reset();
+  KEEL_RETURN_IF_ERROR(cluster_.Run("kill " + leader).status());
   KEEL_RETURN_IF_ERROR(client::Kv(&cluster_.client()).Put("shop/stock/coffee", "6").status());
   const auto pause = std::chrono::steady_clock::now() - killed;
-  KEEL_ASSIGN_OR_RETURN(const DemoCluster::Member* const successor, cluster_.FindLeader());
-  Say(successor->name + " has taken over. The next write succeeded " +
+  KEEL_ASSIGN_OR_RETURN(const std::string successor, cluster_.Run("leader"));
+  Say(successor + " has taken over. The next write succeeded " +
       std::to_string(pause / std::chrono::milliseconds(1)) + " ms after the kill.");
   KEEL_RETURN_IF_ERROR(Run({"status"}));
-  Say("The console shows this too. When you go on, " + leader->name + " restarts and catches up.");
+  Say("The console shows this too. When you go on, " + leader + " restarts and catches up.");
   return {};
 }
 
@@ -175,21 +272,24 @@ Status Tour::Restore() {
   }
   Say("Now the worst case: the tour kills all members and deletes their disks.\n"
       "Only the archive is left, to which the cluster has copied every write.");
-  for (DemoCluster::Member& member : cluster_.members()) {
-    member.process.reset();
+  KEEL_ASSIGN_OR_RETURN(const auto listed, client::Cluster(&cluster_.client()).List({}));
+  KEEL_RETURN_IF_ERROR(cluster_.Run("kill all").status());
+  std::vector<std::string> peers;
+  for (const client::Member& member : listed.members) {
+    peers.push_back(member.name + "=" + member.peer_urls.front());
     std::error_code error;
-    std::filesystem::remove_all(member.data_dir, error);
-    if (error) return ErrnoStatus(error.value(), member.data_dir);
+    std::filesystem::remove_all(cluster_.directory() + "/" + member.name, error);
+    if (error) return ErrnoStatus(error.value(), "deleting the data of " + member.name);
   }
-  const DemoCluster::Member& first = cluster_.members().front();
-  const std::vector<std::string> words = {"restore", cluster_.archive(), "--name=" + first.name,
-                                          "--data-dir=" + first.data_dir,
-                                          "--initial-cluster=" + cluster_.InitialCluster()};
+  std::ranges::sort(peers);
+  const std::vector<std::string> words = {"restore", cluster_.archive(), "--name=n1",
+                                          "--data-dir=" + cluster_.directory() + "/n1",
+                                          "--initial-cluster=" + Join(peers, ",")};
   Echo(Join(words, " \\\n    "));
   if (RunLine(words, environment_, &terminal_) != ExitCode::kSuccess)
     return interrupt::StopRequested() ? Cancelled("interrupted") : Aborted("the restore failed");
   Say("The tour starts all three members.");
-  KEEL_RETURN_IF_ERROR(cluster_.StartMembers());
+  KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
   KEEL_RETURN_IF_ERROR(Run({"get --prefix shop/orders/"}));
   Say("Every order is back. That is the end of the tour.");
   return {};
@@ -223,7 +323,7 @@ Result<bool> Tour::Guide() {
     const std::string title = std::to_string(++number) + " of 5: " + std::string(step.title);
     const Choice choice = Ask("step " + title);
     if (choice != Choice::kContinue) return choice == Choice::kExplore;
-    KEEL_RETURN_IF_ERROR(cluster_.StartMembers());
+    KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
     Say(terminal_.Paint(Colour::kBold, "Step " + title));
     KEEL_RETURN_IF_ERROR((this->*step.run)());
   }
@@ -231,7 +331,7 @@ Result<bool> Tour::Guide() {
 }
 
 Status Tour::Explore() {
-  KEEL_RETURN_IF_ERROR(cluster_.StartMembers());
+  KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
   Say("The cluster is yours. Open " + console_ +
       ", or type commands of keelctl:\n"
       "`tree`, `history shop/`, `edit shop/config/checkout`, `help`. `exit` ends the demo.");
@@ -241,8 +341,9 @@ Status Tour::Explore() {
 }
 
 Status RunTour(CommandContext& context) {
-  KEEL_ASSIGN_OR_RETURN(const auto cluster, DemoCluster::Start(context.Variable("PATH")));
-  Tour tour(&context, cluster.get());
+  DemoCluster cluster;
+  KEEL_RETURN_IF_ERROR(cluster.Start(context.Variable("PATH")));
+  Tour tour(&context, &cluster);
   KEEL_RETURN_IF_ERROR(tour.Welcome());
   KEEL_ASSIGN_OR_RETURN(const bool explores,
                         context.flags().Switch("no-tour") ? true : tour.Guide());

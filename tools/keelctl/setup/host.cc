@@ -101,7 +101,7 @@ Status Host::Prepare() {
                            " to keeld: write --NAME=VALUE, and leave the flags for names, "
                            "addresses, CAs and restores to keelctl");
   }
-  KEEL_ASSIGN_OR_RETURN(keeld_, FindKeeld(context_.Variable("PATH")));
+  KEEL_ASSIGN_OR_RETURN(keeld_, FindProgram("keeld", context_.Variable("PATH")));
   if (uses_systemd_) {
     KEEL_ASSIGN_OR_RETURN(service_, KeeldService::OfSystemd(keeld_));
     // keeld may read the CAs, but not change them. New files there get the folder's group.

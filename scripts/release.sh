@@ -4,7 +4,7 @@ readonly RELEASE_PARTS="debs tarball image arm64 chart python java"
 
 help_release() {
   cat <<'HELP'
-Usage: ./run release [PART...]
+Usage: ./run release [ADDRESS] [PART...]
 
 Makes the files that users download, with their SBOMs and SHA256SUMS, in build/release/. It first
 empties that folder. It publishes nothing, and needs neither root nor Docker. The parts are:
@@ -18,6 +18,11 @@ empties that folder. It publishes nothing, and needs neither root nor Docker. Th
   java     the jars and POMs of the Java library and the Spring Boot starter
 
 Without a PART it makes all of them. The parts tarball and arm64 need Debian 12.
+
+ADDRESS is the web page of the repository, as https://HOST/PATH. The path of the Go module, the
+name of the image and the links in the packages come from it. The first run writes it into the tree
+and stops, so that you can commit that. The next run makes the files, and prints how to publish
+them. Without ADDRESS, the files are for local use.
 HELP
 }
 
@@ -25,15 +30,23 @@ HELP
 can_make_tarball() { grep -qx VERSION_CODENAME=bookworm /etc/os-release; }
 
 command_release() {
-  local part parts="${*:-${RELEASE_PARTS}}"
+  local part parts="" address=""
   for part in "$@"; do
+    if [[ "${part}" == *[./:]* ]]; then
+      [[ -z "${address}" ]] || die_usage "release takes only one address, but got '${address}' and '${part}'"
+      address="${part}"
+      continue
+    fi
     [[ " ${RELEASE_PARTS} " == *" ${part} "* ]] || die_usage "release: unknown part '${part}': want ${RELEASE_PARTS// /, }"
+    parts+=" ${part}"
   done
+  parts="${parts:-${RELEASE_PARTS}}"
   if [[ "${parts}" =~ tarball|arm64 ]] && ! can_make_tarball; then
     die "the tarballs need the libraries of Debian 12, so make a whole release there, for example in a container." \
       "This system can make the other parts: ./run release debs image chart python java"
   fi
   python3 -B -m scripts.packaging.version >/dev/null
+  if [[ -n "${address}" ]]; then python3 -B -m scripts.packaging.address write "${address}"; fi
   if [[ "${parts}" =~ debs|tarball|arm64 ]]; then ensure_packages packaging; fi
   if [[ "${parts}" == *debs* ]]; then build release keeld keelctl keel-sandbox keel; fi
   if [[ "${parts}" =~ tarball|image ]]; then build release keeld keelctl keel-sandbox; fi
@@ -46,6 +59,11 @@ command_release() {
   rm -rf build/release
   # shellcheck disable=SC2086
   python3 -B -m scripts.packaging.release build/release ${parts}
+  if [[ -n "${address}" ]]; then
+    python3 -B -m scripts.packaging.address steps "${address}"
+  else
+    say "These files are for local use. To publish a release, run ./run release ADDRESS."
+  fi
 }
 
 help_version() {

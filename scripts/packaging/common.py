@@ -15,6 +15,7 @@ import tarfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DOWNLOADS = ROOT / "build" / "downloads"
 COPYRIGHT = ROOT / "deploy" / "debian" / "copyright"
+GO_FOLDER = "client/go"
 
 
 def run(*command, **options):
@@ -27,6 +28,20 @@ def run(*command, **options):
 
 def project_version():
     return re.search(r"project\(keel VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())[1]
+
+
+def go_module():
+    return re.match(r"module (\S+)", (ROOT / GO_FOLDER / "go.mod").read_text())[1]
+
+
+def repository_url():
+    """Returns None until `./run release ADDRESS` has written the address into the tree."""
+    place, found, _ = go_module().rpartition(f"/{GO_FOLDER}")
+    return f"https://{place}" if found else None
+
+
+def image_name():
+    return re.search(r"^  repository: (\S+)", (ROOT / "deploy/kubernetes/chart/values.yaml").read_text(), re.MULTILINE)[1]
 
 
 def source_time_s():

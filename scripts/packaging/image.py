@@ -16,7 +16,7 @@ import tarfile
 import tempfile
 import time
 
-from scripts.packaging.common import COPYRIGHT, DOWNLOADS, Archive, project_version, run, sha256, source_time_s
+from scripts.packaging.common import COPYRIGHT, DOWNLOADS, Archive, image_name, project_version, repository_url, run, sha256, source_time_s
 from scripts.packaging.programs import PACKAGE_OF, Program, download_packages, native_architecture
 from scripts.packaging.sbom import write_sbom
 
@@ -111,7 +111,7 @@ def make_layer(architecture, scratch):
 
 def make_config(layer_tar, architecture, time_s):
     created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time_s))
-    labels = {"title": "keel", "version": project_version(), "licenses": "Apache-2.0"}
+    labels = {"title": "keel", "version": project_version(), "licenses": "Apache-2.0", "source": repository_url()}
     return {
         "created": created,
         "architecture": ARCHITECTURES.get(architecture, architecture),
@@ -122,7 +122,7 @@ def make_config(layer_tar, architecture, time_s):
             "WorkingDir": f"/{DATA_DIRECTORY}",
             "Env": ["PATH=/usr/bin"],
             "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
-            "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items()},
+            "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items() if value},
         },
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer_tar)}"]},
         "history": [{"created": created, "created_by": "./run release"}],
@@ -136,7 +136,7 @@ def make_image(layer_tar, architecture, time_s):
     as it is, and Kubernetes, which expands short names, does not find the image. Without it,
     containerd reads manifest.json and expands the name in the same way."""
     image = Archive()
-    name = f"keel:{project_version()}"
+    name = f"{image_name()}:{project_version()}"
 
     def add_blob(kind, content):
         image.add(f"blobs/sha256/{sha256(content)}", content)

@@ -5,7 +5,7 @@ Usage: python3 -m scripts.packaging.version [NEW]"""
 import re
 import sys
 
-from scripts.packaging.common import ROOT, project_version
+from scripts.packaging.common import ROOT, go_module, image_name, project_version
 
 PAGES = ("README*.md", "docs/**/*.md", "deploy/README.md", "client/*/README.md")
 POMS = ("client/**/pom.xml", "tests/system/clients/java/**/*.xml")
@@ -14,11 +14,12 @@ PLACES = (
     (("CMakeLists.txt",), r"project\(keel VERSION "),
     (("client/python/keel/__init__.py",), r'__version__ = "'),
     (("client/go/doc.go",), r'const Version = "'),
-    (("tests/system/clients/go/go.mod",), r"keel/client v"),
+    (("tests/**/go.mod",), re.escape(f"{go_module()} v")),
     ((*POMS, *PAGES), r"<artifactId>keel-[a-z-]+</artifactId>\s*<version>"),
     (("deploy/kubernetes/chart/Chart.yaml",), r"^(?:version|appVersion): "),
-    # These are the names of the image, of Maven artifacts, and of the files of a release.
-    (("deploy/kubernetes/kubeadm/**/*.yaml", *PAGES), r"\bkeel(?:[-_][a-z-]+)?[-_:]"),
+    (("deploy/kubernetes/kubeadm/**/*.yaml", *PAGES), re.escape(f"{image_name()}:")),
+    # These are the names of Maven artifacts, and of the files of a release.
+    (PAGES, r"\bkeel(?:[-_][a-z-]+)?[-_:]"),
     (("tests/system/sdk/package_test.py", *PAGES), r"find_package\(Keel "),
 )
 

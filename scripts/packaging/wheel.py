@@ -7,7 +7,7 @@ import tarfile
 import time
 import zipfile
 
-from scripts.packaging.common import project_version, source_time_s
+from scripts.packaging.common import project_version, repository_url, source_time_s
 
 MODULE = '''"""Keel's programs. keel.testing starts them for your tests."""
 
@@ -45,7 +45,8 @@ def write_programs_wheel(output, tarball_path, architecture):
                 files[f"keel_sandbox/{path}"] = tarball.extractfile(entry).read()
     programs = [path for path in files if path.startswith("keel_sandbox/bin/")]
     commands = "".join(f"{path.rpartition('/')[2]} = keel_sandbox:main\n" for path in programs)
-    texts = {"METADATA": METADATA.format(version=project_version()),
+    link = f"Project-URL: Homepage, {repository_url()}\n" if repository_url() else ""
+    texts = {"METADATA": METADATA.format(version=project_version()) + link,
              "WHEEL": f"Wheel-Version: 1.0\nGenerator: keel\nRoot-Is-Purelib: false\nTag: {tag}\n",
              "entry_points.txt": f"[console_scripts]\n{commands}"}
     files |= {f"{name}.dist-info/{path}": text.encode() for path, text in texts.items()}

@@ -1,5 +1,6 @@
 # The settings of the documentation site. build.py gathers the pages, and puts those of the API's reference into the navigation.
 site_name: Keel
+edit_uri: ""
 docs_dir: sources
 use_directory_urls: false
 theme:

@@ -6,7 +6,6 @@ require (
 	github.com/jackc/pgx/v5 v5.7.6
 	google.golang.org/grpc v1.71.1
 	google.golang.org/protobuf v1.36.5
-	keel/client v0.1.0
 )
 
 require (
@@ -25,5 +24,8 @@ require (
 	google.golang.org/genproto/googleapis/api v0.0.0-20250303144028-a0af3efb3deb // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20250303144028-a0af3efb3deb // indirect
 )
+
+// This line is apart from the sorted ones, because ./run release ADDRESS changes the path.
+require keel/client v0.1.0
 
 replace keel/client => ../../../client/go

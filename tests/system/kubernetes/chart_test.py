@@ -13,7 +13,7 @@ from tests.support.pages import shell_blocks
 from tests.support.settings import program_path
 from tests.support.verdicts import check_healthy
 from tests.system.kubernetes import programs
-from tests.system.kubernetes.images import VERSION
+from tests.system.kubernetes.images import IMAGE, VERSION
 from tests.system.kubernetes.node import WAIT_S, Node, restart_count
 from tests.system.kubernetes.release import CHART, Release
 from tests.system.s3.s3_servers import BUCKET, REGION, USER, Moto
@@ -259,7 +259,7 @@ def test_the_archive_brings_back_a_cluster_that_lost_all_volumes(release):
 
 def test_the_commands_of_the_documentation_work(release):
     install, scale, *_, back_up, restore = shell_blocks("docs/guides/kubernetes.md", __file__)
-    check_healthy(release.run_block(install, IMAGE="keel"))
+    check_healthy(release.run_block(install, IMAGE=IMAGE))
     release.run_block(scale)
     release.wait_ready()
     assert sorted(release.members()) == pods(5)

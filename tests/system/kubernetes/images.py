@@ -8,10 +8,11 @@ import re
 import subprocess
 import tarfile
 
-from tests.support.settings import ROOT, program_path
+from scripts.packaging.common import image_name, project_version
+from tests.support.settings import program_path
 from tests.system.kubernetes import programs
 
-VERSION = re.search(r"project\(keel VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text())[1]
+IMAGE, VERSION = image_name(), project_version()
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
 
@@ -58,7 +59,7 @@ def make_image(name, paths, **settings):
 
 def make_images(kubernetes_version):
     """Yields all images of a node. Keel's has the name, the user and the working directory of the released one."""
-    yield make_image(f"keel:{VERSION}", {name: program_path(name) for name in ("keeld", "keelctl")},
+    yield make_image(f"{IMAGE}:{VERSION}", {name: program_path(name) for name in ("keeld", "keelctl")},
                      User="65532:65532", WorkingDir="/var/lib/keel")
     yield make_image("test/pause:1", {}, Entrypoint=["sleep", "1000000"])
     for name in CONTROL_PLANE:

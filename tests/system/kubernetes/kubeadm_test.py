@@ -7,7 +7,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.pages import shell_blocks
 from tests.support.settings import program_path
 from tests.support.verdicts import check_healthy
-from tests.system.kubernetes.images import VERSION
+from tests.system.kubernetes.images import IMAGE, VERSION
 from tests.system.kubernetes.node import DEPLOY, KUBEADM_CONFIG, PKI, WAIT_S, Node, is_ready, restart_count
 
 pytestmark = pytest.mark.xdist_group("kubernetes")
@@ -46,7 +46,7 @@ def test_the_manifest_is_kubeadms_with_the_patch(first):
     del written["status"]
     ours = yaml.safe_load((DEPLOY / "kubeadm" / "etcd.yaml").read_text())
     assert ours == written, "etcd.yaml differs from the manifest of this kubeadm"
-    assert ours["spec"]["containers"][0]["image"] == f"keel:{VERSION}"
+    assert ours["spec"]["containers"][0]["image"] == f"{IMAGE}:{VERSION}"
 
 
 def test_kubeadm_grows_and_shrinks_a_control_plane(first):

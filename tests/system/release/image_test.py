@@ -8,6 +8,7 @@ import types
 
 import pytest
 
+from scripts.packaging.common import image_name
 from tests.system.release.tools import RELEASE, VERSION, run
 
 IMAGE_BYTES_MAX = 60_000_000
@@ -18,7 +19,7 @@ def image(request, tmp_path_factory):
     directory = tmp_path_factory.mktemp("image")
     archive = RELEASE / f"keel-{VERSION}-image{'-arm64' if request.param == 'arm64' else ''}.tar"
     for transport in ("docker-archive", "oci-archive"):
-        run("skopeo", "--insecure-policy", "copy", f"{transport}:{archive}:keel:{VERSION}", f"dir:{directory}/{transport}")
+        run("skopeo", "--insecure-policy", "copy", f"{transport}:{archive}:{image_name()}:{VERSION}", f"dir:{directory}/{transport}")
     manifest = json.loads((directory / "oci-archive" / "manifest.json").read_text())
     config, layer = (directory / "oci-archive" / blob["digest"].removeprefix("sha256:")
                      for blob in (manifest["config"], *manifest["layers"]))

@@ -24,9 +24,11 @@ USER_ID = 65532
 DATA_DIRECTORY = "var/lib/keel"
 # These directories are links into /usr, as on every current Debian system.
 MERGED = ("bin", "sbin", "lib", "lib64")
-# The image needs no documents except the licenses, and no tables of character sets.
+# The image needs no documents except the licenses, and no tables of character sets. No program
+# loads glibc's vector functions, or the plugin of SASL with its Berkeley DB.
 UNUSED = re.compile(r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|lintian|gcc|gdb|initramfs-tools"
-                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)")
+                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/(gconv|sasl2)|systemd|sysusers\.d)(/|$)"
+                    r"|usr/lib/[^/]+/lib(mvec|db-)")
 # The image takes two things from base-files: the release's name, which scanners read, and the licenses.
 USED_OF_BASE_FILES = re.compile(r"(etc|usr/lib)/os-release|etc/debian_version|usr/share/(common-licenses|doc)/")
 # From ca-certificates it takes only the license and the public CAs, which it joins into one file.

@@ -1,4 +1,4 @@
-"""Makes the container image and its SBOM from keeld, keelctl and the Debian packages that they need.
+"""Makes the container image and its SBOM from Keel's programs and the Debian packages that they need.
 
 The packages are only unpacked: no maintainer script runs, so this needs neither root nor Docker.
 
@@ -16,17 +16,19 @@ import tarfile
 import tempfile
 import time
 
-from scripts.packaging.common import COPYRIGHT, DOWNLOADS, Archive, project_version, run, sha256, source_time_s
-from scripts.packaging.programs import Program, download_packages, native_architecture
+from scripts.packaging.common import COPYRIGHT, DOWNLOADS, Archive, image_name, project_version, repository_url, run, sha256, source_time_s
+from scripts.packaging.programs import PACKAGE_OF, Program, download_packages, native_architecture
 from scripts.packaging.sbom import write_sbom
 
 USER_ID = 65532
 DATA_DIRECTORY = "var/lib/keel"
 # These directories are links into /usr, as on every current Debian system.
 MERGED = ("bin", "sbin", "lib", "lib64")
-# The image needs no documents except the licenses, and no tables of character sets.
+# The image needs no documents except the licenses, and no tables of character sets. No program
+# loads glibc's vector functions, or the plugin of SASL with its Berkeley DB.
 UNUSED = re.compile(r"usr/share/(doc/[^/]+/(?!copyright$)|(man|info|locale|lintian|gcc|gdb|initramfs-tools"
-                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/gconv|systemd|sysusers\.d)(/|$)")
+                    r"|bash-completion|zsh|fish)(/|$))|usr/lib/([^/]+/(gconv|sasl2)|systemd|sysusers\.d)(/|$)"
+                    r"|usr/lib/[^/]+/lib(mvec|db-)")
 # The image takes two things from base-files: the release's name, which scanners read, and the licenses.
 USED_OF_BASE_FILES = re.compile(r"(etc|usr/lib)/os-release|etc/debian_version|usr/share/(common-licenses|doc)/")
 # From ca-certificates it takes only the license and the public CAs, which it joins into one file.
@@ -80,7 +82,7 @@ def bundle_public_cas(layer):
 
 def make_layer(architecture, scratch):
     """Returns the files of the image, and its packages as `write_sbom` takes them."""
-    programs = [Program(name, architecture) for name in ("keeld", "keelctl")]
+    programs = [Program(name, architecture) for name in PACKAGE_OF]
     debs = download_packages(architecture, ["busybox", *(name for each in programs for name in each.dependencies)],
                              alone=["base-files", "ca-certificates"])
     layer, packages = Archive(), [(deb.fields, deb.path) for deb in debs]
@@ -111,7 +113,7 @@ def make_layer(architecture, scratch):
 
 def make_config(layer_tar, architecture, time_s):
     created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time_s))
-    labels = {"title": "keel", "version": project_version(), "licenses": "Apache-2.0"}
+    labels = {"title": "keel", "version": project_version(), "licenses": "Apache-2.0", "source": repository_url()}
     return {
         "created": created,
         "architecture": ARCHITECTURES.get(architecture, architecture),
@@ -122,7 +124,7 @@ def make_config(layer_tar, architecture, time_s):
             "WorkingDir": f"/{DATA_DIRECTORY}",
             "Env": ["PATH=/usr/bin"],
             "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
-            "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items()},
+            "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items() if value},
         },
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer_tar)}"]},
         "history": [{"created": created, "created_by": "./run release"}],
@@ -136,7 +138,7 @@ def make_image(layer_tar, architecture, time_s):
     as it is, and Kubernetes, which expands short names, does not find the image. Without it,
     containerd reads manifest.json and expands the name in the same way."""
     image = Archive()
-    name = f"keel:{project_version()}"
+    name = f"{image_name()}:{project_version()}"
 
     def add_blob(kind, content):
         image.add(f"blobs/sha256/{sha256(content)}", content)

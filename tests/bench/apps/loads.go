@@ -104,7 +104,8 @@ func putEvent(client *clientv3.Client) func() {
 // watch returns when the watch exists, and then passes the key of each event to `onEvent`.
 func watch(client *clientv3.Client, key string, onEvent func(string), options ...clientv3.OpOption) {
 	replies := client.Watch(background, key, append(options, clientv3.WithCreatedNotify())...)
-	<-replies
+	created := <-replies
+	check(created.Err())
 	go func() {
 		for reply := range replies {
 			check(reply.Err())

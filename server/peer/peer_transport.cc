@@ -17,14 +17,6 @@ namespace {
 
 constexpr size_t kReceiveBufferBytes = size_t{256} << 10;
 
-bool IsOnlyForMembers(const node::PeerMessage& message) {
-  return std::holds_alternative<node::Forward>(message) ||
-         std::holds_alternative<node::MemberChangeRequest>(message) ||
-         std::holds_alternative<node::LeaseRequest>(message) ||
-         std::holds_alternative<node::ValueRequest>(message) ||
-         std::holds_alternative<node::ChainHashes>(message);
-}
-
 }  // namespace
 
 struct PeerTransport::Peer {
@@ -448,7 +440,7 @@ bool PeerTransport::OnMessage(NodeId from, const Payload& body) {
   const auto peer = peers_.find(from);
   if (peer != peers_.end()) peer->second->counts.received_bytes += body.size() + kFrameHeaderBytes;
   // A peer that this member does not know may be a new leader, but it may ask for nothing.
-  if (!handshake_checker_.Knows(from) && IsOnlyForMembers(*message)) return true;
+  if (!handshake_checker_.Knows(from) && node::IsOnlyForMembers(*message)) return true;
   if (sink_ != nullptr) sink_->OnPeerMessage(from, *std::move(message));
   return true;
 }

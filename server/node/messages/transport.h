@@ -30,6 +30,14 @@ enum class Traffic : uint8_t { kUrgent, kBulk };
   return core != nullptr && raft::IsUrgent(core->message) ? Traffic::kUrgent : Traffic::kBulk;
 }
 
+[[nodiscard]] inline bool IsOnlyForMembers(const PeerMessage& message) {
+  return std::holds_alternative<Forward>(message) ||
+         std::holds_alternative<MemberChangeRequest>(message) ||
+         std::holds_alternative<LeaseRequest>(message) ||
+         std::holds_alternative<ValueRequest>(message) ||
+         std::holds_alternative<ChainHashes>(message);
+}
+
 class TransportSink {
  public:
   TransportSink() = default;

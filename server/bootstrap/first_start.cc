@@ -71,7 +71,7 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
                         FindInitialMembers(files->record().member));
   witnesses_ = members;
   const bool is_new = files->record().phase == node::MemberPhase::kNew;
-  Status agreed = is_new ? CheckNobodyCalls(members) : Status();
+  Status agreed = is_new && members.size() == 1 ? CheckNobodyCalls() : Status();
   if (agreed.ok()) agreed = Agree(members, files);
   if (agreed.code() != Code::kFailedPrecondition) return agreed;
   if (files->record().phase != node::MemberPhase::kNew) return agreed;
@@ -84,18 +84,23 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
 }
 
 // If a cluster has grown from this member, its flags name nobody whom it could ask after the loss
-// of its disk. But the others keep calling its address.
-Status FirstStart::CheckNobodyCalls(const std::vector<node::MemberInfo>& initial) {
-  if (initial.size() > 1 || !HasPublicPeerPort(config_)) return {};
+// of its disk. But the others keep calling its address. A caller that cannot be asked counts too.
+Status FirstStart::CheckNobodyCalls() {
+  if (!HasPublicPeerPort(config_)) return {};
   if (environment_.inbox->TakeFor(kCallersWait).has_value())
     return Cancelled("the process was asked to stop before this member had started its cluster");
-  const auto survivor = FindSurvivor(environment_.early_callers(), initial);
-  if (!survivor.has_value()) return {};
-  witnesses_ = {*survivor};
-  needs_operator_ = true;
-  return FailedPrecondition("the member at " + Join(survivor->peer_urls, ",") +
-                            " belongs to a running cluster with a member at this address: run "
-                            "`keelctl member replace`, or choose another --initial-cluster-token");
+  for (const node::MemberInfo& caller : environment_.early_callers()) {
+    const Result<node::MemberDescription> description = Probe(caller);
+    if (description.ok() && !CountsOnSelf(*description)) continue;
+    witnesses_ = {caller};
+    needs_operator_ = true;
+    return FailedPrecondition(
+        "a member of a running cluster, which gives its address as " + Join(caller.peer_urls, ",") +
+        ", calls this one, so a new cluster would be a second one. If this member has lost its "
+        "disk, run `keelctl member replace`, and start it with the flags that this prints. "
+        "Otherwise stop the other member");
+  }
+  return {};
 }
 
 Result<std::vector<node::MemberInfo>> FirstStart::FindInitialMembers(NodeId self) {
@@ -154,8 +159,7 @@ Status FirstStart::Restore(const std::vector<node::MemberInfo>& members, node::M
       !built.ok() && built.code() != Code::kUnavailable && built.code() != Code::kNotFound;
   // This code makes the member remove its new directory.
   if (!built.ok()) return FailedPrecondition("--restore-from: " + std::string(built.message()));
-  if (const auto survivor = FindSurvivor(restore_.former_members(), members);
-      survivor.has_value()) {
+  if (const auto survivor = FindSurvivor(members); survivor.has_value()) {
     witnesses_ = {*survivor};
     needs_operator_ = true;
     return FailedPrecondition(
@@ -197,14 +201,18 @@ JoiningMember FirstStart::Self() const {
           .has_own_cas = config_.has_own_cas()};
 }
 
+bool FirstStart::CountsOnSelf(const node::MemberDescription& other) const {
+  return other.cluster_token == config_.token &&
+         FindSelf(other, Self()).status().code() != Code::kUnavailable;
+}
+
 // A cluster may have grown, so that --initial-cluster names none of the members that still run.
 std::optional<node::MemberInfo> FirstStart::FindSurvivor(
-    const std::vector<node::MemberInfo>& candidates, const std::vector<node::MemberInfo>& initial) {
-  for (const node::MemberInfo& former : candidates) {
+    const std::vector<node::MemberInfo>& initial) {
+  for (const node::MemberInfo& former : restore_.former_members()) {
     if (std::ranges::count(initial, former.peer_urls, &node::MemberInfo::peer_urls) > 0) continue;
     const Result<node::MemberDescription> description = Probe(former);
-    if (!description.ok() || description->cluster_token != config_.token) continue;
-    if (FindSelf(*description, Self()).status().code() != Code::kUnavailable) return former;
+    if (description.ok() && CountsOnSelf(*description)) return former;
   }
   return std::nullopt;
 }

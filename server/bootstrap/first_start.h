@@ -60,11 +60,12 @@ class FirstStart {
   [[nodiscard]] Status JoinOrFound(node::MemberFiles* files);
   [[nodiscard]] Result<node::MemberDescription> Probe(const node::MemberInfo& member);
   [[nodiscard]] JoiningMember Self() const;
-  // Returns one of the candidates that still runs and counts this member among its own.
+  // Returns whether the other member's cluster has a member at this one's address.
+  [[nodiscard]] bool CountsOnSelf(const node::MemberDescription& other) const;
+  // Returns a member of the backup's cluster that still runs and counts this one among its own.
   [[nodiscard]] std::optional<node::MemberInfo> FindSurvivor(
-      const std::vector<node::MemberInfo>& candidates,
       const std::vector<node::MemberInfo>& initial);
-  [[nodiscard]] Status CheckNobodyCalls(const std::vector<node::MemberInfo>& initial);
+  [[nodiscard]] Status CheckNobodyCalls();
   [[nodiscard]] Status RunBootstrap(node::Bootstrap::Options options);
   [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
   [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,

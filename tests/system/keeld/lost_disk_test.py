@@ -111,6 +111,19 @@ def test_the_member_from_which_a_cluster_has_grown_starts_no_second_one(keeld, r
         first.kill()
         shutil.rmtree(first.data_dir)
 
+        def restart_others(**flags):
+            for other in cluster.others(first):
+                other.stop()
+                other.start(**flags)
+            cluster.wait_healthy(cluster.others(first))
+
+        # The others call, but cannot be asked.
+        restart_others(initial_advertise_peer_urls="http://127.0.0.1:1", initial_cluster=None, initial_cluster_state=None)
+        first.start(initial_cluster=original)
+        assert wait_for_end(first.process, 60) not in (None, 0)
+        assert "a new cluster would be a second one" in first.log()
+
+        restart_others()
         first.start(initial_cluster=original)
         assert wait_for_end(first.process, 60) not in (None, 0)
         assert not first.data_dir.exists()

@@ -238,3 +238,28 @@ def test_a_copy_does_not_lower_the_counter_of_a_table(cluster, destination, comm
         finally:
             end_client(mirror)
     assert insert(destination, {}) == 8
+
+
+def test_a_mirror_respects_the_numbers_that_its_destination_gives_meanwhile(cluster, destination):
+    create_orders(cluster)
+    run(destination, *CREATE_ORDERS)
+    mirror = cluster.start_client(KEELCTL, "make-mirror", destination.members[0].endpoint)
+    try:
+        wait_for("the first copy", lambda: ids(destination, "user=ann") == [1, 3, 4])
+        assert [insert(destination, {}) for _ in range(3)] == [5, 6, 7]
+        run(destination, "del", "orders/", "--prefix")
+        insert(cluster, {"user": "eve"})
+        wait_for("the new row is copied", lambda: ids(destination, "user=eve") == [5])
+    finally:
+        end_client(mirror)
+    assert insert(destination, {}) == 8
+
+
+def test_a_user_who_may_only_write_can_import_a_table(cluster, destination):
+    create_orders(cluster)
+    run(cluster, "export", f"--output={cluster.directory}/keys.jsonl")
+    for command in ("user add root:root", "user grant-role root root", "user add w:w", "role add w", "user grant-role w w"):
+        run(destination, *command.split())
+    run(destination, "role", "grant-permission", "w", "write", "", "--prefix")
+    run(destination, "auth", "enable")
+    assert "Imported 5 keys" in run(destination, "--user=w:w", "import", f"{cluster.directory}/keys.jsonl")

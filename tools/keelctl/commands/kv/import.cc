@@ -28,7 +28,7 @@
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/calls/table_counters.h"
+#include "tools/keelctl/calls/table_counter.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/output/export_lines.h"
@@ -203,8 +203,10 @@ class Import {
   }
 
   Status Put(const mvccpb::KeyValue& kv) {
-    KEEL_ASSIGN_OR_RETURN(const bool may_put, counters_.MayPut(kv.key(), kv.value()));
-    if (!may_put) return {};
+    const auto lowers = LowersTableCounter(kv.key(), kv.value(), [this](const auto& request) {
+      return context_.calls().Any<pb::RangeResponse>(method::kRange, request);
+    });
+    if (!lowers.ok() || *lowers) return lowers.status();
     if (!HasRoomFor(kv)) KEEL_RETURN_IF_ERROR(Commit());
     Add(kv);
     return {};
@@ -284,9 +286,6 @@ class Import {
   uint64_t skipped_ = 0;        // lines that an earlier run has imported
   bool has_deadlines_ = true;   // the server supports them
   bool has_noted_deadlines_ = false;
-  TableCounters counters_{[this](const pb::RangeRequest& request) {
-    return context_.calls().Any<pb::RangeResponse>(method::kRange, request);
-  }};
   Position read_;
   std::vector<mvccpb::KeyValue> schemas_;
   api::TxnRequest request_;

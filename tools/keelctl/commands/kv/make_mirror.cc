@@ -24,7 +24,7 @@
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/calls/table_counters.h"
+#include "tools/keelctl/calls/table_counter.h"
 #include "tools/keelctl/calls/transactions.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/requests.h"
@@ -300,8 +300,10 @@ class Mirror {
   }
 
   Status AddPut(const std::string& key, const std::string& value, int64_t expires_at_ms) {
-    KEEL_ASSIGN_OR_RETURN(const bool may_put, counters_.MayPut(Renamed(key), value));
-    if (!may_put) return {};
+    const auto lowers = LowersTableCounter(Renamed(key), value, [this](const auto& request) {
+      return to_.Call<pb::RangeResponse>(method::kRange, request);
+    });
+    if (!lowers.ok() || *lowers) return lowers.status();
     if (ops_.success_size() == kMirrorOpsMax) KEEL_RETURN_IF_ERROR(Commit());
     api::PutRequest* put = ops_.add_success()->mutable_request_put();
     put->set_key(Renamed(key));
@@ -364,9 +366,6 @@ class Mirror {
   Side from_;
   Side to_;
   const Options options_;
-  TableCounters counters_{[this](const pb::RangeRequest& request) {
-    return to_.Call<pb::RangeResponse>(method::kRange, request);
-  }};
   api::TxnRequest ops_;
   bool keeps_deadlines_ = true;  // until the destination turns out to be etcd
   size_t batch_bytes_ = 0;       // size of the values in ops_

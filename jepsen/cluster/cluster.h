@@ -83,6 +83,7 @@ class Cluster {
   }
   // Returns the address at which the node serves its probes and metrics without TLS.
   [[nodiscard]] net::Address MetricsAddressOf(size_t node) const;
+  [[nodiscard]] bool HasFlag(std::string_view name) const;
   // Returns 0 if the node is down.
   [[nodiscard]] pid_t ProcessOf(size_t node) const {
     return StateOf(node) == NodeState::kDown ? 0 : nodes_[node].process->pid();
@@ -162,7 +163,6 @@ class Cluster {
   explicit Cluster(Options options) : options_(std::move(options)), nodes_(options_.nodes) {}
   Status Begin();
   Status BeginNetwork();
-  [[nodiscard]] bool HasFlag(std::string_view name) const;
   struct Origin {
     std::string_view state;
     std::vector<size_t> members;

@@ -11,11 +11,13 @@
 #include <chrono>
 #include <csignal>
 #include <cstdio>
+#include <fstream>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 
+#include "base/fs/read_file.h"
 #include "base/process/ports.h"
 #include "base/process/spawn.h"
 #include "base/process/temp_directory.h"
@@ -88,8 +90,9 @@ Status AwaitFirstLeader(Cluster* cluster, Sandbox* sandbox, Interrupt* interrupt
 std::string MakeGreeting(const SandboxOptions& options, Cluster* cluster, Sandbox* sandbox) {
   if (options.is_fixture) return EndpointsOf(cluster);
   const std::string port = std::to_string(options.port);
+  const std::string scheme = cluster->HasFlag("--cert-file") ? "https" : "http";
   return *sandbox->Execute("status") + "\n\nEndpoints:  " + EndpointsOf(cluster) +
-         "\nConsole:    http://127.0.0.1:" + port + "/console" +
+         "\nConsole:    " + scheme + "://127.0.0.1:" + port + "/console" +
          "\nBreak it:   " + options.program + " cut leader" + "\nRepair it:  " + options.program +
          " heal" + "\nStop it:    " + options.program + " stop";
 }
@@ -113,6 +116,22 @@ std::optional<ControlSocket> ExecuteCommands(const SandboxOptions& options,
   return std::nullopt;
 }
 
+// The members keep their addresses in their data, so they would not find each other at others.
+Status CheckSameLayout(const SandboxOptions& options) {
+  const std::string path = options.directory + "/sandbox.flags";
+  const std::string layout =
+      (options.port == 0 ? "--fixture" : "--port=" + std::to_string(options.port)) +
+      " --nodes=" + std::to_string(options.nodes);
+  const Result<std::string> earlier = ReadFile(path);
+  if (earlier.ok() && ::access((options.directory + "/n1").c_str(), F_OK) == 0 &&
+      (*earlier != layout || options.port == 0)) {
+    return FailedPrecondition(options.directory + " has the data of a sandbox with " + *earlier +
+                              ", which needs the same ports: use those, or an empty --dir");
+  }
+  if (std::ofstream(path) << layout << std::flush) return {};
+  return FailedPrecondition("cannot write " + path + ": give --dir a directory that exists");
+}
+
 // Returns the connection of the command `stop` when the members and temporary data are gone.
 Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
                                                 const OnReady& on_ready) {
@@ -128,6 +147,7 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
     KEEL_ASSIGN_OR_RETURN(ControlSocket claimed, ClaimPorts(options));
     listener.emplace(std::move(claimed));
   }
+  if (keeps_data) KEEL_RETURN_IF_ERROR(CheckSameLayout(options));
   RaiseDescriptorLimit();
   // The user's variables, such as KEEL_ARCHIVE, are meant for another cluster.
   KEEL_ASSIGN_OR_RETURN(

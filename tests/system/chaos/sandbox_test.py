@@ -250,6 +250,7 @@ def test_a_sandbox_with_a_directory_keeps_its_data(sandbox):
     sandbox.run(*start)
     call(sandbox.member("n1")["endpoint"], "kv/put", {"key": key("kept"), "value": key("yes")})
     assert sandbox.run("stop") == "stopped the members"
+    assert "needs the same ports" in sandbox.fail(1, *start, "--nodes=1")
     sandbox.run(*start)
     assert call(sandbox.member("n3")["endpoint"], "kv/range", {"key": key("kept")})["kvs"][0]["value"] == key("yes")
 

@@ -106,7 +106,7 @@ Result<std::vector<const backup::Base*>> BasesBefore(const Target& target,
   const backup::BasePosition& first = catalogue.RecentBases().front().at;
   return OutOfRange("the archive begins later, at revision " +
                     std::to_string(first.revision.value()) + ", " + FormatTimestamp(first.time_ms) +
-                    before);
+                    before + "; choose a later moment, or none for the newest");
 }
 
 size_t CountWithin(std::span<const backup::ArchivedEntry> entries, const Target& target,

@@ -74,6 +74,6 @@ inline constexpr std::array<Flag, 1> kDemoFlags = {
 inline constexpr std::string_view kDemoDetails =
     "Starts three members on free ports of this machine, with the data of a small shop. The tour\n"
     "writes, watches, kills the leader, undoes a mistake and restores from the archive. All data\n"
-    "is deleted at the end. The demo needs keeld beside keelctl or in PATH.\n";
+    "is deleted at the end. The demo needs keeld and keel-sandbox beside keelctl or in PATH.\n";
 
 }  // namespace keel::ctl

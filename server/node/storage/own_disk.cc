@@ -1,5 +1,6 @@
 #include "server/node/storage/own_disk.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
@@ -86,7 +87,10 @@ void OwnDisk::CutOffRewrites(raft::AppendRequest* append) {
         report_.RoomAbove(DiskFloor::kSpareMember) > 0) {
       continue;
     }
-    if (unmeasured_bytes > room_bytes) return void(entries->erase(entry, entries->end()));
+    // Stored records raise the floor by their own size, because LevelDB's compactions copy them.
+    const uint64_t raised_bytes = unmeasured_bytes - std::min(unmeasured_bytes, size_bytes);
+    if (unmeasured_bytes + raised_bytes > room_bytes)
+      return void(entries->erase(entry, entries->end()));
   }
 }
 

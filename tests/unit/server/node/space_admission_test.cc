@@ -232,27 +232,36 @@ TEST_F(OwnDiskTest, OnlyANeededMemberUsesTheLowerHalfOfItsReserve) {
   EXPECT_TRUE(takes(DiskNeed::kNeeded, Free(0), 100));
 }
 
-TEST_F(OwnDiskTest, NoEstimateHoldsBackAMemberThatTheQuorumNeeds) {
-  const std::string command = kv::EncodeCommand(ManyUpdates(64 * kMiB));
+// Offers the command as two committed entries.
+size_t CountTaken(const kv::Command& offered, DiskNeed need, const DiskReport& measured) {
+  const std::string command = kv::EncodeCommand(offered);
   const Envelope envelope{.id = {NodeId(1), raft::BootId(1), 1}, .command = command};
   const Payload payload = EncodeEnvelopes({&envelope, 1}).front();
-  // Offers two committed entries, each of which is estimated at more than the whole disk.
-  const auto count_taken = [&](DiskNeed need, const DiskReport& measured) -> size_t {
-    OwnDisk disk;
-    disk.OnMeasured(measured);
-    disk.SetNeed(need);
-    raft::AppendRequest request{.commit = Index(2)};
-    for (const Index index : {Index(1), Index(2)}) {
-      request.entries.push_back(
-          {.index = index, .kind = raft::EntryKind::kCommand, .payload = payload});
-    }
-    raft::Message append{.body = request};
-    if (!disk.TakeMessage(&append, log_, 0)) return 0;
-    return std::get<raft::AppendRequest>(append.body).entries.size();
-  };
-  EXPECT_EQ(count_taken(DiskNeed::kNeeded, Free(40)), 1U);
-  EXPECT_EQ(count_taken(DiskNeed::kNeeded, Free(15)), 0U);
-  EXPECT_EQ(count_taken(DiskNeed::kSpare, Free(40)), 0U);
+  OwnDisk disk;
+  disk.OnMeasured(measured);
+  disk.SetNeed(need);
+  raft::AppendRequest request{.commit = Index(2)};
+  for (const Index index : {Index(1), Index(2)}) {
+    request.entries.push_back(
+        {.index = index, .kind = raft::EntryKind::kCommand, .payload = payload});
+  }
+  raft::Message append{.body = request};
+  if (!disk.TakeMessage(&append, LogSizes(LogSizes::Start()), 0)) return 0;
+  return std::get<raft::AppendRequest>(append.body).entries.size();
+}
+
+TEST_F(OwnDiskTest, NoEstimateHoldsBackAMemberThatTheQuorumNeeds) {
+  const kv::Command huge = ManyUpdates(64 * kMiB);  // estimated at more than the whole disk
+  EXPECT_EQ(CountTaken(huge, DiskNeed::kNeeded, Free(40)), 1U);
+  EXPECT_EQ(CountTaken(huge, DiskNeed::kNeeded, Free(15)), 0U);
+  EXPECT_EQ(CountTaken(huge, DiskNeed::kSpare, Free(40)), 0U);
+}
+
+TEST_F(OwnDiskTest, ABacklogLeavesRoomToCompactItsOwnRecords) {
+  const kv::Command command = ManyUpdates(64 * kMiB);
+  const uint64_t mib = RewrittenBytesMax(command) / kMiB + 1;
+  EXPECT_EQ(CountTaken(command, DiskNeed::kSpare, Free(16 + 2 * mib)), 1U);
+  EXPECT_EQ(CountTaken(command, DiskNeed::kSpare, Free(16 + 3 * mib)), 2U);
 }
 
 TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {

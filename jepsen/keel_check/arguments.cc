@@ -52,7 +52,7 @@ Result<CheckOptions> CheckOptionsOfFlags() {
 }  // namespace
 
 Result<Arguments> ParseArguments(int argc, const char* const* argv) {
-  const flags::CommandLine line = flags::Parse(__FILE__, argc, argv);
+  const flags::CommandLine line = flags::Parse(__FILE__, argc, argv, {.exit_code = 3});
   if (line.wants_help) return Arguments{.wants_help = true};
   if (line.words.empty()) {
     return InvalidArgument("give a FILE with a history, or - for standard input\n" +

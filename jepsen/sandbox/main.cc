@@ -196,9 +196,9 @@ Result<std::string> BreakAtRandom(const RemoteSandbox& sandbox) {
 // Returns the text to print.
 Result<std::string> Run(int argc, char** argv) {
   const std::string program = argv[0];
-  flags::CommandLine line =
-      flags::Parse(__FILE__, argc, argv,
-                   "See --help. Flags for keeld follow --, as in: start -- --election-timeout=500");
+  flags::CommandLine line = flags::Parse(
+      __FILE__, argc, argv,
+      {"See --help. Flags for keeld follow --, as in: start -- --election-timeout=500"});
   if (line.wants_help || line.words == Words{"help"}) return MakeHelp(program);
   if (line.words.empty()) return InvalidArgument("name a command, such as start; see --help");
   const std::string name = line.words.front();

@@ -29,18 +29,19 @@ std::string HelpRow(const std::string& usage, std::string_view description) {
   return text + line + '\n';
 }
 
-const char* advice_while_parsing = nullptr;
+const OnMistake* while_parsing = nullptr;
 
 // gflags exits with 1 after a mistake, but for these tools 1 is a verdict.
 void ExitIfParsing() {
-  if (advice_while_parsing == nullptr) return;
-  std::fprintf(stderr, "%s\n", advice_while_parsing);
-  std::_Exit(2);
+  if (while_parsing == nullptr) return;
+  std::fprintf(stderr, "%s\n", while_parsing->advice);
+  std::_Exit(while_parsing->exit_code);
 }
 
 }  // namespace
 
-CommandLine Parse(std::string_view file, int argc, const char* const* argv, const char* advice) {
+CommandLine Parse(std::string_view file, int argc, const char* const* argv,
+                  const OnMistake& on_mistake) {
   // gflags would put the words after "--" before the others.
   const auto* const dashes = std::find(argv, argv + argc, std::string_view("--"));
   const auto is_help = [](std::string_view word) { return word == "--help" || word == "-h"; };
@@ -49,7 +50,7 @@ CommandLine Parse(std::string_view file, int argc, const char* const* argv, cons
   int count = static_cast<int>(arguments.size());
   char** rest = const_cast<char**>(arguments.data());  // gflags changes only their order
   std::atexit(ExitIfParsing);
-  advice_while_parsing = advice;
+  while_parsing = &on_mistake;
   gflags::ParseCommandLineNonHelpFlags(&count, &rest, /*remove_flags=*/true);
   std::vector<gflags::CommandLineFlagInfo> all;
   gflags::GetAllFlags(&all);
@@ -58,7 +59,7 @@ CommandLine Parse(std::string_view file, int argc, const char* const* argv, cons
     std::fprintf(stderr, "ERROR: unknown command line flag '%s'\n", flag.name.c_str());
     ExitIfParsing();
   }
-  advice_while_parsing = nullptr;
+  while_parsing = nullptr;
   CommandLine line{.words = {rest + 1, rest + count}};
   if (dashes != argv + argc) line.words.insert(line.words.end(), dashes + 1, argv + argc);
   return line;

@@ -18,10 +18,15 @@ struct CommandLine {
   std::vector<std::string> words;  // the arguments that are not flags
 };
 
+struct OnMistake {
+  const char* advice = "See --help.";
+  int exit_code = 2;
+};
+
 // "-" is a word, and so is everything after "--". After a mistake, this prints gflags' error and
-// `advice`, and ends the process with the exit code 2.
+// the advice, and ends the process.
 [[nodiscard]] CommandLine Parse(std::string_view file, int argc, const char* const* argv,
-                                const char* advice = "See --help.");
+                                const OnMistake& on_mistake = {});
 
 // Returns whether the command line has set the flag.
 [[nodiscard]] bool IsGiven(const char* name);

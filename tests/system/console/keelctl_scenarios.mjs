@@ -40,7 +40,8 @@ const throughKeelctl = {
     await page.go('overview');
     await page.see('This member has no leader.');
     for (const name of [first, second]) await page.row(name).locator('.dot.bad').waitFor();
-    assert.equal(await page.locator('main .good').count(), 0);
+    // A survivor that leads is green until it has missed its quorum.
+    await page.locator('main .good').first().waitFor({ state: 'detached' });
     await page.go('keys?folder=app/&key=app/first');
     await page.see('edited');
   },

@@ -136,7 +136,7 @@ def test_unsupported_operations_are_rejected():
 
 def test_invalid_flags_are_rejected():
     assert_refused("queue", "register", arguments=("--model", "queue", "-"))
-    assert_refused("--speed", arguments=("--speed", "-"))
+    assert_refused("unknown", "'speed'", arguments=("--speed", "-"))
     assert_refused("--initial", arguments=("--initial", "[1", "-"))
     assert_refused("FILE", arguments=())
     assert_refused("one file", arguments=("a", "b"))

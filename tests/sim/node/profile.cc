@@ -82,8 +82,6 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
                                       : Range{100 * kMillisecond, 900 * kMillisecond};
   profile.faults_at_once = static_cast<uint32_t>(prng.Between(1, 4));
   profile.node = PickOptions(prng);
-  // A restore has the usual limits. Its keys are still the same, since these refuse only reads.
-  (seed % 2 == 0 ? profile.node.sessions.answers_max : profile.node.sessions.answers_bytes_max) = 1;
   profile.latency = prng.OneIn(4) ? node_test::Network::Latency{500, 15'000}
                                   : node_test::Network::Latency{100, 3'000};
   profile.clients_every = {10 * kMillisecond, 50 * kMillisecond};
@@ -94,6 +92,10 @@ NodeProfile MakeNodeProfile(uint64_t seed, uint32_t voters) {
   if (profile.archive.is_on) {
     profile.node.archive_hold_bytes_max = prng.OneIn(2) ? prng.Between(16, 64) << 10 : 1u << 20;
     if (AimsAtGap(seed)) profile.node.archive_hold_bytes_max = 1;
+  } else {
+    // A restore has the usual limits, and its hash would show the requests that these refuse.
+    kv::SessionLimits& limits = profile.node.sessions;
+    (seed % 2 == 0 ? limits.answers_max : limits.answers_bytes_max) = 1;
   }
   profile.node.raft.campaigns_at_start = !prng.OneIn(3);
   profile.uses_tcp = prng.Chance(2, 5);

@@ -55,15 +55,16 @@ class SnapshotSource : public PieceSource {
   [[nodiscard]] Payload Message(std::string_view blob, uint64_t remaining_bytes) {
     pb::SnapshotResponse response;
     std::swap(response, first_);
-    response.set_version(std::string(kEtcdVersion));
     response.set_remaining_bytes(remaining_bytes);
-    // Append the blob by hand; Protobuf would copy it twice.
-    const std::string rest = response.SerializeAsString();
-    std::string bytes;
-    bytes.reserve(rest.size() + 1 + kVarint64BytesMax + blob.size());
-    bytes.append(rest);
+    // Append the blob by hand; Protobuf would copy it twice. The fields stay in the order of their
+    // numbers, because JSON shows them as they come, and scripts match etcd's order.
+    std::string bytes = response.SerializeAsString();
+    response.Clear();
+    response.set_version(std::string(kEtcdVersion));
+    bytes.reserve(bytes.size() + 1 + kVarint64BytesMax + blob.size() + response.ByteSizeLong());
     bytes.push_back(kBlobTag);
     AppendLengthPrefixed(&bytes, blob);
+    response.AppendToString(&bytes);
     return Payload::Of(std::move(bytes));
   }
 

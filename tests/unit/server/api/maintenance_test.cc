@@ -222,6 +222,7 @@ TEST(Maintenance, ASnapshotIsCompleteAndEndsWithItsChecksum) {
     pb::SnapshotResponse response;
     ASSERT_TRUE(response.ParseFromString(stream.log().messages[i]));
     EXPECT_EQ(response.has_header(), i == 0);
+    EXPECT_TRUE(response.SerializeAsString() == stream.log().messages[i]) << "the order of fields";
     EXPECT_TRUE(i == 0 || response.remaining_bytes() == remaining - response.blob().size());
     remaining = response.remaining_bytes();
     blobs.push_back(response.blob());

@@ -4,7 +4,7 @@ set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 library=$(cd "$here/../../../../client/go" && pwd)
-benchmark=$(cd "$here/../../../bench/shop" && pwd)
+benchmark=$here/../../../bench/shop
 task=$1
 out=$2
 shift 2

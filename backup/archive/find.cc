@@ -196,7 +196,8 @@ Result<std::vector<Head>> ListHeads(ObjectStore* place, const std::string& key,
     return DataLoss(place->Folder(name)->address() + " has no manifest that can be read (" +
                     std::string(read.unreadable.empty() ? "all are missing"
                                                         : read.unreadable.front().why.message()) +
-                    "); each base-*.keel there can still be restored as a snapshot file");
+                    "); each base-*.keel there can still be restored as a snapshot file. To use "
+                    "another cluster's archive, add its /ID to the address");
   }
   std::ranges::stable_sort(heads, {},
                            [](const Head& head) { return head.manifest->times.clock.time_ms; });

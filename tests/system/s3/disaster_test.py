@@ -234,7 +234,9 @@ def test_an_empty_cluster_in_the_place_of_a_restore_is_reported(cluster):
     listed = cluster.fails("archive", "status", cluster.archive)
     assert re.findall(r"^  cluster \w+, .* at revision (.*)$", listed, re.MULTILINE) == [str(cluster.load.revision_of(30)), "1 (empty)"], listed
     cluster.destroy()
-    for key in set(cluster.objects()) - old:
+    added = set(cluster.objects()) - old
+    # SeaweedFS keeps empty folders, and a restore takes those for a newer archive that has been lost.
+    for key in sorted(added | {key.rpartition("/")[0] + "/" for key in added}, reverse=True):
         cluster.store.call("DELETE", key)
     cluster.start(f"--restore-from={cluster.archive}")
     cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "jepsen/judge/judges.h"
+#include "jepsen/judge/shops.h"
 
 namespace keel::jepsen {
 namespace {
@@ -165,24 +166,11 @@ class ShopJudge {
 }  // namespace
 
 Result<Report> JudgeOrders(const PairedHistory& history) {
-  std::map<int64_t, ShopJudge> shops;
-  for (const Operation& operation : history.operations) {
-    if (!operation.key || !IsWellFormedForShop(operation)) {
-      return BadOperation(operation, "this is neither an :order nor a :read of a shop");
-    }
-    shops[operation.key->integer].Add(operation);
-  }
-  Report report{
-      .model = "orders", .operation_count = history.operations.size(), .part_count = shops.size()};
-  for (auto& [shop, judge] : shops) {
-    std::optional<Judgement> wrong = judge.FindAnomaly();
-    if (!wrong.has_value()) continue;
-    wrong->key = Value::Integer(shop);
-    report.verdict = Verdict::kNotLinearizable;
-    report.judgements.push_back(*std::move(wrong));
-  }
-  RequireSuccess(history, "order", &report);
-  return report;
+  return JudgeEachShop<ShopJudge>(history,
+                                  {.name = "orders",
+                                   .is_well_formed = IsWellFormedForShop,
+                                   .complaint = "this is neither an :order nor a :read of a shop",
+                                   .write = "order"});
 }
 
 }  // namespace keel::jepsen

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "jepsen/judge/judges.h"
+#include "jepsen/judge/shops.h"
 
 namespace keel::jepsen {
 namespace {
@@ -137,24 +138,11 @@ class TablesJudge {
 }  // namespace
 
 Result<Report> JudgeTables(const PairedHistory& history) {
-  std::map<int64_t, TablesJudge> shops;
-  for (const Operation& operation : history.operations) {
-    if (!operation.key || !IsWellFormedForTables(operation)) {
-      return BadOperation(operation, "this is no operation on the tables of a shop");
-    }
-    shops[operation.key->integer].Add(operation);
-  }
-  Report report{
-      .model = "tables", .operation_count = history.operations.size(), .part_count = shops.size()};
-  for (auto& [shop, judge] : shops) {
-    std::optional<Judgement> wrong = judge.FindAnomaly();
-    if (!wrong.has_value()) continue;
-    wrong->key = Value::Integer(shop);
-    report.verdict = Verdict::kNotLinearizable;
-    report.judgements.push_back(*std::move(wrong));
-  }
-  RequireSuccess(history, "insert", &report);
-  return report;
+  return JudgeEachShop<TablesJudge>(history,
+                                    {.name = "tables",
+                                     .is_well_formed = IsWellFormedForTables,
+                                     .complaint = "this is no operation on the tables of a shop",
+                                     .write = "insert"});
 }
 
 }  // namespace keel::jepsen

@@ -334,13 +334,17 @@ func convertNumber(number json.Number) any {
 
 // hasLongNumber reports whether the data has more digits in a row than a float64 always keeps.
 func hasLongNumber(data []byte) bool {
-	digits := 0
-	for _, c := range data {
-		if digits++; c < '0' || c > '9' {
-			digits = 0
-		} else if digits > 15 {
+	const digits = 16
+	// A window is read from its end, so that one look passes 16 bytes of text.
+	for begin := 0; begin+digits <= len(data); {
+		end := begin + digits
+		for end > begin && '0' <= data[end-1] && data[end-1] <= '9' {
+			end--
+		}
+		if end == begin {
 			return true
 		}
+		begin = end
 	}
 	return false
 }

@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -210,4 +211,17 @@ func TestAPaddedNumberIsAnInteger(t *testing.T) {
 	number, err := Decode[int](KeyValue{Value: []byte(Pad(42))})
 	succeeds(t, err)
 	equal(t, number, 42)
+}
+
+func TestALongNumberIsFoundAtEveryPlace(t *testing.T) {
+	for before := range 40 {
+		for digits := range 20 {
+			for _, after := range []string{"", "}", ",1234"} {
+				text := strings.Repeat("7,", 20)[40-before:] + strings.Repeat("1", digits) + after
+				if got := hasLongNumber([]byte(text)); got != (digits > 15) {
+					t.Errorf("hasLongNumber(%q) = %v", text, got)
+				}
+			}
+		}
+	}
 }

@@ -17,10 +17,8 @@ namespace keel::kv {
 
 namespace {
 
-// A batch looks around about this many of its deletions, and around one in kSampleOneInMin at
-// least.
-constexpr uint64_t kSampledDeletions = 4;
-constexpr uint64_t kSampleOneInMin = 8;
+// An iterator is soon replaced, because it must step over the records that are newer than it.
+constexpr size_t kLooksPerIterator = 32;
 // The map is saved after this many changes for each of its blocks and ranges.
 constexpr uint64_t kChangesPerSavedEntry = 8;
 // A larger record would slow down the searches that end beside it.
@@ -88,7 +86,8 @@ void KeyMap::Update(std::span<const EventView> events, Revision compacted) {
   const size_t many = 4 * options_.block_keys_min;
   for (changes_since_check_ += events.size(); changes_since_check_ >= many;
        changes_since_check_ -= many) {
-    if (dead_ranges_->size() >= many) RemoveIfShort(dead_ranges_->NextInTurn());
+    if (dead_ranges_->size() >= many)
+      RemoveIfShort(dead_ranges_->NextInTurn(), options_.engine->Iterate({}).get());
   }
   SplitLargeBlocks(compacted);
 }
@@ -96,19 +95,31 @@ void KeyMap::Update(std::span<const EventView> events, Revision compacted) {
 void KeyMap::AddChanges(std::span<const EventView> events) {
   unsaved_changes_ += events.size();
   blocks_->Update(events);
-  // If one part is short, the other has the records. A look at it would have to pass tombstones.
-  for (const auto& [near, far] : dead_ranges_->Update(events)) {
-    if (!RemoveIfShort(near)) RemoveIfShort(far);
-  }
-  const uint64_t deletions = std::ranges::count(events, EventKind::kDelete, &EventView::kind);
-  const uint64_t out_of = std::min(deletions, kSampledDeletions * kSampleOneInMin);
+  CheckSplits(dead_ranges_->Update(events));
+  // A range needs this many deleted keys. One look for as many deletions soon finds a longer run.
+  const uint64_t keys_min = (dead_ranges_->records_min() + 1) / 2;
   for (const EventView& event : events) {
     if (event.kind != EventKind::kDelete) continue;
     // A known range always reaches to the next live key. Only new ones are found by chance.
-    if (prng_.Chance(kSampledDeletions, out_of) ||
-        dead_ranges_->Borders(layout::DataPrefix(event.kv.key))) {
+    if (prng_.Chance(1, keys_min) || dead_ranges_->Borders(layout::DataPrefix(event.kv.key)))
       FindDeadRangeAround(event.kv.key);
-    }
+  }
+}
+
+void KeyMap::CheckSplits(std::vector<DeadRanges::Split> splits) {
+  // New keys are often neighbours, and an iterator repeats no search whose result it knows.
+  std::ranges::sort(splits, {}, &DeadRanges::Split::near);
+  std::unique_ptr<EngineIterator> iterator;
+  size_t looks = 0;
+  const auto remove_if_short = [&](std::string_view after) {
+    // Its count of tombstones does not say in which range they are.
+    if (looks++ % kLooksPerIterator == 0 || iterator->hidden() != 0)
+      iterator = options_.engine->Iterate({});
+    return RemoveIfShort(after, iterator.get());
+  };
+  for (const auto& [near, far] : splits) {
+    // If one part is short, the other has the records. A look at it would have to pass tombstones.
+    if (!remove_if_short(near)) remove_if_short(far);
   }
 }
 
@@ -137,10 +148,9 @@ void KeyMap::FindDeadRangeAround(std::string_view key) {
                      .records = lower.dead_records() + higher.dead_records()});
 }
 
-bool KeyMap::RemoveIfShort(std::string_view after) {
+bool KeyMap::RemoveIfShort(std::string_view after, EngineIterator* iterator) {
   const std::optional<RecordRange> range = dead_ranges_->Find(after);
   if (!range.has_value()) return true;
-  const auto iterator = options_.engine->Iterate({});
   const bool is_first = after == layout::Prefix(Family::kData);
   iterator->Seek(is_first ? range->after : layout::AfterVersions(range->after));
   for (uint64_t records = 0; records + iterator->hidden() < dead_ranges_->records_min();

@@ -14,6 +14,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/prng.h"
 #include "kv/engine/engine.h"
@@ -68,11 +69,12 @@ class KeyMap {
   Status ReadAllKeys();
   Status ReplayChanges();
   void AddChanges(std::span<const EventView> events);
+  void CheckSplits(std::vector<DeadRanges::Split> splits);
   void SplitLargeBlocks(Revision compacted);
   // Makes a dead range from the live key before a deleted one to the live key after it.
   void FindDeadRangeAround(std::string_view key);
   // Returns false if the range that begins at this key stays.
-  bool RemoveIfShort(std::string_view after);
+  bool RemoveIfShort(std::string_view after, EngineIterator* iterator);
 
   const Options options_;
   std::shared_ptr<KeyBlocks> blocks_;

@@ -241,6 +241,18 @@ TEST_F(AgedStoreTest, KeysThatAreCreatedInOrderBesideCompactedOnesDoNotPassThem)
   }
 }
 
+// Each change of an indexed field deletes such a key.
+TEST_F(AgedStoreTest, DeletingScatteredKeysCostsAboutAsMuchAsUpdatingThem) {
+  PutItems();
+  const uint64_t updates = ComparisonsOf([this] {
+    for (int i = 0; i < kAgedItems; i += 10) Apply(PutOp{.key = AgedItem(i)});
+  });
+  const uint64_t deletes = ComparisonsOf([this] {
+    for (int i = 5; i < kAgedItems; i += 10) Apply(DeleteRangeOp{.keys = {AgedItem(i)}});
+  });
+  EXPECT_LT(deletes, 2 * updates);
+}
+
 TEST_F(AgedStoreTest, APageCostsItsSizeInBothDirections) {
   PutItems();
   Restart();

@@ -85,9 +85,16 @@ Result<std::optional<KeyMetadata>> PendingWrites::SeekHead(std::string_view key,
 }
 
 Result<std::string> PendingWrites::ValueAt(std::string_view key, Revision mod) {
-  if (const auto found = written_->find(HashOf(key)); found != written_->end()) {
+  const Bits128 key_hash = HashOf(key);
+  if (const auto found = written_->find(key_hash); found != written_->end()) {
     const KeyValueView& newest = events_[found->second.event_at].kv;
     if (newest.mod == mod) return std::string(newest.value);
+  }
+  // The cached pointer saves a search, unless the value has moved or is damaged.
+  if (const auto head = parts_.key_cache->Find(key_hash);
+      head.has_value() && head->mod == mod && head->pointer.file != 0) {
+    ValueReader cached(parts_.engine);
+    if (std::string_view value; cached.TryRead(head->pointer, &value)) return std::string(value);
   }
   const std::string at = layout::DataKey(key, mod);
   std::string bytes;

@@ -17,6 +17,7 @@
 #include "kv/index/layout.h"
 #include "kv/store/lease_applier.h"
 #include "kv/store/operation_applier.h"
+#include "kv/store/row_prefetch.h"
 #include "kv/store/unfinished_command.h"
 
 namespace keel::kv {
@@ -182,6 +183,12 @@ Status Store::Apply(std::span<const LogEntry> entries, std::vector<Outcome>* out
   KEEL_CHECK(thread_.IsCurrent()) << "Store belongs to the apply role";
   if (entries.empty()) return Status::Ok();
   awaited_bytes_ = 0;
+  // The rows of a small store are in memory, and the first command must wait in any case.
+  if (key_cache_->is_enlarged()) {
+    ValueReader values(options_.engine);
+    for (const LogEntry& entry : entries.subspan(1))
+      PrefetchRows(entry.payload, tables_, key_cache_.get(), &values);
+  }
   for (const LogEntry& entry : entries) KEEL_RETURN_IF_ERROR(ApplyOne(entry, outcomes));
   return Flush();
 }

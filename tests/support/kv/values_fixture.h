@@ -4,7 +4,9 @@
 
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -38,18 +40,24 @@ class ValuesTest : public testing::Test {
     log_.Restart();
   }
   // Applies the operation to the store and to one in memory.
-  void Apply(const Operation& operation) {
-    const std::string payload = EncodeCommand({.operation = operation});
-    LogEntry entry{.index = store_->state().applied.Next(),
-                   .term = Term(1),
-                   .stamped_ms = memory_.now_ms,
-                   .monotonic_ms = memory_.now_ms,
-                   .payload = payload};
-    log_.Append({&entry, 1});
+  void Apply(const Operation& operation) { ApplyBatch({&operation, 1}); }
+  void ApplyBatch(std::span<const Operation> operations) {
+    std::deque<std::string> payloads;
+    std::vector<LogEntry> entries;
+    for (const Operation& operation : operations) {
+      entries.push_back(
+          {.index = store_->state().applied.Next() + entries.size(),
+           .term = Term(1),
+           .stamped_ms = memory_.now_ms,
+           .monotonic_ms = memory_.now_ms,
+           .payload = payloads.emplace_back(EncodeCommand({.operation = operation}))});
+    }
+    log_.Append(entries);
     std::vector<Outcome> outcomes;
-    const Status applied = store_->Apply({&entry, 1}, &outcomes);
+    const Status applied = store_->Apply(entries, &outcomes);
     ASSERT_TRUE(applied.ok()) << applied;
-    ASSERT_EQ(outcomes.front(), memory_.ApplyBytes(payload));
+    for (size_t i = 0; i < entries.size(); ++i)
+      ASSERT_EQ(outcomes[i], memory_.ApplyBytes(payloads[i]));
   }
   void Put(uint64_t key, uint64_t value_bytes = kValueBytes) {
     std::string value(value_bytes, '\0');

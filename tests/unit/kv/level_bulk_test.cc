@@ -152,6 +152,29 @@ TEST_F(BulkReadTest, ScatteredValuesArePrefetchedManyAtATime) {
   EXPECT_EQ(reads_.prefetched_max, 64u);
 }
 
+TEST_F(BulkReadTest, TheRowsThatABatchChangesAreReadTogether) {
+  LoadOrders(kAscending);
+  store_->EnlargeKeyCache();
+  Apply(TableOp{.name = "t", .indexes = {{{"state"}}}});
+  const std::string row = R"({"state":"new","note":")" + std::string(300, 'x') + "\"}";
+  std::vector<Operation> changes;
+  for (int i = 0; i < 10; ++i) {
+    const std::string id = std::to_string(i);
+    for (const char* kind : {"t/updated", "t/put", "t/deleted"})
+      Apply(PutOp{.key = kind + id, .value = row});
+    changes.emplace_back(TxnOp{
+        .success = {UpdateOp{.table = "t", .id = "updated" + id, .set = R"({"state":"paid"})"}}});
+    changes.emplace_back(PutOp{.key = "t/put" + id, .value = "{}"});
+    changes.emplace_back(TxnOp{.success = {DeleteRangeOp{{"t/deleted" + id}}}});
+  }
+  CountReads();
+  ApplyBatch(changes);
+  EXPECT_EQ(reads_.count, changes.size());
+  EXPECT_EQ(reads_.prefetched_max, changes.size() - 1);
+  EXPECT_EQ(reads_.not_prefetched, 1u);
+  ExpectSameKeys();
+}
+
 TEST_F(BulkReadTest, AStepOfAHashReadsOnceAndItsMemoryIsBounded) {
   LoadOrders(kScattered);
   CountReads();

@@ -4,6 +4,9 @@
 //   :grant, :keepalive   value [lease ttl-ms]     :revoke   value lease (or [lease nil])
 //   :check               value [lease nil]; returns [lease true] or [lease false]
 //
+// A :keepalive that returns [lease 0] has not found the lease. That must not happen early either,
+// but the end of the lease may not be in the log yet, so it can still exist afterwards.
+//
 // All events need a :time in nanoseconds from one clock. A lease lives at least for its time to
 // live after the call of its last renewal, and at most for its time to live plus the limit after
 // the reply.
@@ -39,11 +42,18 @@ constexpr int64_t kGraceNsMax = 10'000 * kNsPerMs;
 
 struct Lease {
   std::vector<const Operation*> renewals;
+  std::vector<const Operation*> refused_renewals;
   std::vector<const Operation*> revokes;
   std::vector<const Operation*> checks;
 };
 
 int64_t TtlNs(const Operation& renewal) { return renewal.input.items[1].integer * kNsPerMs; }
+
+bool IsRefusedRenewal(const Operation& operation) {
+  return operation.f == "keepalive" && operation.outcome == Outcome::kOk &&
+         operation.output.IsPair() && operation.output.items[1].IsInteger() &&
+         operation.output.items[1].integer <= 0;
+}
 
 bool IsAlive(const Operation& check) {
   const Value& answer = check.output.items[1];
@@ -118,6 +128,12 @@ class LeaseJudge {
       : lease_(lease), bound_ns_(bound_ns), terms_(terms) {}
 
   [[nodiscard]] Judgement Judge() const {
+    for (const Operation* refused : lease_.refused_renewals) {
+      if (const Operation* renewal = FindEarly(*refused)) {
+        return Wrong("early", "a renewal did not find the lease before its time to live was over",
+                     {renewal, refused});
+      }
+    }
     const Operation* first_dead = nullptr;  // the first reply that showed the lease as gone
     for (const Operation* check : lease_.checks) {
       if (IsAlive(*check)) continue;
@@ -223,6 +239,8 @@ CheckResult CheckLease(const CheckRequest& question) {
     shown = id;
     if (operation.f == "revoke") {
       lease.revokes.push_back(&operation);
+    } else if (IsRefusedRenewal(operation)) {
+      lease.refused_renewals.push_back(&operation);
     } else if (operation.f != "check") {
       lease.renewals.push_back(&operation);
     } else if (operation.outcome == Outcome::kOk) {

@@ -1,7 +1,8 @@
 // A workload that checks that leases expire neither too early nor too late. A client grants a
-// lease, attaches a key to it, renews the lease for a while and then waits until the key is
-// deleted. The client reads the key to find out whether the lease is still alive. One more client
-// only grants leases at the leader, which shows the checker when the leader was running.
+// lease, attaches a key to it, renews the lease for a while, sometimes revokes it, and then waits
+// until the key is deleted. The client reads the key to find out whether the lease is still alive.
+// One more client only grants leases at the leader, which shows the checker when the leader was
+// running.
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "jepsen/workload/workload.h"
@@ -40,7 +41,9 @@ class LeaseWorkload final : public Workload {
         return PutKey(slot, std::move(done));
       case Stage::kRenewed:
         if (held.renewals_left > 0 && prng_.OneIn(8)) return KeepAlive(slot, std::move(done));
-        if (held.renewals_left == 0) held.stage = Stage::kLeft;
+        if (held.renewals_left > 0) return LookFor(slot, std::move(done));
+        held.stage = Stage::kLeft;
+        if (prng_.OneIn(4)) return Revoke(slot, std::move(done));
         return LookFor(slot, std::move(done));
       case Stage::kLeft:
         return LookFor(slot, std::move(done));
@@ -109,16 +112,25 @@ class LeaseWorkload final : public Workload {
         });
   }
 
-  // The history does not record this put. Without the key the client cannot observe the lease, so
-  // it gives the lease up.
+  static Call CheckOf(int64_t lease, Value is_alive = Value::Nil()) {
+    return {.f = "check", .value = Value::Vector({Value::Integer(lease), std::move(is_alive)})};
+  }
+
+  // The put shows whether the lease exists. Without the key the client cannot observe the lease
+  // later, so it gives the lease up.
   void PutKey(Slot* slot, Done done) {
     Held& held = held_[slot->place];
     etcdserverpb::PutRequest request = PutOf(NameOf(held.id), "held");
     request.set_lease(held.id);
+    recorder_.Invoke(*slot, CheckOf(held.id));
     Put(slot, request, [this, slot, done](const Result<etcdserverpb::PutResponse>& answer) {
       Held& then = held_[slot->place];
       then.stage = answer.ok() ? Stage::kRenewed : Stage::kNone;
-      if (!answer.ok()) slot->node++;
+      if (answer.ok() || answer.status().code() == Code::kNotFound) {
+        recorder_.Ok(*slot, CheckOf(then.id, Value::Bool(answer.ok())));
+      } else {
+        recorder_.Failed(slot, CheckOf(then.id), answer.status());
+      }
       done();
     });
   }
@@ -136,20 +148,33 @@ class LeaseWorkload final : public Workload {
         [this, slot, call, done](const Result<etcdserverpb::LeaseKeepAliveResponse>& answer) {
           if (!answer.ok()) {
             recorder_.Failed(slot, call, answer.status());
-          } else if (answer->ttl() > 0) {
+          } else {
             Call renewed = call;
             renewed.value.items[1] = Value::Integer(answer->ttl() * kMsPerSecond);
-            recorder_.Ok(*slot, renewed, TermOf(answer->header()));
-          } else {
-            recorder_.Fail(slot, call);  // the lease no longer exists
+            recorder_.Ok(*slot, renewed,
+                         answer->ttl() > 0 ? TermOf(answer->header()) : Revisions());
           }
+          done();
+        });
+  }
+
+  void Revoke(Slot* slot, Done done) {
+    const Call call{.f = "revoke", .value = Value::Integer(held_[slot->place].id)};
+    recorder_.Invoke(*slot, call);
+    etcdserverpb::LeaseRevokeRequest request;
+    request.set_id(held_[slot->place].id);
+    SendRequest<etcdserverpb::LeaseRevokeResponse>(
+        slot, "/etcdserverpb.Lease/LeaseRevoke", request,
+        [this, slot, call, done](const Result<etcdserverpb::LeaseRevokeResponse>& answer) {
+          // Even "not found" can follow an earlier attempt that has revoked the lease.
+          answer.ok() ? recorder_.Ok(*slot, call) : recorder_.Unknown(slot, call);
           done();
         });
   }
 
   void LookFor(Slot* slot, Done done) {
     const int64_t id = held_[slot->place].id;
-    const Call call{.f = "check", .value = Value::Vector({Value::Integer(id), Value::Nil()})};
+    const Call call = CheckOf(id);
     recorder_.Invoke(*slot, call);
     Range(slot, RangeOf(NameOf(id)),
           [this, slot, call, done](const Result<etcdserverpb::RangeResponse>& answer) {

@@ -30,8 +30,13 @@ ClockReport ClusterClock::ReportFor(NodeId peer) const {
 void ClusterClock::OnReport(NodeId peer, const ClockReport& report) {
   const uint64_t now_ms = options_.clock->MonotonicMs();
   heard_[peer] = {.report = report, .at_ms = now_ms};
+  if (is_confirmed_ && report.is_confirmed &&
+      report.agreed_ms > now_ms + *agreed_offset_ms_ + kConfirmedSlowMsMax) {
+    is_confirmed_ = false;
+    is_disputed_ = true;
+  }
   const bool knows_better =
-      !agreed_offset_ms_.has_value() || (report.is_confirmed && !is_confirmed_);
+      !agreed_offset_ms_.has_value() || (report.is_confirmed && !is_confirmed_ && !is_disputed_);
   if (knows_better && report.agreed_ms != 0) {
     agreed_offset_ms_ = report.agreed_ms - now_ms;
   }
@@ -102,7 +107,7 @@ uint64_t ClusterClock::LatestPossibleMs(const raft::Config& config, const ClockR
   std::ranges::sort(limits_ms);
   uint64_t latest_ms = limits_ms.empty() ? UINT64_MAX : limits_ms[(limits_ms.size() - 1) / 2];
   for (const auto& [peer, heard] : heard_) {
-    if (!heard.report.is_confirmed) continue;
+    if (!heard.report.is_confirmed || is_disputed_) continue;
     latest_ms =
         std::min(latest_ms, heard.BoundsOf(heard.report.agreed_ms, own.monotonic_ms).latest_ms);
   }
@@ -127,8 +132,10 @@ ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) 
     agreed_ms = std::min(std::max(agreed_ms, bounds->earliest_ms), bounds->latest_ms);
   }
   agreed_offset_ms_ = agreed_ms - own.monotonic_ms;
+  if (follows_leader && from_leader->report.is_confirmed) is_disputed_ = false;
   if (!is_confirmed_)
     is_confirmed_ = LatestPossibleMs(config, own) <= agreed_ms + kConfirmedSlowMsMax;
+  if (is_confirmed_) is_disputed_ = false;
   if (KEEL_MUTANT(kLeaderClockAlone)) return by_own_clock;
   // The agreed time may be slow by the delay of a message, so a write could be stamped before it
   // was sent. That is why this member's own clock is used while it is close.

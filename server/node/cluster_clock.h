@@ -47,6 +47,10 @@ class ClusterClock {
   // Returns whether Read() has proved that the agreed time is not slow. A TTL that began at a slow
   // time would end early once the time is corrected.
   [[nodiscard]] bool is_confirmed() const { return is_confirmed_; }
+  // Returns whether another member's confirmed time is ahead, although both have agreed. Either
+  // this member was suspended, or the other's monotonic clock has jumped. Taking the later time
+  // might delete keys, so the time stays unconfirmed until the wall clocks or a leader decide.
+  [[nodiscard]] bool is_disputed() const { return is_disputed_; }
   // Returns the time that the wall clock of `peer` should show now, or nothing if the peer has been
   // silent for too long.
   [[nodiscard]] std::optional<uint64_t> WallMsOf(NodeId peer) const;
@@ -77,6 +81,7 @@ class ClusterClock {
   std::map<NodeId, Heard> heard_;
   std::optional<uint64_t> agreed_offset_ms_;  // the agreed time minus the monotonic one
   bool is_confirmed_ = false;
+  bool is_disputed_ = false;
 };
 
 }  // namespace keel::node

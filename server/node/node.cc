@@ -170,6 +170,8 @@ void Node::Dispatch(NodeId from, PeerMessage* message) {
 void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
   if (wrapped->clock.wall_ms != 0) {
     cluster_clock_.OnReport(from, wrapped->clock);
+    // The other clocks may settle the dispute at once, and then no TTL must be refused.
+    if (cluster_clock_.is_disputed()) (void)MakeTimeStamp();
     members_.SetVersionMax(from, wrapped->version_max);
     proposals_.space().OnReport(from, wrapped->disk, NowMs());
   }

@@ -59,8 +59,8 @@ namespace keel::server_api {
     "the cluster version is too old for this request: install the new release on all members, " \
     "then run keelctl cluster upgrade")                                                         \
   X(kTimeUnknown, kUnavailable,                                                                 \
-    "a TTL cannot begin, because the clocks of a majority have not agreed since the members "   \
-    "started: correct the clocks (see keelctl doctor), or start the missing members")           \
+    "a TTL cannot begin, because the clocks of a majority do not agree: correct the clocks "    \
+    "(see keelctl doctor), or start the missing members")                                       \
   X(kOneDisk, kUnavailable,                                                                     \
     "this restored cluster takes no writes until a second member has its data: start the "      \
     "other members, or remove them with keelctl member remove")                                 \

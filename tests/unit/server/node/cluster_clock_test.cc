@@ -56,8 +56,8 @@ class ClusterClockTest : public testing::Test {
     Restart();
     return TimeOf(clocks);
   }
-  void HearAgreedTime(NodeId from, int64_t ahead_ms) {
-    clock_->OnReport(from, {.wall_ms = true_.WallMs(),
+  void HearAgreedTime(NodeId from, int64_t ahead_ms, int64_t wall_ahead_ms = 0) {
+    clock_->OnReport(from, {.wall_ms = true_.WallMs() + wall_ahead_ms,
                             .agreed_ms = true_.WallMs() + ahead_ms,
                             .echo_ms = own_.MonotonicMs(),
                             .is_confirmed = true});
@@ -147,6 +147,48 @@ TEST_F(ClusterClockTest, TheConfirmedTimeOfAnotherMemberReplacesASlowOne) {
   EXPECT_EQ(TimeAfterStart({-30'000, 0, kSilent}), -30'000);
   HearAgreedTime(NodeId(2), 0);
   EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)})), 0);
+  EXPECT_TRUE(clock_->is_confirmed());
+}
+
+// After a suspension of member 1, both clocks of member 2 are ahead of its own. Member 3 is down.
+class DisputedTimeTest : public ClusterClockTest {
+ protected:
+  DisputedTimeTest() {
+    EXPECT_EQ(TimeOf({0, 0, 0}), 0);
+    HearAgreedTime(NodeId(3), 0);
+    Wait(kSilenceMs + 1);
+    for (int i = 0; i < 2; ++i) {
+      HearAgreedTime(NodeId(2), kDowntimeMs, kDowntimeMs);
+      EXPECT_FALSE(clock_->ReportFor(NodeId(2)).is_confirmed) << "member 2 must keep its time";
+      EXPECT_EQ(Read(voters_), 0) << "one member must not move the time";
+      EXPECT_FALSE(clock_->is_confirmed());
+    }
+  }
+
+  const raft::Config voters_ = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
+};
+
+TEST_F(DisputedTimeTest, IsCorrectedWithTheWallClockOfTheSuspendedMember) {
+  EXPECT_EQ(TimeOf({kDowntimeMs, kDowntimeMs, kSilent}), kDowntimeMs);
+  EXPECT_TRUE(clock_->is_confirmed());
+}
+
+TEST_F(DisputedTimeTest, IsConfirmedIfTheThirdVoterShowsThatTheOtherClockHasJumped) {
+  EXPECT_EQ(TimeOf({0, kDowntimeMs, 0}), 0);
+  EXPECT_TRUE(clock_->is_confirmed());
+}
+
+TEST_F(DisputedTimeTest, IsReplacedByTheTimeOfANewLeader) {
+  leader_ = NodeId(2);
+  EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)})),
+            kDowntimeMs);
+  EXPECT_TRUE(clock_->is_confirmed());
+}
+
+TEST_F(ClusterClockTest, AWrongWallClockAloneDoesNotDisputeTheTime) {
+  EXPECT_EQ(TimeOf({0, 0, 0}), 0);
+  Wait(kSilenceMs + 1);
+  HearAgreedTime(NodeId(2), 0, kAhead);
   EXPECT_TRUE(clock_->is_confirmed());
 }
 

@@ -245,6 +245,12 @@ void Quota::Act(const QuotaPlan::Now& now) {
   }
   KEEL_LOG(kWarning, event).Number("compact_revision", shortens ? step.target : now.compacted);
   if (shortens) return CompactHistory(step.target);
+  // The engine saves the size of its values only when it syncs. If the alarm survived a crash and
+  // that size did not, the member would clear the alarm. A failed sync fails the next write.
+  if (!lowers && !is_disk_low_) {
+    options_.node->RunOnApply(
+        [](const node::StateMachine& machine) { (void)machine.view()->engine()->Sync(); });
+  }
   SetAlarm(!lowers);
 }
 

@@ -62,6 +62,25 @@ def test_overwriting_one_key_does_not_fill_the_quota(cluster):
     assert member.metric("keel_forced_compactions_total", 30) > 0, "a metric counts the compactions"
 
 
+@pytest.mark.cluster(nodes=1, extra=(f"--quota-backend-bytes={12 * MIB}", f"--max-request-bytes={16 * MIB}", "--max-txn-ops=10000"))
+def test_a_crash_does_not_clear_the_alarm_of_a_member_at_its_quota(cluster):
+    """The small keys delay the collector, which measures the values again after a start."""
+    member, = cluster.members
+    for first in range(0, 200_000, 10_000):
+        puts = (field(2, field(2, field(1, b"%d" % number))) for number in range(first, first + 10_000))
+        member.call("/etcdserverpb.KV/Txn", b"".join(puts))
+    member.stop()
+    cluster.start()
+    with Client([member], TIMEOUT_S) as client:
+        put(client, "large", random_text(13 * MIB))
+    wait_for("the alarm is raised", lambda: "NOSPACE" in member.fetch("/health")[1], TIMEOUT_S, pause_s=0.01)
+    member.kill()
+    before = len(member.log())
+    member.start()
+    wait_for("the member compacts under the alarm", lambda: "event=quota_reached" in member.log()[before:], TIMEOUT_S)
+    assert "event=quota_alarm_cleared" not in member.log()
+
+
 def writes_of(key):
     """Returns the path and the JSON of each kind of request that writes a key as long as `key`."""
     def encode(data):

@@ -77,6 +77,10 @@ bool HandshakeChecker::Knows(NodeId id) const {
   return Find(id) != nullptr || (config_ != nullptr && config_->Find(id) != nullptr);
 }
 
+bool HandshakeChecker::IsForFormerMember(const Hello& hello) const {
+  return hello.from == self_.member || (config_ != nullptr && config_->WasRemoved(hello.to));
+}
+
 HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit) {
   const auto refuse = [](Refusal refusal, std::string reason) {
     return HelloReply{.refusal = refusal, .reason = std::move(reason)};

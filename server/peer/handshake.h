@@ -84,6 +84,9 @@ class HandshakeChecker {
   // `commit` is the last entry that this member knows to be committed. An unknown peer that knows
   // more of the same cluster's log is accepted: it joined while this member was away.
   [[nodiscard]] HelloReply CheckHello(const Hello& hello, Index commit);
+  // Returns whether the caller wants a member that had this address before. It will stop calling
+  // when it has applied that member's removal. Until then, a new member even calls itself.
+  [[nodiscard]] bool IsForFormerMember(const Hello& hello) const;
 
  private:
   Self self_;

@@ -372,6 +372,8 @@ HelloReply PeerTransport::CheckHello(uint64_t number, const Hello& hello) {
   if (hello_reply.refusal == Refusal::kNone) {
     hello_reply = handshake_checker_.CheckHello(hello, environment_.commit());
   }
+  if (hello_reply.refusal == Refusal::kOtherMember && handshake_checker_.IsForFormerMember(hello))
+    return hello_reply;
   if (hello_reply.refusal != Refusal::kNone) {
     ++refused_;
     constexpr size_t kEarlyCallersMax = 8;

@@ -4,16 +4,19 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "net/io/system_network.h"
 #include "net/io/tcp.h"
 #include "tests/unit/net/polled_clock.h"
+#include "tests/unit/server/logged_events.h"
 
 namespace keel::peers {
 namespace {
@@ -329,6 +332,26 @@ TEST_F(TransportTest, ARemovedMemberIsNotifiedAtOnce) {
   ASSERT_TRUE(UntilOpen(kA, kB));
   RemoveBOn(kA);
   ASSERT_TRUE(Until([&] { return !removed_.empty(); }));
+}
+
+// C has not applied the removal of B yet, and calls B's address.
+TEST_F(TransportTest, CallsForAFormerMemberAreRefusedQuietly) {
+  for (const NodeId successor : {kA, kC}) {
+    const server::LoggedEvents events;
+    for (const NodeId id : {kA, kC}) ASSERT_NO_FATAL_FAILURE(Start(id));
+    members_[kB].port = members_[successor].port;
+    members_[kA].transport->Join({.member = kA, .cluster_id = 7}, &members_[kA]);
+    RemoveBOn(kA);
+    Join(kC);
+    const auto count_for_b = [&events](std::string_view name) {
+      return std::ranges::count_if(events.Named(name), [](const std::string& line) {
+        return line.find("refusal=other_member") != std::string::npos;
+      });
+    };
+    ASSERT_TRUE(Until([&] { return count_for_b("peer_refused_connection") == 1; }));
+    EXPECT_EQ(count_for_b("peer_refused"), 0);
+    for (const NodeId id : {kA, kC}) Kill(id);
+  }
 }
 
 TEST_F(TransportTest, ConnectsToNewMembersAndNewAddresses) {

@@ -122,6 +122,8 @@ class Engine {
   [[nodiscard]] virtual uint64_t SizeBytes() = 0;
   // Returns the memory of the write buffers and the block cache at the last sync. Never blocks.
   [[nodiscard]] virtual uint64_t MemoryBytes() const { return 0; }
+  // Returns the memory of the indexes of the open tables, which long keys inflate. Never blocks.
+  [[nodiscard]] virtual uint64_t IndexBytes() const { return 0; }
 
   // Rewrites the next part of the data without deleted records that no snapshot needs, and so frees
   // their space. The part begins at the key `*from`, which is then set to its end. An empty key is

@@ -73,6 +73,7 @@ class LevelEngine final : public Engine {
   [[nodiscard]] TableFiles* tables() override { return &tables_; }
   [[nodiscard]] uint64_t SizeBytes() override;
   [[nodiscard]] uint64_t MemoryBytes() const override { return memory_bytes_; }
+  [[nodiscard]] uint64_t IndexBytes() const override { return env_->index_bytes(); }
   Status Defragment(std::string* from) override;
 
  private:

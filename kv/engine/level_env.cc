@@ -96,7 +96,7 @@ leveldb::Status LevelEnv::NewRandomAccessFile(const std::string& path,
   CountTableAccess();
   auto file = options_.files->OpenReadable(path, AccessPattern::kMixed);
   if (!file.ok()) return ToLevel(file.status());
-  *result = NewLevelRandomAccessFile(std::move(file).value(), path).release();
+  *result = NewLevelRandomAccessFile(std::move(file).value(), path, &index_bytes_).release();
   return leveldb::Status::OK();
 }
 

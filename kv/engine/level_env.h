@@ -74,6 +74,9 @@ class LevelEnv final : public leveldb::Env {
   // Returns the size of the newest log, which has the content of the write buffer.
   [[nodiscard]] uint64_t newest_log_bytes() const;
 
+  // Returns the memory of the indexes of all open tables.
+  [[nodiscard]] uint64_t index_bytes() const { return index_bytes_.load(); }
+
   // Returns the file and offset of this thread's last read of a table, because LevelDB's errors
   // name neither.
   [[nodiscard]] static std::string LastRead();
@@ -115,6 +118,7 @@ class LevelEnv final : public leveldb::Env {
   std::shared_ptr<LogTail> log_ KEEL_GUARDED_BY(mutex_);
   std::map<std::string, LogTail::Size> logs_ KEEL_GUARDED_BY(mutex_);  // by path
   Status failure_ KEEL_GUARDED_BY(mutex_);
+  std::atomic<uint64_t> index_bytes_ = 0;
   std::atomic<uint64_t> unsynced_bytes_ = 0;
 };
 

@@ -17,8 +17,9 @@ namespace keel::kv {
 
 [[nodiscard]] std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(
     std::unique_ptr<ReadableFile> file, std::string path);
+// While the table is open, the sum includes the memory of its index.
 [[nodiscard]] std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
-    std::unique_ptr<ReadableFile> file, std::string path);
+    std::unique_ptr<ReadableFile> file, std::string path, std::atomic<uint64_t>* all_index_bytes);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,
                                                                      std::shared_ptr<LogTail> tail);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env,

@@ -62,7 +62,7 @@ void AddMemoryAccounts(const server_api::MemoryMonitor& monitor, const node::Nod
   for (const auto& cache : monitor.options().caches) add(cache.name, cache.size_bytes());
   const auto view = node.view();
   add("log", node.core().log().cached_bytes());
-  add("store", view->engine()->MemoryBytes());
+  add("store", view->engine()->MemoryBytes() + view->engine()->IndexBytes());
   add("sessions", view->sessions_bytes());
   add("leases", view->lease_count() * kLeaseMemoryBytes);
   add("other", other_bytes);

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import random
 import re
 
 import grpc
@@ -202,10 +203,13 @@ def test_many_small_connections_without_a_login_do_not_cut_a_large_request(clust
 
 
 @pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB",))
-def test_long_keys_are_refused_before_their_index_fills_the_memory(cluster):
+@pytest.mark.parametrize("prefix", [b"k" * 16_000, random.Random(1).randbytes(16_000)], ids=["compressible", "random"])
+def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, prefix):
     member, = cluster.members
     with pytest.raises(grpc.RpcError, match="no more memory for keys above 1 KiB"):
         for first in range(0, 40_000, 80):
-            put_keys(member, [b"k" * 16_000 + b"%05d" % number for number in range(first, first + 80)])
+            put_keys(member, [prefix + b"%05d" % number for number in range(first, first + 80)])
     put_keys(member, [b"short"])
+    call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
+    member.call("/etcdserverpb.Maintenance/Defragment", b"", TIMEOUT_S)
     check_limit(cluster, 512)

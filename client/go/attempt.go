@@ -97,7 +97,12 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m != methodLogin && m != methodAuthStatus {
 		a.token = c.login.token.Load()
 	}
-	ctx = metadata.AppendToOutgoingContext(ctx, t.appendTo(appendToken(make([]string, 0, 12), a.token))...)
+	pairs := t.appendTo(appendToken(make([]string, 0, 14), a.token))
+	// Discovery must learn the id of whichever cluster answers.
+	if m != methodAuthStatus && m != methodStatus && m != methodMembers {
+		pairs = c.pool.appendClusterID(pairs, to)
+	}
+	ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
 	if wait := m.waitAfter(time.Now()); wait > 0 {
 		request = fields(slices.Clip(request)).withInt(fieldClaimWait, roundUp(wait, time.Millisecond))
 	}
@@ -157,7 +162,7 @@ func (c *Client) onFailure(a *attempt) {
 	if !a.blamesMember() {
 		return
 	}
-	if a.isFromServer() {
+	if a.isFromServer() && a.outcome != unreachable {
 		c.silence.suspect(a.member, time.Now())
 	}
 	c.discovery.refresh()

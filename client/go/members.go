@@ -3,6 +3,7 @@ package keel
 import (
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -114,6 +115,17 @@ func (p *pool) identify(m *member, header *pb.ResponseHeader) bool {
 	return m.isVerified
 }
 
+// appendClusterID adds the metadata that makes a member of another cluster refuse a call. A seed gets
+// none, because a restored cluster may take over its address.
+func (p *pool) appendClusterID(pairs []string, to *member) []string {
+	if to.isSeed {
+		return pairs
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return append(pairs, "keel-cluster-id", strconv.FormatUint(p.clusterID, 10))
+}
+
 func (p *pool) isSilent(m *member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,6 +196,7 @@ func (p *pool) onEnd(a *attempt) {
 		m.connectFailure = a.err
 	}
 	m.isLearner = m.isLearner || messageOf(a.err) == learnerRefusal
+	m.isVerified = m.isVerified && messageOf(a.err) != otherCluster
 	if !a.blamesMember() {
 		return
 	}

@@ -12,7 +12,7 @@ type outcome uint8
 
 const (
 	final        outcome = iota // The cluster has replied, and a repetition would get the same reply.
-	unreachable                 // The request has reached no member.
+	unreachable                 // The request has reached no member of the cluster.
 	notDone                     // The member could not execute the request now.
 	unknown                     // The request may have been executed.
 	refused                     // This member has refused the request without consulting the session.
@@ -33,6 +33,7 @@ var outcomes = []struct {
 	{"etcdserver: too many requests", notDone},
 	{"etcdserver: too many unacknowledged answers in the session", sessionFull},
 	{learnerRefusal, notDone},
+	{otherCluster, unreachable},
 	{"etcdserver: this member is new or has crashed", notDone},
 	{"etcdserver: this restored cluster takes no writes until a second member", notDone},
 	{"etcdserver: invalid auth token", tokenRefused},
@@ -48,6 +49,7 @@ var outcomes = []struct {
 
 const (
 	learnerRefusal  = "etcdserver: rpc not supported for learner"
+	otherCluster    = "etcdserver: this member belongs to another cluster"
 	notFoundByProxy = "unexpected HTTP status code received from server: 404"
 )
 

@@ -31,7 +31,7 @@ type watchStream struct {
 func (c *Client) newWatchStream(ctx context.Context, at *member) *watchStream {
 	s := &watchStream{client: c, member: at, token: c.login.token.Load(), openedAt: time.Now()}
 	// With hasleader, a member without a leader ends the stream, so the watch moves to another one.
-	pairs := appendToken([]string{"hasleader", "true"}, s.token)
+	pairs := c.pool.appendClusterID(appendToken([]string{"hasleader", "true"}, s.token), at)
 	s.ctx, s.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, pairs...))
 	return s
 }

@@ -99,6 +99,7 @@ void Dispatcher::TryCall(Call* call) {
 void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint64_t now_us) {
   ++call->attempts;
   net::CallOptions options{.path = std::string(call->spec.path), .metadata = Credentials()};
+  member_discovery_.AddClusterId(call->spec.route, *endpoint, &options.metadata);
   for (const auto& [name, value] : call->spec.metadata) options.metadata.Add({name, value});
   if (call->once.sequence != 0) {
     AddNumber(&options.metadata, "keel-session", call->once.session);
@@ -310,6 +311,7 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
   }
   call->failed_at = endpoint;
   if (IndicatesLearner(status)) endpoint->learner = true;
+  if (IndicatesOtherCluster(status)) endpoint->verified = false;
   if (!IndicatesLeaderChange(status)) return;
   pool_.ForgetFirstIf(endpoint);
   // If the caller's timeout is shorter than the attempt timeout, a timeout says nothing about the

@@ -263,6 +263,7 @@ Stream Dispatcher::OpenStream(const std::string& path, const Route& route,
     return {};
   }
   net::CallOptions call{.path = path, .metadata = Credentials()};
+  member_discovery_.AddClusterId(route, *stream.endpoint, &call.metadata);
   for (const auto& [name, value] : metadata) call.metadata.Add({name, value});
   stream.channel = pool_.ChannelOf(stream.endpoint);
   stream.call = stream.channel->Start(std::move(call), std::move(observer));
@@ -273,7 +274,9 @@ void Dispatcher::OnStreamEnd(EndpointPool::Endpoint* endpoint, const Status& sta
                              bool never_sent) {
   if (closing_) return;
   endpoint->refuses_tls = IsTlsRefusal(status);
-  if (never_sent) pool_.OnUnreachable(endpoint);
+  const bool has_passed = IndicatesOtherCluster(status);
+  if (has_passed) endpoint->verified = false;
+  if (never_sent || has_passed) pool_.OnUnreachable(endpoint);
   (void)login_.IsRefusal(status);
   if (status.code() != Code::kUnavailable) return;
   pool_.ForgetFirstIf(endpoint);

@@ -46,6 +46,12 @@ void MemberDiscovery::PickFirst() {
   if (running_ == 0) RefreshSoon();
 }
 
+void MemberDiscovery::AddClusterId(const Route& route, const EndpointPool::Endpoint& to,
+                                   net::Metadata* metadata) const {
+  if (to.seed || route.kind == Route::Kind::kEndpoint) return;
+  metadata->Add({"keel-cluster-id", std::to_string(cluster_id_)});
+}
+
 // The calls that wait for a member have no timers, so both rounds must fit into their timeout.
 uint64_t MemberDiscovery::LongTimeoutUs() const {
   const uint64_t total_us = environment_.operation_timeout_us;

@@ -46,6 +46,10 @@ class MemberDiscovery {
   void RefreshSoon();
   // Calls `on_picked` as soon as a member is picked, or when none has replied.
   void PickFirst();
+  // Makes a member of another cluster refuse the call. An address that the program has named gets
+  // no id, because a restored cluster may take it over.
+  void AddClusterId(const Route& route, const EndpointPool::Endpoint& to,
+                    net::Metadata* metadata) const;
 
  private:
   static constexpr uint64_t kAnswerTimeoutUs = 1'000'000;

@@ -49,6 +49,7 @@ Outcome OutcomeOf(const Status& status, const net::Metadata& trailers) {
   // With TLS 1.3, a client sends its request before it hears that its certificate is refused.
   if (trailers.Find(net::kNeverSent).has_value() || IsTlsRefusal(status))
     return Outcome::kUnreachable;
+  if (IndicatesOtherCluster(status)) return Outcome::kUnreachable;
   for (const ErrorPattern& pattern : kErrorPatterns) {
     if (status.message().starts_with(pattern.words)) return pattern.outcome;
   }
@@ -72,6 +73,10 @@ bool IndicatesLeaderChange(const Status& status) {
 
 bool IndicatesLearner(const Status& status) {
   return status.message() == "etcdserver: rpc not supported for learner";
+}
+
+bool IndicatesOtherCluster(const Status& status) {
+  return status.message() == "etcdserver: this member belongs to another cluster";
 }
 
 bool IsReplyOfMember(const Status& status) {

@@ -39,6 +39,8 @@ enum class Outcome : uint8_t {
 [[nodiscard]] bool IndicatesLeaderChange(const Status& status);
 // Returns whether the member is a learner, which does not serve this call.
 [[nodiscard]] bool IndicatesLearner(const Status& status);
+// Returns whether the address now leads to another cluster, which has refused the call unread.
+[[nodiscard]] bool IndicatesOtherCluster(const Status& status);
 // Returns whether a member has sent this result, as opposed to the transport or a proxy.
 [[nodiscard]] bool IsReplyOfMember(const Status& status);
 // Returns whether the client or the member has refused the other's certificate, or their TLS

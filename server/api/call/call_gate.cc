@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/numbers.h"
 #include "net/services/proto_call.h"
 #include "server/api/call/accounting.h"
 #include "server/api/request/denial.h"
@@ -26,10 +27,16 @@ Status CheckFieldCount(const google::protobuf::Message& prototype, std::string_v
   return fits ? Status() : StatusOf(kv::KvError::kTooManyOps);
 }
 
-Caller ReadCaller(const ServiceOptions& options, const net::CallContext& details,
+Caller ReadCaller(const ApiContext& context, const net::CallContext& details,
                   const MethodInfo* method) {
   Caller caller = CallerOf(details, method);
-  if (options.tracer != nullptr) {
+  // This refusal comes before all others, so that a client never takes another cluster's verdict on
+  // its token or its session for that of its own.
+  const std::optional<std::string_view> wanted = details.metadata.Find("keel-cluster-id");
+  if (wanted.has_value() && ParseNumber<uint64_t>(*wanted) != context.node().cluster_id()) {
+    caller.bad_metadata = StatusOf(ApiError::kOtherCluster);
+  }
+  if (context.options().tracer != nullptr) {
     caller.trace_parent = TraceContext::Parse(details.metadata.Find("traceparent").value_or(""));
   }
   return caller;
@@ -101,7 +108,7 @@ class UnaryCall final : public AdmissionQueue::Request,
         prototype_(method_->prototype),
         call_(call),
         deadline_us_(details.deadline_us),
-        caller_(ReadCaller(context_->options(), details, method_->info)),
+        caller_(ReadCaller(*context_, details, method_->info)),
         trace_(method_->info->path,
                context_->slow_requests().is_on() ? context_->clock().MonotonicMs() : 0) {}
 
@@ -363,7 +370,7 @@ net::StreamingMethod CallGate::Streaming(MethodRules rules, MakeStream make) {
              net::ServerCall call,
              const net::CallContext& details) -> std::unique_ptr<net::CallHandler> {
     ApiContext& context = *environment_.context;
-    Caller caller = ReadCaller(context.options(), details, FindMethod(details.path));
+    Caller caller = ReadCaller(context, details, FindMethod(details.path));
     Status why = AuthoriseStream(rules, &caller);
     if (!caller.origin.user.empty()) call.SetUser(caller.origin.user);
     if (why.ok()) return make(call, caller);
@@ -380,7 +387,7 @@ void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
   if (is_tiny && (NeedsNoLogin(details.path) || !context->options().audit_rules.empty())) {
     return std::move(done)(Status());
   }
-  Caller caller = ReadCaller(context->options(), details, FindMethod(details.path));
+  Caller caller = ReadCaller(*context, details, FindMethod(details.path));
   const Authoriser* const authoriser = environment_.authoriser;
   const bool is_behind =
       !context->node().holds_state() || authoriser->IsBehind(*context->view(), caller);

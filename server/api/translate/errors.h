@@ -41,6 +41,7 @@ namespace keel::server_api {
   X(kCatchingUp, kUnavailable,                                                                  \
     "this member is new or has crashed, and must catch up with a leader first: use another "    \
     "member, or run keelctl doctor")                                                            \
+  X(kOtherCluster, kUnavailable, "this member belongs to another cluster")                      \
   X(kNotLeader, kFailedPrecondition, "not leader")                                              \
   X(kLeaderChanged, kUnavailable, "leader changed")                                             \
   X(kStopped, kUnavailable, "server stopped")                                                   \

@@ -58,6 +58,7 @@ class Call:
 
     def make_attempt(self, cluster: Cluster, member: Member) -> Attempt:
         metadata = () if self.method is AUTHENTICATE else cluster.login.metadata + self.metadata
+        metadata += cluster.members.describe_cluster(member)
         if self.session is not None:
             metadata += self.session.describe(self.sequence, self.nonce)
         connection = cluster.connector.connect(member.address)

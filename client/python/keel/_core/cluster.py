@@ -11,7 +11,7 @@ from .. import _proto as pb
 from .._errors import UnavailableError, UnsupportedError
 from .._settings import Settings
 from .discovery import Discovery
-from .failure import Failure
+from .failure import OTHER_CLUSTER, Failure
 from .hedging import Hedging
 from .login import Login
 from .loop import LoopThread
@@ -103,7 +103,9 @@ class Cluster:
             member.is_learner = True
         if failure.is_answer or (failure.is_from_server and failure.code != "UNAVAILABLE"):
             return
-        if failure.is_from_server:
+        if failure.message == OTHER_CLUSTER:
+            self.members.identify(member, cluster_id=0, member_id=0)
+        elif failure.is_from_server:
             self.silence.note_no_leader(member, time.monotonic())
             self.members.forget_leader(member)
         else:

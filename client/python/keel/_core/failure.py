@@ -20,7 +20,10 @@ class Outcome(enum.Enum):
     REPLY_LOST = enum.auto()  # the write was executed, but the cluster has not kept its reply
 
 
+OTHER_CLUSTER = "etcdserver: this member belongs to another cluster"
+
 _OUTCOME_BY_BEGINNING = {
+    OTHER_CLUSTER: Outcome.NOT_SENT,
     "etcdserver: no leader": Outcome.NOT_DONE,
     "etcdserver: leader changed": Outcome.NOT_DONE,
     "etcdserver: not leader": Outcome.NOT_DONE,

@@ -97,6 +97,11 @@ class Members:
         # A member may advertise an address, such as localhost, that leads to another cluster here.
         return member.is_seed or member.cluster_id == self.cluster_id != 0
 
+    def describe_cluster(self, to: Member) -> tuple[tuple[str, str], ...]:
+        """Returns the metadata that makes a member of another cluster refuse a call."""
+        # A restored cluster may take over the address of a seed.
+        return () if to.is_seed else (("keel-cluster-id", str(self.cluster_id)),)
+
     def voters(self) -> list[Member]:
         return [each for each in self.all if self.belongs(each) and not each.is_learner]
 

@@ -187,6 +187,7 @@ class WatchStream:
         cluster = self._cluster
         # With "hasleader", a member without a leader ends the stream.
         metadata = (*cluster.login.metadata, ("hasleader", "true"))
+        metadata += cluster.members.describe_cluster(member)
         connection = cluster.connector.connect(member.address)
         self._ended = Signal()
         self._progress_requests = self._progress_replies = 0

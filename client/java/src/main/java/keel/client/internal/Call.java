@@ -144,6 +144,7 @@ final class Call implements Dispatcher.Task {
   private void send(Member member) {
     Metadata metadata =
         request.kind() == Request.Kind.LOGIN ? new Metadata() : dispatcher.login.newMetadata();
+    dispatcher.discovery.addClusterId(member, metadata);
     if (ticket != null) {
       ticket.addTo(metadata);
     }

@@ -2,6 +2,7 @@ package keel.client.internal;
 
 import com.google.protobuf.CodedInputStream;
 import com.google.protobuf.WireFormat;
+import io.grpc.Metadata;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -23,6 +24,8 @@ final class Discovery {
   private static final long REFRESH_WITHOUT_LEADER_US = 500_000;
   private static final long ROUND_GAP_US = 50_000;
   private static final long TIMEOUT_US = 2_000_000;
+  private static final Metadata.Key<String> CLUSTER_ID =
+      Metadata.Key.of("keel-cluster-id", Metadata.ASCII_STRING_MARSHALLER);
   // Every reply has its header in field 1.
   private static final int HEADER_TAG = 1 << 3 | WireFormat.WIRETYPE_LENGTH_DELIMITED;
 
@@ -64,6 +67,13 @@ final class Discovery {
       }
     } catch (IOException e) {
       // The caller parses the reply too, and reports the error.
+    }
+  }
+
+  /** Makes a member of another cluster refuse the call. A restored one may take over a seed. */
+  void addClusterId(Member to, Metadata metadata) {
+    if (!to.isSeed) {
+      metadata.put(CLUSTER_ID, Long.toUnsignedString(clusterId));
     }
   }
 

@@ -243,7 +243,7 @@ public final class Dispatcher {
         && !Errors.textOf(status).equals("etcdserver: not leader")) {
       return;
     }
-    if (Errors.isFromMember(status)) {
+    if (Errors.isFromMember(status) && member.isCandidate()) {
       silence.noteNoLeader(member);
     }
     if (member.id == members.leaderId) {

@@ -88,6 +88,7 @@ final class Member {
     if (Errors.isFromMember(status)) {
       hasAnswered = true;
       isLearner |= Errors.textOf(status).equals(Outcome.LEARNER);
+      isVerified &= !Errors.textOf(status).equals(Outcome.OTHER_CLUSTER);
     } else if (downUntilUs <= nowUs) {
       // A broken connection fails many requests at once, which count as one failure.
       long waitUs = Math.min(DOWN_US_MAX, DOWN_US_MIN << Math.min(failures++, 6));

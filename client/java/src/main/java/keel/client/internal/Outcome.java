@@ -11,7 +11,7 @@ enum Outcome {
   REFUSED_AT_ENTRY,
   /** The request was not executed, but another attempt may succeed. */
   NOT_DONE,
-  /** The request has not reached a member. */
+  /** The request has not reached a member of the cluster. */
   UNSENT,
   /** The request may have been executed. */
   UNKNOWN,
@@ -23,6 +23,7 @@ enum Outcome {
   REPLY_LOST;
 
   static final String LEARNER = "etcdserver: rpc not supported for learner";
+  static final String OTHER_CLUSTER = "etcdserver: this member belongs to another cluster";
 
   private static final List<String> NOT_DONE_ERRORS =
       List.of(
@@ -38,6 +39,9 @@ enum Outcome {
     String text = Errors.textOf(status);
     // gRPC reports the 404 of a web server or a proxy as UNIMPLEMENTED, which would pass for etcd.
     if (!wasSent || text.startsWith("HTTP status code 404")) {
+      return UNSENT;
+    }
+    if (text.equals(OTHER_CLUSTER)) {
       return UNSENT;
     }
     if (isNotDone(text)) {

@@ -111,8 +111,10 @@ final class Session {
       return;
     }
     byte[] request = CloseRequest.newBuilder().setSession(window.id).build().toByteArray();
+    Metadata metadata = dispatcher.login.newMetadata();
+    dispatcher.discovery.addClusterId(member, metadata);
     new Exchange(member, exchange -> then.run())
-        .start(Rpc.CLOSE_SESSION, request, dispatcher.login.newMetadata(), CLOSE_TIMEOUT_US);
+        .start(Rpc.CLOSE_SESSION, request, metadata, CLOSE_TIMEOUT_US);
   }
 
   private void startWaiting() {

@@ -211,6 +211,7 @@ public final class WatchStream implements Dispatcher.Task {
     void start(byte[] create) {
       Metadata metadata = dispatcher.login.newMetadata();
       metadata.put(HAS_LEADER, "true");
+      dispatcher.discovery.addClusterId(member, metadata);
       call.start(this, metadata);
       call.sendMessage(create);
       readNext();

@@ -1,0 +1,110 @@
+"""Gives the advertised address of a member to another cluster, in a way that breaks no connection of the client."""
+
+import concurrent.futures
+import re
+
+import grpc
+import pytest
+
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import STEADY_LEADER, Cluster
+from tests.support.ports import free_ports
+from tests.support.proxy import Proxy
+from tests.system.clients.direct import Gateway
+from tests.system.clients.drivers import REPLY_TIMEOUT_S
+
+WATCHERS = "etcd_debugging_mvcc_watcher_total"
+
+
+class Balancer(grpc.GenericRpcHandler):
+    """Forwards each new call to the member `target`. A broken connection would make the client check its members."""
+
+    def __init__(self, stack, target):
+        self.target = target
+        address = f"127.0.0.1:{free_ports(1)[0]}"
+        self._server = grpc.server(concurrent.futures.ThreadPoolExecutor(32), handlers=[self])
+        self._server.add_insecure_port(address)
+        self._server.start()
+        stack.callback(self._server.stop, None)
+        self.proxy = stack.enter_context(Proxy(address))
+        self.endpoint = self.proxy.endpoint
+
+    def service(self, handler_call_details):
+        def forward(requests, context):
+            with grpc.insecure_channel(self.target.endpoint) as channel:
+                replies = channel.stream_stream(handler_call_details.method)(requests, metadata=context.invocation_metadata())
+                context.add_callback(replies.cancel)
+                try:
+                    yield from replies
+                except grpc.RpcError as error:
+                    context.set_code(error.code())
+                    context.set_details(error.details())
+
+        return grpc.stream_stream_rpc_method_handler(forward)
+
+
+class BalancedCluster(Cluster):
+    """Each member advertises the address of a balancer."""
+
+    def start(self):
+        self.balancers = {member: Balancer(self.cleanup, member) for member in self.members}
+        for member, balancer in self.balancers.items():
+            member.start(advertise_client_urls=f"http://{balancer.endpoint}")
+        self.wait_healthy()
+
+
+pytestmark = pytest.mark.cluster(make=BalancedCluster, nodes=2, extra=[STEADY_LEADER])
+
+
+@pytest.fixture
+def stranger(keeld):
+    with Cluster(keeld, nodes=1) as other:
+        yield other.members[0]
+
+
+def count_puts(member):
+    """Also counts those that have failed in their execution, as for lack of a session."""
+    pattern = r'^grpc_server_handled_total\{grpc_code="(?!Unavailable)\w+",grpc_method="(?:Put|Txn)".* (\S+)$'
+    return sum(map(float, re.findall(pattern, member.fetch("/metrics")[1], re.MULTILINE)))
+
+
+def await_use(client, leader):
+    """Returns when the client sends its writes to the leader's advertised address."""
+    def is_used():
+        before = count_puts(leader)
+        client.put(key="k", value="v")
+        return count_puts(leader) > before
+
+    wait_for("the client writes to the leader", is_used, REPLY_TIMEOUT_S)
+
+
+def test_a_write_does_not_reach_another_cluster_at_an_advertised_address(cluster, stranger, drivers):
+    leader, seed = cluster.leader(), cluster.follower()
+    for driver in drivers:
+        with driver.open(cluster.balancers[seed].endpoint) as client:
+            await_use(client, leader)
+            cluster.balancers[leader].target = stranger
+            client.put(key=f"app/{driver.name}", value="v")
+            cluster.balancers[leader].target = leader
+            await_use(client, leader)  # The client has not given the address up for ever.
+    assert count_puts(stranger) == 0
+    assert len(Gateway(seed.endpoint).list("app/")) == len(drivers)
+
+
+def test_a_watch_does_not_resume_in_another_cluster_at_an_advertised_address(cluster, stranger, drivers):
+    def is_at_seed():
+        if leader.metric(WATCHERS):
+            cluster.balancers[leader].proxy.disconnect()
+            return False
+        return seed.metric(WATCHERS)
+
+    leader, seed = cluster.leader(), cluster.follower()
+    for driver in drivers:
+        wait_for("the last watch has ended", lambda: not seed.metric(WATCHERS))
+        with driver.open(cluster.balancers[seed].endpoint) as client, client.create("watch", key=driver.name) as watch:
+            wait_for("the follower serves the watch", is_at_seed)
+            await_use(client, leader)
+            cluster.balancers[leader].target = stranger
+            cluster.balancers[seed].proxy.disconnect()
+            watch.await_revision(Gateway(seed.endpoint).put(driver.name, "v"))
+            cluster.balancers[leader].target = leader

@@ -138,12 +138,15 @@ func (c *change) applyAdd(w *write) error {
 	if err != nil || c.value[0] == '+' || len(c.value) > numberDigits {
 		return errorf(ErrInvalidArgument, "the value is not a decimal 64-bit number: key %q", w.key)
 	}
+	const outside = "the counter would be outside its bounds (value %d, delta %d, %s %d): key %q"
 	sum := old + w.add.delta
 	switch {
 	case (sum > old) != (w.add.delta > 0):
 		return errorf(ErrOutOfRange, "the counter would overflow 64 bits: key %q", w.key)
-	case sum < w.add.min || sum > w.add.max:
-		return errorf(ErrOutOfRange, "the counter would be outside its bounds: key %q", w.key)
+	case sum < w.add.min:
+		return errorf(ErrOutOfRange, outside, old, w.add.delta, "min", w.add.min, w.key)
+	case sum > w.add.max:
+		return errorf(ErrOutOfRange, outside, old, w.add.delta, "max", w.add.max, w.key)
 	}
 	w.number.value, c.value = sum, strconv.FormatInt(sum, 10)
 	return nil

@@ -133,16 +133,19 @@ Result<AddResult> OperationApplier::Sum(const AddOp& op) {
   const std::optional<int64_t> old = ParseCounter(value);
   AddResult sum{.placeholder = op.placeholder};
   KvError refused = KvError::kNone;
+  std::string details;
   if (!old.has_value()) {
     refused = KvError::kNotANumber;
   } else if (__builtin_add_overflow(*old, op.delta, &sum.value)) {
     refused = KvError::kOverflow;
   } else if (sum.value < op.min || sum.value > op.max) {
     refused = KvError::kOutOfBounds;
+    details =
+        DescribeCrossedBound({.value = *old, .delta = op.delta, .min = op.min, .max = op.max});
   } else if (!op.placeholder.empty() && !FitsPlaceholder(sum)) {
     refused = KvError::kNumberDoesNotFit;
   }
-  if (refused != KvError::kNone) plan_.Refuse(RefuseForKey(refused, op.key));
+  if (refused != KvError::kNone) plan_.Refuse(RefuseForKey(refused, op.key, details));
   return sum;
 }
 

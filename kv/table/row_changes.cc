@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/mutant.h"
+#include "kv/command/counter.h"
 #include "kv/table/difference.h"
 
 namespace keel::kv {
@@ -31,11 +32,14 @@ MaybeRefusal AddToField(const FieldAdd& add, JsonFields* row) {
   const std::string_view text = row->Get(add.field);
   const std::optional<int64_t> old = text == "null" ? 0 : JsonInteger(text);
   int64_t sum = 0;
-  const KvError refused = !old.has_value()                                ? KvError::kNotANumber
-                          : __builtin_add_overflow(*old, add.delta, &sum) ? KvError::kOverflow
-                          : sum < add.min || sum > add.max                ? KvError::kOutOfBounds
-                                                                          : KvError::kNone;
-  if (refused != KvError::kNone) return RowRefusal{refused, NameField(add.field)};
+  if (!old.has_value()) return RowRefusal{KvError::kNotANumber, NameField(add.field)};
+  if (__builtin_add_overflow(*old, add.delta, &sum))
+    return RowRefusal{KvError::kOverflow, NameField(add.field)};
+  if (sum < add.min || sum > add.max) {
+    const BoundedAdd refused{.value = *old, .delta = add.delta, .min = add.min, .max = add.max};
+    return RowRefusal{KvError::kOutOfBounds,
+                      NameField(add.field) + ", " + DescribeCrossedBound(refused)};
+  }
   row->Set(add.field, std::to_string(sum));
   return std::nullopt;
 }

@@ -168,7 +168,12 @@ Status Workspace::AddLocally(bool is_first, Write* write, Pending* pending) {
     return OutOfRange("the counter would overflow 64 bits: " + QuoteKey(add.key));
   }
   if (write->sum < add.min.value_or(INT64_MIN) || write->sum > add.max.value_or(INT64_MAX)) {
-    return OutOfRange("the counter would be outside its bounds: " + QuoteKey(add.key));
+    const std::string bound = write->sum < add.min.value_or(INT64_MIN)
+                                  ? "min " + std::to_string(add.min.value_or(INT64_MIN))
+                                  : "max " + std::to_string(add.max.value_or(INT64_MAX));
+    return OutOfRange("the counter would be outside its bounds (value " + std::to_string(*old) +
+                      ", delta " + std::to_string(add.delta) + ", " + bound +
+                      "): " + QuoteKey(add.key));
   }
   pending->value = std::to_string(write->sum);
   return {};

@@ -152,8 +152,10 @@ class Workspace:
         lowest = add.min if add.HasField("min") else INT64_MIN
         highest = add.max if add.HasField("max") else INT64_MAX
         if not lowest <= total <= highest:
+            bound = f"min {lowest}" if total < lowest else f"max {highest}"
             raise CounterOutOfRangeError(
-                f"the counter would be outside its bounds: {decode_key(key)!r}"
+                f"the counter would be outside its bounds (value {total - add.delta}, "
+                f"delta {add.delta}, {bound}): {decode_key(key)!r}"
             )
         self._local_sums[place] = total
         return earlier._replace(value=b"%d" % total)

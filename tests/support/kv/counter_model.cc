@@ -64,7 +64,10 @@ Sum AddTo(const std::string& value, const AddOp& add) {
     return {KvError::kOverflow};
   }
   const int64_t sum = *old + add.delta;
-  if (sum < add.min || add.max < sum) return {KvError::kOutOfBounds};
+  const std::string facts =
+      "value " + std::to_string(*old) + ", delta " + std::to_string(add.delta);
+  if (sum < add.min) return {KvError::kOutOfBounds, 0, facts + ", min " + std::to_string(add.min)};
+  if (add.max < sum) return {KvError::kOutOfBounds, 0, facts + ", max " + std::to_string(add.max)};
   size_t digits = 1;
   for (int64_t rest = sum; rest > 9; rest /= 10) ++digits;
   if (!add.placeholder.empty() && (sum < 0 || digits > add.placeholder.size())) {

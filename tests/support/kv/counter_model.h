@@ -17,6 +17,7 @@ namespace keel::kv::counter_model {
 struct Sum {
   KvError error = KvError::kNone;
   int64_t value = 0;
+  std::string details = {};  // of the error
 };
 [[nodiscard]] Sum AddTo(const std::string& value, const AddOp& add);
 

@@ -58,9 +58,10 @@ bool HoldsOf(const Compare& compare, const KeyValue& kv) {
   return false;
 }
 
-void RefuseOnce(KvError error, const std::string& key, std::optional<Outcome>* refusal) {
+void RefuseOnce(KvError error, const std::string& key, std::optional<Outcome>* refusal,
+                const std::string& details = {}) {
   if (refusal == nullptr || refusal->has_value() || error == KvError::kNone) return;
-  *refusal = Outcome{.error = error, .answer = RefusedKey{key}};
+  *refusal = Outcome{.error = error, .answer = RefusedKey{key, details}};
 }
 
 bool Holds(const TxnOp& txn, const Model::Keys& keys, std::optional<Outcome>* refusal = nullptr) {
@@ -105,7 +106,7 @@ void DrawNumbers(const Model::Keys& keys, TxnOp* txn, std::optional<Outcome>* re
     const auto* add = std::get_if<AddOp>(&ops[i]);
     if (add == nullptr || add->placeholder.empty()) continue;
     const counter_model::Sum sum = SumIn(keys, *add);
-    RefuseOnce(sum.error, add->key, refusal);
+    RefuseOnce(sum.error, add->key, refusal, sum.details);
     for (size_t j = i + 1; j < ops.size(); ++j) {
       counter_model::Substitute(add->placeholder, sum.value, &ops[j]);
     }
@@ -321,7 +322,7 @@ PutResult Model::Put(const PutOp& put, Draft* draft) {
 
 AddResult Model::Add(const AddOp& add, Draft* draft) {
   const counter_model::Sum sum = SumIn(draft->keys, add);
-  RefuseOnce(sum.error, add.key, &draft->refusal);
+  RefuseOnce(sum.error, add.key, &draft->refusal, sum.details);
   const auto earlier = std::ranges::find(draft->events, add.key, [](auto& e) { return e.kv.key; });
   if (earlier == draft->events.end()) {
     Put({.key = add.key, .value = std::to_string(sum.value), .ignore_lease = true}, draft);

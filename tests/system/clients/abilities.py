@@ -167,8 +167,11 @@ def endless_conflicts_end_at_the_timeout(client, at, gateway):
 @scenario(COMMON)
 def transact_adds_to_counters(client, at, _):
     assert values_of(client.transact(steps=[step("add", at + "n", delta=5)])) == [5]
-    with fails("out_of_range"):
+    with fails("out_of_range", saying="(value 5, delta -6, min 0)"):
         client.transact(steps=[step("put", at + "a", "v"), step("add", at + "n", delta=-6, min=0)])
+    for delta, bound in ((-6, "min 0"), (2, "max 6")):  # after a read, the library computes the sum
+        with fails("out_of_range", saying=f"(value 5, delta {delta}, {bound})"):
+            client.transact(steps=[step("get", at + "n"), step("add", at + "n", delta=delta, min=0, max=6)])
     assert (client.read(at + "n"), client.read(at + "a")) == ("5", None)
     take = step("add", at + "n", delta=-2, min=0)
     assert values_of(client.transact(steps=[take, take])) == [3, 1]
@@ -325,9 +328,9 @@ def counters_stay_within_their_bounds(client, at, _):
     replies = [client.send("add", key=key, delta=1) for _ in range(20)]
     assert sorted(await_reply(each)["value"] for each in replies) == list(range(1, 21))
     assert client.add(key=key, delta=-20, min=0, max=0)["value"] == 0
-    for request in ({"delta": -1, "min": 0}, {"delta": 1, "max": 0}):
-        with fails("out_of_range"):
-            client.add(key=key, **request)
+    for delta, bound in ((-1, "min"), (1, "max")):
+        with fails("out_of_range", saying=f"(value 0, delta {delta}, {bound} 0)"):
+            client.add(key=key, delta=delta, **{bound: 0})
     assert client.add(key=key, delta=2**63 - 1)["value"] == 2**63 - 1
     with fails("out_of_range"):
         client.add(key=key, delta=1)

@@ -90,7 +90,7 @@ def running(keel, *words):
 
 def check_counters(keel):
     assert [keelctl(keel, f"add n {words}") for words in ("5", "-7", "--min -3 -1", "+3 --max=0")] == ["5", "-2", "-3", "0"]
-    assert 'outside its bounds: key "n"' in keelctl(keel, "add n -1 --min 0", code=1)
+    assert 'outside its bounds (value 0, delta -1, min 0): key "n"' in keelctl(keel, "add n -1 --min 0", code=1)
     assert "outside its bounds" in keelctl(keel, "add n 1 --max 0", code=1)
     assert "not a whole 64-bit number" in keelctl(keel, "add n 1.5", code=128)
     assert "not supported" in keelctl(keel, "add n 1 -w table", code=4)

@@ -113,7 +113,7 @@ TEST_F(TableTest, AnUpdateKeepsUnknownFieldsAndTheDeadline) {
   EXPECT_EQ(Last<UpdateResult>().value,
             R"({"state":"paid","price":1.10,"to":{"city":"y","zip":7},"n":4})");
   EXPECT_THAT(Run({pay}), Has("expected value: field \"state\""));
-  EXPECT_THAT(Run({count}), Has("outside its bounds: field \"n\""));
+  EXPECT_THAT(Run({count}), Has("outside its bounds: field \"n\", value 4, delta 2, max 4"));
   EXPECT_EQ(world_.store().view()->Get("t/a", last_.revision)->value().expires_at_ms, 1'500u);
 }
 

@@ -44,7 +44,9 @@ TEST(KeelTxn, AnOrderTakesEffectOnceAtWhicheverMemberItIsRepeated) {
     EXPECT_EQ(sold.response.responses(1).response_add().value(), 1);
     const Status refused = order("2", at).status;
     EXPECT_EQ(refused.code(), Code::kOutOfRange);
-    EXPECT_THAT(refused.ToString(), testing::HasSubstr("outside its bounds: key \"a/stock\""));
+    EXPECT_THAT(
+        refused.ToString(),
+        testing::HasSubstr("outside its bounds (value 0, delta -1, min 0): key \"a/stock\""));
   }
   EXPECT_EQ(StoredValue(&cluster, "a/order/0001"), "number 0001");
   EXPECT_EQ(StoredValue(&cluster, "a/next"), "1");

@@ -250,7 +250,10 @@ final class Workspace {
       throw new KeelException.OutOfRange("the counter would overflow 64 bits: " + quote(key));
     }
     if (sum < add.bounds.min() || sum > add.bounds.max()) {
-      throw new KeelException.OutOfRange("the counter would be outside its bounds: " + quote(key));
+      String bound = sum < add.bounds.min() ? "min " + add.bounds.min() : "max " + add.bounds.max();
+      throw new KeelException.OutOfRange(
+          "the counter would be outside its bounds (value %s, delta %s, %s): %s"
+              .formatted(sum - add.delta, add.delta, bound, quote(key)));
     }
     change.sums.put(add.number, sum);
     change.value = ByteString.copyFromUtf8(Long.toString(sum));

@@ -29,6 +29,7 @@ void Publisher::Poll() {
   }
   MemberInfo self = *known;  // only operators change the peer URLs
   self.name = options_.self.name;
+  self.reserved_name.clear();
   self.client_urls = options_.self.client_urls;
   Publish(std::move(self), /*claims=*/known->name.empty());
 }

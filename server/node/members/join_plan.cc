@@ -24,22 +24,23 @@ Result<JoinMatches> MatchMembers(const raft::Config& config, const Membership& m
     const raft::Member* const role = config.Find(member.id);
     if (role == nullptr || !(role->votes || role->learns)) continue;
     const bool has_address = std::ranges::count(member.peer_urls, joiner.peer_url) > 0;
+    const std::string& name = member.name.empty() ? member.reserved_name : member.name;
     if (has_address && member.name.empty()) {
       found.unstarted = &member;
-    } else if (!joiner.replaces.empty() && (joiner.replaces == member.name ||
-                                            joiner.replaces == HexNumber(member.id.value()))) {
+    } else if (!joiner.replaces.empty() &&
+               (joiner.replaces == name || joiner.replaces == HexNumber(member.id.value()))) {
       if (found.replaced != nullptr) {
-        return FailedPrecondition("several members are called " + member.name +
+        return FailedPrecondition("several members are called " + name +
                                   ": give --replace the id from `keelctl member list`");
       }
       found.replaced = &member;
-    } else if (has_address || member.name == joiner.name) {
+    } else if (has_address || name == joiner.name) {
       return FailedPrecondition(
-          "the cluster already has the member " + member.name + " at " +
-          Join(member.peer_urls, ",") + ": if its disk or host is lost, add --replace " +
-          member.name + "; otherwise choose another " + (has_address ? "--address" : "--name"));
-    } else if (!member.name.empty()) {
-      found.names.push_back(member.name);
+          "the cluster already has the member " + name + " at " + Join(member.peer_urls, ",") +
+          ": if its disk or host is lost, add --replace " + name + "; otherwise choose another " +
+          (has_address ? "--address" : "--name"));
+    } else if (!name.empty()) {
+      found.names.push_back(name);
     }
   }
   return found;
@@ -53,7 +54,8 @@ Result<MemberChange> PlanJoin(const raft::Config& config, const Membership& memb
   const MemberInfo added{.id = joiner.new_id,
                          .peer_urls = {joiner.peer_url},
                          .votes_once_started = !joiner.is_read_replica,
-                         .is_read_replica = joiner.is_read_replica};
+                         .is_read_replica = joiner.is_read_replica,
+                         .reserved_name = joiner.name};
   MemberChange change;
   if (found.replaced != nullptr) {
     if (found.replaced->is_read_replica != added.is_read_replica) {
@@ -62,7 +64,10 @@ Result<MemberChange> PlanJoin(const raft::Config& config, const Membership& memb
                                                    : " is a read replica: add --read-replica"));
     }
   } else if (found.unstarted != nullptr) {
-    if (found.unstarted->votes_once_started == added.votes_once_started &&
+    // `member add` and restores reserve no name.
+    const std::string& reserved = found.unstarted->reserved_name;
+    if ((reserved.empty() || reserved == joiner.name) &&
+        found.unstarted->votes_once_started == added.votes_once_started &&
         found.unstarted->is_read_replica == added.is_read_replica) {
       return change;
     }

@@ -1,7 +1,8 @@
 // Decides how the members must change when a host asks to join (docs/design/cluster_setup.md).
 //
 // A join is one change, so an interruption leaves either nothing or a learner that has not started.
-// A repeated request finds that learner by its address. A pure function; any thread may call it.
+// A repeated request finds that learner by its address, and other hosts cannot take its name. A
+// pure function; any thread may call it.
 #pragma once
 
 #include <string>

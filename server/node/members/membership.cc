@@ -10,6 +10,7 @@ namespace keel::node {
 namespace {
 
 constexpr int kJoinsRestoredFlag = 4;
+constexpr int kNameIsReservedFlag = 8;
 
 void AppendStrings(std::string* out, const std::vector<std::string>& strings) {
   AppendVarint64(out, strings.size());
@@ -105,11 +106,13 @@ std::string Membership::Encode() const {
   AppendVarint64(&bytes, members_.size());
   for (const MemberInfo& member : members_) {
     AppendVarint64(&bytes, member.id.value());
-    AppendLengthPrefixed(&bytes, member.name);
+    const bool is_reserved = member.name.empty() && !member.reserved_name.empty();
+    AppendLengthPrefixed(&bytes, is_reserved ? member.reserved_name : member.name);
     AppendStrings(&bytes, member.peer_urls);
     AppendStrings(&bytes, member.client_urls);
     const int role = member.is_read_replica ? 2 : member.votes_once_started ? 1 : 0;
-    bytes.push_back(static_cast<char>(role + (member.joins_restored ? kJoinsRestoredFlag : 0)));
+    bytes.push_back(static_cast<char>(role + (member.joins_restored ? kJoinsRestoredFlag : 0) +
+                                      (is_reserved ? kNameIsReservedFlag : 0)));
   }
   return bytes;
 }
@@ -128,14 +131,16 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     MemberInfo member;
     if (!reader.ReadVarint64(&id) || !reader.ReadLengthPrefixed(&name) ||
         !ReadStrings(&reader, &member.peer_urls) || !ReadStrings(&reader, &member.client_urls) ||
-        !reader.ReadByte(&flag) || (flag & ~kJoinsRestoredFlag) > 2) {
+        !reader.ReadByte(&flag) || (flag & ~(kJoinsRestoredFlag | kNameIsReservedFlag)) > 2) {
       return std::nullopt;
     }
     member.votes_once_started = (flag & 1) != 0;
     member.is_read_replica = (flag & 2) != 0;
     member.joins_restored = (flag & kJoinsRestoredFlag) != 0;
     member.id = NodeId(id);
-    member.name = name;
+    const bool is_reserved = (flag & kNameIsReservedFlag) != 0;
+    if (is_reserved && name.empty()) return std::nullopt;
+    (is_reserved ? member.reserved_name : member.name) = name;
     // Ids must ascend, so that equal memberships have equal bytes.
     const std::vector<MemberInfo>& members = membership.members_;
     if (!members.empty() && members.back().id >= member.id) return std::nullopt;

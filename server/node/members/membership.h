@@ -31,6 +31,8 @@ struct MemberInfo {
   bool is_read_replica = false;
   // True for the initial members of a restored cluster that join the one that has restored.
   bool joins_restored = false;
+  // The name with which a host has joined. It is empty once the member has started.
+  std::string reserved_name = {};
 
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };

@@ -75,8 +75,8 @@ bool HasTooManyLearners(size_t learners_max, const raft::Config& config, const M
   return learners > learners_max;
 }
 
-bool IsAddressUsed(const raft::Config& config, const Membership& after,
-                   std::span<const raft::ConfigOp> ops) {
+bool IsAddressOrNameUsed(const raft::Config& config, const Membership& after,
+                         std::span<const raft::ConfigOp> ops) {
   const auto is_removed = [ops](NodeId id) {
     return std::any_of(ops.begin(), ops.end(), [id](const raft::ConfigOp& op) {
       return op.kind == ConfigOpKind::kRemove && op.id == id;
@@ -93,8 +93,10 @@ bool IsAddressUsed(const raft::Config& config, const Membership& after,
         after.members().begin(), after.members().end(), [&](const MemberInfo& other) {
           if (other.id == added->id || is_removed(other.id)) return false;
           const raft::Member* existing = config.Find(other.id);
-          return existing != nullptr && (existing->votes || existing->learns) &&
-                 std::any_of(added->peer_urls.begin(), added->peer_urls.end(),
+          if (existing == nullptr || !(existing->votes || existing->learns)) return false;
+          const std::string& name = added->reserved_name;
+          if (!name.empty() && (name == other.name || name == other.reserved_name)) return true;
+          return std::any_of(added->peer_urls.begin(), added->peer_urls.end(),
                              [&](const std::string& url) { return is_at(other, url); });
         });
   });
@@ -109,7 +111,7 @@ ConfigRefusal CheckReconfig(const ReconfigRules& rules, const raft::Config& conf
   if (HasTooManyLearners(rules.learners_max, config, after, ops)) {
     return ConfigRefusal::kTooManyLearners;
   }
-  if (IsAddressUsed(config, after, ops)) return ConfigRefusal::kAddressUsed;
+  if (IsAddressOrNameUsed(config, after, ops)) return ConfigRefusal::kAddressUsed;
   if (ReplacesRunningMember(after, ops, is_up)) return ConfigRefusal::kUnhealthy;
   if (rules.strict && IsRisky(config, after, ops, is_up)) return ConfigRefusal::kUnhealthy;
   return ConfigRefusal::kNone;

@@ -39,6 +39,18 @@ def test_two_hosts_join_at_once_and_all_commands_can_be_repeated(site):
     assert a.ctl("get", "k") == "k\nv\n"
 
 
+def test_of_two_hosts_that_join_at_once_with_one_name_only_one_gets_it(site):
+    a, b, c = (site[name] for name in "abc")
+    a.init()
+    invitation = a.invite()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        joins = {host: pool.submit(host.join, invitation, "--name=twin") for host in (b, c)}
+    refused, = (host for host, join in joins.items() if join.exception())
+    assert "choose another --name" in str(joins[refused].exception())
+    refused.join(invitation, "--name=other")
+    assert a.names() == ["a", "other", "twin"]
+
+
 def test_a_wrong_expired_or_revoked_token_changes_nothing(site):
     a, b = *site.start("a", "--", f"--audit-log-path={site.folder}/audit"), site["b"]
     *start, token = a.invite()

@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "server/node/members/join_plan.h"
@@ -131,6 +133,40 @@ TEST(Joins, EachHostJoinsOnceDespiteRepeatsCrashesAndPartitions) {
     SCOPED_TRACE(seed);
     JoinSimulation(seed).Run();
   }
+}
+
+TEST(Joins, OfTwoHostsWithOneNameOnlyOneIsAdded) {
+  SimCluster cluster({.seed = 1});
+  ASSERT_TRUE(cluster.RunUntilSettled());
+  node::Node& follower = cluster.at(&cluster.at(0) == cluster.Leader() ? 1 : 0).node();
+  const auto plan = [&](const node::Joiner& joiner) {
+    const node::NodeStatus status = follower.status();
+    return node::PlanJoin(*status.committed_config, *status.membership, joiner);
+  };
+  const auto is_applied = [&](const Result<node::MemberChange>& change) {
+    std::optional<node::ProposalOutcome> outcome;
+    follower.ChangeMembers(change.value(),
+                           [&](const node::ProposalOutcome& end) { outcome = end; });
+    EXPECT_TRUE(cluster.world().RunUntil([&] { return outcome.has_value(); }, 10'000'000));
+    cluster.world().RunFor(1'000'000);
+    return outcome.has_value() && std::holds_alternative<node::Applied>(*outcome);
+  };
+  node::Joiner first{.new_id = NodeId(101), .name = "twin", .peer_url = "https://first:1"};
+  node::Joiner second{.new_id = NodeId(102), .name = "twin", .peer_url = "https://second:1"};
+  const auto outdated = plan(second);
+  ASSERT_TRUE(is_applied(plan(first)));
+  EXPECT_FALSE(is_applied(outdated));
+  EXPECT_TRUE(plan(second).status().message().ends_with("choose another --name"));
+  EXPECT_TRUE(plan(first).value().ops.empty()) << "the first host can repeat its request";
+
+  // A host that has never started keeps its name neither against itself nor against --replace.
+  first.new_id = NodeId(103);
+  first.name = "renamed";
+  ASSERT_TRUE(is_applied(plan(first)));
+  EXPECT_TRUE(plan(second).ok());
+  second.name = second.replaces = "renamed";
+  ASSERT_TRUE(is_applied(plan(second)));
+  EXPECT_EQ(follower.status().membership->Find(first.new_id), nullptr);
 }
 
 }  // namespace

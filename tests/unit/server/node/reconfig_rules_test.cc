@@ -111,5 +111,17 @@ TEST_F(ReconfigRulesTest, RefusesTheAddressOfAnotherMember) {
   EXPECT_EQ(Check(3, {}, kAdd, 4), ConfigRefusal::kNone) << "the other member was removed";
 }
 
+// Two hosts have joined at the same time, and both plans found the name free.
+TEST_F(ReconfigRulesTest, RefusesAJoinWithTheNameOfAnotherMember) {
+  learners_ = {9};
+  infos_ = {{.id = NodeId(4), .votes_once_started = true, .reserved_name = "a"},
+            {.id = NodeId(9), .votes_once_started = true, .reserved_name = "b"}};
+  EXPECT_EQ(Check(3, {}, kAdd, 4), ConfigRefusal::kNone);
+  infos_[1].reserved_name = "a";
+  EXPECT_EQ(Check(3, {}, kAdd, 4), ConfigRefusal::kAddressUsed);
+  infos_[1] = {.id = NodeId(9), .name = "a"};
+  EXPECT_EQ(Check(3, {}, kAdd, 4), ConfigRefusal::kAddressUsed) << "the other host has started";
+}
+
 }  // namespace
 }  // namespace keel::node

@@ -325,6 +325,9 @@ void Metrics::AddFromCore(Page* page) const {
       {"keel_snapshots_received_total",
        "Snapshots from other members that have replaced this member's state.", Kind::kCounter},
       Of(environment_.core_counts->snapshots));
+  page->Add({"keel_repairs_total", "Damaged values, stores and logs that peers have replaced.",
+             Kind::kCounter},
+            Of(environment_.core_counts->repairs.load()));
   page->Add({"etcd_server_proposals_committed_total", "Index of the newest committed entry."},
             Of(status.commit.value()));
   page->Add({"etcd_server_proposals_applied_total", "Index of the newest applied entry."},

@@ -8,6 +8,7 @@
 // that arrive meanwhile share the next one. Metrics must outlive its HTTP table.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -30,6 +31,7 @@ struct CoreCounts {
   uint64_t leader_changes = 0;
   uint64_t snapshots = 0;  // snapshots that replaced this member's state
   uint64_t late_heartbeats = 0;
+  std::atomic<uint64_t> repairs = 0;  // Unlike the others, any thread may change this one.
   NodeId leader;
   Term leader_term;  // of the last leader
   // When this member sent its last heartbeat as the leader; 0: it does not lead.

@@ -36,7 +36,10 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
 void NodeLog::Observe(node::Node::Environment* environment) {
   environment->on_log_read = LogDamagedRecords;
   environment->on_voided = LogVoided;
-  environment->on_store_damage = LogStoreDamage;
+  environment->on_store_damage = [this](const Status& damage) {
+    if (damage.ok()) ++counts_.repairs;
+    LogStoreDamage(damage);
+  };
   if (IsLogged(LogLevel::kDebug)) environment->on_inputs = LogReceivedVotes;
   environment->on_step = [this](const auto& core, const auto& out) { OnStep(core, out); };
   environment->on_slow_apply = [this](const auto& batch) { LogSlowApply(batch); };
@@ -53,6 +56,9 @@ void NodeLog::OnStep(const raft::Raft& core, const raft::Output& out) {
   counts_.OnStep(leader, core.term());
   NoteHeartbeats(core, out);
   LogHandover(core, out);
+  for (const raft::Notice& notice : out.notices) {
+    if (notice.kind == raft::NoticeKind::kHealed) ++counts_.repairs;
+  }
   if (node_ != nullptr && core.applied() > time_checked_) LogTimeJump();
   if (!out.persist.snapshot.has_value()) return;
   ++counts_.snapshots;
@@ -149,6 +155,7 @@ void NodeLog::LogDamagedValues(const std::vector<node::ValueName>& names) {
 }
 
 void NodeLog::LogRepairedValue(const node::ValueName& name) {
+  ++counts_.repairs;
   const std::optional<uint64_t> left_out = repaired_values_logged_.Allow(clock_->MonotonicUs());
   if (!left_out.has_value()) return;
   KEEL_LOG(kWarning, "value_repaired")

@@ -101,6 +101,19 @@ def test_an_applied_record_does_not_stop_three_members(cluster):
     flip_an_applied_record_everywhere(cluster)
 
 
+def test_the_leader_repairs_a_damaged_log_and_doctor_still_mentions_it(cluster):
+    member = cluster.follower()
+    write(member, "kept", "lost", "last")
+    assert member.stop() == 0
+    shutil.rmtree(member.data_dir / "kv")
+    flip(member, "lost")
+    member.start()
+    wait_for_line(member, "event=log_healed")
+    demand_keys(member, "kept", "lost", "last")
+    warning = f"member {member.name} has repaired damaged data"
+    wait_for("doctor mentions the repair", lambda: warning in keelctl("doctor", member=member).stdout, TIMEOUT_S)
+
+
 @pytest.mark.cluster(nodes=1)
 def test_the_only_member_goes_on_without_a_lost_entry_if_the_operator_accepts_that(cluster):
     member = cluster.members[0]

@@ -3,6 +3,7 @@
 import os
 import pathlib
 import random
+import re
 import shutil
 import tempfile
 
@@ -10,7 +11,8 @@ import grpc
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import STEADY_LEADER, field
+from tests.support.cluster import PATIENT_CLIENT, STEADY_LEADER, field
+from tests.support.settings import program_path
 from tests.system.faults.disk_test import SmallDiskCluster
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
@@ -27,6 +29,14 @@ def write(member, count, size=2_000):
 
 def value_files(member):
     return sorted(member.data_dir.glob("kv/*/*.values"))
+
+
+def await_doctors_warning(cluster, member):
+    def find_repairs():
+        report = cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "doctor", "--watch-for=1ms").stdout
+        return re.findall(r"member (\S+) has repaired damaged data", report)
+
+    assert wait_for("doctor mentions the repair", find_repairs) == [member.name]
 
 
 def test_values_that_the_kernel_has_not_cached_are_read_at_the_first_try(cluster):
@@ -57,6 +67,7 @@ def test_a_damaged_value_is_named_and_fetched_from_a_peer(cluster):
         assert f"{path.name} at offset {offset}" in error.details()
     member.await_values(pairs)
     wait_for("the log reports the repair", lambda: "event=value_repaired" in member.log())
+    await_doctors_warning(cluster, member)
     # The next start finds the damage in the log too, and cuts the log there. The values behind it stay.
     member.kill()
     member.start()
@@ -83,6 +94,7 @@ def await_rebuild(cluster, member, pairs):
     cluster.wait_healthy()
     member.await_values(pairs)
     wait_for("the old store is deleted", lambda: len(list(member.data_dir.glob("kv/store-*"))) == 1)
+    await_doctors_warning(cluster, member)
 
 
 @pytest.mark.cluster(extra=FAST_SCRUB)

@@ -135,8 +135,8 @@ void Workspace::LogPut(std::string key, std::optional<std::string> value, Expiry
 }
 
 void Workspace::LogStep(Txn::Step step, std::shared_ptr<internal::NumberState> number) {
-  log_.push_back(
-      {.range = RangeWrittenBy(step), .step = std::move(step), .number = std::move(number)});
+  KeyRange range = RangeWrittenBy(step);
+  log_.push_back({.range = std::move(range), .step = std::move(step), .number = std::move(number)});
 }
 
 std::optional<uint32_t> Workspace::FindInsert(const internal::NumberState* number) const {

@@ -135,8 +135,8 @@ void Workspace::LogPut(std::string key, std::optional<std::string> value, Expiry
 }
 
 void Workspace::LogStep(Txn::Step step, std::shared_ptr<internal::NumberState> number) {
-  log_.push_back(
-      {.range = RangeWrittenBy(step), .step = std::move(step), .number = std::move(number)});
+  KeyRange range = RangeWrittenBy(step);
+  log_.push_back({.range = std::move(range), .step = std::move(step), .number = std::move(number)});
 }
 
 std::optional<uint32_t> Workspace::FindInsert(const internal::NumberState* number) const {
@@ -168,7 +168,12 @@ Status Workspace::AddLocally(bool is_first, Write* write, Pending* pending) {
     return OutOfRange("the counter would overflow 64 bits: " + QuoteKey(add.key));
   }
   if (write->sum < add.min.value_or(INT64_MIN) || write->sum > add.max.value_or(INT64_MAX)) {
-    return OutOfRange("the counter would be outside its bounds: " + QuoteKey(add.key));
+    const std::string bound = write->sum < add.min.value_or(INT64_MIN)
+                                  ? "min " + std::to_string(add.min.value_or(INT64_MIN))
+                                  : "max " + std::to_string(add.max.value_or(INT64_MAX));
+    return OutOfRange("the counter would be outside its bounds (value " + std::to_string(*old) +
+                      ", delta " + std::to_string(add.delta) + ", " + bound +
+                      "): " + QuoteKey(add.key));
   }
   pending->value = std::to_string(write->sum);
   return {};

@@ -18,6 +18,9 @@ constexpr size_t kCompactionBytes = kMarkBytes + kBaseRecordBytes;
 constexpr size_t kReserveBytes = 4 * (kCompactionBytes + kMarkBytes) + kMarkBytes;
 constexpr size_t kKeptBatchBytesMax = size_t{512} << 10;
 constexpr uint64_t kSmallBatchBytesMax = uint64_t{8} << 10;
+constexpr uint64_t kExtentBytes = uint64_t{512} << 10;
+// So many points of the index span an extent, unless the log is interrupted between them.
+constexpr size_t kExtentPointsMax = kExtentBytes / SparseIndex::kIntervalBytes + 1;
 
 uint64_t IncarnationOf(uint64_t salt, uint64_t sequence) {
   const uint64_t incarnation = Checksum(SegmentName(sequence), salt);
@@ -384,6 +387,36 @@ Result<ReadPlan> Log::PlanRead(Index first, Index last) {
                        .last = last});
   }
   return ReadPlan(std::move(extents));
+}
+
+// An extent ends before a point of the index, because a reader can begin only at such a point.
+std::optional<Extent> Log::FindExtent(Index after) const {
+  KEEL_CHECK(thread_.IsCurrent() && !closed_);
+  const Index first = std::max(after, map_.base().index).Next();
+  const Index last = map_.last().index;
+  if (first > last) return std::nullopt;
+  const std::vector<SparseIndexEntry> points =
+      map_.FindRange({.first = first, .last = last, .count_max = kExtentPointsMax});
+  const SparseIndexEntry& from = points.front();
+  const auto segment = std::ranges::find(segments_, from.sequence,
+                                         [](const Segment& one) { return one.header.sequence; });
+  KEEL_CHECK(segment != segments_.end()) << "segment " << from.sequence << " is not in the log";
+  const auto next = std::next(segment);
+  Extent extent{.files = files_,
+                .path = segment->path,
+                .is_closed = next != segments_.end(),
+                .offset = from.offset,
+                .end_offset = next == segments_.end() ? tail_.offset : next->header.previous.offset,
+                .chain = {segment->header.incarnation, from.checksum},
+                .last = last,
+                .last_of_log = last};
+  const auto end = std::find_if(points.begin() + 1, points.end(), [&](const auto& point) {
+    return !point.is_contiguous || point.offset - from.offset >= kExtentBytes;
+  });
+  if (end == points.end()) return extent;
+  extent.last = end->index.Prev();
+  if (end->sequence == from.sequence) extent.end_offset = end->offset;
+  return extent;
 }
 
 }  // namespace keel::wal

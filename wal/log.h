@@ -35,6 +35,7 @@
 #include "base/result.h"
 #include "base/status.h"
 #include "base/thread_checker.h"
+#include "wal/extent.h"
 #include "wal/format.h"
 #include "wal/options.h"
 #include "wal/read_plan.h"
@@ -92,6 +93,9 @@ class Log {
   // Returns a plan for reading entries first..last, which must be in the log. Any thread may run
   // the plan while the log is in use.
   Result<ReadPlan> PlanRead(Index first, Index last);
+  // Returns about half a MiB of the log that has the first entry after `after`, if there is one.
+  // This does no I/O.
+  [[nodiscard]] std::optional<Extent> FindExtent(Index after) const;
 
   [[nodiscard]] const Position& base() const { return map_.base(); }
   // Returns whether a write or sync has failed permanently. Nothing is written after that.

@@ -9,8 +9,6 @@ namespace keel::wal {
 
 namespace {
 
-constexpr uint64_t kIndexIntervalBytes = 64 * 1024;
-
 constexpr auto kByIndex = [](Index index, const auto& element) { return index < element.index; };
 
 }  // namespace
@@ -35,7 +33,7 @@ void SparseIndex::Append(const Position& at, const Place& place) {
   if (KEEL_MUTANT(kWalTailKept9) && at.index < last_.index) return;
   if (at.index <= last_.index) CutFrom(at.index);
   const bool is_contiguous = is_contiguous_ && sequence_ == place.sequence;
-  if (!is_contiguous || place.offset - entries_.back().offset >= kIndexIntervalBytes) {
+  if (!is_contiguous || place.offset - entries_.back().offset >= kIntervalBytes) {
     entries_.push_back({at.index, place.sequence, place.offset, place.checksum, is_contiguous});
   }
   if (runs_.back().term != at.term || runs_.back().index > at.index) runs_.push_back(at);
@@ -77,7 +75,9 @@ std::vector<SparseIndexEntry> SparseIndex::FindRange(const Range& range) const {
   auto from = std::upper_bound(entries_.begin(), entries_.end(), range.first, kByIndex);
   KEEL_CHECK(from != entries_.begin()) << range.first.value() << " is not in the index";
   const auto to = std::upper_bound(from, entries_.end(), range.last, kByIndex);
-  return {std::prev(from), to};
+  --from;
+  const size_t count = std::min(static_cast<size_t>(to - from), range.count_max);
+  return {from, from + static_cast<ptrdiff_t>(count)};
 }
 
 }  // namespace keel::wal

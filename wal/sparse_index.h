@@ -6,6 +6,7 @@
 // as runs. One thread owns and uses it.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -28,6 +29,8 @@ struct SparseIndexEntry {
 
 class SparseIndex {
  public:
+  static constexpr uint64_t kIntervalBytes = 64 * 1024;
+
   // An empty log that follows `base`. If the log is read from its middle, as after a compaction,
   // `last` is the last entry before that; the entries between the two are not indexed.
   struct Start {
@@ -59,6 +62,7 @@ class SparseIndex {
   struct Range {
     Index first;
     Index last;
+    size_t count_max = SIZE_MAX;  // of the index entries; the later ones are left out
   };
   [[nodiscard]] std::vector<SparseIndexEntry> FindRange(const Range& range) const;
 

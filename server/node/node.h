@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -171,6 +172,14 @@ class Node final : public TransportSink {
     size_t size_bytes_max = 0;
   };
   void ReadLog(const LogPiece& piece, OnceCallback<std::vector<raft::Entry>> done);
+  // For the scrubber; see wal/extent.h. The callback runs on the WAL role.
+  void FindLogExtent(Index after, OnceCallback<std::optional<wal::Extent>> done) {
+    writer_.FindExtent(after, std::move(done));
+  }
+  // Drops the entries up to `last` once the state has them durably, as a start does with damage.
+  void DropDamagedLog(Index last) {
+    Post([this, last] { retention_.OnDamage(last); });
+  }
   // Calls `done` once this member has deleted all versions that are compacted by now.
   void AwaitCompaction(OnceCallback<Status> done) {
     Post([this, done = std::move(done)]() mutable {

@@ -1,6 +1,7 @@
 #include "server/space/scrub_loop.h"
 
 #include <algorithm>
+#include <string>
 
 #include "kv/engine/table_files.h"
 #include "server/observe/log.h"
@@ -10,6 +11,7 @@ namespace keel::server {
 namespace {
 
 constexpr uint64_t kScrubTickUsMax = kUsPerSecond;
+constexpr uint64_t kScrubExtentPollUs = 1'000;
 constexpr uint64_t kScrubRetryUs = 60 * kUsPerSecond;
 constexpr uint64_t kScrubSavePauseUsMax = 30 * kUsPerSecond;
 constexpr uint64_t kScrubLogPauseUs = 3'600 * kUsPerSecond;
@@ -28,9 +30,11 @@ void ScrubLoop::Tick() {
   const uint64_t now_us = options_.clock->MonotonicUs();
   if (options_.bytes_per_s == 0 || !engine->tables()->damage().ok()) {
     step_due_us_ = now_us + kScrubTickUsMax;
+  } else if (awaits_extent_) {
+    step_due_us_ = std::max(step_due_us_, now_us + kScrubExtentPollUs);
   } else if (now_us >= step_due_us_) {
     step_due_us_ = now_us;
-    const uint64_t cost_bytes = Step(engine);
+    const uint64_t cost_bytes = extent_.has_value() ? StepLog() : StepStore(engine);
     step_due_us_ += cost_bytes * kUsPerSecond / options_.bytes_per_s;
   }
   const Status damage = engine->tables()->damage();
@@ -41,12 +45,11 @@ void ScrubLoop::Tick() {
   options_.executor->PostAfter(std::min(pause_us, kScrubTickUsMax), [this] { Tick(); });
 }
 
-uint64_t ScrubLoop::Step(kv::Engine* engine) {
+uint64_t ScrubLoop::StepStore(kv::Engine* engine) {
   const Result<kv::Scrubber::Progress> step = scrubber_.Step(engine);
   if (!step.ok()) {
-    const bool is_damage = step.status().code() == Code::kDataLoss;
-    findings_ += is_damage ? 1 : 0;
-    if (!is_damage) {
+    findings_ += step.status().code() == Code::kDataLoss ? 1 : 0;
+    if (!kv::IsStoreDamage(step.status())) {  // the node reports that
       KEEL_LOG(kWarning, "scrub_failed").Text("reason", step.status().message());
     }
     step_due_us_ += kScrubRetryUs;
@@ -70,8 +73,44 @@ uint64_t ScrubLoop::Step(kv::Engine* engine) {
   Save(engine);
   progress_ratio_ = 1;
   ++passes_;
+  if (options_.find_log_extent) RequestExtent(Index());
   const uint64_t pass_bytes = std::exchange(pass_, {}).cost_bytes;
   return step->cost_bytes + kPassBytesMin - std::min(kPassBytesMin, pass_bytes);
+}
+
+void ScrubLoop::RequestExtent(Index after) {
+  awaits_extent_ = true;
+  options_.find_log_extent(after, [this, after](std::optional<wal::Extent> found) {
+    options_.executor->Post([this, after, found = std::move(found)] {
+      extent_ = found;
+      awaits_extent_ = false;
+      if (found.has_value() && after.IsNone()) log_end_ = found->last_of_log;
+    });
+  });
+}
+
+// After an error the scrubber goes on, and its next pass tries that extent again.
+uint64_t ScrubLoop::StepLog() {
+  const wal::Extent extent = *std::exchange(extent_, std::nullopt);
+  const uint64_t size_bytes = extent.end_offset - extent.offset;
+  const Status verified = wal::VerifyExtent(extent);
+  if (verified.ok()) {
+    verified_bytes_ += size_bytes;
+    pass_.verified_bytes += size_bytes;
+  } else if (verified.code() == Code::kDataLoss) {
+    ++findings_;
+    KEEL_LOG(kWarning, "log_damage_found")
+        .Number("last", extent.last)
+        .Text("reason", std::string(verified.message()) +
+                            ": check this member's disk. It drops its log up to this entry once "
+                            "the store and the archive have the entries");
+    options_.drop_damaged_log(extent.last);
+  } else {
+    KEEL_LOG(kWarning, "scrub_failed").Text("reason", verified.message());
+  }
+  if (extent.last < log_end_) RequestExtent(extent.last);
+  pass_.cost_bytes += size_bytes;
+  return size_bytes;
 }
 
 void ScrubLoop::LogPass() {

@@ -1,5 +1,6 @@
 #include "server/space/space_keepers.h"
 
+#include <functional>
 #include <limits>
 
 #include "server/space/disk_space.h"
@@ -22,11 +23,14 @@ void SpaceKeepers::Start() {
                                                   .files = environment_.disk,
                                                   .directories = environment_.disk_directories});
   quota_->Start();
+  node::Node* const node = environment_.node;
   scrub_loop_ = std::make_unique<ScrubLoop>(
       ScrubLoop::Options{.executor = environment_.bulk,
                          .clock = environment_.clock,
                          .bytes_per_s = config_.scrub_bytes_per_s,
-                         .view = [this] { return environment_.node->view(); }});
+                         .view = [node] { return node->view(); },
+                         .find_log_extent = std::bind_front(&node::Node::FindLogExtent, node),
+                         .drop_damaged_log = std::bind_front(&node::Node::DropDamagedLog, node)});
   scrub_loop_->Start();
 }
 

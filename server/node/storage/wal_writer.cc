@@ -65,6 +65,12 @@ void WalWriter::Read(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> 
       [this, fetch, done = std::move(done)]() mutable { Plan(fetch, std::move(done)); });
 }
 
+void WalWriter::FindExtent(Index after, OnceCallback<std::optional<wal::Extent>> done) {
+  options_.roles.wal->Post([this, after, done = std::move(done)]() mutable {
+    std::move(done)(failed_ || closed_ ? std::nullopt : log_->FindExtent(after));
+  });
+}
+
 void WalWriter::Close(OnceCallback<Status> done) {
   options_.roles.wal->Post([this, done = std::move(done)]() mutable {
     Status status;

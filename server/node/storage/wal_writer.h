@@ -62,6 +62,8 @@ class WalWriter {
   // Reads entries from `first` on: at least one, and more up to the size limit. The result is empty
   // if the log no longer has them, or if they cannot be read.
   void Read(const Fetch& fetch, OnceCallback<std::vector<raft::Entry>> done);
+  // See Log::FindExtent. Any thread may call this, and `done` runs on the WAL role.
+  void FindExtent(Index after, OnceCallback<std::optional<wal::Extent>> done);
 
   // Runs `save` on the WAL role before all later writes. If it fails, none of them is made.
   void Require(std::function<Status()> save);

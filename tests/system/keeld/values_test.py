@@ -106,6 +106,40 @@ def test_the_scrubber_repairs_a_value_that_nobody_reads_once_a_peer_is_back(clus
     member.await_values(pairs)
 
 
+@pytest.mark.parametrize("is_encrypted", [False, True])
+@pytest.mark.cluster(starts=False, extra=FAST_SCRUB)
+def test_the_scrubber_finds_damage_in_the_logs_of_all_members_and_stops_none(cluster, is_encrypted):
+    if is_encrypted:
+        key = cluster.directory / "key"
+        key.write_text(CHOOSE.randbytes(32).hex())
+        cluster.extra.append(f"--encryption-key-file={key}")
+    cluster.start()
+    pairs = write(cluster.leader(), 100, size=100)  # the store has its own copy of such small values
+    for member in cluster.members:
+        member.await_values(pairs)
+        member.stop()  # closes the segment
+        member.start()
+        member.await_values(pairs)
+        assert "event=log_damage" not in member.log()
+    pairs |= write(cluster.leader(), 1)  # after a start, a member shortens its log only once it has applied an entry
+    segments = {member: min(member.data_dir.glob("wal/*.wal")) for member in cluster.members}
+    for segment in segments.values():
+        flip_bit(segment, 16_000)
+    for member, segment in segments.items():
+        wait_for("the log names the segment", lambda: f"{segment}: damage at offset" in member.log(), 60)
+        assert "event=log_damage_found" in member.log()
+        assert member.metric("keel_scrub_findings_total", 30) >= 1, "the finding is counted"
+        wait_for("the member has dropped the segment", lambda: not segment.exists(), 60)
+    pairs |= write(cluster.leader(), 3)
+    cluster.wait_healthy()
+    for member in cluster.members:
+        member.kill()
+    cluster.start()
+    for member in cluster.members:
+        member.await_values(pairs)
+        assert "event=log_damage_skipped" not in member.log(), "the start finds an intact log"
+
+
 @pytest.mark.cluster(extra=FAST_SCRUB)
 def test_a_leader_with_a_damaged_table_hands_over_and_rebuilds_its_store(cluster):
     pairs = write(cluster.leader(), 20)

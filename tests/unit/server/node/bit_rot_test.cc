@@ -45,7 +45,7 @@ class RottingCluster {
 
   // Returns how the member has ended up.
   std::string Flip(const std::string& path, uint64_t bit, bool is_running) {
-    // A value file with a second name is also a part of the log, which only a start verifies.
+    // A value file with a second name is also a part of the log, which this test does not scrub.
     const bool is_scrubbed =
         path.ends_with(".ldb") || path.find("MANIFEST") != std::string::npos ||
         (path.ends_with(".values") && !member().files().IsLinked(path).value());

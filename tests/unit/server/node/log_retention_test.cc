@@ -41,6 +41,17 @@ TEST(LogRetention, AFollowerKeepsAllUntilItKnowsWhatTheOthersNeed) {
   EXPECT_EQ(retention.Target(kLogEnd), Index(901));
 }
 
+TEST(LogRetention, DamagedEntriesAreKeptOnlyForTheStateAndTheArchive) {
+  node::LogRetention retention = RetentionOfLog(/*archive_hold_bytes_max=*/1'000'000);
+  retention.SetNeededAfter(Index(40));
+  retention.OnDamage(Index(950));
+  retention.TrackArchive(Index(500), 0);
+  EXPECT_EQ(retention.Target(kLogEnd), Index(500));
+  retention.TrackArchive(kLogEnd, 0);
+  EXPECT_EQ(retention.Target(Index(600)), Index(600));
+  EXPECT_EQ(retention.Target(kLogEnd), Index(950));
+}
+
 TEST(LogRetention, AMemberWithoutProgressHoldsEntriesBackUpToALimit) {
   node::LogRetention retention = RetentionOfLog();
   retention.ForgetFollowers();

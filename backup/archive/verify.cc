@@ -57,12 +57,15 @@ Result<Verified> VerifyArchive(const Archive& archive, const VerifyOptions& opti
     verified.problems.emplace_back(status.message());
     return Status();
   };
+  const auto skips = [&](Index last, bool is_lost) {
+    return (is_lost && options.skips_lost) || (options.includes && !options.includes(last));
+  };
   for (const Base& base : archive.catalogue().bases) {
-    if (base.at.index <= options.after || (base.is_lost && options.skips_lost)) continue;
+    if (skips(base.at.index, base.is_lost)) continue;
     KEEL_RETURN_IF_ERROR(note(VerifyBase(archive, base, on_bytes), base.size_bytes));
   }
   for (const Run& run : archive.catalogue().runs) {
-    if (run.end.index <= options.after || (run.is_lost && options.skips_lost)) continue;
+    if (skips(run.end.index, run.is_lost)) continue;
     KEEL_RETURN_IF_ERROR(note(VerifyRun(archive, run, on_bytes), run.size_bytes));
     verified.entries += run.end.index - run.begin.index;
   }

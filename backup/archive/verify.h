@@ -17,7 +17,8 @@
 namespace keel::backup {
 
 struct VerifyOptions {
-  Index after = {};         // only the bases and runs that reach beyond this entry are read
+  // Chooses the bases and runs to read, by their last entry. Null: all of them.
+  std::function<bool(Index last)> includes = {};
   bool skips_lost = false;  // the catalogue has marked these already
   // Called regularly. A failure ends the pass.
   std::function<Status(uint64_t bytes_read)> on_progress = {};

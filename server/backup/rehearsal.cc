@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <chrono>
 #include <future>
+#include <string>
 #include <thread>
 
 #include "backup/archive/verify.h"
+#include "base/checksum.h"
 #include "encryption/encrypted_files.h"
 #include "kv/index/archive_records.h"
 #include "kv/read/hash_keys.h"
@@ -28,12 +30,25 @@ constexpr uint64_t kArchivedWaitMsMax = 600'000;
 constexpr uint64_t kRehearsalSliceMs = 20;
 constexpr uint64_t kRehearsalPauseMsMax = 200;
 constexpr uint64_t kCommitPauseMsMax = 1'000;
+// So many rehearsals in a row read each old object once more.
+constexpr uint64_t kRehearsalsPerCycle = 7;
 
 void SleepMs(uint64_t ms) { std::this_thread::sleep_for(std::chrono::milliseconds(ms)); }
 
 // A time in the future comes from a wrong clock, and must not end the rehearsals.
 uint64_t DistanceMs(uint64_t one_ms, uint64_t other_ms) {
   return std::max(one_ms, other_ms) - std::min(one_ms, other_ms);
+}
+
+// An object keeps its turn while the catalogue changes, so the rehearsals need no saved position.
+bool IsReadAgain(Index last_of_object, uint64_t rehearsal_number) {
+  return Checksum(std::to_string(last_of_object.value())) % kRehearsalsPerCycle ==
+         rehearsal_number % kRehearsalsPerCycle;
+}
+
+bool HasDroppedObjects(const backup::Catalogue& before, const backup::Catalogue& now) {
+  const auto is_kept = [&now](const backup::Base& base) { return now.Promises(base.id()); };
+  return now.start != before.start || !std::ranges::all_of(before.bases, is_kept);
 }
 
 }  // namespace
@@ -116,11 +131,13 @@ void Rehearsal::Run(const RecordedArchive& recorded) {
   Status status = CheckSpace(environment_.node->StateBytes() / 2 * 3);
   const bool has_claimed = status.ok();
   if (has_claimed && !Commit(recorded.rehearsals_serial + 1, result)) return;
-  if (has_claimed) status = Rehearse(&result);
+  // Each rehearsal makes two records, its claim and its result.
+  if (has_claimed) status = Rehearse(recorded.rehearsals_serial / 2, &result);
   restore::RemoveTree(environment_.disk, scratch_);
   if (status.code() == Code::kCancelled) return;
   if (status.code() == Code::kDataLoss &&
-      RecordedArchive(*environment_.node->view()).catalogue.start != recorded.catalogue.start) {
+      HasDroppedObjects(recorded.catalogue,
+                        RecordedArchive(*environment_.node->view()).catalogue)) {
     status = Aborted("the retention may have deleted what the rehearsal was reading: " +
                      std::string(status.message()));
   }
@@ -154,7 +171,7 @@ void Rehearsal::Run(const RecordedArchive& recorded) {
 }
 
 // The live data is hashed first, because a compaction may remove the revision during the restore.
-Status Rehearsal::Rehearse(backup::Rehearsals* result) {
+Status Rehearsal::Rehearse(uint64_t number, backup::Rehearsals* result) {
   KEEL_ASSIGN_OR_RETURN(const Sample live, Hash(*environment_.node->view()));
   result->revision = live.revision;
   KEEL_ASSIGN_OR_RETURN(backup::Catalogue awaited, AwaitArchived(live.revision));
@@ -164,9 +181,12 @@ Status Rehearsal::Rehearse(backup::Rehearsals* result) {
   const backup::Catalogue& catalogue = archive.catalogue();
   // Damage is reported once. The new base then makes later moments independent of it.
   const Index read_before = std::exchange(result->through, catalogue.runs.back().end.index);
+  const auto includes = [&](Index last) {
+    return last > read_before || (last > result->damaged_through && IsReadAgain(last, number));
+  };
   KEEL_ASSIGN_OR_RETURN(
       const backup::Verified verified,
-      backup::VerifyArchive(archive, {.after = read_before,
+      backup::VerifyArchive(archive, {.includes = includes,
                                       .skips_lost = true,
                                       .on_progress = [this](uint64_t) { return Pause(); }}));
   if (!verified.problems.empty()) return DataLoss(verified.problems.front());

@@ -1,7 +1,7 @@
 // Rehearses a restore: a member restores the archive into DATA-DIR/rehearsal, and compares the hash
 // of the keys with its own at the same revision. It also replays the longest stretch between two
 // bases, which measures the slowest restore, and reads all objects that are newer than the last
-// rehearsal.
+// rehearsal and about a seventh of the older ones.
 //
 // A follower does that, unless none has taken on a rehearsal that is due. The claim and the result
 // are records in the replicated state, so all members share one schedule. After a failure the
@@ -71,7 +71,8 @@ class Rehearsal {
   // Returns whether the record has become the cluster's.
   bool Commit(uint64_t serial, const backup::Rehearsals& rehearsals) const;
   // Returns DATA_LOSS if the archive does not restore the sample. Other errors prove nothing.
-  [[nodiscard]] Status Rehearse(backup::Rehearsals* result);
+  // `number` counts the cluster's rehearsals.
+  [[nodiscard]] Status Rehearse(uint64_t number, backup::Rehearsals* result);
   [[nodiscard]] Result<Sample> Hash(const kv::ReadView& view);
   [[nodiscard]] Result<backup::Catalogue> AwaitArchived(Revision revision) const;
   [[nodiscard]] Result<Sample> RestoreAndHash(const restore::RestorePlan& plan,

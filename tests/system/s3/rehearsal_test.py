@@ -1,5 +1,6 @@
 """Cases in which a member rehearses a restore."""
 
+import collections
 import pathlib
 import re
 
@@ -157,3 +158,34 @@ def test_a_rehearsal_finds_damage_before_the_newest_base(cluster):
     cluster.start()
     cluster.succeeds("settings", "set", "archive-rehearsal-interval", "1h")
     assert damaged.rpartition("/")[2] in await_log(member, "rehearsal_failed")
+
+
+@pytest.mark.cluster(nodes=1, extra=QUICK)
+def test_seven_rehearsals_read_each_old_base_once_more_and_report_its_damage_once(cluster):
+    member, proxy = cluster.members[0], cluster.proxy
+
+    def await_passes(count):
+        goal = member.log().count("event=rehearsal_passed") + count
+        wait_for(f"{count} more rehearsals pass", lambda: member.log().count("event=rehearsal_passed") >= goal, 120)
+
+    wait_until_archived(cluster)
+    cluster.succeeds("settings", "set", "archive-base-interval", "100ms")
+    with cluster.load.running():
+        await_more(cluster, 4, kind="base")
+    cluster.succeeds("settings", "set", "archive-base-interval", "24h")
+    cluster.succeeds("settings", "set", "archive-rehearsal-interval", "300ms")
+    await_passes(1)
+    passed, seen = member.log().count("event=rehearsal_passed"), len(proxy.requests)
+    await_passes(15)
+    replayed = tuple(re.findall(r"event=rehearsal_replayed base=(\S+)", member.log()))
+    old = next(key for key in cluster.objects("base") if not key.endswith(replayed))
+    reads = collections.Counter(one.identity for one in proxy.requests[seen:] if one.does("get") and one.key == old)
+    cycles = (member.log().count("event=rehearsal_passed") - passed) // 7
+    assert reads and 2 <= min(reads.values()) <= cycles + 1, f"reads of an old base in {cycles} cycles: {reads}"
+
+    content = bytearray(cluster.store.get(old))
+    content[len(content) // 2] ^= 1
+    cluster.store.put(old, bytes(content))
+    assert old.rpartition("/")[2] in await_log(member, "rehearsal_failed")
+    await_passes(8)
+    assert member.log().count("event=rehearsal_failed") == 1, "reports of the damage"

@@ -29,6 +29,10 @@ bool EndsWith(const std::string& path, std::string_view end) {
   return path.size() >= end.size() && path.compare(path.size() - end.size(), end.size(), end) == 0;
 }
 
+bool IsManifest(std::string_view path) {
+  return path.substr(path.rfind('/') + 1).starts_with("MANIFEST-");
+}
+
 }  // namespace
 
 leveldb::Status ToLevel(const Status& status) {
@@ -123,7 +127,7 @@ leveldb::Status LevelEnv::NewWritableFile(const std::string& path, leveldb::Writ
   if (!file.ok()) return ToLevel(file.status());
   const Status named = Latch(options_.files->SyncDirectory(DirectoryOf(path)));
   if (!named.ok()) return ToLevel(named);
-  if (path.substr(path.rfind('/') + 1).starts_with("MANIFEST-")) {
+  if (IsManifest(path)) {
     options_.tables->BeginManifest(path, std::move(file).value());
     *result = NewLevelManifestFile(this, options_.tables).release();
     return leveldb::Status::OK();
@@ -149,6 +153,9 @@ leveldb::Status LevelEnv::GetChildren(const std::string& directory,
 }
 
 leveldb::Status LevelEnv::RemoveFile(const std::string& path) {
+  // If the rename of CURRENT fails, LevelDB removes its new MANIFEST. But only the sync after the
+  // rename may have failed, and CURRENT then names that file.
+  if (const Status failed = failure(); !failed.ok() && IsManifest(path)) return ToLevel(failed);
   const Status removed = options_.files->Remove(path);
   if (removed.ok()) {
     const MutexLock lock(&mutex_);

@@ -108,10 +108,11 @@ Status TableFiles::AddEdits(const std::vector<std::string>& records) {
     const MutexLock lock(&mutex_);
     KEEL_CHECK(manifest_.Apply(record)) << "LevelDB has written an unknown record to its MANIFEST";
   }
-  if (manifest_bytes_ + bytes.size() >
-      2 * manifest().needed_bytes + options_.manifest_slack_bytes) {
+  if (file_ == nullptr || manifest_bytes_ + bytes.size() >
+                              2 * manifest().needed_bytes + options_.manifest_slack_bytes) {
+    const Status rewritten = RewriteManifest();
     // If the disk has no room for a second file, the old one grows.
-    if (RewriteManifest().ok() || !failure_.ok()) return failure_;
+    if (rewritten.ok() || file_ == nullptr) return failure_ = rewritten;
   }
   manifest_bytes_ += bytes.size();
   failure_ = file_->Append(bytes);
@@ -130,11 +131,12 @@ Status TableFiles::RewriteManifest() {
     (void)options_.files->Remove(draft);
     return written;
   }
+  file_ = nullptr;  // after a failure, nobody knows which file has the name
+  KEEL_RETURN_IF_ERROR(options_.files->Rename({.from = draft, .to = path_}));
+  KEEL_RETURN_IF_ERROR(options_.files->SyncDirectory(options_.directory));
   file_ = std::move(file).value();
   manifest_bytes_ = bytes.size();
-  failure_ = options_.files->Rename({.from = draft, .to = path_});
-  if (failure_.ok()) failure_ = options_.files->SyncDirectory(options_.directory);
-  return failure_;
+  return {};
 }
 
 Result<bool> TableFiles::VerifyManifest() {
@@ -144,7 +146,8 @@ Result<bool> TableFiles::VerifyManifest() {
   const auto file = options_.files->OpenReadable(path_, AccessPattern::kUncached);
   const Status read = file.ok() ? (*file)->ReadAt(0, std::span(bytes)).status() : file.status();
   if (!read.ok() && !MeansDamage(read)) return read;
-  if (read.ok() && ScanLevelLog(bytes, 0).good_bytes == bytes.size()) return false;
+  const bool is_intact = read.ok() && ScanLevelLog(bytes, 0).good_bytes == bytes.size();
+  if (is_intact && file_ != nullptr) return false;
   KEEL_RETURN_IF_ERROR(RewriteManifest());
   return true;
 }

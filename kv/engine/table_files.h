@@ -72,7 +72,7 @@ class TableFiles {
   [[nodiscard]] Status damage() const;
 
  private:
-  // If it fails without setting failure_, the old file is still in use.
+  // After a failure the old file is still in use, or file_ is null until another call succeeds.
   Status RewriteManifest() KEEL_REQUIRES(file_mutex_);
   // A change needs both mutexes, so either is enough for a read. The analysis cannot express that.
   [[nodiscard]] const Manifest& manifest() const KEEL_REQUIRES(file_mutex_) KEEL_NO_LOCK_ANALYSIS {

@@ -261,7 +261,10 @@ void Node::Apply() {
   if (out_.committed.empty()) return;
   apply_times_.OnCommitted(out_.committed.back().index, NowMs());
   ReplaceVoided(voided_.list(), out_.committed);
-  apply_.Apply(std::move(out_.committed));
+  if (!record_.is_saving_voided()) return apply_.Apply(std::move(out_.committed));
+  // A start without the list would think that this member has applied the original commands.
+  record_.AfterVoided(
+      [this, entries = std::move(out_.committed)]() mutable { apply_.Apply(std::move(entries)); });
 }
 
 void Node::FinishReads() {

@@ -6,8 +6,8 @@
 //
 // - An operator's request (--void-entry) joins the list when its member becomes the leader.
 // - Each append, heartbeat and snapshot carries the leader's list. A follower adopts it, and saves
-//   it before it acknowledges anything. So a member that was down or joins later has the list
-//   before it learns that the entry is committed.
+//   it before it acknowledges or applies anything. So a member that was down or joins later has the
+//   list before it learns that the entry is committed.
 // - A new leader applies nothing before a majority has the first entry of its term, and with it the
 //   list. Every later leader has that entry (Raft §5.4), and so the list.
 // - A member never changes its mind about an entry that it has applied. It refuses such a request,

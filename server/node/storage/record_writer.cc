@@ -54,6 +54,7 @@ void RecordWriter::OnSaved(ConfigSave* save, const Status& status) {
 }
 
 void RecordWriter::SaveVoided(std::vector<raft::Position> voided) {
+  after_voided_.emplace_back();
   options_.log->Require([this, voided = std::move(voided)]() -> Status {
     MemberRecord record = files_->record();
     const std::vector<raft::Position> before = std::exchange(record.voided, voided);
@@ -62,8 +63,16 @@ void RecordWriter::SaveVoided(std::vector<raft::Position> voided) {
       if (!options_.on_voided || std::ranges::find(before, entry) != before.end()) continue;
       options_.roles.node->Post([this, entry] { options_.on_voided(entry); });
     }
+    options_.roles.node->Post([this] { OnVoidedSaved(); });
     return {};
   });
+}
+
+void RecordWriter::OnVoidedSaved() {
+  std::vector<Task> waiting = std::move(after_voided_.front());
+  after_voided_.pop_front();
+  if (is_stopped_) return;
+  for (Task& then : waiting) std::move(then)();
 }
 
 // If the mark cannot be written, the next start only has to wait for a leader.

@@ -6,10 +6,12 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/once_callback.h"
@@ -38,9 +40,12 @@ class RecordWriter {
   void SaveConfig(const raft::Position& base, std::string config, Task then);
   // Saves the list before all later writes of the log. If that fails, none of them is made.
   void SaveVoided(std::vector<raft::Position> voided);
+  [[nodiscard]] bool is_saving_voided() const { return !after_voided_.empty(); }
+  // Calls `then` once the newest list is durable. Requires is_saving_voided().
+  void AfterVoided(Task then) { after_voided_.back().push_back(std::move(then)); }
   // See MemberFiles::MarkStop. This also works after Shutdown().
   void MarkStop(Index shown, Task done);
-  // From now on, the callbacks of saved configs are not called.
+  // From now on, the callbacks of saved configs and lists are not called.
   void Shutdown() { is_stopped_ = true; }
 
  private:
@@ -52,11 +57,13 @@ class RecordWriter {
   void BeginSave();
   void TrySave(ConfigSave save);  // on the WAL role
   void OnSaved(ConfigSave* save, const Status& status);
+  void OnVoidedSaved();
 
   const Options options_;
   const std::unique_ptr<MemberFiles> files_;
   std::string newest_config_;  // saved, or about to be saved
   std::optional<ConfigSave> next_save_;
+  std::deque<std::vector<Task>> after_voided_;  // for each list that is not durable yet
   bool is_saving_ = false;
   bool is_stopped_ = false;
 };

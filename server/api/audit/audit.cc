@@ -95,7 +95,10 @@ std::string FormatAuditLine(const RequestSummary& request, const Status& result,
   AddText(AddName(&line, "method"), request.method);
   AddText(AddName(&line, "kind"), kKindNames[static_cast<size_t>(request.request_class.kind)]);
   AddText(AddName(&line, "result"), is_denied ? "denied" : result.ok() ? "allowed" : "failed");
-  if (!result.ok()) AddText(AddName(&line, "error"), result.message());
+  std::string_view error = result.message();
+  // The details of a crossed bound name the stored value.
+  if (result.code() == Code::kOutOfRange) error = error.substr(0, error.find(" ("));
+  if (!result.ok()) AddText(AddName(&line, "error"), error);
   if (!request.arguments.empty()) {
     *AddName(&line, "arguments") += '{';
     for (const auto& [name, value] : request.arguments) AddText(AddName(&line, name), value);

@@ -103,6 +103,13 @@ TEST_F(AuditTest, NamesNumberedKeysOrElseTheirFixedBeginning) {
   EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(AddText("a/secret/n", ""))), HasSubstr("readwrite"));
 }
 
+TEST_F(AuditTest, ACrossedBoundDoesNotShowTheCounter) {
+  const api::TxnRequest add = ParseTxn(AddText("a/w", "delta: 987654321 max: 987654321"));
+  EXPECT_THAT(LinesOf(kKeelTxn, add), HasSubstr(R"("result":"allowed")"));
+  EXPECT_THAT(LinesOf(kKeelTxn, add), HasSubstr("outside its bounds"));
+  EXPECT_THAT(lines, testing::Not(HasSubstr("987654321")));
+}
+
 TEST_F(AuditTest, ALockWritesBelowItsName) {
   v3lockpb::LockRequest lock;
   lock.set_name("a/w");

@@ -38,8 +38,10 @@ class ArchiveCheck {
     KEEL_ASSIGN_OR_RETURN(const Histories histories,
                           ReadHistories(folder_, request_.key, &request_.newest));
     for (const Manifest& head : histories.heads) {
-      if (head.catalogue.timeline() != catalogue_.timeline())
-        findings_.forks.push_back(head.catalogue.timeline());
+      if (head.catalogue.timeline() == catalogue_.timeline()) continue;
+      if (Includes(head.catalogue.timelines, request_.committed))
+        return Cancelled("a later leader has continued the archive");
+      findings_.forks.push_back(head.catalogue.timeline());
     }
     // A manifest that cannot be read may be that of a fork.
     for (const auto& [id, why] : histories.unreadable) {

@@ -19,6 +19,9 @@ struct CheckRequest {
   ObjectStore* place = nullptr;  // at the address of the archive
   std::string key;
   Manifest newest;  // that the leader has written
+  // The newest record that the leader knows to be committed. A history that includes it is no fork,
+  // but that of a successor: a leader may not know yet that it is deposed.
+  Timeline committed = {};
   // The catalogue of an earlier manifest of the same timeline. Its garbage is deleted, so readers
   // have had some time to finish. Nothing: the check deletes nothing.
   std::optional<Catalogue> settled = {};

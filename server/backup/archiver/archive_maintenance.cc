@@ -47,8 +47,10 @@ void ArchiveMaintenance::Work(const std::weak_ptr<void>& owner) {
 void ArchiveMaintenance::Check(const std::weak_ptr<void>& owner) {
   is_checking_ = true;
   const uint64_t now_ms = environment_.clock->MonotonicMs();
-  backup::CheckRequest request{
-      .place = environment_.place, .key = options_.key, .newest = *recorder_->manifest()};
+  backup::CheckRequest request{.place = environment_.place,
+                               .key = options_.key,
+                               .newest = *recorder_->manifest(),
+                               .committed = recorder_->committed()->timelines.back()};
   if (settling_.has_value() && now_ms >= settling_since_ms_ + GarbageKeptMs()) {
     request.settled = std::exchange(settling_, std::nullopt);
     request.removes_unfinished = unfinished_since_ms_.has_value();
@@ -70,10 +72,10 @@ void ArchiveMaintenance::Check(const std::weak_ptr<void>& owner) {
 void ArchiveMaintenance::OnChecked(const backup::CheckRequest& request,
                                    const Result<backup::CheckFindings>& found) {
   is_checking_ = false;
-  if (found.status().code() == Code::kCancelled) return;
   check_due_ms_ = environment_.clock->MonotonicMs() +
                   std::max(std::min(options_.check_every_ms, GarbageKeptMs()),
                            found.ok() ? found->listed_objects * kCheckPauseMsPerObject : 0);
+  if (found.status().code() == Code::kCancelled) return;
   const Status& cleaned = found.ok() ? found->cleaned : found.status();
   if (!cleaned.ok() && request.removes_unfinished)
     unfinished_since_ms_ = unfinished_since_ms_.value_or(0);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "backup/archive/check.h"
 #include "tests/unit/server/archive/archiver_world.h"
 
 namespace keel::server {
@@ -118,6 +119,21 @@ TEST_F(ArchiverTest, ACopyOfAQuietClustersDiskIsAForkAndDeletesNothing) {
   world_.RunFor(3'000 * kMs);
   EXPECT_EQ(RestoreNewest(), "all");
   EXPECT_FALSE(leader().counts().leader.is_forked);
+}
+
+// Its log line would tell the operator to drop the living history.
+TEST_F(ArchiverTest, ADeposedLeaderDoesNotTakeItsSuccessorForAFork) {
+  PutFor(3'000);
+  const auto place = site_.Open("/archive");
+  backup::CheckRequest request{
+      .place = place.get(),
+      .newest = *backup::ListHeads(place.get(), "").value().back().manifest,
+      .committed = log_.catalogue().timelines.back()};
+  Lead(1);
+  PutFor(3'000);
+  EXPECT_EQ(backup::CheckArchive(request).status().code(), Code::kCancelled);
+  request.committed.last_serial += 100;  // the old leader has gone on, so the other one is a copy
+  EXPECT_EQ(backup::CheckArchive(request).value().forks.size(), 1u);
 }
 
 TEST_F(ArchiverTest, AnOldCopyDoesNotHideTheLastWritesOfADeadCluster) {

@@ -5,12 +5,14 @@ from __future__ import annotations
 import builtins
 import copy
 import dataclasses
+import decimal
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Callable, Generic, NamedTuple, TypeVar, Union, overload
 
 from . import _proto as pb
 from ._codec import check_value_type, decode, decode_json, encode_json
 from ._errors import InvalidArgumentError, NotFoundError
+from ._hints import find_fields, is_model, list_options, unwrap
 from ._keys import INT64_MAX, NUMBER_DIGITS, check_integer, decode_key, encode_key, pad
 from ._number import Number, Reference
 from ._operations import to_ttl
@@ -95,6 +97,13 @@ class Table(Generic[T]):
         return Query(self, {"equal": encode_json(equal)} if equal else {})
 
 
+def _hint_of(row_type: Any, field: str) -> Any:
+    kind, arguments = unwrap(row_type)
+    if is_model(kind):
+        return getattr(kind.model_fields.get(field), "annotation", Any)
+    return find_fields(kind, arguments).get(field, Any) if dataclasses.is_dataclass(kind) else Any
+
+
 class Query(Generic[T]):
     """A selection of rows, such as `orders.where(user="ann")`. `Client.query` runs it."""
 
@@ -113,6 +122,12 @@ class Query(Generic[T]):
     ) -> Query[T]:
         """Orders the rows by the next field of the index, and keeps those within the bounds."""
         bounds = {"at_least": at_least, "above": above, "at_most": at_most, "below": below}
+        has_decimal_bound = any(isinstance(each, decimal.Decimal) for each in bounds.values())
+        if has_decimal_bound or decimal.Decimal in list_options(_hint_of(self._table.type, field)):
+            raise InvalidArgumentError(
+                f"cannot order by {field!r}, because a Decimal is stored as a string, and "
+                '"9.50" sorts after "100.00": store an integer, such as cents'
+            )
         texts = {name: encode_json(each) for name, each in bounds.items() if each is not None}
         return Query(self._table, {**self._fields, **texts, "order_by": field})
 

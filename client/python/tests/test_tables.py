@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import decimal
 import json
 import sys
 import threading
@@ -83,6 +84,14 @@ def test_each_refusal_has_its_error(client, orders, in_transact):
             client.transact(call) if in_transact else call(client)
         assert getattr(caught.value, "key", orders.name).startswith(orders.name)
     assert len(client.query(orders)) == 1
+
+
+def test_decimals_have_no_order_because_they_are_strings():
+    priced = dataclasses.make_dataclass("Priced", [("total", Optional[decimal.Decimal])])
+    with pytest.raises(keel.InvalidArgumentError, match="cents"):
+        keel.Table("a", priced).where().order_by("total")
+    with pytest.raises(keel.InvalidArgumentError, match="cents"):
+        keel.Table("a").where().order_by("total", at_least=decimal.Decimal(20))
 
 
 def test_creating_waits_for_the_indexes_and_reports_duplicates(client):

@@ -1,6 +1,7 @@
 package keel.client;
 
 import com.google.protobuf.ByteString;
+import java.math.BigDecimal;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
@@ -19,6 +20,10 @@ import keel.client.internal.api.QueryRequest;
  * }</pre>
  */
 public final class Query {
+  private static final String DECIMALS_HAVE_NO_ORDER =
+      "cannot order by a BigDecimal, because it is stored as a string, and \"9.50\" sorts after"
+          + " \"100.00\": store an integer, such as cents";
+
   private final Map<String, Object> equal;
   // Only a client can encode values, so the request is made when the query is sent.
   private final List<BiConsumer<QueryRequest.Builder, Values>> options;
@@ -52,22 +57,22 @@ public final class Query {
 
   /** Allows this value and greater ones. */
   public Query atLeast(Object value) {
-    return with((request, values) -> request.setAtLeast(values.toJson(value, null).text()));
+    return with((request, values) -> request.setAtLeast(encodeBound(values, value)));
   }
 
   /** Allows only greater values. */
   public Query above(Object value) {
-    return with((request, values) -> request.setAbove(values.toJson(value, null).text()));
+    return with((request, values) -> request.setAbove(encodeBound(values, value)));
   }
 
   /** Allows this value and smaller ones. */
   public Query atMost(Object value) {
-    return with((request, values) -> request.setAtMost(values.toJson(value, null).text()));
+    return with((request, values) -> request.setAtMost(encodeBound(values, value)));
   }
 
   /** Allows only smaller values. */
   public Query below(Object value) {
-    return with((request, values) -> request.setBelow(values.toJson(value, null).text()));
+    return with((request, values) -> request.setBelow(encodeBound(values, value)));
   }
 
   /** Returns the last row first. */
@@ -91,7 +96,17 @@ public final class Query {
       request.setEqual(values.toJson(equal, null).text());
     }
     options.forEach(option -> option.accept(request, values));
+    if (table.hasDecimal(request.getOrderBy())) {
+      throw new KeelException.InvalidArgument(DECIMALS_HAVE_NO_ORDER);
+    }
     return request.build();
+  }
+
+  private static String encodeBound(Values values, Object value) {
+    if (value instanceof BigDecimal) {
+      throw new KeelException.InvalidArgument(DECIMALS_HAVE_NO_ORDER);
+    }
+    return values.toJson(value, null).text();
   }
 
   static String showCursor(ByteString cursor) {

@@ -1,7 +1,9 @@
 package keel.client;
 
 import com.google.protobuf.ByteString;
+import java.math.BigDecimal;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -53,6 +55,11 @@ public final class Table<T> {
   /** Returns the name. The keys of the rows begin with it and a slash. */
   public String name() {
     return definition.getName();
+  }
+
+  boolean hasDecimal(String name) {
+    return Arrays.stream(type.getDeclaredFields())
+        .anyMatch(field -> field.getName().equals(name) && field.getType() == BigDecimal.class);
   }
 
   Key keyOf(Object id) {

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -86,6 +87,19 @@ class TablesIT {
 
   private static List<Long> numbersOf(RowPage<?> page) {
     return page.rows().stream().map(Row::number).toList();
+  }
+
+  record Priced(BigDecimal total) {}
+
+  @Test
+  void decimalsHaveNoOrderBecauseTheyAreStrings() {
+    Table<Priced> priced = Table.of("priced", Priced.class).withIndex("total");
+    keel.createTable(priced);
+    Query ordered = Query.all().orderBy("total");
+    assertThrows(KeelException.InvalidArgument.class, () -> keel.query(priced, ordered));
+    assertThrows(
+        KeelException.InvalidArgument.class,
+        () -> keel.query(Table.of("priced", JsonNode.class), ordered.atLeast(BigDecimal.TEN)));
   }
 
   @Test

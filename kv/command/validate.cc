@@ -208,6 +208,8 @@ size_t LongestWrittenKeyBytes(const Operation& operation) {
       if (const std::string* key = WrittenKey(op)) longest = std::max(longest, key->size());
       if (const auto* row = std::get_if<InsertOp>(&op))
         longest = std::max(longest, row->table.size() + 1 + row->id.size());
+      if (const auto* row = std::get_if<UpdateOp>(&op))
+        longest = std::max(longest, row->table.size() + 1 + row->id.size());
     });
   }
   return longest;

@@ -152,6 +152,9 @@ bool AppendSortable(std::string_view value, std::string* out) {
 
 Result<std::optional<IndexEntry>> TableIndex::EntryOf(const JsonFields& row,
                                                       std::string_view row_id) const {
+  // Each entry repeats the id, and long keys take much memory.
+  if (row_id.size() > kIndexedStringBytesMax)
+    return InvalidArgument("the table has an index, so the id of a row has at most 512 bytes");
   IndexEntry entry{.key = EntriesPrefix(id)};
   bool has_all = true;
   for (const std::string& field : shape.fields) {

@@ -44,8 +44,7 @@ RequestLimits ApiContext::limits(const kv::ReadView& now) const {
           kv::Setting::kMaxTxnReadBytes,
           std::min(options_.max_txn_read_bytes, options_.memory.write_budget_bytes)),
       .may_grant_lease = now.lease_count() < settings.leases_max(),
-      // Their deletion cannot be refused, and takes as much memory again.
-      .has_memory_for_long_keys = now.engine()->IndexBytes() < options_.memory.open_tables_bytes &&
+      .has_memory_for_long_keys = now.engine()->IndexBytes() < options_.memory.long_keys_bytes &&
                                   memory().room_bytes() >= options_.memory.clients_bytes_max / 2};
 }
 

@@ -24,8 +24,8 @@ Status RequestLimits::Check(const kv::Command& command, size_t encoded_bytes) co
   if (key_bytes <= key_bytes_max) {
     if (key_bytes <= kShortKeyBytesMax || has_memory_for_long_keys) return {};
     return TooManyRequests(
-        "this member has no more memory for keys above 1 KiB: use shorter keys, or raise its "
-        "--memory-limit");
+        "this member has no more memory for keys above 1 KiB: use shorter keys, raise its "
+        "--memory-limit, or delete such keys as in docs/reference/limits.md, Long keys");
   }
   return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
                          std::to_string(key_bytes_max) +

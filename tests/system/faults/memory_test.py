@@ -202,14 +202,18 @@ def test_many_small_connections_without_a_login_do_not_cut_a_large_request(clust
             put(field(1, b"large") + field(2, LONG), TIMEOUT_S, login)
 
 
-@pytest.mark.cluster(nodes=1, extra=("--memory-limit=512MiB",))
+@pytest.mark.cluster(nodes=1, starts=False)
+@pytest.mark.parametrize("limit_mib", [256, 512])
 @pytest.mark.parametrize("prefix", [b"k" * 16_000, random.Random(1).randbytes(16_000)], ids=["compressible", "random"])
-def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, prefix):
+def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, prefix, limit_mib):
+    cluster.start(f"--memory-limit={limit_mib}MiB")
     member, = cluster.members
     with pytest.raises(grpc.RpcError, match="no more memory for keys above 1 KiB"):
         for first in range(0, 40_000, 80):
             put_keys(member, [prefix + b"%05d" % number for number in range(first, first + 80)])
-    put_keys(member, [b"short"])
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
-    member.call("/etcdserverpb.Maintenance/Defragment", b"", TIMEOUT_S)
-    check_limit(cluster, 512)
+    reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
+    call(member, KV + "Compact", rpc.CompactionRequest(revision=reply.header.revision, physical=True))
+    call(member, "/etcdserverpb.Maintenance/Defragment", b"")
+    put_keys(member, [prefix])
+    check_limit(cluster, limit_mib)

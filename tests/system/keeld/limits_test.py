@@ -86,12 +86,15 @@ def writes_of(key):
     def encode(data):
         return base64.b64encode(data).decode()
     plain, name = {"key": encode(key)}, {"name": encode(key[:-len("/1")]), "lease": 1}
+    row = {"table": "t", "id": encode(key[len("t/"):]), "value": "{}"}
     numbered = [{"request_add": {"key": encode(b"n"), "delta": 1, "placeholder": encode(b"###")}},
                 {"request_put": {"key": encode(key[:-3] + b"###")}}]
     return [("election/proclaim", {"leader": {"key": encode(key.upper()), "lease": 1}}),
             ("keel/txn", {"success": [{"request_add": {**plain, "delta": 1}}]}),
             ("keel/txn", {"success": numbered}),
             ("kv/put", plain),
+            ("keel/txn", {"success": [{"request_insert": row}]}),
+            ("keel/txn", {"success": [{"request_update": {"table": "t", "id": row["id"]}}]}),
             ("auth/role/add", {"name": key.decode()}),
             ("auth/user/add", {"name": key.decode(), "options": {"no_password": True}}),
             ("kv/txn", {"success": [{"request_put": plain}]}),
@@ -105,6 +108,7 @@ def test_no_request_writes_a_key_above_16_kib(cluster):
     def post(path, request):
         urllib.request.urlopen(f"{cluster.members[0].client_url}/v3/{path}", json.dumps(request).encode(), TIMEOUT_S).close()
     post("lease/grant", {"ID": 1, "TTL": 3600})
+    cluster.members[0].call("/keel.api.Tables/Create", field(1, b"t"))
     for write in writes_of(b"k" * 16_385):
         with pytest.raises(urllib.error.HTTPError) as refused:
             post(*write)

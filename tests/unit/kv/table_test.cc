@@ -69,6 +69,15 @@ class TableTest : public testing::Test {
   Outcome last_;
 };
 
+TEST_F(TableTest, ALongIdIsRefusedAndFailsANewIndex) {
+  const std::string id(512, 'i');
+  EXPECT_EQ(Try(PutOp{.key = "t/" + id, .value = R"({"user":1})"}), "ok");
+  EXPECT_THAT(Try(PutOp{.key = "t/i" + id, .value = R"({"user":1})"}), Has("id of a row"));
+  EXPECT_EQ(Try(PutOp{.key = "new/i" + id, .value = R"({"user":1})"}), "ok");
+  world_.Apply(TableOp{.name = "new", .indexes = {{{"user"}}}});
+  EXPECT_THAT(Defined("new").indexes.front().failure, Has("id of a row"));
+}
+
 TEST_F(TableTest, AValueThatDoesNotFitIsRefusedWithItsField) {
   for (const std::string& value : {std::string("1.5"), std::string("[]"), std::string("1e2"),
                                    "\"" + std::string(513, 'x') + "\""}) {

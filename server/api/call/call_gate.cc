@@ -388,6 +388,7 @@ void CallGate::CheckLogin(const net::CallContext& details, bool is_tiny,
     return std::move(done)(Status());
   }
   Caller caller = ReadCaller(*context, details, FindMethod(details.path));
+  if (!caller.bad_metadata.ok()) return std::move(done)(caller.bad_metadata);
   const Authoriser* const authoriser = environment_.authoriser;
   const bool is_behind =
       !context->node().holds_state() || authoriser->IsBehind(*context->view(), caller);

@@ -204,6 +204,12 @@ TEST_F(GatewayTest, WithoutALoginParsesOnlyTinyRequestsOfOpenMethods) {
   Fetch("/v3/auth/user/grant", R"({"user": "root", "role": "root"})");
   ASSERT_EQ(Fetch("/v3/auth/enable", "{}").substr(0, 4), "200 ");
   EXPECT_EQ(Fetch("/v3/kv/txn", "{", "forged").substr(0, 4), "401 ");
+  net::Metadata for_other;
+  for_other.Add({"grpc-metadata-keel-cluster-id", "5"});
+  RecordingSink other;
+  gateway_.Post("/v3/kv/txn", "{", &other, "forged", for_other);
+  ASSERT_TRUE(cluster_.RunUntil([&] { return !other.body.empty(); }));
+  EXPECT_NE(other.body.find("belongs to another cluster"), std::string::npos) << other.body;
   for (const char* path : {"/v3/auth/authenticate", "/v3/auth/status", "/v3/watch"}) {
     EXPECT_NE(Fetch(path, "{").find("is not a valid"), std::string::npos);
     for (const std::string& body : {std::string(50, ','), std::string(5'000, 'x')}) {

@@ -110,7 +110,7 @@ def test_the_leader_repairs_a_damaged_log_and_doctor_still_mentions_it(cluster):
     member.start()
     wait_for_line(member, "event=log_healed")
     demand_keys(member, "kept", "lost", "last")
-    warning = f"member {member.name} has repaired damaged data"
+    warning = f"member {member.name} has found damaged data"
     wait_for("doctor mentions the repair", lambda: warning in keelctl("doctor", member=member).stdout, TIMEOUT_S)
 
 

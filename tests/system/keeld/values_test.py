@@ -34,7 +34,7 @@ def value_files(member):
 def await_doctors_warning(cluster, member):
     def find_repairs():
         report = cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, "doctor", "--watch-for=1ms").stdout
-        return re.findall(r"member (\S+) has repaired damaged data", report)
+        return re.findall(r"member (\S+) has found damaged data", report)
 
     assert wait_for("doctor mentions the repair", find_repairs) == [member.name]
 

@@ -54,9 +54,11 @@ inline constexpr std::array<Flag, 4> kTableUpdateFlags = {{
 }};
 inline constexpr std::string_view kTableUpdateDetails =
     "The row keeps its other fields. Write values as for `keelctl table query`.\n"
+    "To delete a row, delete its key, in which a number has 20 digits.\n"
     "\n"
-    "Example:\n"
-    "  keelctl table update orders 7 status=paid --if status=new\n";
+    "Examples:\n"
+    "  keelctl table update orders 7 status=paid --if status=new\n"
+    "  keelctl del orders/00000000000000000007\n";
 
 inline constexpr std::array<Flag, 3> kTableDropFlags = {{
     {"index", 0, FlagKind::kList, "", "drop only the index on these fields"},

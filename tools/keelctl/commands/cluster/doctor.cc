@@ -16,17 +16,17 @@
 namespace keel::ctl {
 namespace {
 
-// The scrubber's findings include those that need no peer, such as a damaged list of tables.
-void CheckRepairs(const SurveyedMember& member, std::vector<Finding>* findings) {
+// Not all of it need be repaired yet: damaged entries stay in the log while the archive needs them.
+void CheckPastDamage(const SurveyedMember& member, std::vector<Finding>* findings) {
   const auto has = [&](std::string_view name) { return member.metrics.ValueOr(name, 0) != 0; };
   if (!has("keel_repairs_total") && !has("keel_scrub_findings_total")) return;
   if (has("keel_damaged_value_files") || has("keel_store_damaged")) return;
   findings->push_back(
       {.severity = Finding::Severity::kWarning,
-       .name = "damage-repaired",
-       .what = "member " + member.name() + " has repaired damaged data since its start",
-       .meaning = "its disk may be failing",
-       .advice = "check its disk, and search its log for `damaged`; a restart ends this warning"});
+       .name = "damage-found",
+       .what = "member " + member.name() + " has found damaged data since its start",
+       .meaning = "it repairs what it can by itself, but its disk may be failing",
+       .advice = "check its disk, and search its log for `damage`; a restart ends this warning"});
 }
 
 // A user who may not read the reports of the instances gets no finding.
@@ -180,7 +180,7 @@ ExitCode RunDoctor(CommandContext& context) {
   thresholds.slow_sync_seconds = static_cast<double>(context.flags().DurationUs("slow-sync")) / 1e6;
   std::vector<Finding> findings = Diagnose(*before, *after, thresholds);
   for (const SurveyedMember& each : after->members) {
-    CheckRepairs(each, &findings);
+    CheckPastDamage(each, &findings);
     CheckCertificates(each, &findings);
     CheckSealedCas(context.calls(), each, &findings);
   }

@@ -101,7 +101,9 @@ def _hint_of(row_type: Any, field: str) -> Any:
     kind, arguments = unwrap(row_type)
     if is_model(kind):
         return getattr(kind.model_fields.get(field), "annotation", Any)
-    return find_fields(kind, arguments).get(field, Any) if dataclasses.is_dataclass(kind) else Any
+    if hasattr(kind, "__dataclass_fields__"):
+        return find_fields(kind, arguments).get(field, Any)
+    return Any
 
 
 class Query(Generic[T]):

@@ -41,7 +41,7 @@ class ReadPlan {
   explicit ReadPlan(std::vector<Extent> extents) : extents_(std::move(extents)) {}
 
   // Passes the entries to the visitor in order; a failure of the visitor ends the run. Returns
-  // DATA_LOSS, with file, offset and advice, if an entry is damaged on disk.
+  // DATA_LOSS, with file, offset and advice, if one of them is damaged on disk.
   using EntryVisitor = std::function<Status(const EntryView&)>;
   Status Run(const EntryVisitor& visitor) const;
 

@@ -325,7 +325,7 @@ void Metrics::AddFromCore(Page* page) const {
       {"keel_snapshots_received_total",
        "Snapshots from other members that have replaced this member's state.", Kind::kCounter},
       Of(environment_.core_counts->snapshots));
-  page->Add({"keel_repairs_total", "Damaged values, stores and logs that peers have replaced.",
+  page->Add({"keel_repairs_total", "Damaged values, stores and logs that were replaced or skipped.",
              Kind::kCounter},
             Of(environment_.core_counts->repairs.load()));
   page->Add({"etcd_server_proposals_committed_total", "Index of the newest committed entry."},

@@ -34,7 +34,10 @@ void LogOpenNode(const Config& config, const node::MemberRecord& record,
 }
 
 void NodeLog::Observe(node::Node::Environment* environment) {
-  environment->on_log_read = LogDamagedRecords;
+  environment->on_log_read = [this](const wal::RecoveryReport& report) {
+    if (!report.skipped.empty()) ++counts_.repairs;
+    LogDamagedRecords(report);
+  };
   environment->on_voided = LogVoided;
   environment->on_store_damage = [this](const Status& damage) {
     if (damage.ok()) ++counts_.repairs;

@@ -89,6 +89,7 @@ def flip_an_applied_record_everywhere(cluster):
     cluster.start()
     for member, path in zip(cluster.members, paths):
         wait_for_line(member, rf"event=log_damage_skipped path={re.escape(str(path))} offset=\d+")
+        wait_for("the doctor can see the damage", lambda: member.metric("keel_repairs_total"))
         demand_keys(member, "old", "later", "newest")
 
 

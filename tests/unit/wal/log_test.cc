@@ -450,6 +450,24 @@ TEST_F(LogTest, ReadDetectsBitRot) {
   EXPECT_THAT(status.message(), HasSubstr("keelctl member replace"));
 }
 
+// A read begins at a point of the sparse index, and so passes entries that it does not need.
+TEST_F(LogTest, DamageFailsOnlyTheReadsOfItsEntryAndOfTheNextOne) {
+  Open();
+  const std::vector<StoredEntry> entries = Entries(1, 1, 6);
+  ASSERT_EQ(Append(entries), Status::Ok());
+  const uint64_t second_offset = kFirstRecordOffset + kMarkBytes + RecordBytes(20);
+  for (uint64_t byte = 0; byte < kRecordHeaderBytes + 20; ++byte) {
+    SCOPED_TRACE(byte);
+    ASSERT_EQ(files_->FlipBit(SegmentPath(1), (second_offset + byte) * 8 + 3), Status::Ok());
+    EXPECT_EQ(Read(1, 6).status().code(), Code::kDataLoss);
+    EXPECT_EQ(Read(2, 6).status().code(), Code::kDataLoss);
+    const auto next = Read(3, 6);
+    EXPECT_TRUE(next.ok() ? next->front() == entries[2] : byte < kRecordHeaderBytes);
+    EXPECT_EQ(Read(4, 6).value(), std::vector(entries.begin() + 3, entries.end()));
+    ASSERT_EQ(files_->FlipBit(SegmentPath(1), (second_offset + byte) * 8 + 3), Status::Ok());
+  }
+}
+
 TEST_F(LogTest, LogOfAnotherMemberIsRefused) {
   Open();
   options_.member = NodeId(26);

@@ -10,6 +10,7 @@
 #include "base/schema_prefix.h"
 #include "kv/command/table_codec.h"
 #include "kv/index/layout.h"
+#include "kv/table/sortable_time.h"
 
 namespace keel::kv {
 
@@ -33,6 +34,8 @@ constexpr size_t kIndexesMax = 8;
 constexpr size_t kIndexFieldsMax = 3;
 constexpr size_t kFieldNameBytesMax = 128;
 constexpr size_t kIndexedStringBytesMax = 512;
+// With its prefix, an entry then has less than 1 KiB. Longer keys take much memory in LevelDB.
+constexpr size_t kEntryBytesMax = 960;
 constexpr uint64_t kQueueSettingMax = 3'600'000;
 
 // The first byte of a value in an entry.
@@ -134,7 +137,8 @@ bool AppendSortable(std::string_view value, std::string* out) {
     std::string bytes;
     AppendBigEndian64(&bytes, static_cast<uint64_t>(*number) ^ (uint64_t{1} << 63));
     out->append(1, kIntegerTag).append(Hex(bytes));
-  } else if (const std::optional<std::string> text = JsonString(value)) {
+  } else if (std::optional<std::string> text = JsonString(value)) {
+    if (std::optional<std::string> time = ToSortableTime(*text)) text = std::move(time);
     *out += kStringTag;
     for (const char c : *text) {
       const bool is_escaped = c == '\0' || c == '\1';
@@ -171,6 +175,10 @@ Result<std::optional<IndexEntry>> TableIndex::EntryOf(const JsonFields& row,
   if (row.Get(shape.fields.front()) == "null") return std::optional<IndexEntry>();
   if (shape.is_unique && has_all) entry.unique_bytes = entry.key.size();
   entry.key += row_id;
+  if (entry.key.size() > EntriesPrefix(id).size() + kEntryBytesMax) {
+    return InvalidArgument("the index on " + NameFields() +
+                           " holds at most 960 bytes of a row, including its id: shorten them");
+  }
   return std::optional(std::move(entry));
 }
 

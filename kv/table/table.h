@@ -43,7 +43,8 @@ inline constexpr size_t kTaskErrorBytesMax = 1'000;
 [[nodiscard]] std::string NameField(std::string_view field);
 
 // Appends bytes that sort like the value, and are no prefix of those of another value. Returns
-// false unless it is a string, an integer, a boolean or null.
+// false unless it is a string, an integer, a boolean or null. Two times are equal if they are the
+// same instant (sortable_time.h).
 [[nodiscard]] bool AppendSortable(std::string_view value, std::string* out);
 
 struct IndexEntry {

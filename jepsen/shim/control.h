@@ -17,12 +17,14 @@ struct ShimControl {
   // system that copies on write.
   std::atomic<uint32_t> fails_writes;
   std::atomic<uint64_t> slow_sync_us;
-  // The library adds this offset to the wall clock. The monotonic clock stays correct.
+  // The library adds this offset to the wall clock, and not to the monotonic one.
   std::atomic<int64_t> wall_offset_us;
   // The library adds this drift to the wall clock for each second since `drifts_since_us`
   // (monotonic clock).
   std::atomic<int64_t> wall_drift_us;
   std::atomic<uint64_t> drifts_since_us;
+  // The library subtracts this from all clocks, as if the machine had been suspended for so long.
+  std::atomic<int64_t> suspended_us;
 
   std::atomic<uint64_t> failed_syncs;
   std::atomic<uint64_t> failed_writes;

@@ -257,9 +257,11 @@ int fdatasync(int descriptor) {
 int clock_gettime(clockid_t clock, timespec* time) noexcept {
   static const auto real = Real<int (*)(clockid_t, timespec*)>("clock_gettime");
   const int result = real(clock, time);
-  if (result != 0 || clock != CLOCK_REALTIME) return result;
-  int64_t offset_us = Control()->wall_offset_us;
-  if (const int64_t drift_us = Control()->wall_drift_us; drift_us != 0) {
+  const bool is_wall = clock == CLOCK_REALTIME;
+  if (result != 0 || !(is_wall || clock == CLOCK_MONOTONIC || clock == CLOCK_BOOTTIME))
+    return result;
+  int64_t offset_us = (is_wall ? Control()->wall_offset_us.load() : 0) - Control()->suspended_us;
+  if (const int64_t drift_us = Control()->wall_drift_us; is_wall && drift_us != 0) {
     const auto since_ms = static_cast<int64_t>((NowUs() - Control()->drifts_since_us) / kUsPerMs);
     offset_us += drift_us * since_ms / kMsPerSecond;
   }

@@ -29,12 +29,17 @@ ClockReport ClusterClock::ReportFor(NodeId peer) const {
 
 void ClusterClock::OnReport(NodeId peer, const ClockReport& report) {
   const uint64_t now_ms = options_.clock->MonotonicMs();
-  heard_[peer] = {.report = report, .at_ms = now_ms};
+  Heard heard{.report = report, .at_ms = now_ms};
+  // If this member's clock has stopped, it cannot tell the age of reports that were sent before.
+  if (report.echo_ms <= disputed_ms_) heard.report.echo_ms = 0;
   if (is_confirmed_ && report.is_confirmed &&
       report.agreed_ms > now_ms + *agreed_offset_ms_ + kConfirmedSlowMsMax) {
     is_confirmed_ = false;
     is_disputed_ = true;
+    disputed_ms_ = now_ms;
+    for (auto& [other, earlier] : heard_) earlier.report.echo_ms = 0;
   }
+  heard_[peer] = heard;
   const bool knows_better =
       !agreed_offset_ms_.has_value() || (report.is_confirmed && !is_confirmed_ && !is_disputed_);
   if (knows_better && report.agreed_ms != 0) {

@@ -82,6 +82,7 @@ class ClusterClock {
   std::optional<uint64_t> agreed_offset_ms_;  // the agreed time minus the monotonic one
   bool is_confirmed_ = false;
   bool is_disputed_ = false;
+  uint64_t disputed_ms_ = 0;  // when the last dispute began, on the monotonic clock
 };
 
 }  // namespace keel::node

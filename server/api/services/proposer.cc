@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "server/api/limits/write_budget.h"
 #include "server/api/translate/errors.h"
@@ -54,7 +55,12 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   }
   if (!command.origin.session.IsNone())
     done = RefuseOtherAnswers(command.operation, std::move(done));
-  Send(shared, std::move(done));
+  if (!kv::CountsFromNow(command.operation)) return Send(shared, std::move(done));
+  // A leader whose machine was suspended has a slow time, and only the clocks of others show that.
+  // A linearizable read makes it hear a majority (docs/design/time.md).
+  reads_->Add([this, shared, done = std::move(done)](const Result<ViewPtr>& view) mutable {
+    view.ok() ? Send(shared, std::move(done)) : std::move(done)(view.status());
+  });
 }
 
 void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {

@@ -9,6 +9,7 @@
 
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
+#include "server/api/call/read_queue.h"
 #include "server/api/limits/serial_tasks.h"
 #include "server/api/schema/schema_gate.h"
 
@@ -17,8 +18,8 @@ namespace keel::server_api {
 class Proposer {
  public:
   // All client threads share `turns`.
-  Proposer(ContextPtr context, SchemaGate* gate, SerialTasks* turns)
-      : context_(std::move(context)), gate_(gate), turns_(turns) {}
+  Proposer(ContextPtr context, ReadQueue* reads, SchemaGate* gate, SerialTasks* turns)
+      : context_(std::move(context)), reads_(reads), gate_(gate), turns_(turns) {}
 
   // Calls `done` once, on the client thread, now or later.
   void Propose(Proposal&& proposal, ProposeDone done);
@@ -30,6 +31,7 @@ class Proposer {
   void FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied, ProposeDone done);
 
   const ContextPtr context_;
+  ReadQueue* const reads_;
   SchemaGate* const gate_;
   SerialTasks* const turns_;
 };

@@ -67,7 +67,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
                .writes = &writes,
                .checks = OrPool(environment.schema_checks, environment),
                .shared = &shared->schemas}),
-      proposer(context, &schemas, &shared->user_turns),
+      proposer(context, &reads, &schemas, &shared->user_turns),
       scans(std::make_unique<ScanQueue>(context, &reads, environment.scans, &shared->scans)),
       watches(std::make_shared<WatchDispatcher>(context, shared->watch_pulls)) {}
 

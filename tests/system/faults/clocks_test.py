@@ -1,6 +1,7 @@
 """Sets the wall clocks of real members wrong, and checks TTLs, undo, restores and the doctor. The library for that does not
 work with sanitizers."""
 
+import concurrent.futures
 import json
 import struct
 import time
@@ -14,7 +15,7 @@ from tests.support.cluster import CALL_TIMEOUT_S, CHEAP_PASSWORDS, PATIENT_CLIEN
 from tests.support.settings import program_path
 
 HOUR_S = 3600
-WALL_OFFSET_AT = 16  # in ShimControl (jepsen/shim/control.h)
+WALL_OFFSET_AT, SUSPENDED_AT = 16, 40  # in ShimControl (jepsen/shim/control.h)
 
 
 def start(cluster, *flags):
@@ -27,9 +28,9 @@ def start(cluster, *flags):
     cluster.start()
 
 
-def set_clock(member, ahead_s):
+def set_clock(member, ahead_s, field_at=WALL_OFFSET_AT):
     with open(member.cluster.directory / f"{member.name}.control", "r+b") as control:
-        control.seek(WALL_OFFSET_AT)
+        control.seek(field_at)
         control.write(struct.pack("q", ahead_s * 1_000_000))
 
 
@@ -37,6 +38,16 @@ def keelctl(cluster, line):
     program = program_path("keelctl")
     done = cluster.run_client(program, *PATIENT_CLIENT, *line.split(), timeout_s=120)
     return done.stdout + done.stderr
+
+
+def put_with_ttl(member):
+    """Returns the reply or the error. Unlike keelctl, it makes only one attempt."""
+    body = json.dumps({"success": [{"request_put": {"key": "YQ==", "ttl_ms": HOUR_S * 1000}}]}).encode()
+    try:
+        with urllib.request.urlopen(f"{member.client_url}/v3/keel/txn", body, 60) as reply:
+            return reply.read().decode()
+    except urllib.error.HTTPError as refusal:
+        return refusal.read().decode()
 
 
 @pytest.mark.cluster(nodes=3, starts=False)
@@ -90,13 +101,38 @@ def test_no_ttl_begins_while_the_only_two_clocks_disagree(cluster):
         member.start()
     for member in (slow, right):
         wait_for("other writes succeed", lambda one=member: one.put("order", "teapot"))
-        body = json.dumps({"success": [{"request_put": {"key": "YQ==", "ttl_ms": HOUR_S * 1000}}]}).encode()
-        with pytest.raises(urllib.error.HTTPError) as refusal:
-            urllib.request.urlopen(f"{member.client_url}/v3/keel/txn", body, CALL_TIMEOUT_S)
-        assert "correct the clocks" in refusal.value.read().decode()
+        assert "correct the clocks" in put_with_ttl(member)
     late.start()
     wait_for("the key is written", lambda: "OK" in keelctl(cluster, "put --ttl 1h login ann"))
     late.await_values({"login": "ann"})
+
+
+@pytest.mark.cluster(nodes=3, starts=False)
+def test_no_ttl_begins_at_the_time_of_a_leader_that_was_suspended(cluster):
+    """One voter fails during the suspension, so the other cannot replace the leader. The write arrives before the
+    leader has heard that voter again."""
+    suspended_s = 3
+    start(cluster, STEADY_LEADER)
+    leader = cluster.leader()
+    failing, other = cluster.others(leader)
+    wait_for("a TTL can begin", lambda: "succeeded" in put_with_ttl(leader))
+    leader.freeze()
+    other.freeze()
+    failing.kill()
+    time.sleep(suspended_s)  # the fault
+    set_clock(leader, suspended_s, SUSPENDED_AT)
+    leader.wake()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        reply = pool.submit(put_with_ttl, leader)
+        for _ in range(3):  # other writes overtake it
+            last = leader.last_index()
+            pool.submit(leader.put, "order", "teapot")
+            wait_for("the leader appends a write", lambda last=last: leader.last_index() > last)
+        other.wake()
+        assert "succeeded" not in reply.result()
+    wait_for("TTLs are refused", lambda: "correct the clocks" in put_with_ttl(cluster.leader()))
+    set_clock(leader, suspended_s)  # as NTP does
+    wait_for("a TTL can begin again", lambda: "succeeded" in put_with_ttl(leader))
 
 
 def write_orders(member, name):

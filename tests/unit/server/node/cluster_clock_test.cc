@@ -162,6 +162,7 @@ class DisputedTimeTest : public ClusterClockTest {
       EXPECT_FALSE(clock_->ReportFor(NodeId(2)).is_confirmed) << "member 2 must keep its time";
       EXPECT_EQ(Read(voters_), 0) << "one member must not move the time";
       EXPECT_FALSE(clock_->is_confirmed());
+      Wait(1);  // later replies answer a heartbeat that was sent after the dispute began
     }
   }
 
@@ -183,6 +184,18 @@ TEST_F(DisputedTimeTest, IsReplacedByTheTimeOfANewLeader) {
   EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)})),
             kDowntimeMs);
   EXPECT_TRUE(clock_->is_confirmed());
+}
+
+// A suspension stops the monotonic clock too, so the last reports of a voter still look recent.
+TEST_F(ClusterClockTest, AVoterThatHasFailedDuringASuspensionConfirmsNothing) {
+  const raft::Config voters = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
+  EXPECT_EQ(TimeOf({0, 0, 0}), 0);
+  HearAgreedTime(NodeId(2), kDowntimeMs, kDowntimeMs);
+  EXPECT_EQ(Read(voters), 0);
+  EXPECT_FALSE(clock_->is_confirmed());
+  HearAgreedTime(NodeId(3), 0);  // a reply that has waited in the socket
+  EXPECT_EQ(Read(voters), 0);
+  EXPECT_FALSE(clock_->is_confirmed());
 }
 
 TEST_F(ClusterClockTest, AWrongWallClockAloneDoesNotDisputeTheTime) {

@@ -222,9 +222,9 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            Objects of the archive of {{ $labels.job }} are missing, so some moments cannot be
-            restored. keelctl archive verify names them. Put them back, and find out what has
-            deleted them.
+            Objects of the archive of {{ $labels.job }} are missing or damaged, so some moments
+            cannot be restored. keelctl archive verify names them. Put them back, and find out
+            what has harmed them.
       - alert: KeelArchiveForked
         expr: keel_archive_forked == 1
         for: 1m

@@ -445,9 +445,9 @@ tests:
               instance: bad
             exp_annotations:
               summary: >-
-                Objects of the archive of keel are missing, so some moments cannot be restored.
-                keelctl archive verify names them. Put them back, and find out what has deleted
-                them.
+                Objects of the archive of keel are missing or damaged, so some moments cannot be
+                restored. keelctl archive verify names them. Put them back, and find out what has
+                harmed them.
   - name: KeelArchiveForked
     interval: 1m
     input_series:

@@ -34,9 +34,14 @@ static void Visit(auto& a, Is<Ancestor> auto& v) {
 static void Visit(auto& a, Is<LeftAddress> auto& v) {
   VisitAll(a, v.address, v.serial, v.uptime_ms);
 }
+static void Visit(auto& a, Is<ObjectId> auto& v) {
+  VisitAll(a, v.timeline, v.number);
+  a.Limited(v.kind, ObjectId::Kind::kSegment);
+}
 static void Visit(auto& a, Is<Rehearsals> auto& v) {
   VisitAll(a, v.first_serial, v.claimed_ms, v.claimed_by, v.passed_ms, v.failed_ms, v.has_failed,
            v.through, v.damaged_through, v.revision, v.took_ms, v.raw_bytes);
+  a.Many(v.damaged);
 }
 
 namespace {
@@ -296,6 +301,16 @@ std::optional<kv::ChainHash> DecodeCheckpoint(const kv::ArchiveRecord& record) {
   VisitAll(tail, checkpoint.index, checkpoint.hash);
   return record.slot == kv::ArchiveSlot::kCatalogue && tail.ok() ? std::optional(checkpoint)
                                                                  : std::nullopt;
+}
+
+bool Rehearsals::IsDamaged(const ObjectId& id) const { return std::ranges::count(damaged, id) > 0; }
+
+uint64_t CountUnreadable(const Catalogue& catalogue, const Rehearsals& rehearsals) {
+  const auto is_unreadable = [&](const auto& part) {
+    return part.is_lost || rehearsals.IsDamaged(part.id());
+  };
+  return static_cast<uint64_t>(std::ranges::count_if(catalogue.bases, is_unreadable) +
+                               std::ranges::count_if(catalogue.runs, is_unreadable));
 }
 
 std::string EncodeRehearsals(const Rehearsals& rehearsals) {

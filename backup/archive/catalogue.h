@@ -83,6 +83,8 @@ struct Run {
   uint64_t raw_bytes = 0;
   bool is_lost = false;  // the last check did not find one of its objects
 
+  // Names the run by its first segment, which stays the same while the run grows.
+  [[nodiscard]] ObjectId id() const { return {timeline, ObjectId::Kind::kSegment, first}; }
   [[nodiscard]] uint64_t objects() const { return segments + pieces; }
   [[nodiscard]] uint64_t open_number() const { return first + segments; }
   // Requires position < objects().
@@ -211,7 +213,12 @@ struct Rehearsals {
   // The last one that has passed took this long, without its pauses, for so many raw bytes.
   uint64_t took_ms = 0;
   uint64_t raw_bytes = 0;
+  std::vector<ObjectId> damaged = {};  // the ids of the bases and runs that it could not read
+
+  [[nodiscard]] bool IsDamaged(const ObjectId& id) const;
 };
+// Returns the number of bases and runs that are lost or damaged.
+[[nodiscard]] uint64_t CountUnreadable(const Catalogue& catalogue, const Rehearsals& rehearsals);
 [[nodiscard]] std::string EncodeRehearsals(const Rehearsals& rehearsals);
 // Returns none if the bytes are about another archive than the catalogue's.
 [[nodiscard]] Rehearsals DecodeRehearsals(std::string_view bytes, const Catalogue& catalogue);

@@ -51,22 +51,24 @@ Result<Verified> VerifyArchive(const Archive& archive, const VerifyOptions& opti
   const OnBytes on_bytes = [&](uint64_t bytes) {
     return options.on_progress ? options.on_progress(done_bytes + bytes) : Status();
   };
-  const auto note = [&](const Status& status, uint64_t size_bytes) {
-    done_bytes += size_bytes;
+  const auto note = [&](const Status& status, const auto& part) {
+    done_bytes += part.size_bytes;
     if (status.code() != Code::kDataLoss) return status;
     verified.problems.emplace_back(status.message());
+    verified.damaged.push_back(part.id());
     return Status();
   };
-  const auto skips = [&](Index last, bool is_lost) {
-    return (is_lost && options.skips_lost) || (options.includes && !options.includes(last));
+  const auto skips = [&](const auto& part, Index last) {
+    return (part.is_lost && options.skips_lost) ||
+           (options.includes && !options.includes(part.id(), last));
   };
   for (const Base& base : archive.catalogue().bases) {
-    if (skips(base.at.index, base.is_lost)) continue;
-    KEEL_RETURN_IF_ERROR(note(VerifyBase(archive, base, on_bytes), base.size_bytes));
+    if (skips(base, base.at.index)) continue;
+    KEEL_RETURN_IF_ERROR(note(VerifyBase(archive, base, on_bytes), base));
   }
   for (const Run& run : archive.catalogue().runs) {
-    if (skips(run.end.index, run.is_lost)) continue;
-    KEEL_RETURN_IF_ERROR(note(VerifyRun(archive, run, on_bytes), run.size_bytes));
+    if (skips(run, run.end.index)) continue;
+    KEEL_RETURN_IF_ERROR(note(VerifyRun(archive, run, on_bytes), run));
     verified.entries += run.end.index - run.begin.index;
   }
   return verified;

@@ -17,8 +17,8 @@
 namespace keel::backup {
 
 struct VerifyOptions {
-  // Chooses the bases and runs to read, by their last entry. Null: all of them.
-  std::function<bool(Index last)> includes = {};
+  // Chooses the bases and runs to read, by their id and their last entry. Null: all of them.
+  std::function<bool(const ObjectId& id, Index last)> includes = {};
   bool skips_lost = false;  // the catalogue has marked these already
   // Called regularly. A failure ends the pass.
   std::function<Status(uint64_t bytes_read)> on_progress = {};
@@ -26,6 +26,7 @@ struct VerifyOptions {
 struct Verified {
   uint64_t entries = 0;
   std::vector<std::string> problems;  // the first one of each base and run
+  std::vector<ObjectId> damaged;      // for each problem, the id of its base or run
 };
 // Fails only if the store cannot be read.
 [[nodiscard]] Result<Verified> VerifyArchive(const Archive& archive,

@@ -76,10 +76,9 @@ void AddCatalogueMetrics(const backup::Catalogue& catalogue, const backup::Rehea
             SecondsOf(bases.empty() ? 0 : bases.back().at.time_ms));
   page->Add({"keel_archive_gaps", "On the leader: the gaps within the retention period."},
             static_cast<double>(catalogue.Gaps().size()));
-  page->Add(
-      {"keel_archive_lost",
-       "On the leader: the bases and runs of segments that the archive should have and lacks."},
-      static_cast<double>(catalogue.CountLost()));
+  page->Add({"keel_archive_lost",
+             "On the leader: the bases and runs of segments that are missing or damaged."},
+            static_cast<double>(backup::CountUnreadable(catalogue, rehearsals)));
   page->Add({"keel_archive_restore_seconds",
              "On the leader: the estimated time of the slowest restore; 0 before a rehearsal."},
             SecondsOf(cost.time_ms));

@@ -332,19 +332,21 @@ uint64_t ArchiveRunner::rehearsals_skipped() const {
 std::string ArchiveRunner::List() const {
   if (!is_enabled()) return "";
   const auto view = node_->view();
-  const backup::Catalogue catalogue = RecordedArchive(*view).catalogue;
+  const RecordedArchive recorded(*view);
+  const backup::Catalogue& catalogue = recorded.catalogue;
   api::ListArchiveResponse response;
   response.set_directory(view->settings().TextOr(kv::Setting::kArchive, config_.archive));
   response.set_is_encrypted(!key_.empty());
   for (const backup::Base& base : catalogue.bases) {
-    if (base.is_lost) continue;
+    if (base.is_lost || recorded.rehearsals.IsDamaged(base.id())) continue;
     api::ListArchiveResponse::Base* const added = response.add_bases();
     added->set_revision(base.at.revision.value());
     added->set_time_ms(base.at.time_ms);
     added->set_size_bytes(base.size_bytes);
   }
   response.set_segments(catalogue.CountSegments());
-  response.set_gaps(catalogue.Gaps().size() + catalogue.CountLost());
+  response.set_gaps(catalogue.Gaps().size() +
+                    backup::CountUnreadable(catalogue, recorded.rehearsals));
   response.set_size_bytes(catalogue.SizeBytes());
   return response.SerializeAsString();
 }

@@ -178,18 +178,7 @@ Status Rehearsal::Rehearse(uint64_t number, backup::Rehearsals* result) {
   const backup::Archive archive{.folder = environment_.folder,
                                 .key = environment_.key,
                                 .manifest = {.catalogue = std::move(awaited)}};
-  const backup::Catalogue& catalogue = archive.catalogue();
-  // Damage is reported once. The new base then makes later moments independent of it.
-  const Index read_before = std::exchange(result->through, catalogue.runs.back().end.index);
-  const auto includes = [&](Index last) {
-    return last > read_before || (last > result->damaged_through && IsReadAgain(last, number));
-  };
-  KEEL_ASSIGN_OR_RETURN(
-      const backup::Verified verified,
-      backup::VerifyArchive(archive, {.includes = includes,
-                                      .skips_lost = true,
-                                      .on_progress = [this](uint64_t) { return Pause(); }}));
-  if (!verified.problems.empty()) return DataLoss(verified.problems.front());
+  KEEL_RETURN_IF_ERROR(Verify(archive, number, result));
   const restore::Target target{.kind = restore::Target::Kind::kRevision, .revision = live.revision};
   KEEL_ASSIGN_OR_RETURN(const restore::RestorePlan plan,
                         restore::PlanRestore(archive, target, *environment_.clock));
@@ -211,6 +200,27 @@ Status Rehearsal::Rehearse(uint64_t number, backup::Rehearsals* result) {
   // Without the runs that follow the stretch, the replay ends where it does.
   rest.runs = std::vector(longest->runs.begin(), longest->runs.end());
   return RestoreAndHash({.archive = &sound, .bases = {longest->base}}, result).status();
+}
+
+// Only new damage fails a rehearsal, and the new base then makes later moments independent of it.
+// Known damage is read each time, so that it is forgotten once an operator has repaired it.
+Status Rehearsal::Verify(const backup::Archive& archive, uint64_t number,
+                         backup::Rehearsals* result) {
+  const backup::Rehearsals before = *result;
+  result->through = archive.catalogue().runs.back().end.index;
+  const auto includes = [&](const backup::ObjectId& id, Index last) {
+    return last > before.through || before.IsDamaged(id) || IsReadAgain(last, number);
+  };
+  KEEL_ASSIGN_OR_RETURN(
+      const backup::Verified verified,
+      backup::VerifyArchive(archive, {.includes = includes,
+                                      .skips_lost = true,
+                                      .on_progress = [this](uint64_t) { return Pause(); }}));
+  result->damaged = verified.damaged;
+  for (size_t i = 0; i < verified.damaged.size(); ++i) {
+    if (!before.IsDamaged(verified.damaged[i])) return DataLoss(verified.problems[i]);
+  }
+  return {};
 }
 
 Result<Rehearsal::Sample> Rehearsal::Hash(const kv::ReadView& view) {

@@ -73,6 +73,8 @@ class Rehearsal {
   // Returns DATA_LOSS if the archive does not restore the sample. Other errors prove nothing.
   // `number` counts the cluster's rehearsals.
   [[nodiscard]] Status Rehearse(uint64_t number, backup::Rehearsals* result);
+  [[nodiscard]] Status Verify(const backup::Archive& archive, uint64_t number,
+                              backup::Rehearsals* result);
   [[nodiscard]] Result<Sample> Hash(const kv::ReadView& view);
   [[nodiscard]] Result<backup::Catalogue> AwaitArchived(Revision revision) const;
   [[nodiscard]] Result<Sample> RestoreAndHash(const restore::RestorePlan& plan,

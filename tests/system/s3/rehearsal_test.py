@@ -161,7 +161,7 @@ def test_a_rehearsal_finds_damage_before_the_newest_base(cluster):
 
 
 @pytest.mark.cluster(nodes=1, extra=QUICK)
-def test_seven_rehearsals_read_each_old_base_once_more_and_report_its_damage_once(cluster):
+def test_seven_rehearsals_read_each_old_base_once_more_and_report_each_damage_once(cluster):
     member, proxy = cluster.members[0], cluster.proxy
 
     def await_passes(count):
@@ -171,21 +171,32 @@ def test_seven_rehearsals_read_each_old_base_once_more_and_report_its_damage_onc
     wait_until_archived(cluster)
     cluster.succeeds("settings", "set", "archive-base-interval", "100ms")
     with cluster.load.running():
-        await_more(cluster, 4, kind="base")
+        await_more(cluster, 5, kind="base")
     cluster.succeeds("settings", "set", "archive-base-interval", "24h")
     cluster.succeeds("settings", "set", "archive-rehearsal-interval", "300ms")
     await_passes(1)
     passed, seen = member.log().count("event=rehearsal_passed"), len(proxy.requests)
     await_passes(15)
     replayed = tuple(re.findall(r"event=rehearsal_replayed base=(\S+)", member.log()))
-    old = next(key for key in cluster.objects("base") if not key.endswith(replayed))
+    old, second, *_ = [key for key in cluster.objects("base") if not key.endswith(replayed)]
     reads = collections.Counter(one.identity for one in proxy.requests[seen:] if one.does("get") and one.key == old)
     cycles = (member.log().count("event=rehearsal_passed") - passed) // 7
     assert reads and 2 <= min(reads.values()) <= cycles + 1, f"reads of an old base in {cycles} cycles: {reads}"
 
-    content = bytearray(cluster.store.get(old))
-    content[len(content) // 2] ^= 1
-    cluster.store.put(old, bytes(content))
-    assert old.rpartition("/")[2] in await_log(member, "rehearsal_failed")
-    await_passes(8)
-    assert member.log().count("event=rehearsal_failed") == 1, "reports of the damage"
+    def flip_a_bit(key):
+        content = bytearray(cluster.store.get(key))
+        content[len(content) // 2] ^= 1
+        cluster.store.put(key, bytes(content))
+
+    # The second base is older than the first failure.
+    for count, key in enumerate((old, second), 1):
+        flip_a_bit(key)
+        wait_for("a rehearsal finds the damage",
+                 lambda key=key: re.search("event=rehearsal_failed.*" + key.rpartition("/")[2], member.log()), 120)
+        await_passes(8)
+        assert member.log().count("event=rehearsal_failed") == count, "reports of damage"
+        assert member.metric("keel_archive_lost") == count, "the damage stays visible"
+    wait_for("the archive knows it", lambda: cluster.succeeds("archive", "status", cluster.archive).count("DAMAGED") == 2)
+    for key in (old, second):
+        flip_a_bit(key)
+    wait_for("a rehearsal sees the repair", lambda: member.metric("keel_archive_lost") == 0, 120)

@@ -65,15 +65,17 @@ backup::RestoreCost CostOf(const backup::Archive& archive) {
                              : backup::RestoreCost();
 }
 
-std::string DescribeLosses(const backup::Catalogue& catalogue) {
+std::string DescribeLosses(const backup::Manifest& manifest) {
   std::string text;
-  for (const backup::Base& base : catalogue.bases) {
-    if (base.is_lost) text += "  LOST: the base of " + FormatTimestamp(base.at.time_ms) + "\n";
-  }
-  for (const backup::Run& run : catalogue.runs) {
-    if (!run.is_lost) continue;
-    text += "  LOST: one or more of the segments between " + FormatTimestamp(run.begin.time_ms) +
-            " and " + FormatTimestamp(run.end.time_ms) + "\n";
+  const auto describe = [&](const auto& part, const std::string& name) {
+    if (part.is_lost || manifest.rehearsals.IsDamaged(part.id()))
+      text += (part.is_lost ? "  LOST: " : "  DAMAGED: ") + name + "\n";
+  };
+  for (const backup::Base& base : manifest.catalogue.bases)
+    describe(base, "the base of " + FormatTimestamp(base.at.time_ms));
+  for (const backup::Run& run : manifest.catalogue.runs) {
+    describe(run, "one or more of the segments between " + FormatTimestamp(run.begin.time_ms) +
+                      " and " + FormatTimestamp(run.end.time_ms));
   }
   return text;
 }
@@ -91,7 +93,7 @@ std::string DescribeArchive(const backup::Archive& archive) {
                      DescribePoint(end.revision, end.index, end.time_ms) + ", complete until " +
                      FormatTimestamp(archive.WholeUntilMs()) + "\n";
   for (const backup::Gap& gap : catalogue.Gaps()) text += "  " + DescribeGap(gap) + "\n";
-  text += DescribeLosses(catalogue);
+  text += DescribeLosses(archive.manifest);
   if (!archive.why_outdated.empty()) text += "  OUTDATED: " + archive.why_outdated + "\n";
   for (const backup::Base& base : catalogue.DailyBases()) {
     text +=
@@ -136,7 +138,7 @@ std::string ArchiveAsJson(const backup::Archive& archive) {
              .Unsigned("wholeUntilMs", archive.WholeUntilMs())
              .Unsigned("gaps", catalogue.Gaps().size())
              .Unsigned("dailyBases", catalogue.DailyBases().size())
-             .Unsigned("lost", catalogue.CountLost())
+             .Unsigned("lost", backup::CountUnreadable(catalogue, last))
              .Text("outdated", archive.why_outdated)
              .Unsigned("restoreMs", cost.time_ms)
              .Unsigned("restoreDiskBytes", cost.disk_bytes)

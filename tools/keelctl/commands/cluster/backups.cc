@@ -82,11 +82,11 @@ void CheckWindow(const SurveyedMember& leader, std::vector<Finding>* findings) {
   if (leader.metrics.ValueOr("keel_archive_lost", 0) != 0) {
     findings->push_back(
         {.name = "archive-lost",
-         .what = "objects of the archive are missing",
+         .what = "objects of the archive are missing or damaged",
          .meaning = "some moments within the retention cannot be restored; if the newest one is "
                     "affected, the leader writes a new base",
          .advice = "`keelctl archive verify ADDRESS` names them. Put them back from a copy or from "
-                   "the bucket's older versions, and find out what has deleted them"});
+                   "the bucket's older versions, and find out what has harmed them"});
   }
   if (const double gaps = leader.metrics.ValueOr("keel_archive_gaps", 0); gaps != 0) {
     findings->push_back(

@@ -42,6 +42,15 @@ Status IdIsTaken(const std::string& data_dir) {
       "the member and add it again with etcdctl");
 }
 
+// A member that has run with its limit can always start again. A new or lower limit must suffice.
+Status CheckMemory(const Config& config, const node::Node& node) {
+  const node::NodeStatus status = node.status();
+  const node::MemberInfo* const known = status.membership->Find(status.id);
+  const uint64_t before_mib = known == nullptr ? 0 : known->memory_limit_mib;
+  if (before_mib != 0 && before_mib <= MemberInfoOf(config).memory_limit_mib) return {};
+  return CheckLongKeysFit(config.limits, node.view()->engine()->LongKeyBytes());
+}
+
 // While the first start waits for other members, the client ports tell clients for which ones.
 // It is used on the core's executor.
 class WaitingPorts {
@@ -100,6 +109,7 @@ Status Member::Start() {
   KEEL_RETURN_IF_ERROR(OpenDirectory());
   KEEL_RETURN_IF_ERROR(OpenNode());
   KEEL_RETURN_IF_ERROR(directory_.CheckName(node_->status()));
+  KEEL_RETURN_IF_ERROR(CheckMemory(config_, *node_));
   RunNode();
   KEEL_RETURN_IF_ERROR(StartArchive());
   KEEL_RETURN_IF_ERROR(CreateClientPorts());

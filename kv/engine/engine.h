@@ -122,8 +122,10 @@ class Engine {
   [[nodiscard]] virtual uint64_t SizeBytes() = 0;
   // Returns the memory of the write buffers and the block cache at the last sync. Never blocks.
   [[nodiscard]] virtual uint64_t MemoryBytes() const { return 0; }
-  // Returns the memory of the indexes of the open tables, which long keys inflate. Never blocks.
+  // Returns the memory of the indexes of the open tables. Never blocks.
   [[nodiscard]] virtual uint64_t IndexBytes() const { return 0; }
+  // Returns the most that long keys can add to the usual size of these indexes. Never blocks.
+  [[nodiscard]] virtual uint64_t LongKeyBytes() const { return 0; }
 
   // Rewrites the next part of the data without deleted records that no snapshot needs, and so frees
   // their space. The part begins at the key `*from`, which is then set to its end. An empty key is

@@ -155,7 +155,8 @@ LevelEngine::LevelEngine(const LevelOptions& options)
                .handles_max = options.open_value_files_max}),
       tables_({.files = options.files,
                .directory = options.directory,
-               .manifest_slack_bytes = options.manifest_slack_bytes}) {
+               .manifest_slack_bytes = options.manifest_slack_bytes}),
+      indexes_(static_cast<size_t>(options.open_files_max)) {
   if (options.deterministic) {
     jobs_ = std::make_unique<DeferredJobs>();
     syncs_ = std::make_unique<DeferredJobs>();
@@ -166,8 +167,11 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     syncs_ = std::make_unique<ThreadedJobs>("keel-sync");
     purges_ = std::make_unique<ThreadedJobs>("keel-purge");
   }
-  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{
-      .files = options.files, .tables = &tables_, .jobs = jobs_.get(), .clock = options.clock});
+  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
+                                                      .tables = &tables_,
+                                                      .indexes = &indexes_,
+                                                      .jobs = jobs_.get(),
+                                                      .clock = options.clock});
   leveldb::Logger* logger = nullptr;
   (void)env_->NewLogger({}, &logger);
   logger_.reset(logger);
@@ -209,6 +213,8 @@ Status LevelEngine::OpenDatabase() {
     KEEL_ASSIGN_OR_RETURN(const auto lock, options_.files->Lock(options_.directory + "/LOCK"));
     return PrepareLevelDirectory(options_.files, options_.directory);
   }());
+  for (const auto& [name, size_bytes] : repair.table_sizes)
+    indexes_.Measure(options_.files, options_.directory + "/" + name, size_bytes);
   if (options_.on_torn) std::ranges::for_each(repair.torn, options_.on_torn);
   leveldb::Options options;
   options.comparator = &comparator_;
@@ -265,6 +271,7 @@ Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
 
 Status LevelEngine::Write(const WriteBatch& batch, Index applied) {
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
+  if (options_.check_long_keys) KEEL_RETURN_IF_ERROR(options_.check_long_keys(LongKeyBytes()));
   const size_t waiting_bytes_max = kWaitingSyncsMax * options_.sync_every_bytes;
   // Waiting would cost a huge batch two more copies.
   const bool is_huge = batch.size_bytes() >= waiting_bytes_max;

@@ -29,6 +29,7 @@
 #include "kv/engine/level_repair.h"
 #include "kv/engine/sorted_runs.h"
 #include "kv/engine/table_files.h"
+#include "kv/engine/table_indexes.h"
 #include "kv/engine/value_files.h"
 
 namespace keel::kv {
@@ -52,6 +53,8 @@ struct LevelOptions {
   int open_files_max = 500;  // of LevelDB
   size_t open_value_files_max = 250;
   bool compress = true;
+  // If set, it gets LongKeyBytes() before each write, and can refuse that write.
+  std::function<Status(uint64_t)> check_long_keys = nullptr;
   std::shared_ptr<const void> token;  // released when the engine has closed its files
   std::function<void(const TornTail&)> on_torn = nullptr;  // Open has truncated a file
 };
@@ -73,7 +76,8 @@ class LevelEngine final : public Engine {
   [[nodiscard]] TableFiles* tables() override { return &tables_; }
   [[nodiscard]] uint64_t SizeBytes() override;
   [[nodiscard]] uint64_t MemoryBytes() const override { return memory_bytes_; }
-  [[nodiscard]] uint64_t IndexBytes() const override { return env_->index_bytes(); }
+  [[nodiscard]] uint64_t IndexBytes() const override { return indexes_.open_bytes(); }
+  [[nodiscard]] uint64_t LongKeyBytes() const override { return indexes_.excess_bytes(); }
   Status Defragment(std::string* from) override;
 
  private:
@@ -102,6 +106,7 @@ class LevelEngine final : public Engine {
   // Each member must outlive the members after it.
   ValueFiles values_;
   mutable TableFiles tables_;  // reads report damage to it
+  TableIndexes indexes_;
   std::unique_ptr<BackgroundJobs> jobs_;
   std::unique_ptr<BackgroundJobs> syncs_;
   std::unique_ptr<LevelEnv> env_;

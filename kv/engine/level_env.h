@@ -26,6 +26,7 @@
 #include "base/mutex.h"
 #include "kv/engine/background_jobs.h"
 #include "kv/engine/table_files.h"
+#include "kv/engine/table_indexes.h"
 
 namespace keel::kv {
 
@@ -53,6 +54,7 @@ class LevelEnv final : public leveldb::Env {
   struct Options {
     FileSystem* files = nullptr;
     TableFiles* tables = nullptr;  // writes the MANIFEST
+    TableIndexes* indexes = nullptr;
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
   };
@@ -73,9 +75,6 @@ class LevelEnv final : public leveldb::Env {
   [[nodiscard]] uint64_t log_bytes() const;
   // Returns the size of the newest log, which has the content of the write buffer.
   [[nodiscard]] uint64_t newest_log_bytes() const;
-
-  // Returns the memory of the indexes of all open tables.
-  [[nodiscard]] uint64_t index_bytes() const { return index_bytes_.load(); }
 
   // Returns the file and offset of this thread's last read of a table, because LevelDB's errors
   // name neither.
@@ -118,7 +117,6 @@ class LevelEnv final : public leveldb::Env {
   std::shared_ptr<LogTail> log_ KEEL_GUARDED_BY(mutex_);
   std::map<std::string, LogTail::Size> logs_ KEEL_GUARDED_BY(mutex_);  // by path
   Status failure_ KEEL_GUARDED_BY(mutex_);
-  std::atomic<uint64_t> index_bytes_ = 0;
   std::atomic<uint64_t> unsynced_bytes_ = 0;
 };
 

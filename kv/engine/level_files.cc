@@ -1,13 +1,11 @@
 #include "kv/engine/level_files.h"
 
-#include <leveldb/options.h>
 #include <leveldb/slice.h>
 
 #include <span>
 #include <utility>
 #include <vector>
 
-#include "base/coding.h"
 #include "kv/engine/level_log.h"
 #include "kv/engine/level_repair.h"
 
@@ -52,24 +50,12 @@ class SequentialFile final : public leveldb::SequentialFile {
   uint64_t offset_ = 0;
 };
 
-// A block ends with its kind of compression and a checksum. Snappy begins with the full size.
-uint64_t UncompressedBytes(std::string_view block) {
-  constexpr size_t kTrailerBytes = 5;
-  uint64_t size_bytes = block.size();
-  if (block.size() > kTrailerBytes &&
-      block[block.size() - kTrailerBytes] == leveldb::kSnappyCompression) {
-    ByteReader(block).ReadVarint64(&size_bytes);
-  }
-  return size_bytes;
-}
-
 // LevelDB opens a table by reading its footer and then its index, which it keeps as long as this.
 class RandomAccessFile final : public leveldb::RandomAccessFile {
  public:
-  RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path,
-                   std::atomic<uint64_t>* all_index_bytes)
-      : file_(std::move(file)), path_(std::move(path)), all_index_bytes_(all_index_bytes) {}
-  ~RandomAccessFile() override { *all_index_bytes_ -= index_bytes_; }
+  RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path, TableIndexes* indexes)
+      : file_(std::move(file)), path_(std::move(path)), indexes_(indexes) {}
+  ~RandomAccessFile() override { indexes_->OnClosed(index_bytes_); }
 
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result,
                        char* scratch) const override {
@@ -86,8 +72,7 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     if (!read.ok()) return FailedRead(read.status(), path_, offset);
     *result = leveldb::Slice(scratch, *read);
     if (opening_reads_ < 2 && ++opening_reads_ == 2) {
-      index_bytes_ = UncompressedBytes({scratch, *read});
-      *all_index_bytes_ += index_bytes_;
+      index_bytes_ = indexes_->OnOpened(path_, {scratch, *read});
     }
     return leveldb::Status::OK();
   }
@@ -95,7 +80,7 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
  private:
   const std::unique_ptr<ReadableFile> file_;
   const std::string path_;
-  std::atomic<uint64_t>* const all_index_bytes_;
+  TableIndexes* const indexes_;
   // These change only before LevelDB shares the table with other threads.
   mutable int opening_reads_ = 0;
   mutable uint64_t index_bytes_ = 0;
@@ -225,8 +210,8 @@ std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(std::unique_ptr<
 }
 
 std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
-    std::unique_ptr<ReadableFile> file, std::string path, std::atomic<uint64_t>* all_index_bytes) {
-  return std::make_unique<RandomAccessFile>(std::move(file), std::move(path), all_index_bytes);
+    std::unique_ptr<ReadableFile> file, std::string path, TableIndexes* indexes) {
+  return std::make_unique<RandomAccessFile>(std::move(file), std::move(path), indexes);
 }
 
 std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,

@@ -17,9 +17,8 @@ namespace keel::kv {
 
 [[nodiscard]] std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(
     std::unique_ptr<ReadableFile> file, std::string path);
-// While the table is open, the sum includes the memory of its index.
 [[nodiscard]] std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
-    std::unique_ptr<ReadableFile> file, std::string path, std::atomic<uint64_t>* all_index_bytes);
+    std::unique_ptr<ReadableFile> file, std::string path, TableIndexes* indexes);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,
                                                                      std::shared_ptr<LogTail> tail);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env,

@@ -186,6 +186,7 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
   }
   KEEL_RETURN_IF_ERROR(CheckStoreFormat(directory, manifest));
   for (const auto& [number, table] : manifest.tables) {
+    repair.table_sizes.emplace(TableName(number), table.size_bytes);
     if (std::ranges::binary_search(names, TableName(number))) continue;
     return Damage(manifest_path, 0, "its table " + TableName(number) + " is missing");
   }

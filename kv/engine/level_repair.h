@@ -15,6 +15,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -34,6 +35,7 @@ struct TornTail {
 struct LevelRepair {
   bool fresh = false;  // the directory has no data: LevelDB may create a database
   std::vector<TornTail> torn;
+  std::map<std::string, uint64_t> table_sizes = {};  // by the name of the file
 };
 
 [[nodiscard]] Result<LevelRepair> PrepareLevelDirectory(FileSystem* files,

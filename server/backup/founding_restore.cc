@@ -83,6 +83,7 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .encryption_key = encryption_key,
               .version_max = config_.release.version_max,
               .engine = EngineLimitsOf(config_.limits)};
+  options_.engine.check_long_keys = std::bind_front(CheckLongKeysFit, config_.limits);
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(options_.key,
                           backup::ReadKeyFile(options_.files, config_.archive_key_file));

@@ -21,9 +21,6 @@ namespace {
 constexpr char kCgroupRoot[] = "/sys/fs/cgroup";
 // For the log, the archive, the peers, and the smallest limits of the side ports.
 constexpr uint64_t kOtherFiles = 512;
-// LevelDB keeps the index and the Bloom filter of each open table in memory, outside its cache.
-// This is their size in a table of short keys with small values.
-constexpr uint64_t kOpenTableBytes = uint64_t{320} << 10;
 // LevelDB accepts no limit outside this range.
 constexpr uint64_t kOpenTablesMin = 74;
 constexpr uint64_t kOpenTablesMax = 50'000;
@@ -70,8 +67,8 @@ MachineLimits ShareMachine(const Machine& machine) {
   const auto [memory_bytes, files] = machine;
   const server_api::MemoryShares memory{.limit_bytes = memory_bytes};
   const uint64_t tables =
-      std::clamp(std::min(files / 12, memory.open_tables_bytes / kOpenTableBytes), kOpenTablesMin,
-                 kOpenTablesMax);
+      std::clamp(std::min(files / 12, memory.open_tables_bytes / kv::kUsualOpenTableBytes),
+                 kOpenTablesMin, kOpenTablesMax);
   // Opening a value file again is cheap, because it has no index.
   const uint64_t value_files = files / 24;
   const uint64_t sockets =
@@ -90,6 +87,15 @@ kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
   return {.cache_bytes = limits.memory.block_cache_bytes,
           .open_files_max = limits.open_tables,
           .open_value_files_max = limits.open_value_files};
+}
+
+Status CheckLongKeysFit(const MachineLimits& limits, uint64_t long_key_bytes) {
+  if (long_key_bytes <= limits.memory.stored_long_keys_bytes) return {};
+  return ResourceExhausted(
+      "the long keys in this data need at least " + std::to_string(long_key_bytes >> 20) +
+      " MiB of memory, which is more than half of this member's limit of " +
+      std::to_string(limits.memory.limit_bytes >> 20) +
+      " MiB: give the member more memory, and a higher --memory-limit if it has that flag");
 }
 
 uint64_t RaiseFileLimit() {

@@ -25,12 +25,13 @@ void Publisher::Poll() {
   if (is_version_saved && known->name == options_.self.name &&
       known->client_urls == options_.self.client_urls) {
     done_ = true;
-    return PublishPriority(status);
+    if (known->memory_limit_mib == options_.self.memory_limit_mib) return PublishPriority(status);
   }
   MemberInfo self = *known;  // only operators change the peer URLs
   self.name = options_.self.name;
   self.reserved_name.clear();
   self.client_urls = options_.self.client_urls;
+  self.memory_limit_mib = options_.self.memory_limit_mib;
   Publish(std::move(self), /*claims=*/known->name.empty());
 }
 

@@ -35,17 +35,25 @@ etcdserverpb::ResponseHeader ApiContext::Header(Revision revision) const {
 
 RequestLimits ApiContext::limits(const kv::ReadView& now) const {
   const kv::Settings& settings = now.settings();
-  return {
-      .request_bytes_max =
-          settings.NumberOr(kv::Setting::kMaxRequestBytes, options_.max_request_bytes),
-      .key_bytes_max = settings.NumberOr(kv::Setting::kMaxKeyBytes, options_.max_key_bytes),
-      .txn_ops_max = settings.NumberOr(kv::Setting::kMaxTxnOps, options_.max_txn_ops),
-      .txn_read_bytes_max = settings.NumberOr(
-          kv::Setting::kMaxTxnReadBytes,
-          std::min(options_.max_txn_read_bytes, options_.memory.write_budget_bytes)),
-      .may_grant_lease = now.lease_count() < settings.leases_max(),
-      .has_memory_for_long_keys = now.engine()->IndexBytes() < options_.memory.long_keys_bytes &&
-                                  memory().room_bytes() >= options_.memory.clients_bytes_max / 2};
+  return {.request_bytes_max =
+              settings.NumberOr(kv::Setting::kMaxRequestBytes, options_.max_request_bytes),
+          .key_bytes_max = settings.NumberOr(kv::Setting::kMaxKeyBytes, options_.max_key_bytes),
+          .txn_ops_max = settings.NumberOr(kv::Setting::kMaxTxnOps, options_.max_txn_ops),
+          .txn_read_bytes_max = settings.NumberOr(
+              kv::Setting::kMaxTxnReadBytes,
+              std::min(options_.max_txn_read_bytes, options_.memory.write_budget_bytes)),
+          .may_grant_lease = now.lease_count() < settings.leases_max(),
+          .key_bytes_in_memory = [this] { return KeyBytesInMemory(); }};
+}
+
+// Every member must store what this one accepts, so the smallest one decides.
+size_t ApiContext::KeyBytesInMemory() const {
+  const MemoryShares smallest{
+      .limit_bytes = node().status().membership->SmallestMemoryBytes(options_.memory.limit_bytes)};
+  const uint64_t used_bytes = view()->engine()->LongKeyBytes();
+  if (used_bytes >= smallest.long_keys_bytes) return kShortKeyBytesMax;
+  const bool is_short = memory().room_bytes() < options_.memory.clients_bytes_max / 2;
+  return is_short || used_bytes >= smallest.huge_keys_bytes ? kLongKeyBytesMax : SIZE_MAX;
 }
 
 uint64_t ApiContext::GenerateId() {

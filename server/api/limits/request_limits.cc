@@ -19,13 +19,16 @@ Status RequestLimits::Check(const kv::Command& command, size_t encoded_bytes) co
         "the cluster has too many leases: revoke some, or raise the setting max-leases");
   }
   const size_t key_bytes = kv::LongestWrittenKeyBytes(command.operation);
-  // LevelDB keeps a key of each block in memory, and nothing takes that memory back.
-  constexpr size_t kShortKeyBytesMax = 1'024;
   if (key_bytes <= key_bytes_max) {
-    if (key_bytes <= kShortKeyBytesMax || has_memory_for_long_keys) return {};
-    return TooManyRequests(
-        "this member has no more memory for keys above 1 KiB: use shorter keys, raise its "
-        "--memory-limit, or delete such keys as in docs/reference/limits.md, Long keys");
+    // The keys in an update for a standby are unknown until all its parts have arrived.
+    const bool is_copy = std::holds_alternative<kv::CopyOp>(command.operation);
+    if (key_bytes <= kShortKeyBytesMax && !is_copy) return {};
+    const size_t fitting_bytes = key_bytes_in_memory();
+    if ((is_copy ? kLongKeyBytesMax : key_bytes) <= fitting_bytes) return {};
+    return TooManyRequests("a member has no more memory for keys above " +
+                           std::to_string(fitting_bytes) +
+                           " bytes: use shorter keys, give all members more memory, or delete such "
+                           "keys as in docs/reference/limits.md, Long keys");
   }
   return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
                          std::to_string(key_bytes_max) +

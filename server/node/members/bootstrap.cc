@@ -40,7 +40,8 @@ MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& s
           .name = self.name,
           .phase = record.phase,
           .client_urls = self.client_urls,
-          .version_max = release.version_max};
+          .version_max = release.version_max,
+          .memory_limit_mib = self.memory_limit_mib};
 }
 
 std::string EncodeMemberDescription(const MemberDescription& description) {
@@ -55,6 +56,7 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_version_max(description.version_max);
   message.set_report(description.report);
   message.set_restore_plan(description.restore_plan);
+  message.set_memory_limit_mib(description.memory_limit_mib);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
 }
@@ -79,7 +81,8 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .config = message.config(),
       .report = message.report(),
       .version_max = message.version_max(),
-      .restore_plan = message.restore_plan()};
+      .restore_plan = message.restore_plan(),
+      .memory_limit_mib = message.memory_limit_mib()};
 }
 
 std::string EndpointsFlagOf(const MemberDescription& running) {
@@ -275,6 +278,7 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
     if (reply != replies_.end()) {
       member.id = reply->second.member;
       member.client_urls = reply->second.client_urls;
+      member.memory_limit_mib = reply->second.memory_limit_mib;
       version.number = std::min(version.number, reply->second.version_max);
     }
     if (member.name == options_.name) member.id = record_.member;

@@ -18,6 +18,7 @@ from tests.system.faults.costs import BY_VALUE, LARGE, LONG, MANY, Attack, encod
 from tests.system.faults.storm import encode_table, send_at_once
 
 pytestmark = [pytest.mark.heavy, pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])]
+LONG_PREFIX = b"k" * 16_000
 SMALLEST = pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB",))
 
 
@@ -202,18 +203,78 @@ def test_many_small_connections_without_a_login_do_not_cut_a_large_request(clust
             put(field(1, b"large") + field(2, LONG), TIMEOUT_S, login)
 
 
+def fill_with_long_keys(member, prefix=LONG_PREFIX):
+    with pytest.raises(grpc.RpcError, match="no more memory for keys above 1024 bytes"):
+        for first in range(0, 40_000, 80):
+            put_keys(member, [prefix + b"%05d" % number for number in range(first, first + 80)])
+
+
 @pytest.mark.cluster(nodes=1, starts=False)
 @pytest.mark.parametrize("limit_mib", [256, 512])
-@pytest.mark.parametrize("prefix", [b"k" * 16_000, random.Random(1).randbytes(16_000)], ids=["compressible", "random"])
+@pytest.mark.parametrize("prefix", [LONG_PREFIX, random.Random(1).randbytes(16_000)], ids=["compressible", "random"])
 def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, prefix, limit_mib):
     cluster.start(f"--memory-limit={limit_mib}MiB")
     member, = cluster.members
-    with pytest.raises(grpc.RpcError, match="no more memory for keys above 1 KiB"):
-        for first in range(0, 40_000, 80):
-            put_keys(member, [prefix + b"%05d" % number for number in range(first, first + 80)])
+    fill_with_long_keys(member, prefix)
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
     reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
     call(member, KV + "Compact", rpc.CompactionRequest(revision=reply.header.revision, physical=True))
     call(member, "/etcdserverpb.Maintenance/Defragment", b"")
     put_keys(member, [prefix])
     check_limit(cluster, limit_mib)
+
+
+@pytest.mark.cluster(nodes=3, starts=False)
+def test_the_smallest_member_limits_long_keys_even_while_it_is_down_and_after_a_restart(cluster):
+    large, other, small = cluster.members
+    for member in cluster.members:
+        member.start(memory_limit="4GiB")
+    cluster.wait_healthy()
+    generous = large.metric("keel_memory_long_keys_limit_bytes")
+    small.stop()
+    small.start(memory_limit="256MiB")
+    wait_for("the cluster knows the new limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous)
+    small.stop()
+    wait_for("the others take writes", lambda: large.put("short", "key"))
+    fill_with_long_keys(large)
+    assert "long-keys" in cluster.run_client(program_path("keelctl"), "doctor", "-w", "json").stdout
+    for member in (large, other):
+        member.stop()
+        member.start("--scrub-bytes-per-second=0", memory_limit="4GiB")
+    cluster.wait_healthy([large, other])
+    with pytest.raises(grpc.RpcError, match="no more memory"):
+        put_keys(large, [LONG_PREFIX])
+    small.start(memory_limit="256MiB")
+    small.await_values({"short": "key"}, 5 * TIMEOUT_S)
+    assert small.memory_bytes("VmHWM") < 256 * MIB
+
+
+@pytest.mark.cluster(nodes=1, starts=False)
+def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
+    member, = cluster.members
+    snapshot = cluster.directory / "snapshot"
+
+    def expect_refusal(**flags):
+        member.start(memory_limit="256MiB", **flags)
+        assert member.process.wait(5 * TIMEOUT_S) != 0
+        assert "give the member more memory" in member.log().splitlines()[-1]
+
+    def keelctl(*arguments):
+        done = cluster.run_client(program_path("keelctl"), *arguments, timeout_s=5 * TIMEOUT_S)
+        assert done.returncode == 0, done.stderr
+
+    cluster.start(memory_limit="3GiB")
+    fill_with_long_keys(member)
+    assert member.put("short", "key")
+    keelctl("snapshot", "save", str(snapshot))
+    member.stop()
+    expect_refusal()
+    expect_refusal(data_dir=cluster.directory / "direct", restore_from=snapshot)
+    restored = cluster.directory / "restored"
+    keelctl("snapshot", "restore", str(snapshot), f"--data-dir={restored}", f"--name={member.name}",
+            f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
+            "--initial-cluster-token=test")
+    for _ in range(2):
+        expect_refusal(data_dir=restored)
+    cluster.start(memory_limit="3GiB", data_dir=restored)
+    member.await_values({"short": "key"})

@@ -27,6 +27,18 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
                              : "free space on its disk or enlarge it; or delete keys, as "
                                "docs/reference/recovery.md, A full disk, describes"});
     }
+    const double keys_bytes_max = each.metrics.ValueOr("keel_memory_long_keys_limit_bytes", 0);
+    const double keys_bytes = each.metrics.ValueOr("keel_memory_long_keys_bytes", 0);
+    if (keys_bytes_max != 0 && keys_bytes >= keys_bytes_max) {
+      findings.push_back({.severity = Finding::Severity::kWarning,
+                          .name = "long-keys",
+                          .what = "long keys need " + HumanEstimate(keys_bytes) +
+                                  " of memory on member " + each.name(),
+                          .meaning = "it refuses to write keys above 1 KiB, because the member "
+                                     "with the least memory must store them too",
+                          .advice = "give all members more memory, or delete such keys as in "
+                                    "docs/reference/limits.md, Long keys"});
+    }
     const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
     const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);
     if (limit_bytes == 0 || used_bytes < 0.8 * limit_bytes) continue;

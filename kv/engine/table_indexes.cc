@@ -1,0 +1,74 @@
+#include "kv/engine/table_indexes.h"
+
+#include <leveldb/options.h>
+
+#include <algorithm>
+#include <functional>
+#include <numeric>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "base/coding.h"
+
+namespace keel::kv {
+
+namespace {
+
+// A table ends with its index and a footer. Each block ends with its compression and a checksum.
+constexpr size_t kTableFooterBytes = 48;
+constexpr size_t kBlockTrailerBytes = 5;
+
+// Snappy begins with the full size.
+uint64_t UncompressedBytes(std::string_view head, char compression, uint64_t stored_bytes) {
+  if (compression == leveldb::kSnappyCompression) ByteReader(head).ReadVarint64(&stored_bytes);
+  return stored_bytes;
+}
+
+}  // namespace
+
+uint64_t TableIndexes::OnOpened(const std::string& path, std::string_view block) {
+  if (block.size() < kBlockTrailerBytes) return 0;
+  const size_t stored_bytes = block.size() - kBlockTrailerBytes;
+  const uint64_t index_bytes = UncompressedBytes(block, block[stored_bytes], stored_bytes);
+  open_bytes_ += index_bytes;
+  Note(path, index_bytes);
+  return index_bytes;
+}
+
+void TableIndexes::Measure(FileSystem* files, const std::string& path, uint64_t size_bytes) {
+  std::string tail(kBlockTrailerBytes + kTableFooterBytes, '\0');
+  std::string head(kBlockTrailerBytes, '\0');
+  const auto file = files->OpenReadable(path, AccessPattern::kMixed);
+  if (!file.ok() || size_bytes < tail.size()) return;
+  const uint64_t tail_offset = size_bytes - tail.size();
+  if (!(*file)->ReadAt(tail_offset, std::span(tail)).ok()) return;
+  // The footer has the offset and the size of two blocks. The second one is the index.
+  ByteReader footer(std::string_view(tail).substr(kBlockTrailerBytes));
+  uint64_t offset = 0;
+  uint64_t stored_bytes = 0;
+  for (int block = 0; block < 2; ++block) {
+    if (!footer.ReadVarint64(&offset) || !footer.ReadVarint64(&stored_bytes)) return;
+  }
+  if (offset > tail_offset || stored_bytes != tail_offset - offset) return;
+  if (!(*file)->ReadAt(offset, std::span(head)).ok()) return;
+  Note(path, UncompressedBytes(head, tail.front(), stored_bytes));
+}
+
+void TableIndexes::Note(const std::string& path, uint64_t index_bytes) {
+  const MutexLock lock(&mutex_);
+  if (index_bytes <= kUsualOpenTableBytes) {
+    if (excesses_.erase(path) == 0) return;
+  } else {
+    const uint64_t excess_bytes = index_bytes - kUsualOpenTableBytes;
+    if (std::exchange(excesses_[path], excess_bytes) == excess_bytes) return;
+  }
+  std::vector<uint64_t> largest;
+  largest.reserve(excesses_.size());
+  for (const auto& [table, excess_bytes] : excesses_) largest.push_back(excess_bytes);
+  const auto end = largest.begin() + std::min(largest.size(), open_tables_max_);
+  std::ranges::nth_element(largest, end, std::greater());
+  excess_bytes_ = std::accumulate(largest.begin(), end, uint64_t{0});
+}
+
+}  // namespace keel::kv

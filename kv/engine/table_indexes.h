@@ -1,0 +1,52 @@
+// Measures the memory that the indexes of LevelDB's tables need.
+//
+// LevelDB keeps the whole index of each open table in memory, and limits only the number of open
+// tables. An index has a key of each block, so long keys make it many times larger than usual. No
+// option of LevelDB bounds that, so the member refuses long keys by this measure
+// (server/api/limits/memory_shares.h). It covers closed tables too, because a read may open them.
+//
+// The engine owns it. Any thread may use it.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "base/file_system.h"
+#include "base/mutex.h"
+
+namespace keel::kv {
+
+// The index and the Bloom filter of a table of short keys with small values have this size.
+inline constexpr uint64_t kUsualOpenTableBytes = uint64_t{320} << 10;
+
+class TableIndexes {
+ public:
+  explicit TableIndexes(size_t open_tables_max) : open_tables_max_(open_tables_max) {}
+
+  // LevelDB has read this block as the index of a table. Returns its size, for OnClosed().
+  uint64_t OnOpened(const std::string& path, std::string_view block);
+  void OnClosed(uint64_t index_bytes) { open_bytes_ -= index_bytes; }
+  void OnRemoved(const std::string& path) { Note(path, 0); }
+  // Measures a table of an earlier start. It ignores damage, which the first real read reports.
+  void Measure(FileSystem* files, const std::string& path, uint64_t size_bytes);
+
+  // Returns the memory of the indexes of the open tables.
+  [[nodiscard]] uint64_t open_bytes() const { return open_bytes_; }
+  // Returns how much more than usual they would need if the tables with the largest ones were open.
+  [[nodiscard]] uint64_t excess_bytes() const { return excess_bytes_; }
+
+ private:
+  void Note(const std::string& path, uint64_t index_bytes);
+
+  const size_t open_tables_max_;
+  Mutex mutex_;
+  std::map<std::string, uint64_t> excesses_ KEEL_GUARDED_BY(mutex_);  // by path; none is 0
+  std::atomic<uint64_t> open_bytes_ = 0;
+  std::atomic<uint64_t> excess_bytes_ = 0;
+};
+
+}  // namespace keel::kv

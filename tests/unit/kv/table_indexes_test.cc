@@ -1,0 +1,48 @@
+// Tests the measure of the memory that long keys need in LevelDB.
+#include "kv/engine/table_indexes.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "kv/engine/level_engine.h"
+#include "tests/support/kv/values_fixture.h"
+
+namespace keel::kv {
+namespace {
+
+TEST(TableIndexes, TheExcessIsThatOfTheLargestTablesThatCanBeOpenAtOnce) {
+  TableIndexes indexes(/*open_tables_max=*/2);
+  for (const uint64_t excess_bytes : {0, 30, 10, 20}) {
+    const std::string block(kUsualOpenTableBytes + excess_bytes + 5, '\0');
+    indexes.OnClosed(indexes.OnOpened(std::to_string(excess_bytes), block));
+  }
+  EXPECT_EQ(indexes.open_bytes(), 0u);
+  EXPECT_EQ(indexes.excess_bytes(), 50u);
+  indexes.OnRemoved("30");
+  EXPECT_EQ(indexes.excess_bytes(), 30u);
+}
+
+TEST(TableIndexes, AStartMeasuresTheTablesBeforeAnyReadOpensThem) {
+  for (const bool compress : {false, true}) {
+    simfs::SimulatedFileSystem disk;
+    const LevelOptions options{.files = &disk, .directory = "/kv", .compress = compress};
+    auto engine = LevelEngine::Open(options).value();
+    WriteBatch batch;
+    for (int number = 0; number < 200; ++number)
+      batch.Put("a" + std::string(16'000, 'k') + std::to_string(number), "");
+    ASSERT_TRUE(engine->Write(batch, Index()).ok());
+    std::string from;
+    ASSERT_TRUE(engine->Sync().ok());
+    engine.reset();  // writes the table
+    engine = LevelEngine::Open(options).value();
+    const uint64_t measured_bytes = engine->LongKeyBytes();
+    EXPECT_EQ(engine->IndexBytes(), 0u);
+    EXPECT_TRUE(engine->Get("a" + std::string(16'000, 'k') + "7", &from).value());
+    EXPECT_GT(measured_bytes, 100u * 16'000);
+    EXPECT_EQ(measured_bytes, engine->IndexBytes() - kUsualOpenTableBytes);
+  }
+}
+
+}  // namespace
+}  // namespace keel::kv

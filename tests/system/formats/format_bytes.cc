@@ -1,5 +1,6 @@
-// Prints samples of the commands in the log, of the replies that sessions store, and of the
-// protocol between members, each as a name and its bytes in hexadecimal.
+// Prints samples of the commands in the log, of the replies that sessions store, of the
+// records about members and rehearsals, and of the protocol between members, each as a name and its
+// bytes in hexadecimal.
 //
 // frozen_test.py checks that the lines of each release are still among them. So add samples for
 // new commands and fields, and leave the old ones as they are. The numbers of a sample differ, so
@@ -9,9 +10,12 @@
 #include <string_view>
 #include <vector>
 
+#include "backup/archive/catalogue.h"
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
 #include "kv/table/table.h"
+#include "server/node/members/bootstrap.h"
+#include "server/node/members/membership.h"
 #include "server/node/messages/envelope.h"
 #include "server/peer/framing.h"
 #include "server/peer/handshake.h"
@@ -174,6 +178,46 @@ void PrintOutcomes() {
 #undef KEEL_PRINT_ERROR
 }
 
+void PrintMembership() {
+  const node::Membership membership(
+      {{.id = NodeId(1),
+        .name = "a",
+        .peer_urls = {"p"},
+        .client_urls = {"c"},
+        .memory_limit_mib = 300},
+       {.id = NodeId(2), .peer_urls = {"q"}, .votes_once_started = true, .reserved_name = "b"},
+       {.id = NodeId(3), .name = "r", .is_read_replica = true},
+       {.id = NodeId(4), .joins_restored = true}},
+      {.number = 5, .release = "v"});
+  Print("membership", membership.Encode());
+  Print("member-description", node::EncodeMemberDescription({.cluster_token = "t",
+                                                             .cluster_id = 2,
+                                                             .member = NodeId(3),
+                                                             .name = "n",
+                                                             .phase = node::MemberPhase::kMember,
+                                                             .client_urls = {"c"},
+                                                             .config = "f",
+                                                             .report = "r",
+                                                             .version_max = 6,
+                                                             .restore_plan = "p",
+                                                             .memory_limit_mib = 7}));
+}
+
+void PrintRehearsals() {
+  Print("rehearsals", backup::EncodeRehearsals({.first_serial = 2,
+                                                .claimed_ms = 3,
+                                                .claimed_by = NodeId(4),
+                                                .passed_ms = 5,
+                                                .failed_ms = 6,
+                                                .has_failed = true,
+                                                .through = Index(7),
+                                                .damaged_through = Index(8),
+                                                .revision = Revision(9),
+                                                .took_ms = 10,
+                                                .raw_bytes = 11,
+                                                .damaged = {{.timeline = 12, .number = 13}}}));
+}
+
 void PrintFrame(const char* name, peers::FrameKind kind, std::string_view body) {
   std::string frame;
   peers::AppendWireFrame(kind, body, &frame);
@@ -212,5 +256,7 @@ int main() {
   keel::PrintKeyCommands();
   keel::PrintOtherCommands();
   keel::PrintOutcomes();
+  keel::PrintMembership();
+  keel::PrintRehearsals();
   keel::PrintPeerProtocol();
 }

@@ -81,8 +81,7 @@ bool CountsFromNow(const Operation& operation) {
   const auto* txn = std::get_if<TxnOp>(&operation);
   return txn != nullptr && AnyOf(*txn, [](const RequestOp& op) {
            if (const auto* put = std::get_if<PutOp>(&op)) return put->ttl_ms != 0;
-           if (const auto* row = std::get_if<InsertOp>(&op))
-             return row->is_task || row->after_ms != 0;
+           if (const auto* row = std::get_if<InsertOp>(&op)) return row->after_ms != 0;
            return std::holds_alternative<ClaimOp>(op) ||
                   (std::holds_alternative<SettleOp>(op) && IsPut(op));
          });

@@ -33,7 +33,7 @@ struct RowAccess {
 };
 // Returns nothing for other operations.
 [[nodiscard]] std::optional<RowAccess> FindRowAccess(const RequestOp& op);
-// Returns whether the operation sets a time in a row or a key, counting from the cluster's time.
+// Returns whether the operation begins a TTL, a delay or a claim, which a slow time would shorten.
 [[nodiscard]] bool CountsFromNow(const Operation& operation);
 
 // Returns whether the compare needs the values of its keys.

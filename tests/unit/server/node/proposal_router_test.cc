@@ -82,6 +82,11 @@ TEST_F(ProposalRouterTest, NoTtlBeginsBeforeTheTimeIsConfirmed) {
   EXPECT_EQ(dropped_, std::vector(2, node::DropReason::kTimeUnknown));
   Add(&leader_, kv::EncodeClusterCommand(kv::PutOp{.key = "k", .expires_at_ms = 1}));
   EXPECT_TRUE(leader_.Submit(0).has_value());
+  for (const uint64_t after_ms : {0, 1}) {
+    const kv::InsertOp task{.table = "q", .value = "1", .is_task = true, .after_ms = after_ms};
+    Add(&leader_, kv::EncodeClusterCommand(kv::TxnOp{.success = {task}}));
+    EXPECT_EQ(leader_.Submit(0).has_value(), after_ms == 0);
+  }
 }
 
 TEST_F(ProposalRouterTest, ARestoredClusterTakesNoWriteOfAClientOnOneDisk) {

@@ -98,11 +98,12 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 		a.token = c.login.token.Load()
 	}
 	pairs := t.appendTo(appendToken(make([]string, 0, 14), a.token))
+	expected := anyCluster
 	// Discovery must learn the id of whichever cluster answers.
 	if m != methodAuthStatus && m != methodStatus && m != methodMembers {
-		pairs = c.pool.appendClusterID(pairs, to)
+		expected = c.pool.expectCluster(to)
 	}
-	ctx = metadata.AppendToOutgoingContext(ctx, pairs...)
+	outgoing := metadata.AppendToOutgoingContext(ctx, expected.appendTo(pairs)...)
 	if wait := m.waitAfter(time.Now()); wait > 0 {
 		request = fields(slices.Clip(request)).withInt(fieldClaimWait, roundUp(wait, time.Millisecond))
 	}
@@ -118,8 +119,11 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 		conn = to.probeConn
 	}
 	sentAt := time.Now()
-	a.err = conn.Invoke(ctx, m.path, request, &a.reply, grpc.Peer(&server))
+	a.err = conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
 	now := time.Now()
+	if c.isForeign(ctx, a, expected) {
+		a.err = errForeignAnswer
+	}
 	a.outcome, a.took = outcomeOf(a.err, server.Addr != nil), now.Sub(sentAt)
 	if a.err == nil {
 		c.hedging.onReply(m, sentAt, now)

@@ -3,7 +3,6 @@ package keel
 import (
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -115,15 +114,15 @@ func (p *pool) identify(m *member, header *pb.ResponseHeader) bool {
 	return m.isVerified
 }
 
-// appendClusterID adds the metadata that makes a member of another cluster refuse a call. A seed gets
-// none, because a restored cluster may take over its address.
-func (p *pool) appendClusterID(pairs []string, to *member) []string {
-	if to.isSeed {
-		return pairs
+// expectCluster returns the cluster that must answer. Any may at a seed, because a restored cluster may
+// take over its address.
+func (p *pool) expectCluster(at *member) expectedCluster {
+	if at.isSeed {
+		return anyCluster
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append(pairs, "keel-cluster-id", strconv.FormatUint(p.clusterID, 10))
+	return expectedCluster(p.clusterID)
 }
 
 func (p *pool) isSilent(m *member) bool {

@@ -243,6 +243,9 @@ func (w *Watcher) receive() error {
 	if err := w.stream.grpc.RecvMsg(&response); err != nil {
 		return w.onFailure(err)
 	}
+	if !w.stream.expected.allows(response.Header.GetClusterId()) {
+		return w.onFailure(errForeignAnswer)
+	}
 	w.client.pool.onStreamMessage(w.stream.member)
 	if err := w.home.checkWatch(response.Header); err != nil {
 		return err

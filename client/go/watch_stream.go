@@ -21,6 +21,7 @@ type watchStream struct {
 	client   *Client
 	member   *member
 	token    *string
+	expected expectedCluster
 	ctx      context.Context
 	cancel   context.CancelFunc
 	openedAt time.Time
@@ -29,9 +30,9 @@ type watchStream struct {
 }
 
 func (c *Client) newWatchStream(ctx context.Context, at *member) *watchStream {
-	s := &watchStream{client: c, member: at, token: c.login.token.Load(), openedAt: time.Now()}
+	s := &watchStream{client: c, member: at, token: c.login.token.Load(), expected: c.pool.expectCluster(at), openedAt: time.Now()}
 	// With hasleader, a member without a leader ends the stream, so the watch moves to another one.
-	pairs := c.pool.appendClusterID(appendToken([]string{"hasleader", "true"}, s.token), at)
+	pairs := s.expected.appendTo(appendToken([]string{"hasleader", "true"}, s.token))
 	s.ctx, s.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, pairs...))
 	return s
 }

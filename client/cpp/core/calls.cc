@@ -99,7 +99,6 @@ void Dispatcher::TryCall(Call* call) {
 void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint64_t now_us) {
   ++call->attempts;
   net::CallOptions options{.path = std::string(call->spec.path), .metadata = Credentials()};
-  member_discovery_.AddClusterId(call->spec.route, *endpoint, &options.metadata);
   for (const auto& [name, value] : call->spec.metadata) options.metadata.Add({name, value});
   if (call->once.sequence != 0) {
     AddNumber(&options.metadata, "keel-session", call->once.session);
@@ -123,8 +122,8 @@ void Dispatcher::StartAttempt(Call* call, EndpointPool::Endpoint* endpoint, uint
                   .endpoint = endpoint,
                   .sent_us = now_us,
                   .queued_bytes = endpoint->upload_bytes};
-  attempt.id =
-      channel->Start(std::move(options), std::make_unique<AttemptObserver>(this, *call, attempt));
+  attempt.id = member_discovery_.StartCall(call->spec.route, endpoint, std::move(options),
+                                           std::make_unique<AttemptObserver>(this, *call, attempt));
   call->running.push_back(attempt);
   // A channel always accepts the first message. If the call has already ended, OnDone() reports
   // that.

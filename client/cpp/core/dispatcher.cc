@@ -263,10 +263,10 @@ Stream Dispatcher::OpenStream(const std::string& path, const Route& route,
     return {};
   }
   net::CallOptions call{.path = path, .metadata = Credentials()};
-  member_discovery_.AddClusterId(route, *stream.endpoint, &call.metadata);
   for (const auto& [name, value] : metadata) call.metadata.Add({name, value});
   stream.channel = pool_.ChannelOf(stream.endpoint);
-  stream.call = stream.channel->Start(std::move(call), std::move(observer));
+  stream.call =
+      member_discovery_.StartCall(route, stream.endpoint, std::move(call), std::move(observer));
   return stream;
 }
 

@@ -8,6 +8,7 @@
 #include "api/etcdserverpb/auth.pb.h"
 #include "api/etcdserverpb/cluster.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "client/cpp/core/cluster_check.h"
 #include "client/cpp/core/outcome.h"
 
 namespace keel::client {
@@ -46,10 +47,15 @@ void MemberDiscovery::PickFirst() {
   if (running_ == 0) RefreshSoon();
 }
 
-void MemberDiscovery::AddClusterId(const Route& route, const EndpointPool::Endpoint& to,
-                                   net::Metadata* metadata) const {
-  if (to.seed || route.kind == Route::Kind::kEndpoint) return;
-  metadata->Add({"keel-cluster-id", std::to_string(cluster_id_)});
+net::ClientCallId MemberDiscovery::StartCall(const Route& route, EndpointPool::Endpoint* to,
+                                             net::CallOptions options,
+                                             std::unique_ptr<net::CallObserver> observer) const {
+  net::Channel* const channel = environment_.pool->ChannelOf(to);
+  if (to->seed || route.kind == Route::Kind::kEndpoint) {
+    return channel->Start(std::move(options), std::move(observer));
+  }
+  return StartInCluster(channel, cluster_id_, &environment_.credentials, std::move(options),
+                        std::move(observer));
 }
 
 // The calls that wait for a member have no timers, so both rounds must fit into their timeout.

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "base/clock.h"
@@ -46,10 +47,11 @@ class MemberDiscovery {
   void RefreshSoon();
   // Calls `on_picked` as soon as a member is picked, or when none has replied.
   void PickFirst();
-  // Makes a member of another cluster refuse the call. An address that the program has named gets
-  // no id, because a restored cluster may take it over.
-  void AddClusterId(const Route& route, const EndpointPool::Endpoint& to,
-                    net::Metadata* metadata) const;
+  // Starts a call that no other cluster may answer, unless the program has named the address: a
+  // restored cluster may take that over.
+  [[nodiscard]] net::ClientCallId StartCall(const Route& route, EndpointPool::Endpoint* to,
+                                            net::CallOptions options,
+                                            std::unique_ptr<net::CallObserver> observer) const;
 
  private:
   static constexpr uint64_t kAnswerTimeoutUs = 1'000'000;

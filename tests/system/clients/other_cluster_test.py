@@ -1,6 +1,7 @@
 """Gives the advertised address of a member to another cluster, in a way that breaks no connection of the client."""
 
 import concurrent.futures
+import contextlib
 import re
 
 import grpc
@@ -10,8 +11,9 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, Cluster
 from tests.support.ports import free_ports
 from tests.support.proxy import Proxy
+from tests.support.settings import program_path
 from tests.system.clients.direct import Gateway
-from tests.system.clients.drivers import REPLY_TIMEOUT_S
+from tests.system.clients.drivers import REPLY_TIMEOUT_S, CallError, fails
 
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
 
@@ -57,8 +59,8 @@ pytestmark = pytest.mark.cluster(make=BalancedCluster, nodes=2, extra=[STEADY_LE
 
 
 @pytest.fixture
-def stranger(keeld):
-    with Cluster(keeld, nodes=1) as other:
+def stranger(request):
+    with Cluster(program_path(request.param), nodes=1) as other:
         yield other.members[0]
 
 
@@ -78,6 +80,7 @@ def await_use(client, leader):
     wait_for("the client writes to the leader", is_used, REPLY_TIMEOUT_S)
 
 
+@pytest.mark.parametrize("stranger", ["keeld"], indirect=True)
 def test_a_write_does_not_reach_another_cluster_at_an_advertised_address(cluster, stranger, drivers):
     leader, seed = cluster.leader(), cluster.follower()
     for driver in drivers:
@@ -91,6 +94,50 @@ def test_a_write_does_not_reach_another_cluster_at_an_advertised_address(cluster
     assert len(Gateway(seed.endpoint).list("app/")) == len(drivers)
 
 
+@pytest.mark.parametrize("stranger", ["etcd"], indirect=True)
+@pytest.mark.parametrize("answer", ["a reply", "lease not found", "unimplemented"])
+def test_no_answer_of_etcd_at_an_advertised_address_reaches_the_program(cluster, stranger, drivers, answer):
+    leader, seed = cluster.leader(), cluster.follower()
+    gateway = Gateway(seed.endpoint)
+    gateway.put("owner", "keel")
+    Gateway(stranger.endpoint).put("owner", "etcd")
+    lease = int(gateway.post("lease/grant", TTL=3600)["ID"])
+    for driver in drivers:
+        key = f"app/{driver.name}"
+        with driver.open(cluster.balancers[seed].endpoint) as client:
+            await_use(client, leader)
+            cluster.balancers[leader].target = stranger
+            if answer == "a reply":
+                reply = client.txn(then=[{"op": "get", "key": "owner"}, {"op": "put", "key": key, "value": "1"}])
+                assert reply["results"][0]["value"] == "keel", driver.name
+            elif answer == "lease not found":
+                client.put(key=key, value="1", lease=lease)
+            else:
+                client.add(key=key, delta=1)
+            assert gateway.read(key) == b"1", driver.name
+            cluster.balancers[leader].target = leader
+            await_use(client, leader)
+            with fails("lease_not_found"):  # The same error of its own cluster still counts.
+                client.put(key=key, value="2", lease=lease ^ 1)
+
+
+@pytest.mark.cluster(make=lambda _, nodes, extra: BalancedCluster(program_path("etcd"), nodes=nodes))
+@pytest.mark.parametrize("stranger", ["etcd"], indirect=True)
+def test_a_write_without_a_session_is_not_repeated_after_a_restored_etcd_has_executed_it(cluster, stranger, drivers):
+    leader, seed = cluster.leader(), cluster.follower()
+    for driver in drivers:
+        with driver.open(cluster.balancers[seed].endpoint) as client:
+            await_use(client, leader)
+            for balancer in cluster.balancers.values():
+                balancer.target = stranger
+            with contextlib.suppress(CallError):  # It succeeds if the client has already noticed the new cluster.
+                client.put(key=driver.name, value="v")
+            assert int(Gateway(stranger.endpoint).find(driver.name)["version"]) == 1, driver.name
+            for member, balancer in cluster.balancers.items():
+                balancer.target = member
+
+
+@pytest.mark.parametrize("stranger", ["keeld", "etcd"], indirect=True)
 def test_a_watch_does_not_resume_in_another_cluster_at_an_advertised_address(cluster, stranger, drivers):
     def is_at_seed():
         if leader.metric(WATCHERS):

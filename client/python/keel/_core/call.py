@@ -10,7 +10,7 @@ from typing import Any, Callable
 
 from .._errors import KeelError, OutcomeUnknownError, UnavailableError
 from .cluster import Cluster
-from .failure import Failure, Outcome
+from .failure import FOREIGN_ANSWER, Failure, Outcome
 from .hedging import stay_s
 from .members import Member
 from .methods import AUTHENTICATE, Method
@@ -63,6 +63,7 @@ class Call:
             metadata += self.session.describe(self.sequence, self.nonce)
         connection = cluster.connector.connect(member.address)
         attempt = Attempt(connection, self.method.path, self.request, metadata)
+        attempt.cluster_id = cluster.members.expect_cluster(member)
         if self.session is None:
             attempt.is_repeatable = self.is_repeatable
         return attempt
@@ -180,6 +181,9 @@ class Retrier:
     async def _handle_failure(self, attempt: Attempt) -> None:
         failure, member = attempt.failure, self._running.pop(attempt)
         assert failure is not None
+        needs_confirmation = attempt.cluster_id and failure.needs_confirmation
+        if needs_confirmation and not await self._cluster.discovery.confirm(member):
+            failure = FOREIGN_ANSWER
         outcome = failure.outcome
         self._failed_at, self._last_failure = member, f"{member.address}: {failure}"
         self._cluster.note_failure(member, attempt.connection, failure)

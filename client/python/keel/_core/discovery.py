@@ -93,6 +93,14 @@ class Discovery:
         for member in self._members.all:
             self._query_soon(member)
 
+    async def confirm(self, member: Member) -> bool:
+        """Returns whether the address still answers from the client's cluster."""
+        reply = await self._sender.query(
+            member, MEMBER_LIST, pb.MemberListRequest(), _QUERY_TIMEOUT_S
+        )
+        cluster_id = 0 if isinstance(reply, Failure) else reply.header.cluster_id
+        return cluster_id == self._members.cluster_id
+
     def _query_soon(self, member: Member) -> None:
         self._again.add(member)
         if member not in self._querying:

@@ -6,6 +6,7 @@ import enum
 import re
 
 from .. import _errors as errors
+from .. import _proto as pb
 from .._keys import decode_key
 
 
@@ -47,6 +48,7 @@ _OUTCOME_BY_BEGINNING = {
 }
 _UNKNOWN_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "UNKNOWN", "INTERNAL")
 _ENTRY_CODES = ("PERMISSION_DENIED", "UNAUTHENTICATED", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED")
+_ABOUT_STATE = ("etcdserver: mvcc: required revision", "etcdserver: requested lease not found")
 
 _TOO_LARGE = ": write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"
 _TOO_MANY = ": split the transaction, or raise the server's --max-txn-ops (128 by default)"
@@ -106,6 +108,11 @@ class Failure:
         return self.code in _ENTRY_CODES
 
     @property
+    def needs_confirmation(self) -> bool:
+        """An error has no header. These are rare, and would mislead if they were foreign."""
+        return self.code == "UNIMPLEMENTED" or self.message.startswith(_ABOUT_STATE)
+
+    @property
     def is_ambiguous(self) -> bool:
         """Whether this may be a lasting error of the server as well as a broken connection."""
         return self.code in ("UNKNOWN", "INTERNAL") and not self.message.startswith(
@@ -131,3 +138,15 @@ class Failure:
 
     def __str__(self) -> str:
         return self.message or self.code
+
+
+# The outcome is unknown, because that cluster may be a restored one that the client will follow.
+FOREIGN_ANSWER = Failure("UNAVAILABLE", "another cluster may have answered at this address")
+
+
+def is_foreign(reply: bytes, cluster_id: int) -> bool:
+    """Whether a reply names another cluster. etcd ignores the id in a call. The id 0 allows any."""
+    # The replies of etcd begin with their header, whose length takes one byte.
+    if not cluster_id or not reply.startswith(b"\n"):
+        return False
+    return pb.ResponseHeader.FromString(reply[2 : 2 + reply[1]]).cluster_id not in (0, cluster_id)

@@ -97,9 +97,12 @@ class Members:
         # A member may advertise an address, such as localhost, that leads to another cluster here.
         return member.is_seed or member.cluster_id == self.cluster_id != 0
 
+    def expect_cluster(self, at: Member) -> int:
+        """Returns the cluster that must answer, or 0: a restored one may take over a seed."""
+        return 0 if at.is_seed else self.cluster_id
+
     def describe_cluster(self, to: Member) -> tuple[tuple[str, str], ...]:
-        """Returns the metadata that makes a member of another cluster refuse a call."""
-        # A restored cluster may take over the address of a seed.
+        """Returns the metadata that makes a member of another Keel cluster refuse a call."""
         return () if to.is_seed else (("keel-cluster-id", str(self.cluster_id)),)
 
     def voters(self) -> list[Member]:

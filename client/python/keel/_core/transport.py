@@ -22,7 +22,7 @@ import grpc  # type: ignore[import-untyped, unused-ignore]
 
 from .._settings import Address
 from . import fork
-from .failure import Failure, Outcome
+from .failure import FOREIGN_ANSWER, Failure, Outcome, is_foreign
 from .tls import TlsFiles
 
 Metadata = Sequence[tuple[str, str]]
@@ -251,6 +251,7 @@ class Attempt:
         self.reply = b""
         self.failure: Failure | None = None
         self.is_repeatable = True
+        self.cluster_id = 0  # the only cluster whose reply counts; 0: any
         self._future: Any = None
         self._reason: Failure | None = None
         self.sent_at = time.monotonic()
@@ -271,8 +272,7 @@ class Attempt:
             self._borrowed.append(channel)
             if self._reason is not None:
                 raise ValueError("cancelled")
-            self.reply = channel[self._path](self._request, None, self.metadata or None)
-            self.connection.is_established = True
+            self._accept(channel[self._path](self._request, None, self.metadata or None))
         except grpc.RpcError as error:
             self.failure = self._reason or _to_failure(error)
         except ValueError:
@@ -293,8 +293,7 @@ class Attempt:
             if future is None:
                 self.failure = _CLOSED
             elif future.code() == grpc.StatusCode.OK:
-                self.reply = future.result() or b""
-                self.connection.is_established = True
+                self._accept(future.result())
             else:
                 self.failure = self._reason or _to_failure(future)
             self._future = None
@@ -317,6 +316,12 @@ class Attempt:
         if future is not None:
             future.cancel()
         self._hand_over(self.connection.abort)
+
+    def _accept(self, reply: bytes | None) -> None:
+        self.connection.is_established = True
+        self.reply = reply or b""
+        if is_foreign(self.reply, self.cluster_id):
+            self.failure = FOREIGN_ANSWER
 
     def _hand_over(self, receiver: Callable[[_Channel], object]) -> None:
         try:

@@ -13,7 +13,7 @@ from typing import Callable
 from .. import _proto as pb
 from .._errors import CompactedError, KeelError, PermissionDeniedError
 from .cluster import Cluster
-from .failure import Failure, Outcome
+from .failure import FOREIGN_ANSWER, Failure, Outcome, is_foreign
 from .hedging import stay_s
 from .home_cluster import HomeCluster
 from .login import is_unchecked_login
@@ -191,7 +191,7 @@ class WatchStream:
         connection = cluster.connector.connect(member.address)
         self._ended = Signal()
         self._progress_requests = self._progress_replies = 0
-        receive = functools.partial(self._receive, member)
+        receive = functools.partial(self._receive, member, cluster.members.expect_cluster(member))
         stream = Stream(connection, WATCH, metadata, cluster.thread.post, receive, self._end)
         self._stream = stream
         for subscription in self._subscriptions:
@@ -233,7 +233,9 @@ class WatchStream:
 
     # ---- messages from the server ----
 
-    def _receive(self, member: Member, message: bytes) -> None:
+    def _receive(self, member: Member, cluster_id: int, message: bytes) -> None:
+        if is_foreign(message, cluster_id):
+            return self._end(FOREIGN_ANSWER)
         now = time.monotonic()
         member.note_data(now - _BACKLOG_S, now)
         reply = pb.WatchResponse.FromString(message)

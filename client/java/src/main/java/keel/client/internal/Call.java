@@ -47,8 +47,11 @@ final class Call implements Dispatcher.Task {
     // Its member is silent, and another attempt has taken over.
     boolean isReplaced;
 
-    Attempt(Member member) {
-      exchange = new Exchange(member, ended -> onAttemptEnd(this));
+    Attempt(Member member, long clusterId) {
+      exchange =
+          new Exchange(
+              member,
+              ended -> dispatcher.discovery.checkCluster(ended, clusterId, () -> onAttemptEnd(this)));
     }
   }
 
@@ -144,14 +147,14 @@ final class Call implements Dispatcher.Task {
   private void send(Member member) {
     Metadata metadata =
         request.kind() == Request.Kind.LOGIN ? new Metadata() : dispatcher.login.newMetadata();
-    dispatcher.discovery.addClusterId(member, metadata);
+    long clusterId = dispatcher.discovery.addClusterId(member, metadata);
     if (ticket != null) {
       ticket.addTo(metadata);
     }
     if (traceparent != null) {
       metadata.put(TRACEPARENT, traceparent);
     }
-    var attempt = new Attempt(member);
+    var attempt = new Attempt(member, clusterId);
     running.add(attempt);
     // The dispatcher's tick ends the attempt, which is cheaper than a timer for each one.
     attempt.exchange.start(request.rpc(), request.bytesAt(Time.nowUs() - startedUs), metadata, 0);
@@ -193,7 +196,9 @@ final class Call implements Dispatcher.Task {
   }
 
   private void onAttemptEnd(Attempt attempt) {
-    running.remove(attempt);
+    if (!running.remove(attempt)) {
+      return; // The call has ended during the check of the cluster.
+    }
     Exchange exchange = attempt.exchange;
     if (exchange.status.isOk()) {
       onSuccess(exchange);

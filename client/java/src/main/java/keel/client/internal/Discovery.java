@@ -56,25 +56,61 @@ final class Discovery {
 
   /** Notices a new term in the reply to a write, because a leader may hand over without errors. */
   void onWriteReply(byte[] reply) {
+    long replyTerm = readHeader(reply).getRaftTerm();
+    if (replyTerm != writeTerm && replyTerm > term) {
+      refreshSoon();
+    }
+    writeTerm = replyTerm;
+  }
+
+  /**
+   * Makes a member of another Keel cluster refuse the call. Returns the cluster that must answer,
+   * or 0 for a seed, which a restored cluster may take over.
+   */
+  long addClusterId(Member to, Metadata metadata) {
+    if (to.isSeed) {
+      return 0;
+    }
+    metadata.put(CLUSTER_ID, Long.toUnsignedString(clusterId));
+    return clusterId;
+  }
+
+  /** Returns whether a reply names another cluster. etcd ignores the id in a call. */
+  static boolean isForeign(byte[] reply, long expectedId) {
+    long id = expectedId == 0 ? 0 : readHeader(reply).getClusterId();
+    return id != 0 && id != expectedId;
+  }
+
+  /** Rejects the answer unless it comes from the expected cluster, and then goes on. */
+  void checkCluster(Exchange exchange, long expectedId, Runnable then) {
+    if (expectedId == 0 || !Errors.needsConfirmation(exchange.status)) {
+      if (exchange.status.isOk() && isForeign(exchange.reply, expectedId)) {
+        exchange.rejectAsForeign();
+      }
+      then.run();
+      return;
+    }
+    send(
+        exchange.member,
+        Rpc.MEMBER_LIST,
+        list -> {
+          if (!list.status.isOk() || isForeign(list.reply, expectedId)) {
+            exchange.rejectAsForeign();
+          }
+          then.run();
+        });
+  }
+
+  private static ResponseHeader readHeader(byte[] reply) {
     try {
       CodedInputStream input = CodedInputStream.newInstance(reply);
       if (input.readTag() == HEADER_TAG) {
-        long replyTerm = ResponseHeader.parseFrom(input.readByteArray()).getRaftTerm();
-        if (replyTerm != writeTerm && replyTerm > term) {
-          refreshSoon();
-        }
-        writeTerm = replyTerm;
+        return ResponseHeader.parseFrom(input.readByteArray());
       }
     } catch (IOException e) {
       // The caller parses the reply too, and reports the error.
     }
-  }
-
-  /** Makes a member of another cluster refuse the call. A restored one may take over a seed. */
-  void addClusterId(Member to, Metadata metadata) {
-    if (!to.isSeed) {
-      metadata.put(CLUSTER_ID, Long.toUnsignedString(clusterId));
-    }
+    return ResponseHeader.getDefaultInstance();
   }
 
   void refreshSoon() {

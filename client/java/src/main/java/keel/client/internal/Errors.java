@@ -24,6 +24,10 @@ final class Errors {
           "etcdserver: invalid request for a table", KeelException.InvalidArgument::new,
           "etcdserver: no complete index fits the query", KeelException.InvalidArgument::new);
 
+  // The outcome is unknown, because that cluster may be a restored one that the client will follow.
+  static final Status FOREIGN_ANSWER =
+      Status.UNAVAILABLE.withDescription("another cluster may have answered at this address");
+
   private Errors() {}
 
   static String textOf(Status status) {
@@ -33,6 +37,13 @@ final class Errors {
   /** Returns whether a member has sent this error, rather than the transport or a proxy. */
   static boolean isFromMember(Status status) {
     return textOf(status).startsWith("etcdserver:");
+  }
+
+  /** An error has no header. These are rare, and would mislead if another cluster sent them. */
+  static boolean needsConfirmation(Status status) {
+    return status.getCode() == Status.Code.UNIMPLEMENTED
+        || textOf(status).startsWith("etcdserver: mvcc: required revision")
+        || textOf(status).startsWith("etcdserver: requested lease not found");
   }
 
   static boolean isUnknownHost(Status status) {

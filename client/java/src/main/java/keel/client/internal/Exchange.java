@@ -69,6 +69,12 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     onEnd.accept(this);
   }
 
+  /** Discards the answer of an exchange that has ended. */
+  void rejectAsForeign() {
+    status = Errors.FOREIGN_ANSWER;
+    member.noteResult(status);
+  }
+
   /** Returns false only if the request certainly has not left this process. */
   boolean wasSent() {
     return tracer.wasSent;

@@ -200,6 +200,7 @@ public final class WatchStream implements Dispatcher.Task {
     // The events of a revision that arrives in several messages.
     private List<Event> pieces = new ArrayList<>();
     private long progressUs = Time.nowUs();
+    private long clusterId;
     private boolean isCreated;
     private boolean isReading;
 
@@ -211,7 +212,7 @@ public final class WatchStream implements Dispatcher.Task {
     void start(byte[] create) {
       Metadata metadata = dispatcher.login.newMetadata();
       metadata.put(HAS_LEADER, "true");
-      dispatcher.discovery.addClusterId(member, metadata);
+      clusterId = dispatcher.discovery.addClusterId(member, metadata);
       call.start(this, metadata);
       call.sendMessage(create);
       readNext();
@@ -241,6 +242,10 @@ public final class WatchStream implements Dispatcher.Task {
     @Override
     public void onMessage(byte[] message) {
       if (stream != this) {
+        return;
+      }
+      if (Discovery.isForeign(message, clusterId)) {
+        onClose(Errors.FOREIGN_ANSWER, new Metadata());
         return;
       }
       isReading = false;

@@ -1,0 +1,103 @@
+#include "client/cpp/core/cluster_check.h"
+
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "api/etcdserverpb/cluster.pb.h"
+
+namespace keel::client {
+
+namespace {
+
+constexpr uint64_t kConfirmationTimeoutUs = 2'000'000;
+
+// The outcome of a write is unknown, because that cluster may be a restored one that the client
+// will follow.
+Status ForeignAnswer() { return Unavailable("another cluster may have answered at this address"); }
+
+// Returns 0 unless the reply begins with a header, as those of etcd do. Its length takes one byte.
+uint64_t ReadClusterId(std::string_view reply) {
+  if (reply.size() < 2 || reply[0] != '\n') return 0;
+  const std::string_view bytes = reply.substr(2, static_cast<uint8_t>(reply[1]));
+  etcdserverpb::ResponseHeader header;
+  const bool is_valid = header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+  return is_valid ? header.cluster_id() : 0;
+}
+
+// An error has no header. These errors are rare, and would mislead if another cluster sent them.
+bool NeedsConfirmation(const Status& status) {
+  return status.code() == Code::kUnimplemented ||
+         status.message().starts_with("etcdserver: mvcc: required revision") ||
+         status.message().starts_with("etcdserver: requested lease not found");
+}
+
+class ClusterCheck final : public net::CallObserver {
+ public:
+  ClusterCheck(net::Channel* channel, uint64_t cluster_id,
+               const std::function<net::Metadata()>* credentials, std::string_view path,
+               std::unique_ptr<net::CallObserver> inner)
+      : channel_(channel),
+        cluster_id_(cluster_id),
+        credentials_(credentials),
+        has_headers_(path.starts_with("/etcdserverpb.") || path.starts_with("/v3")),
+        inner_(std::move(inner)) {}
+
+  void set_call(net::ClientCallId call) { call_ = call; }
+
+  void OnMetadata(const net::Metadata& metadata) override { inner_->OnMetadata(metadata); }
+  void OnPartialMessage() override { inner_->OnPartialMessage(); }
+  void OnWritable() override { inner_->OnWritable(); }
+
+  net::Flow OnMessage(std::string_view message) override {
+    if (is_foreign_) return net::Flow::kMore;
+    const uint64_t id = has_headers_ ? ReadClusterId(message) : 0;
+    if (id == 0 || id == cluster_id_) return inner_->OnMessage(message);
+    is_foreign_ = true;
+    channel_->Cancel(call_);
+    return net::Flow::kMore;
+  }
+
+  void OnDone(const Status& status, const net::Metadata& trailers) override {
+    if (is_foreign_) return inner_->OnDone(ForeignAnswer(), {});
+    if (!NeedsConfirmation(status)) return inner_->OnDone(status, trailers);
+    net::CallOptions options{.path = "/etcdserverpb.Cluster/MemberList",
+                             .metadata = (*credentials_)(),
+                             .timeout_us = kConfirmationTimeoutUs};
+    net::CallUnary(channel_, std::move(options), Payload(),
+                   [inner = std::shared_ptr(std::move(inner_)), id = cluster_id_, status,
+                    trailers](const net::UnaryResult& list) {
+                     etcdserverpb::MemberListResponse reply;
+                     const bool is_confirmed =
+                         reply.ParseFromString(list.response) && reply.header().cluster_id() == id;
+                     inner->OnDone(is_confirmed ? status : ForeignAnswer(), trailers);
+                   });
+  }
+
+ private:
+  net::Channel* const channel_;
+  const uint64_t cluster_id_;
+  const std::function<net::Metadata()>* const credentials_;
+  // Only Keel serves the other methods, and their replies may begin with something else.
+  const bool has_headers_;
+  std::unique_ptr<net::CallObserver> inner_;
+  net::ClientCallId call_;
+  bool is_foreign_ = false;
+};
+
+}  // namespace
+
+net::ClientCallId StartInCluster(net::Channel* channel, uint64_t cluster_id,
+                                 const std::function<net::Metadata()>* credentials,
+                                 net::CallOptions options,
+                                 std::unique_ptr<net::CallObserver> observer) {
+  options.metadata.Add({"keel-cluster-id", std::to_string(cluster_id)});
+  auto owned = std::make_unique<ClusterCheck>(channel, cluster_id, credentials, options.path,
+                                              std::move(observer));
+  ClusterCheck* const check = owned.get();
+  const net::ClientCallId call = channel->Start(std::move(options), std::move(owned));
+  check->set_call(call);
+  return call;
+}
+
+}  // namespace keel::client

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import contextlib
 import copy
 import dataclasses
 import decimal
@@ -12,7 +13,7 @@ from typing import Any, Callable, Generic, NamedTuple, TypeVar, Union, overload
 from . import _proto as pb
 from ._codec import check_value_type, decode, decode_json, encode_json
 from ._errors import InvalidArgumentError, NotFoundError
-from ._hints import find_fields, is_model, list_options, unwrap
+from ._hints import find_codec, find_fields, find_items, is_model, is_subclass, list_options, unwrap
 from ._keys import INT64_MAX, NUMBER_DIGITS, check_integer, decode_key, encode_key, pad
 from ._number import Number, Reference
 from ._operations import to_ttl
@@ -87,6 +88,9 @@ class Table(Generic[T]):
                 for each in ([group] if isinstance(group, str) else group)
             ],
         )
+        for index in self._definition.indexes:
+            for field in index.fields:
+                _refuse_decimal(type, field)
 
     def key(self, id: Id) -> str:
         """Returns the key of a row, for calls such as `watch` and `ttl`."""
@@ -94,16 +98,36 @@ class Table(Generic[T]):
 
     def where(self, /, **equal: object) -> Query[T]:
         """Selects the rows that have these values in the first fields of an index."""
+        for field, value in equal.items():
+            _refuse_decimal(self.type, field, value)
         return Query(self, {"equal": encode_json(equal)} if equal else {})
 
 
 def _hint_of(row_type: Any, field: str) -> Any:
+    """Returns the type of the field that has this name in JSON."""
     kind, arguments = unwrap(row_type)
     if is_model(kind):
-        return getattr(kind.model_fields.get(field), "annotation", Any)
-    if hasattr(kind, "__dataclass_fields__"):
-        return find_fields(kind, arguments).get(field, Any)
+        fields = {
+            each.serialization_alias or name: each for name, each in kind.model_fields.items()
+        }
+        return getattr(fields.get(field), "annotation", Any)
+    # A table may be declared before a class that its row type names.
+    with contextlib.suppress(NameError):
+        if hasattr(kind, "__dataclass_fields__"):
+            return find_fields(kind, arguments).get(field, Any)
+        if hasattr(kind, "__required_keys__"):
+            return find_items(kind)[0].get(field, Any)
     return Any
+
+
+def _refuse_decimal(row_type: Any, field: str, *values: object) -> None:
+    for kind in (*list_options(_hint_of(row_type, field)), *map(type, values)):
+        codec = None if is_model(row_type) else find_codec(kind)
+        if is_subclass(codec.stored_as if codec else kind, decimal.Decimal):
+            raise InvalidArgumentError(
+                f"cannot index or query {field!r} as a Decimal, which is stored as a string: "
+                '"9.5" differs from "9.50" and sorts after "100"; store an integer, such as cents'
+            )
 
 
 class Query(Generic[T]):
@@ -124,12 +148,7 @@ class Query(Generic[T]):
     ) -> Query[T]:
         """Orders the rows by the next field of the index, and keeps those within the bounds."""
         bounds = {"at_least": at_least, "above": above, "at_most": at_most, "below": below}
-        has_decimal_bound = any(isinstance(each, decimal.Decimal) for each in bounds.values())
-        if has_decimal_bound or decimal.Decimal in list_options(_hint_of(self._table.type, field)):
-            raise InvalidArgumentError(
-                f"cannot order by {field!r}, because a Decimal is stored as a string, and "
-                '"9.50" sorts after "100.00": store an integer, such as cents'
-            )
+        _refuse_decimal(self._table.type, field, *bounds.values())
         texts = {name: encode_json(each) for name, each in bounds.items() if each is not None}
         return Query(self._table, {**self._fields, **texts, "order_by": field})
 

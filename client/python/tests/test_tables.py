@@ -8,11 +8,12 @@ import sys
 import threading
 import time
 import uuid
-from typing import Optional, Union
+from typing import Optional, TypedDict, Union
 
 import pytest
 
 import keel
+from keel._hints import Codec
 from tests.support.adaptive_timeout import wait_for
 
 BIG = 2**63 - 1
@@ -86,12 +87,44 @@ def test_each_refusal_has_its_error(client, orders, in_transact):
     assert len(client.query(orders)) == 1
 
 
-def test_decimals_have_no_order_because_they_are_strings():
-    priced = dataclasses.make_dataclass("Priced", [("total", Optional[decimal.Decimal])])
-    with pytest.raises(keel.InvalidArgumentError, match="cents"):
-        keel.Table("a", priced).where().order_by("total")
+@dataclasses.dataclass
+class Priced:
+    user: str
+    total: Optional[decimal.Decimal]
+
+
+class PricedDict(TypedDict):
+    user: str
+    total: decimal.Decimal
+
+
+@pytest.mark.parametrize("kind", [Priced, type("Child", (Priced,), {}), PricedDict])
+def test_no_index_or_query_uses_a_decimal_field(kind):
+    table = keel.Table("a", kind, indexes=["user"])
+    for use in (
+        lambda: keel.Table("a", kind, indexes=[("user", "total")]),
+        lambda: keel.Table("a", kind, unique=["total"]),
+        lambda: table.where(total="20"),
+        lambda: table.where().order_by("total"),
+    ):
+        with pytest.raises(keel.InvalidArgumentError, match=r"'total'.*cents"):
+            use()
+
+
+def test_no_query_has_a_decimal_value():
     with pytest.raises(keel.InvalidArgumentError, match="cents"):
         keel.Table("a").where().order_by("total", at_least=decimal.Decimal(20))
+    with pytest.raises(keel.InvalidArgumentError, match="cents"):
+        keel.Table("a").where(total=decimal.Decimal(20))
+
+
+def test_an_index_may_use_a_decimal_that_a_codec_stores_as_an_integer(monkeypatch):
+    monkeypatch.setattr("keel._hints.codecs", {decimal.Decimal: Codec(int, int, decimal.Decimal)})
+    keel.Table("a", Priced, indexes=["total"]).where(total=decimal.Decimal(20))
+
+
+def test_a_table_may_be_declared_before_the_types_of_its_fields():
+    keel.Table("a", dataclasses.make_dataclass("Early", [("user", "Later")]), indexes=["user"])
 
 
 def test_creating_waits_for_the_indexes_and_reports_duplicates(client):

@@ -160,3 +160,13 @@ def test_a_model_reads_and_writes_the_record_of_the_other_languages():
     record = decode(b"k", stored.replace(b"[]", b"null"), Record)
     assert (record.bytes, record.duration.total_seconds()) == (b"\xff\0\xfe", 90.5)
     assert json.loads(encode(record)) == json.loads(stored)
+
+
+def test_an_index_knows_a_decimal_by_its_stored_name():
+    class Priced(pydantic.BaseModel):
+        total: Annotated[decimal.Decimal, pydantic.Field(alias="grandTotal")]
+        cents: Annotated[int, pydantic.Field(alias="total")]
+
+    keel.Table("a", Priced, indexes=["total"])
+    with pytest.raises(keel.InvalidArgumentError, match="cents"):
+        keel.Table("a", Priced, indexes=["grandTotal"])

@@ -6,6 +6,7 @@ import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.JsonSerializer;
@@ -26,6 +27,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Collection;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.Map;
 import java.util.Set;
@@ -64,6 +66,21 @@ record JsonCodec(ObjectMapper mapper, boolean readsBack) implements Codec {
                   type -> type.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail))
               .build(),
           true);
+
+  /** Returns the names in JSON of the fields that the default stores as decimals. */
+  static Set<String> findDecimalFields(Class<?> type) {
+    ObjectMapper mapper = ((JsonCodec) DEFAULT).mapper;
+    var description = mapper.getSerializationConfig().introspect(mapper.constructType(type));
+    Set<String> names = new HashSet<>();
+    for (var property : description.findProperties()) {
+      JavaType declared = property.getPrimaryType();
+      JavaType held = declared.isReferenceType() ? declared.getReferencedType() : declared;
+      if (held.isTypeOrSubTypeOf(BigDecimal.class)) {
+        names.add(property.getName());
+      }
+    }
+    return names;
+  }
 
   @Override
   public byte[] encode(Object value) throws IOException {

@@ -7,6 +7,7 @@ import java.util.Base64;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.BiConsumer;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.QueryRequest;
@@ -20,10 +21,6 @@ import keel.client.internal.api.QueryRequest;
  * }</pre>
  */
 public final class Query {
-  private static final String DECIMALS_HAVE_NO_ORDER =
-      "cannot order by a BigDecimal, because it is stored as a string, and \"9.50\" sorts after"
-          + " \"100.00\": store an integer, such as cents";
-
   private final Map<String, Object> equal;
   // Only a client can encode values, so the request is made when the query is sent.
   private final List<BiConsumer<QueryRequest.Builder, Values>> options;
@@ -92,21 +89,26 @@ public final class Query {
 
   QueryRequest encode(Table<?> table, Values values) {
     QueryRequest.Builder request = QueryRequest.newBuilder().setTable(table.name());
+    equal.keySet().forEach(table::refuseDecimalField);
+    equal.values().forEach(Query::refuseDecimal);
     if (!equal.isEmpty()) {
       request.setEqual(values.toJson(equal, null).text());
     }
     options.forEach(option -> option.accept(request, values));
-    if (table.hasDecimal(request.getOrderBy())) {
-      throw new KeelException.InvalidArgument(DECIMALS_HAVE_NO_ORDER);
-    }
+    table.refuseDecimalField(request.getOrderBy());
     return request.build();
   }
 
   private static String encodeBound(Values values, Object value) {
-    if (value instanceof BigDecimal) {
-      throw new KeelException.InvalidArgument(DECIMALS_HAVE_NO_ORDER);
-    }
+    refuseDecimal(value);
     return values.toJson(value, null).text();
+  }
+
+  private static void refuseDecimal(Object value) {
+    if ((value instanceof Optional<?> optional ? optional.orElse(null) : value)
+        instanceof BigDecimal) {
+      throw Table.decimalError("a value");
+    }
   }
 
   static String showCursor(ByteString cursor) {

@@ -1,12 +1,11 @@
 package keel.client;
 
 import com.google.protobuf.ByteString;
-import java.math.BigDecimal;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.CreateTableRequest;
 import keel.client.internal.api.Index;
@@ -31,10 +30,12 @@ import keel.client.internal.api.UpdateRequest;
 public final class Table<T> {
   final CreateTableRequest definition;
   private final Class<T> type;
+  private final Set<String> decimalFields;
 
   private Table(CreateTableRequest.Builder definition, Class<T> type) {
     this.definition = definition.build();
     this.type = Objects.requireNonNull(type);
+    this.decimalFields = JsonCodec.findDecimalFields(type);
   }
 
   /** Describes a table without indexes. {@link KeelClient#createTable} creates it. */
@@ -57,9 +58,18 @@ public final class Table<T> {
     return definition.getName();
   }
 
-  boolean hasDecimal(String name) {
-    return Arrays.stream(type.getDeclaredFields())
-        .anyMatch(field -> field.getName().equals(name) && field.getType() == BigDecimal.class);
+  void refuseDecimalField(String field) {
+    if (decimalFields.contains(field)) {
+      throw decimalError("the field " + field);
+    }
+  }
+
+  static KeelException decimalError(String what) {
+    return new KeelException.InvalidArgument(
+        "cannot index or query "
+            + what
+            + " as a BigDecimal, which is stored as a string: \"9.5\" differs from \"9.50\" and"
+            + " sorts after \"100\"; store an integer, such as cents");
   }
 
   Key keyOf(Object id) {
@@ -104,6 +114,7 @@ public final class Table<T> {
   }
 
   private Table<T> withIndex(boolean isUnique, String[] fields) {
+    List.of(fields).forEach(this::refuseDecimalField);
     Index.Builder index = Index.newBuilder().addAllFields(List.of(fields)).setUnique(isUnique);
     return new Table<>(definition.toBuilder().addIndexes(index), type);
   }

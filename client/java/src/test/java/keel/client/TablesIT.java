@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.math.BigDecimal;
@@ -26,6 +27,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests tables and queues against a real member. */
@@ -91,15 +93,35 @@ class TablesIT {
 
   record Priced(BigDecimal total) {}
 
+  record MaybePriced(Optional<BigDecimal> total) {}
+
+  record Renamed(@JsonProperty("total") BigDecimal sum) {}
+
+  static class Parent {
+    public BigDecimal total;
+  }
+
+  static class Child extends Parent {}
+
   @Test
-  void decimalsHaveNoOrderBecauseTheyAreStrings() {
-    Table<Priced> priced = Table.of("priced", Priced.class).withIndex("total");
-    keel.createTable(priced);
+  void noIndexOrQueryUsesADecimal() {
+    Table<JsonNode> untyped = Table.of("priced", JsonNode.class).withIndex("total");
+    keel.createTable(untyped);
     Query ordered = Query.all().orderBy("total");
-    assertThrows(KeelException.InvalidArgument.class, () -> keel.query(priced, ordered));
-    assertThrows(
-        KeelException.InvalidArgument.class,
-        () -> keel.query(Table.of("priced", JsonNode.class), ordered.atLeast(BigDecimal.TEN)));
+    for (Class<?> type : List.of(Priced.class, MaybePriced.class, Renamed.class, Child.class)) {
+      Table<?> table = Table.of("priced", type).withIndex("user");
+      assertWantsCents(() -> table.withIndex("user", "total"));
+      assertWantsCents(() -> table.withUniqueIndex("total"));
+      assertWantsCents(() -> keel.query(table, ordered));
+      assertWantsCents(() -> keel.query(table, Query.where("total", "20")));
+    }
+    assertWantsCents(() -> keel.query(untyped, ordered.atLeast(BigDecimal.TEN)));
+    assertWantsCents(() -> keel.query(untyped, Query.where("total", BigDecimal.TEN)));
+  }
+
+  private static void assertWantsCents(Executable use) {
+    assertTrue(
+        assertThrows(KeelException.InvalidArgument.class, use).getMessage().contains("cents"));
   }
 
   @Test

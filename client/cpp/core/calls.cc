@@ -329,7 +329,8 @@ void Dispatcher::NoteEnd(Call* call, const Attempt& attempt, const Status& statu
 void Dispatcher::OnUnknown(Call* call, const Status& status) {
   const bool out_of_time = call->deadline_us != 0 && NowUs() >= call->deadline_us;
   if (out_of_time) {
-    call->last_failure = status;
+    // An earlier failure says more than the deadline that has cut off the last attempt.
+    if (call->last_failure.ok()) call->last_failure = status;
     return GiveUp(call);
   }
   if (status.code() == Code::kDeadlineExceeded && ++call->attempt_timeouts == 1) {

@@ -7,9 +7,11 @@ import contextlib
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
+from tests.support.settings import program_path
 from tests.system.clients.abilities import LONG_TTL_S, step
 from tests.system.clients.direct import LossyCluster
 from tests.system.clients.drivers import (
+    CallError,
     await_reply,
     fails,
     for_each,
@@ -53,6 +55,22 @@ def test_a_timeout_says_whether_something_may_be_written(cluster, drivers):
         assert cluster.gateway.read(driver.name) == b"1"
 
     with open_clients(cluster, drivers, timeout_ms=6000) as clients, cluster.losing_replies():
+        for_each(drivers, time_out)
+
+
+def test_a_timeout_says_why_the_members_have_refused_the_call(cluster, drivers):
+    def time_out(driver):
+        lease = clients[driver].begin("lease", ttl_s=LONG_TTL_S)
+        while not lease.future.done():  # The success of other calls must not hide the reason.
+            with contextlib.suppress(CallError):
+                clients[driver].read("warm")
+        with fails("unavailable", "outcome_unknown", saying="too many leases"):
+            lease.await_reply()
+
+    assert cluster.run_client(program_path("keelctl"), "settings", "set", "max-leases", "2").returncode == 0
+    for _ in range(2):
+        cluster.gateway.post("lease/grant", TTL=LONG_TTL_S)
+    with open_clients(cluster, drivers, timeout_ms=6000) as clients:
         for_each(drivers, time_out)
 
 

@@ -51,7 +51,8 @@ final class Call implements Dispatcher.Task {
       exchange =
           new Exchange(
               member,
-              ended -> dispatcher.discovery.checkCluster(ended, clusterId, () -> onAttemptEnd(this)));
+              ended ->
+                  dispatcher.discovery.checkCluster(ended, clusterId, () -> onAttemptEnd(this)));
     }
   }
 
@@ -270,7 +271,10 @@ final class Call implements Dispatcher.Task {
       case REFUSED_AT_ENTRY, REPLY_LOST ->
           fail(Errors.toException(status, request.rpc(), exchange.member));
       case UNSENT -> retry(true);
-      case NOT_DONE -> retry(false);
+      case NOT_DONE -> {
+        patience.noteRefusal(status);
+        retry(false);
+      }
       case SESSION_FULL -> onSessionFull();
       case SESSION_GONE -> onSessionGone(status);
       case UNKNOWN -> onUnknown(exchange);

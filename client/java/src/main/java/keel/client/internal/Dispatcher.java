@@ -78,16 +78,22 @@ public final class Dispatcher {
     private final long limitUs;
     private final long startedUs = Time.nowUs();
     private int ticks;
+    // A member forgets its failure when it answers another request.
+    private String lastRefusal = "";
 
     Patience(long limitUs) {
       this.limitUs = limitUs;
+    }
+
+    void noteRefusal(Status status) {
+      lastRefusal = " (the last refusal: " + Errors.textOf(status) + ")";
     }
 
     /** Returns the error of a request that should give up, or null. Call it once per tick. */
     KeelException check(long nowUs) {
       if (nowUs >= startedUs + limitUs) {
         KeelException error =
-            members.toError("no reply within " + limitUs / 1000 + " ms", startedUs);
+            members.toError("no reply within " + limitUs / 1000 + " ms" + lastRefusal, startedUs);
         error.initCause(new TimeoutException());
         return error;
       }

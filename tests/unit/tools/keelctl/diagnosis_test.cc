@@ -218,6 +218,10 @@ TEST(Diagnosis, ReportsMembersThatCannotReachEachOther) {
   Survey survey = Healthy();
   survey.members[0] = Member(1, "etcd_network_active_peers{Remote=\"2\"} 0\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("members-apart"));
+  // A pair has one finding, even if both members report it.
+  survey.members[1] = Member(2, "etcd_network_active_peers{Remote=\"1\"} 0\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre("members-apart"));
+  survey.members[1] = Member(2);
   survey.members[0] = Member(1, "keel_peer_round_trip_seconds{To=\"2\"} 0.4\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("slow-network"));
 }

@@ -242,6 +242,7 @@ void CheckDisk(const Case& c) {
 }
 
 void CheckNetwork(const Case& c) {
+  std::set<std::set<uint64_t>> reported;
   for (const SurveyedMember& each : c.after.members) {
     if (!each.answers) continue;
     for (const auto& [peer, active] : each.metrics.ByLabel("etcd_network_active_peers", "Remote")) {
@@ -250,6 +251,7 @@ void CheckNetwork(const Case& c) {
           [&id = peer](const SurveyedMember& other) { return Hex(other.member.id()) == id; });
       // A member that is down has its own finding.
       if (active > 0 || found == c.after.members.end() || !found->answers) continue;
+      if (!reported.insert({found->member.id(), each.member.id()}).second) continue;
       c.Find({.name = "members-apart",
               .what = "member " + each.name() + " has no connection to member " + found->name() +
                       ", although both can be reached from here",

@@ -268,3 +268,14 @@ def test_a_wait_behind_data_is_explained(cluster):
 @pytest.mark.cluster(nodes=1)
 def test_a_long_dial_timeout_outlasts_a_member_that_needs_over_a_second_for_each_reply(cluster, start_proxy):
     call(cluster, "get", "k", endpoints=[start_proxy(cluster, delay_s=0.6)])
+
+
+@pytest.mark.cluster(nodes=2)
+def test_only_a_write_may_still_take_effect_after_a_timeout(cluster):
+    call(cluster, "table", "create", "orders")
+    leader = cluster.leader()
+    cluster.follower().freeze()
+    for words in (("put", "k", "v"), ("get", "k"), ("table", "query", "orders")):
+        said = cluster.run_client(KEELCTL, "--command-timeout=1s", *words, endpoints=[leader]).stderr
+        assert "no reply in time" in said
+        assert ("may still take effect" in said) == (words[0] == "put"), said

@@ -1,6 +1,7 @@
 #include "tools/keelctl/calls/calls.h"
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <thread>
 
@@ -22,6 +23,22 @@ constexpr std::chrono::milliseconds kLeaderPollInterval(100);
 
 client::Target TargetAt(const std::string& endpoint) {
   return endpoint.empty() ? client::Target::Any() : client::Target::At(endpoint);
+}
+
+bool IsRead(std::string_view path, std::string_view request) {
+  constexpr std::array kReads = {
+      method::kRange,        method::kListTables,   method::kVerifyTable, method::kLeaseTimeToLive,
+      method::kLeaseLeases,  method::kMemberList,   method::kStatus,      method::kHashKv,
+      method::kListSettings, method::kClusterToken, method::kMetrics,     method::kStandbyStatus,
+      method::kGetCa,        method::kListTokens,   method::kAuthStatus,  method::kUserGet,
+      method::kUserList,     method::kRoleGet,      method::kRoleList};
+  // An empty request lists the alarms.
+  return std::ranges::count(kReads, path) != 0 || (path == method::kAlarm && request.empty());
+}
+
+Status WithoutUnknownOutcome(const Status& status) {
+  if (!client::IsOutcomeUnknown(status)) return status;
+  return {status.code(), std::string(status.message().substr(status.message().find(": ") + 2))};
 }
 
 }  // namespace
@@ -82,7 +99,13 @@ void Calls::Start(const std::string& endpoint, std::string_view method, std::str
       .retry = limits.is_idempotent ? client::Retry::kIdempotent : client::Retry::kUnsent,
       .timeout = ToMilliseconds(limits.timeout_us.value_or(options_.command_timeout_us))};
   if (options_.exactly_once && method == method::kKeelTxn) options.retry = client::Retry::kOnce;
-  if (method == method::kDescribeRelease) options.retry = client::Retry::kRead;
+  if (limits.is_read || method == method::kDescribeRelease) options.retry = client::Retry::kRead;
+  // With Retry::kRead, these would wait for their timeout if no endpoint can be reached.
+  if (IsRead(method, request)) {
+    done = [done = std::move(done)](Result<std::string> reply) {
+      done(reply.ok() ? std::move(reply) : WithoutUnknownOutcome(reply.status()));
+    };
+  }
   // After a crash, a member describes itself only to those who know that its state may be old.
   if (method == method::kStatus || method == method::kMemberList) {
     options.metadata.emplace_back("keel-old-state", "true");
@@ -169,8 +192,7 @@ bool IsCompacted(std::string_view words) {
 }
 
 std::string DescribeFailure(const Status& status) {
-  std::string words(status.message());
-  if (client::IsOutcomeUnknown(status)) words.erase(0, words.find(": ") + 2);
+  std::string words(WithoutUnknownOutcome(status).message());
   std::replace(words.begin(), words.end(), '\n', ' ');
   if (words.starts_with("etcdserver: ") || words.starts_with("auth: ")) return words;
   // Use etcd's familiar timeout message, except for TLS errors, which a longer timeout cannot fix.

@@ -60,6 +60,8 @@ struct Limits {
   bool uninterruptible = false;
   // The request may be executed twice, so it is repeated at another member after a failure.
   bool is_idempotent = false;
+  // The request is a transaction that only reads. It is repeated too, and has no unknown outcome.
+  bool is_read = false;
 };
 
 class Calls {

@@ -161,7 +161,7 @@ Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& quer
   api::TxnRequest request;
   *request.add_success()->mutable_request_query() = query;
   const auto reply =
-      context.calls().Any<api::TxnResponse>(method::kKeelTxn, request, {.is_idempotent = true});
+      context.calls().Any<api::TxnResponse>(method::kKeelTxn, request, {.is_read = true});
   if (!reply.ok()) return reply.status();
   if (reply->responses_size() != 1) return Internal("the reply to the query is empty");
   const api::QueryResponse& found = reply->responses(0).response_query();

@@ -27,7 +27,8 @@ void Publisher::Poll() {
     done_ = true;
     if (known->memory_limit_mib == options_.self.memory_limit_mib) return PublishPriority(status);
   }
-  MemberInfo self = *known;  // only operators change the peer URLs
+  MemberInfo self = *known;
+  self.peer_urls.clear();  // only operators change them, and this member may be behind
   self.name = options_.self.name;
   self.reserved_name.clear();
   self.client_urls = options_.self.client_urls;

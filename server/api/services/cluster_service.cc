@@ -220,6 +220,7 @@ void Update(const PartsPtr& parts, const pb::MemberUpdateRequest& message, const
       return reply.Fail(StatusOf(ApiError::kPeerUrlExists));
     }
     MemberInfo info = members.InfoOf(id);
+    info.name.clear();  // keeps whatever the member reports about itself meanwhile
     info.peer_urls = {message.peerurls().begin(), message.peerurls().end()};
     Change change;
     change.members.push_back(std::move(info));

@@ -6,6 +6,19 @@
 
 namespace keel::node {
 
+namespace {
+
+// A member and an operator may each send a change that is based on an old membership.
+MemberInfo MergeChange(const MemberInfo& known, MemberInfo changed) {
+  if (changed.peer_urls.empty()) changed.peer_urls = known.peer_urls;
+  if (!changed.name.empty() || known.name.empty()) return changed;
+  MemberInfo moved = known;
+  moved.peer_urls = std::move(changed.peer_urls);
+  return moved;
+}
+
+}  // namespace
+
 // ---- names and addresses ----
 
 void MembershipManager::Update(const std::string& config_entry, Index known) {
@@ -120,7 +133,7 @@ void MembershipManager::Propose(MemberChange change, ProposalDone done) {
       return std::move(done)(
           Dropped{DropReason::kConfigRefused, raft::ConfigRefusal::kIdUsedBefore});
     }
-    membership.Set(std::move(member));
+    membership.Set(known == nullptr ? std::move(member) : MergeChange(*known, std::move(member)));
   }
   const raft::ConfigRefusal refusal =
       CheckReconfig(options_.rules, core.config(), membership, change.ops,

@@ -28,7 +28,9 @@ namespace keel::node {
 
 struct MemberChange {
   std::vector<raft::ConfigOp> ops;  // if empty, only names and addresses change
-  std::vector<MemberInfo> members;  // new or changed names and addresses
+  // New or changed names and addresses. A change without peer URLs keeps the member's own, and one
+  // without a name changes only the peer URLs of a member that has started.
+  std::vector<MemberInfo> members;
   // If true, the change is refused with kIdUsedBefore if one of `members` already has a name. A
   // new member claims its id in this way when it first reports its name.
   bool claims = false;

@@ -186,6 +186,22 @@ TEST(LeaderRequests, AFollowerForwardsAMemberChangeToTheLeader) {
   EXPECT_EQ(std::get<node::Dropped>(*again).config, raft::ConfigRefusal::kAlreadyMember);
 }
 
+TEST(LeaderRequests, AMembersReportAndAnOperatorsNewAddressDoNotUndoEachOther) {
+  SimCluster cluster({.seed = 36});
+  ASSERT_TRUE(cluster.RunUntilSettled());
+  SimMember* follower = FollowerOf(&cluster);
+  const node::MemberInfo report{.id = follower->id(), .name = "n", .memory_limit_mib = 300};
+  const node::MemberInfo move{.id = follower->id(), .peer_urls = {"http://new:1"}};
+  node::MemberInfo both = report;
+  both.peer_urls = move.peer_urls;
+  ASSERT_TRUE(Change(&cluster, follower, {.members = {report}}).has_value());
+  for (const node::MemberInfo& change : {move, report}) {
+    ASSERT_TRUE(Change(&cluster, follower, {.members = {change}}).has_value());
+    cluster.world().RunFor(500'000);
+    EXPECT_EQ(*follower->node().status().membership->Find(follower->id()), both);
+  }
+}
+
 TEST(LeaderRequests, AMemberCanBeRenamedWithoutAConfigChange) {
   SimCluster cluster({.seed = 36});
   ASSERT_TRUE(cluster.RunUntilSettled());

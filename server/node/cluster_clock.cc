@@ -12,6 +12,8 @@ namespace {
 
 constexpr uint64_t kClocksCloseMs = 500;
 constexpr uint64_t kConfirmedSlowMsMax = 2'000;
+// Monotonic clocks drift apart by less than a millisecond in this time.
+constexpr uint64_t kMsPerDriftMs = 1'000;
 constexpr uint64_t kBehindLogMsMax = 300'000;
 
 }  // namespace
@@ -109,8 +111,10 @@ uint64_t ClusterClock::LatestPossibleMs(const raft::Config& config, const ClockR
     }
   }
   // Half of the voters include a right clock. So the time is confirmed whenever all voters reply.
+  // A dispute needs a majority, or one of two voters would settle it with its own slow clock.
   std::ranges::sort(limits_ms);
-  uint64_t latest_ms = limits_ms.empty() ? UINT64_MAX : limits_ms[(limits_ms.size() - 1) / 2];
+  const size_t deciding = (limits_ms.size() - (is_disputed_ ? 0 : 1)) / 2;
+  uint64_t latest_ms = limits_ms.empty() ? UINT64_MAX : limits_ms[deciding];
   for (const auto& [peer, heard] : heard_) {
     if (!heard.report.is_confirmed || is_disputed_) continue;
     latest_ms =
@@ -133,8 +137,15 @@ ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) 
   if (!bounds.has_value() && !agreed_offset_ms_.has_value()) return by_own_clock;
 
   uint64_t agreed_ms = agreed_offset_ms_.has_value() ? own.agreed_ms : options_.log_time_ms;
+  const uint64_t drift_ms = own.monotonic_ms / kMsPerDriftMs - read_ms_ / kMsPerDriftMs;
+  read_ms_ = own.monotonic_ms;
   if (bounds.has_value()) {
-    agreed_ms = std::min(std::max(agreed_ms, bounds->earliest_ms), bounds->latest_ms);
+    uint64_t latest_ms = bounds->latest_ms;
+    // Short suspensions of the leader must add up to a dispute. So a follower whose wall clock
+    // disagrees follows a small step back only as fast as monotonic clocks may drift apart.
+    if (follows_leader && is_confirmed_ && latest_ms >= agreed_ms - kConfirmedSlowMsMax)
+      latest_ms = std::max(latest_ms, std::min(own.wall_ms, agreed_ms - drift_ms));
+    agreed_ms = std::min(std::max(agreed_ms, bounds->earliest_ms), latest_ms);
   }
   agreed_offset_ms_ = agreed_ms - own.monotonic_ms;
   if (follows_leader && from_leader->report.is_confirmed) is_disputed_ = false;

@@ -82,7 +82,9 @@ class ClusterClock {
   std::optional<uint64_t> agreed_offset_ms_;  // the agreed time minus the monotonic one
   bool is_confirmed_ = false;
   bool is_disputed_ = false;
-  uint64_t disputed_ms_ = 0;  // when the last dispute began, on the monotonic clock
+  // When the last dispute began, and when Read() last ran, on the monotonic clock.
+  uint64_t disputed_ms_ = 0;
+  uint64_t read_ms_ = 0;
 };
 
 }  // namespace keel::node

@@ -198,6 +198,24 @@ TEST_F(ClusterClockTest, AVoterThatHasFailedDuringASuspensionConfirmsNothing) {
   EXPECT_FALSE(clock_->is_confirmed());
 }
 
+TEST_F(ClusterClockTest, OneOfTwoVotersDoesNotSettleADisputeAlone) {
+  EXPECT_EQ(TimeOf({0, 0}), 0);
+  HearAgreedTime(NodeId(2), kDowntimeMs, kDowntimeMs);
+  EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2)})), 0);
+  EXPECT_FALSE(clock_->is_confirmed());
+}
+
+TEST_F(ClusterClockTest, AFollowerKeepsItsTimeOverAShortSuspensionOfTheLeaderButFollowsADrift) {
+  const raft::Config voters = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
+  EXPECT_EQ(TimeOf({0, 0, 0}), 0);
+  leader_ = NodeId(2);
+  HearAgreedTime(leader_, -1'500, -1'500);
+  EXPECT_EQ(Read(voters), 0);
+  Wait(1'500'000);
+  HearAgreedTime(leader_, -1'500, -1'500);
+  EXPECT_EQ(Read(voters), -1'500);
+}
+
 TEST_F(ClusterClockTest, AWrongWallClockAloneDoesNotDisputeTheTime) {
   EXPECT_EQ(TimeOf({0, 0, 0}), 0);
   Wait(kSilenceMs + 1);

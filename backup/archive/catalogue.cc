@@ -306,9 +306,7 @@ std::optional<kv::ChainHash> DecodeCheckpoint(const kv::ArchiveRecord& record) {
 bool Rehearsals::IsDamaged(const ObjectId& id) const { return std::ranges::count(damaged, id) > 0; }
 
 uint64_t CountUnreadable(const Catalogue& catalogue, const Rehearsals& rehearsals) {
-  const auto is_unreadable = [&](const auto& part) {
-    return part.is_lost || rehearsals.IsDamaged(part.id());
-  };
+  const auto is_unreadable = [&](const auto& part) { return rehearsals.IsUnreadable(part); };
   return static_cast<uint64_t>(std::ranges::count_if(catalogue.bases, is_unreadable) +
                                std::ranges::count_if(catalogue.runs, is_unreadable));
 }

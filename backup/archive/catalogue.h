@@ -216,6 +216,10 @@ struct Rehearsals {
   std::vector<ObjectId> damaged = {};  // the ids of the bases and runs that it could not read
 
   [[nodiscard]] bool IsDamaged(const ObjectId& id) const;
+  // Takes a base or a run.
+  [[nodiscard]] bool IsUnreadable(const auto& part) const {
+    return part.is_lost || IsDamaged(part.id());
+  }
 };
 // Returns the number of bases and runs that are lost or damaged.
 [[nodiscard]] uint64_t CountUnreadable(const Catalogue& catalogue, const Rehearsals& rehearsals);

@@ -12,20 +12,22 @@ namespace {
 
 constexpr uint64_t kDayMs = 86'400'000;
 
-void MoveStart(const Retention& retention, Catalogue* catalogue) {
+void MoveStart(const Retention& retention, const Rehearsals& rehearsals, Catalogue* catalogue) {
   for (const Base& base : catalogue->bases) {
     const bool is_old = retention.retention_ms != 0 &&
                         base.uptime_ms + retention.retention_ms <= catalogue->uptime_ms;
     // The runs after the newest base are bounded, because many of them make a base due.
     const auto first_run = std::ranges::lower_bound(catalogue->runs, catalogue->start, {},
                                                     [](const Run& run) { return run.begin.index; });
-    if ((is_old && !base.is_lost) || std::cmp_greater(catalogue->runs.end() - first_run, kRunsMax))
+    if ((is_old && !rehearsals.IsUnreadable(base)) ||
+        std::cmp_greater(catalogue->runs.end() - first_run, kRunsMax))
       catalogue->start = std::max(catalogue->start, base.at.index);
   }
 }
 
 // It counts days that have a base, and not the age, so a wrong clock cannot make it delete all.
-void KeepDailyBases(const Retention& retention, Catalogue* catalogue) {
+void KeepDailyBases(const Retention& retention, const Rehearsals& rehearsals,
+                    Catalogue* catalogue) {
   if (catalogue->RecentBases().empty()) return;
   const size_t days_max =
       retention.retention_ms == 0 ? kBasesMax / 2 : std::min(retention.daily_bases, kBasesMax / 2);
@@ -35,23 +37,29 @@ void KeepDailyBases(const Retention& retention, Catalogue* catalogue) {
   for (size_t i = catalogue->DailyBases().size(); i-- > 0;) {
     const Base& base = catalogue->bases[i];
     const uint64_t day = base.written_ms / kDayMs;
-    const bool is_too_old = days.size() + (base.is_lost ? lost_days.size() : 0) > days_max;
-    if (is_too_old || days.contains(day) || !(base.is_lost ? lost_days : days).insert(day).second)
+    const bool is_lost = rehearsals.IsUnreadable(base);
+    const bool is_too_old = days.size() + (is_lost ? lost_days.size() : 0) > days_max;
+    if (is_too_old || days.contains(day) || !(is_lost ? lost_days : days).insert(day).second)
       catalogue->bases.erase(catalogue->bases.begin() + static_cast<ptrdiff_t>(i));
   }
 }
 
 // Drops the base whose absence leaves the shortest replay. If each base follows a gap, the oldest
 // one goes.
-void DropOneBase(Catalogue* catalogue) {
+void DropOneBase(const Rehearsals& rehearsals, Catalogue* catalogue) {
+  const auto is_lost = [&](const auto& part) { return rehearsals.IsUnreadable(part); };
   std::vector<Base>& bases = catalogue->bases;
   size_t chosen = 0;
   uint64_t entries_min = UINT64_MAX;
   for (size_t i = catalogue->DailyBases().size() + 1; i + 1 < bases.size(); ++i) {
     const Stretch before = catalogue->StretchOf(bases[i - 1]);
-    const bool is_reached = !before.base->is_lost && !before.runs.empty() &&
-                            before.runs.back().end.index == bases[i].at.index &&
-                            std::ranges::none_of(before.runs, &Run::is_lost);
+    const bool is_reached =
+        !is_lost(*before.base) && !before.runs.empty() &&
+        before.runs.back().end.index == bases[i].at.index &&
+        std::ranges::none_of(before.runs, is_lost) &&
+        // A joined run would not have the id under which its damage is known.
+        std::ranges::none_of(catalogue->StretchOf(bases[i]).runs,
+                             [&](const Run& run) { return rehearsals.IsDamaged(run.id()); });
     const uint64_t entries = bases[i + 1].at.index - bases[i - 1].at.index;
     if (!is_reached || entries >= entries_min) continue;
     chosen = i;
@@ -111,11 +119,11 @@ void ForgetTimelines(const std::set<uint64_t>& had_objects, Catalogue* catalogue
 
 }  // namespace
 
-void Prune(const Retention& retention, Catalogue* catalogue) {
+void Prune(const Retention& retention, Catalogue* catalogue, const Rehearsals& rehearsals) {
   const std::set<uint64_t> had_objects = TimelinesWithObjects(*catalogue);
-  MoveStart(retention, catalogue);
-  KeepDailyBases(retention, catalogue);
-  while (catalogue->bases.size() > kBasesMax) DropOneBase(catalogue);
+  MoveStart(retention, rehearsals, catalogue);
+  KeepDailyBases(retention, rehearsals, catalogue);
+  while (catalogue->bases.size() > kBasesMax) DropOneBase(rehearsals, catalogue);
   TidyRuns(catalogue);
   ForgetTimelines(had_objects, catalogue);
 }

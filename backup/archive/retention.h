@@ -24,7 +24,7 @@ struct Retention {
 };
 
 // Also drops the runs that follow no base, except for the current timeline's last one. So it must
-// not be called while a base is being written.
-void Prune(const Retention& retention, Catalogue* catalogue);
+// not be called while a base is being written. It relies on nothing that is lost or damaged.
+void Prune(const Retention& retention, Catalogue* catalogue, const Rehearsals& rehearsals = {});
 
 }  // namespace keel::backup

@@ -338,7 +338,7 @@ std::string ArchiveRunner::List() const {
   response.set_directory(view->settings().TextOr(kv::Setting::kArchive, config_.archive));
   response.set_is_encrypted(!key_.empty());
   for (const backup::Base& base : catalogue.bases) {
-    if (base.is_lost || recorded.rehearsals.IsDamaged(base.id())) continue;
+    if (recorded.rehearsals.IsUnreadable(base)) continue;
     api::ListArchiveResponse::Base* const added = response.add_bases();
     added->set_revision(base.at.revision.value());
     added->set_time_ms(base.at.time_ms);

@@ -178,7 +178,19 @@ Status Rehearsal::Rehearse(uint64_t number, backup::Rehearsals* result) {
   const backup::Archive archive{.folder = environment_.folder,
                                 .key = environment_.key,
                                 .manifest = {.catalogue = std::move(awaited)}};
-  KEEL_RETURN_IF_ERROR(Verify(archive, number, result));
+  const Index read_before =
+      std::exchange(result->through, archive.catalogue().runs.back().end.index);
+  const auto is_due = [&](Index last) { return last > read_before || IsReadAgain(last, number); };
+  KEEL_RETURN_IF_ERROR(Verify(archive, is_due, result));
+  Status replayed = Replay(archive, live, result);
+  // A replay does not say which object is damaged. After an earlier failure, it uses only new ones.
+  if (replayed.code() == Code::kDataLoss && !result->has_failed)
+    (void)Verify(archive, [](Index) { return true; }, result);
+  return replayed;
+}
+
+Status Rehearsal::Replay(const backup::Archive& archive, const Sample& live,
+                         backup::Rehearsals* result) {
   const restore::Target target{.kind = restore::Target::Kind::kRevision, .revision = live.revision};
   KEEL_ASSIGN_OR_RETURN(const restore::RestorePlan plan,
                         restore::PlanRestore(archive, target, *environment_.clock));
@@ -204,12 +216,11 @@ Status Rehearsal::Rehearse(uint64_t number, backup::Rehearsals* result) {
 
 // Only new damage fails a rehearsal, and the new base then makes later moments independent of it.
 // Known damage is read each time, so that it is forgotten once an operator has repaired it.
-Status Rehearsal::Verify(const backup::Archive& archive, uint64_t number,
+Status Rehearsal::Verify(const backup::Archive& archive, const std::function<bool(Index)>& is_due,
                          backup::Rehearsals* result) {
   const backup::Rehearsals before = *result;
-  result->through = archive.catalogue().runs.back().end.index;
   const auto includes = [&](const backup::ObjectId& id, Index last) {
-    return last > before.through || before.IsDamaged(id) || IsReadAgain(last, number);
+    return is_due(last) || before.IsDamaged(id);
   };
   KEEL_ASSIGN_OR_RETURN(
       const backup::Verified verified,

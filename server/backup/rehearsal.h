@@ -73,7 +73,10 @@ class Rehearsal {
   // Returns DATA_LOSS if the archive does not restore the sample. Other errors prove nothing.
   // `number` counts the cluster's rehearsals.
   [[nodiscard]] Status Rehearse(uint64_t number, backup::Rehearsals* result);
-  [[nodiscard]] Status Verify(const backup::Archive& archive, uint64_t number,
+  // `is_due` chooses the bases and runs by their last entry.
+  [[nodiscard]] Status Verify(const backup::Archive& archive,
+                              const std::function<bool(Index)>& is_due, backup::Rehearsals* result);
+  [[nodiscard]] Status Replay(const backup::Archive& archive, const Sample& live,
                               backup::Rehearsals* result);
   [[nodiscard]] Result<Sample> Hash(const kv::ReadView& view);
   [[nodiscard]] Result<backup::Catalogue> AwaitArchived(Revision revision) const;

@@ -80,15 +80,17 @@ Status Archiver::Begin(const ArchiveSource::SourceStatus& status) {
   const auto folder = environment_.place == nullptr
                           ? nullptr
                           : backup::FolderOfCluster(*environment_.place, options_.cluster_id);
-  KEEL_ASSIGN_OR_RETURN(backup::Catalogue first, BeginTimeline({.id = prng_.Next() | 1,
-                                                                .cluster_id = options_.cluster_id,
-                                                                .address = options_.address,
-                                                                .place = environment_.place,
-                                                                .folder = folder.get(),
-                                                                .key = options_.key,
-                                                                .retention = options_.retention,
-                                                                .log_base = status.log_base},
-                                                               status.records->catalogue()));
+  KEEL_ASSIGN_OR_RETURN(backup::Catalogue first,
+                        BeginTimeline({.id = prng_.Next() | 1,
+                                       .cluster_id = options_.cluster_id,
+                                       .address = options_.address,
+                                       .place = environment_.place,
+                                       .folder = folder.get(),
+                                       .key = options_.key,
+                                       .retention = options_.retention,
+                                       .rehearsals = status.records->rehearsals().tail,
+                                       .log_base = status.log_base},
+                                      status.records->catalogue()));
   // Without an archive, only a move that is not noted yet needs records.
   if (folder == nullptr && first.left.empty() && first.first_serial <= first.serial()) return {};
   if (first.is_cut_off) {

@@ -228,6 +228,7 @@ void Archiver::Leadership::Record(const SourceStatus& status) {
   const uint64_t now_ms = NowMs();
   const bool is_flushed = flushing_.done && archiver_->counts_.leader.covered >= flushing_.through;
   const uint64_t rehearsals = status.records->rehearsals().serial;
+  rehearsals_ = backup::DecodeRehearsals(status.records->rehearsals().tail, draft());
   if (recorder_.manifest() != nullptr && !recorder_.is_manifest_due() &&
       (now_ms >= std::min(due_.manifest_ms, due_.idle_manifest_ms) ||
        rehearsals != rehearsals_serial_ || (is_flushed && !flushing_.has_requested_manifest))) {
@@ -235,7 +236,7 @@ void Archiver::Leadership::Record(const SourceStatus& status) {
     flushing_.has_requested_manifest = is_flushed;
     due_.manifest_ms = now_ms + options_.manifest_every_ms;
     if (now_ms >= due_.idle_manifest_ms) due_.idle_manifest_ms = UINT64_MAX;
-    if (!is_writing_base_) backup::Prune(options_.retention, recorder_.Change());
+    if (!is_writing_base_) backup::Prune(options_.retention, recorder_.Change(), rehearsals_);
     rehearsals_serial_ = rehearsals;
   } else if (recorder_.committed() == nullptr) {
     rehearsals_serial_ = rehearsals;
@@ -337,7 +338,7 @@ void Archiver::Leadership::OnBase(const backup::Base& base, const Status& status
     is_prepared_ = false;
     maintenance_.ExpectUnfinished();
   }
-  backup::Prune(options_.retention, catalogue);
+  backup::Prune(options_.retention, catalogue, rehearsals_);
 }
 
 }  // namespace keel::server

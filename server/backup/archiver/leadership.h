@@ -80,6 +80,7 @@ class Archiver::Leadership : public std::enable_shared_from_this<Leadership> {
     uint64_t manifest_ms = 0;
     uint64_t idle_manifest_ms = UINT64_MAX;
   } due_;
+  backup::Rehearsals rehearsals_;
   uint64_t rehearsals_serial_ = 0;
   struct Flushing {
     Index through;

@@ -113,7 +113,8 @@ Result<Catalogue> BeginTimeline(const NewTimeline& timeline, const kv::ArchiveRe
     if (continues) catalogue.runs.push_back(next);
     catalogue.is_cut_off = !continues && !KEEL_MUTANT(kArchiveGapNotRecorded);
   }
-  backup::Prune(timeline.retention, &catalogue);
+  backup::Prune(timeline.retention, &catalogue,
+                backup::DecodeRehearsals(timeline.rehearsals, catalogue));
   return catalogue;
 }
 

@@ -24,7 +24,8 @@ struct NewTimeline {
   backup::ObjectStore* folder = nullptr;  // the cluster's in there
   std::string key;
   backup::Retention retention;
-  Index log_base;  // the leader's log has the entries after this one
+  std::string rehearsals = {};  // their record
+  Index log_base;               // the leader's log has the entries after this one
 };
 
 // The result ends with an empty run of the new timeline if the log continues the archive. Otherwise

@@ -160,7 +160,15 @@ Status CheckPlannedObjects(RestorePlan* plan) {
   const auto base = std::ranges::find_if(
       plan->bases, [&lost](const auto* one) { return std::ranges::count(lost, one->id()) == 0; });
   if (base == plan->bases.end()) return backup::ReportMissing(plan->bases.front()->id());
+  if (archive.manifest.rehearsals.IsDamaged((*base)->id())) {
+    plan->warnings.push_back("a rehearsal has found that " + (*base)->id().Path() +
+                             " is damaged, so the restore needs an older base, or fails");
+  }
   for (const backup::Run& run : archive.catalogue().RunsAfter((*base)->at.index)) {
+    if (archive.manifest.rehearsals.IsDamaged(run.id())) {
+      plan->warnings.push_back("a rehearsal has found a damaged segment, so a moment after " +
+                               FormatTimestamp(run.begin.time_ms) + " may fail");
+    }
     const auto needed = std::ranges::find_if(lost, std::bind_front(&backup::Run::Has, &run));
     if (needed == lost.end()) continue;
     if (plan->target.kind == Target::Kind::kLatest) {

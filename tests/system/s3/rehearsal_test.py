@@ -74,8 +74,10 @@ def damage_is_found_and_healed(cluster, damaged):
     cluster.store.put(damaged, bytes(content))
     assert damaged.rpartition("/")[2] in await_log(member, "rehearsal_failed")
     wait_for("the metric shows the failure", lambda: member.metric("keel_archive_rehearsal_failed") == 1)
+    assert member.metric("keel_archive_lost") == 1, "the first failure names the object"
     wait_for("the archive knows it", lambda: "the last rehearsal FAILED" in cluster.succeeds("archive", "status", cluster.archive))
     assert "is damaged" in cluster.fails("archive", "verify", cluster.archive)
+    assert "a rehearsal has found" in cluster.keelctl("restore", cluster.archive, "--dry-run").stderr
     proxy.release()
     wait_for("a rehearsal passes with the new base", lambda: member.metric("keel_archive_rehearsal_failed") == 0, 60)
     assert cluster.restore_beside() == 20, "restored writes"

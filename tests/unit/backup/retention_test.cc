@@ -90,6 +90,11 @@ TEST_F(RetentionTest, KeepsAnOlderBaseIfTheNewerOneIsLost) {
   EXPECT_THAT(TimesOf(catalogue_.bases), ElementsAre(7, 8, 9, 10, 11));
 }
 
+TEST_F(RetentionTest, KeepsAnOlderBaseIfTheNewerOneIsDamaged) {
+  Prune({.retention_ms = kOneDayMs + 3}, &catalogue_, {.damaged = {catalogue_.bases[6].id()}});
+  EXPECT_THAT(TimesOf(catalogue_.bases), ElementsAre(7, 8, 9, 10, 11));
+}
+
 TEST_F(RetentionTest, ALostDailyBaseStaysUntilItsDaysAreOver) {
   const Retention retention{.retention_ms = kOneDayMs + 3, .daily_bases = 2};
   Prune(retention, &catalogue_);

@@ -68,7 +68,7 @@ backup::RestoreCost CostOf(const backup::Archive& archive) {
 std::string DescribeLosses(const backup::Manifest& manifest) {
   std::string text;
   const auto describe = [&](const auto& part, const std::string& name) {
-    if (part.is_lost || manifest.rehearsals.IsDamaged(part.id()))
+    if (manifest.rehearsals.IsUnreadable(part))
       text += (part.is_lost ? "  LOST: " : "  DAMAGED: ") + name + "\n";
   };
   for (const backup::Base& base : manifest.catalogue.bases)
@@ -167,7 +167,7 @@ ExitCode RunArchiveStatus(CommandContext& context) {
 }
 
 ExitCode RunArchiveVerify(CommandContext& context) {
-  const auto archive = OpenNamedArchive(context);
+  auto archive = OpenNamedArchive(context);
   if (!archive.ok()) return FailForArchive(context, archive.status());
   Progress progress(&context.terminal(), BytesOf("verified"));
   progress.SetTotal(archive->catalogue().SizeBytes());
@@ -185,6 +185,9 @@ ExitCode RunArchiveVerify(CommandContext& context) {
     for (const std::string& problem : verified->problems) words += "\n  " + problem;
     return context.Fail(ExitCode::kError, words);
   }
+  // Whatever the cluster has reported as lost or damaged is repaired by now.
+  backup::MarkLost({}, &archive->manifest.catalogue);
+  archive->manifest.rehearsals.damaged.clear();
   const bool has_gaps = !archive->catalogue().Gaps().empty();
   context.Out(address +
               (archive->has_left ? " is consistent, but outdated\n"

@@ -83,7 +83,7 @@ void CheckWindow(const SurveyedMember& leader, std::vector<Finding>* findings) {
     findings->push_back(
         {.name = "archive-lost",
          .what = "objects of the archive are missing or damaged",
-         .meaning = "some moments within the retention cannot be restored; if the newest one is "
+         .meaning = "some moments within the retention may be lost; if the newest one is "
                     "affected, the leader writes a new base",
          .advice = "`keelctl archive verify ADDRESS` names them. Put them back from a copy or from "
                    "the bucket's older versions, and find out what has harmed them"});

@@ -8,67 +8,79 @@ namespace keel::kv {
 
 namespace {
 
-// In a shape, 0 stands for any digit.
-constexpr std::string_view kTimeShape = "0000-00-00T00:00:00";
-constexpr size_t kDecimalPlaces = 9;
-
-bool HasShape(std::string_view text, std::string_view shape) {
-  return std::ranges::equal(text, shape, [](char c, char wanted) {
+// Removes a text of this shape from the front, where 0 stands for any digit.
+bool TakeShape(std::string_view shape, std::string_view* text) {
+  const auto fits = [](char c, char wanted) {
     return wanted == '0' ? c >= '0' && c <= '9' : c == wanted;
-  });
+  };
+  if (!std::ranges::equal(text->substr(0, shape.size()), shape, fits)) return false;
+  text->remove_prefix(shape.size());
+  return true;
 }
 
-int TwoDigitsAt(std::string_view text, size_t at) {
-  return (text[at] - '0') * 10 + (text[at + 1] - '0');
+// Takes a shape that ends with two digits, and returns their number.
+std::optional<int> TakeTwoDigits(std::string_view shape, std::string_view* text) {
+  const std::string_view taken = text->substr(0, shape.size());
+  if (!TakeShape(shape, text)) return std::nullopt;
+  return (taken[shape.size() - 2] - '0') * 10 + (taken.back() - '0');
 }
 
-// Takes HH:MM, whose digits were checked.
-std::optional<std::chrono::minutes> ParseHoursAndMinutes(std::string_view text) {
-  const int hours = TwoDigitsAt(text, 0);
-  const int minutes = TwoDigitsAt(text, 3);
-  if (hours > 23 || minutes > 59) return std::nullopt;
-  return std::chrono::minutes(hours * 60 + minutes);
+// Returns the minutes of Z, +02:00, +0200 or +02, or nothing if the text is none of these.
+std::optional<int> ParseZoneOffset(std::string_view text) {
+  if (text == "Z" || text == "z") return 0;
+  const bool is_west = text.starts_with('-');
+  const std::optional<int> hours = TakeTwoDigits(is_west ? "-00" : "+00", &text);
+  const int minutes = TakeTwoDigits(text.starts_with(':') ? ":00" : "00", &text).value_or(0);
+  if (!hours.has_value() || *hours > 23 || minutes > 59 || !text.empty()) return std::nullopt;
+  return (is_west ? -1 : 1) * (*hours * 60 + minutes);
 }
 
-std::optional<std::chrono::minutes> ParseZoneOffset(std::string_view text) {
-  if (text == "Z") return std::chrono::minutes(0);
-  if (!HasShape(text, "+00:00") && !HasShape(text, "-00:00")) return std::nullopt;
-  const std::optional<std::chrono::minutes> offset = ParseHoursAndMinutes(text.substr(1));
-  return offset.has_value() && text.front() == '-' ? -*offset : offset;
+// Takes a point and its digits, and returns them without the zeros at their end.
+std::string_view TakeFraction(std::string_view* text) {
+  const std::string_view fraction = text->substr(0, text->find_first_not_of("0123456789", 1));
+  if (!fraction.starts_with('.') || fraction.size() == 1) return {};
+  text->remove_prefix(fraction.size());
+  return fraction.substr(0, fraction.find_last_not_of(".0") + 1);
 }
 
 }  // namespace
 
 std::optional<std::string> ToSortableTime(std::string_view text) {
   namespace chrono = std::chrono;
-  if (!HasShape(text.substr(0, kTimeShape.size()), kTimeShape)) return std::nullopt;
-  std::string_view rest = text.substr(kTimeShape.size());
-  std::string decimals;
-  if (rest.starts_with('.')) {
-    decimals = rest.substr(1, rest.find_first_not_of("0123456789", 1) - 1);
-    if (decimals.empty() || decimals.size() > kDecimalPlaces) return std::nullopt;
-    rest.remove_prefix(1 + decimals.size());
-  }
-  decimals.resize(kDecimalPlaces, '0');
-  const chrono::year_month_day date =
-      chrono::year(TwoDigitsAt(text, 0) * 100 + TwoDigitsAt(text, 2)) / TwoDigitsAt(text, 5) /
-      TwoDigitsAt(text, 8);
-  const auto time_of_day = ParseHoursAndMinutes(text.substr(11));
-  const auto offset = ParseZoneOffset(rest);
-  if (!date.ok() || !time_of_day.has_value() || !offset.has_value()) return std::nullopt;
+  if (std::string_view rest = text; !TakeShape("0000-00-00", &rest) || rest.empty())
+    return std::nullopt;
+  const int century = *TakeTwoDigits("00", &text);
+  const int year = century * 100 + *TakeTwoDigits("00", &text);
+  const int month = *TakeTwoDigits("-00", &text);
+  const chrono::year_month_day date = chrono::year(year) / month / *TakeTwoDigits("-00", &text);
+  const bool has_t = TakeShape("T", &text) || TakeShape("t", &text);
+  if (!has_t && !TakeShape(" ", &text)) return std::nullopt;
+  const std::optional<int> hour = TakeTwoDigits("00", &text);
+  const std::optional<int> minute = TakeTwoDigits(":00", &text);
+  const std::optional<int> second = TakeTwoDigits(":00", &text);
+  const std::string_view fraction = second.has_value() ? TakeFraction(&text) : "";
+  // Without a T, only a zone tells a time from other text that begins with a date.
+  if (text.empty() ? !has_t : !minute.has_value()) return std::nullopt;
+  const std::optional<int> offset = ParseZoneOffset(text.empty() ? "Z" : text);
+  if (!offset.has_value()) return std::nullopt;
+  if (!date.ok() || hour.value_or(24) > 23 || minute > 59) return std::nullopt;
 
   // An offset has whole minutes, so the seconds stay as they are, even a leap second.
-  const auto utc = chrono::sys_days(date) + *time_of_day - *offset;
+  const auto utc =
+      chrono::sys_days(date) + chrono::minutes(*hour * 60 + minute.value_or(0) - *offset);
   const chrono::sys_days day = chrono::floor<chrono::days>(utc);
   const chrono::year_month_day utc_date(day);
-  const int year = static_cast<int>(utc_date.year());
-  if (year < 0 || year > 9'999) return std::nullopt;
+  const int utc_year = static_cast<int>(utc_date.year());
+  if (utc_year < 0 || utc_year > 9'999) return std::nullopt;
   const auto minutes = static_cast<int>((utc - day).count());
-  char sortable[64];
-  std::snprintf(sortable, sizeof(sortable), "%04d-%02u-%02uT%02d:%02d:%02d.%sZ", year,
+  const bool is_midnight = minutes == 0 && second.value_or(0) == 0 && fraction.empty();
+  char whole[64];
+  std::snprintf(whole, sizeof(whole), "%04d-%02u-%02uT%02d:%02d:%02d", utc_year,
                 static_cast<unsigned>(utc_date.month()), static_cast<unsigned>(utc_date.day()),
-                minutes / 60, minutes % 60, TwoDigitsAt(text, 17), decimals.c_str());
-  return sortable;
+                minutes / 60, minutes % 60, second.value_or(0));
+  const std::string_view sortable = whole;
+  return std::string(sortable.substr(0, is_midnight ? sortable.find('T') : sortable.size()))
+      .append(fraction);
 }
 
 }  // namespace keel::kv

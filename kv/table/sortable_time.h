@@ -11,8 +11,9 @@
 
 namespace keel::kv {
 
-// Turns a time of RFC 3339 into UTC with nine decimal places: 2024-05-06T05:08:09.500000000Z. So a
-// date such as 2024-05-06 sorts before all times of that day. Returns nothing for other strings.
+// Turns a time into UTC, without a zone and without zeros at the end of its fraction:
+// 2024-05-06T05:08:09.5. Midnight becomes the date alone, so that a date is a bound like any other
+// time. Returns nothing for other strings. docs/reference/tables.md lists the accepted forms.
 [[nodiscard]] std::optional<std::string> ToSortableTime(std::string_view text);
 
 }  // namespace keel::kv

@@ -118,6 +118,8 @@ void PrintTableFormats() {
   Print("table/definition", table.Encode());
   Print("table/entry",
         table.EntriesOf({.key = "t/id", .value = R"({"a":"x\u0000","b":-2,"c":true})"}).at(0));
+  Print("table/entry",
+        table.EntriesOf({.key = "t/id", .value = R"({"a":"2024-05-06T07:08:09.50+02:00"})"}).at(0));
 }
 
 void PrintOtherCommands() {

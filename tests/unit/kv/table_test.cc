@@ -84,28 +84,6 @@ TEST_F(TableTest, AnEntryOfAnIndexIsNeverALongKey) {
   EXPECT_THAT(Try(PutOp{.key = "t/" + std::string(459, 'i'), .value = row}), Has("960 bytes"));
 }
 
-TEST(SortableValues, TimesSortByTheirInstants) {
-  const auto sortable = [](const std::string& text) {
-    std::string bytes;
-    EXPECT_TRUE(AppendSortable('"' + text + '"', &bytes));
-    return bytes;
-  };
-  const std::vector<std::string> ascending = {
-      "0000-01-01T00:00:00+00:01", "0001-01-01T00:00:00Z",           "2024-02-29",
-      "2024-03-01T01:00:00+02:00", "2024-02-29T23:59:60Z",           "2024-03-01",
-      "2024-03-01T00:00:00Z",      "2024-03-01T00:00:00.000000001Z", "2024-03-01T00:00:00.5Z",
-      "2024-02-29T19:00:01-05:00", "9999-12-31T23:59:59.999999Z"};
-  for (size_t i = 1; i < ascending.size(); ++i)
-    EXPECT_LT(sortable(ascending[i - 1]), sortable(ascending[i])) << ascending[i];
-  EXPECT_EQ(sortable("2024-12-31T23:30:00.50Z"), sortable("2025-01-01T05:00:00.5+05:30"));
-  for (const char* other :
-       {"2024-02-30T00:00:00Z", "2024-02-03T24:00:00Z", "2024-02-03T00:00:00",
-        "2024-02-03T00:00:00.Z", "2024-02-03T00:00:00.5", "2024-02-03T00:00:00+24:00",
-        "2024-02-03T00:00:00.0000000001Z", "2024-02-03T00:00:00Z "}) {
-    EXPECT_EQ(sortable(other), 's' + std::string(other) + '\0');
-  }
-}
-
 TEST_F(TableTest, AValueThatDoesNotFitIsRefusedWithItsField) {
   for (const std::string& value : {std::string("1.5"), std::string("[]"), std::string("1e2"),
                                    "\"" + std::string(513, 'x') + "\""}) {

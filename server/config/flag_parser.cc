@@ -281,6 +281,7 @@ Status ReadArguments(std::vector<std::string> arguments, std::string* text_to_pr
 // The flag that a variable stands for; empty: none.
 std::string NameOfVariable(const std::string& variable) {
   if (!variable.starts_with("KEEL_") && !variable.starts_with("ETCD_")) return {};
+  if (variable == "KEEL_SANDBOX_PORT") return {};  // the sandbox passes its environment on
   return NormalizeName(LowerCase(variable.substr(5)));
 }
 

@@ -10,6 +10,7 @@ import subprocess
 
 import pytest
 
+from tests.support.adaptive_timeout import wait_for
 from tests.support.sandbox import Sandbox
 from tests.support.settings import OPTIONS, program_path
 from tests.system.clients.direct import Gateway
@@ -70,7 +71,7 @@ def test_calls_and_watches_leave_a_member_whose_disk_is_stalled(cluster, drivers
             control.seek(SLOW_SYNC_AT)
             control.write(struct.pack("Q", 1_000_000_000))
         for_each(drivers, work)
-        assert not leader.leads(), "the stall has had an effect"
+        wait_for("the stall has an effect", lambda: not leader.leads())
 
 
 @pytest.mark.slow

@@ -48,7 +48,7 @@ Status CheckMemory(const Config& config, const node::Node& node) {
   const node::MemberInfo* const known = status.membership->Find(status.id);
   const uint64_t before_mib = known == nullptr ? 0 : known->memory_limit_mib;
   if (before_mib != 0 && before_mib <= MemberInfoOf(config).memory_limit_mib) return {};
-  return CheckLongKeysFit(config.limits, node.view()->engine()->LongKeyBytes());
+  return CheckLongKeysFit(config.limits, node.view()->engine()->LongKeyPeakBytes());
 }
 
 // While the first start waits for other members, the client ports tell clients for which ones.

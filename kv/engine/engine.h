@@ -126,6 +126,8 @@ class Engine {
   [[nodiscard]] virtual uint64_t IndexBytes() const { return 0; }
   // Returns the most that long keys can add to the usual size of these indexes. Never blocks.
   [[nodiscard]] virtual uint64_t LongKeyBytes() const { return 0; }
+  // Returns what that can become while these keys are deleted and compacted. Never blocks.
+  [[nodiscard]] virtual uint64_t LongKeyPeakBytes() const { return 0; }
 
   // Rewrites the next part of the data without deleted records that no snapshot needs, and so frees
   // their space. The part begins at the key `*from`, which is then set to its end. An empty key is

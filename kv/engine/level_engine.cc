@@ -271,7 +271,7 @@ Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
 
 Status LevelEngine::Write(const WriteBatch& batch, Index applied) {
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
-  if (options_.check_long_keys) KEEL_RETURN_IF_ERROR(options_.check_long_keys(LongKeyBytes()));
+  if (options_.check_long_keys) KEEL_RETURN_IF_ERROR(options_.check_long_keys(LongKeyPeakBytes()));
   const size_t waiting_bytes_max = kWaitingSyncsMax * options_.sync_every_bytes;
   // Waiting would cost a huge batch two more copies.
   const bool is_huge = batch.size_bytes() >= waiting_bytes_max;

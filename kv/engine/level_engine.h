@@ -53,7 +53,7 @@ struct LevelOptions {
   int open_files_max = 500;  // of LevelDB
   size_t open_value_files_max = 250;
   bool compress = true;
-  // If set, it gets LongKeyBytes() before each write, and can refuse that write.
+  // If set, it gets LongKeyPeakBytes() before each write, and can refuse that write.
   std::function<Status(uint64_t)> check_long_keys = nullptr;
   std::shared_ptr<const void> token;  // released when the engine has closed its files
   std::function<void(const TornTail&)> on_torn = nullptr;  // Open has truncated a file
@@ -78,6 +78,7 @@ class LevelEngine final : public Engine {
   [[nodiscard]] uint64_t MemoryBytes() const override { return memory_bytes_; }
   [[nodiscard]] uint64_t IndexBytes() const override { return indexes_.open_bytes(); }
   [[nodiscard]] uint64_t LongKeyBytes() const override { return indexes_.excess_bytes(); }
+  [[nodiscard]] uint64_t LongKeyPeakBytes() const override { return indexes_.peak_bytes(); }
   Status Defragment(std::string* from) override;
 
  private:

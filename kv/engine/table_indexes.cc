@@ -68,7 +68,11 @@ void TableIndexes::Note(const std::string& path, uint64_t index_bytes) {
   for (const auto& [table, excess_bytes] : excesses_) largest.push_back(excess_bytes);
   const auto end = largest.begin() + std::min(largest.size(), open_tables_max_);
   std::ranges::nth_element(largest, end, std::greater());
-  excess_bytes_ = std::accumulate(largest.begin(), end, uint64_t{0});
+  const uint64_t sum_bytes = std::accumulate(largest.begin(), end, uint64_t{0});
+  excess_bytes_ = sum_bytes;
+  // A deletion writes each key again, and a compaction both versions. But no more tables are open.
+  peak_bytes_ =
+      largest.empty() ? 0 : std::min(4 * sum_bytes, open_tables_max_ * std::ranges::max(largest));
 }
 
 }  // namespace keel::kv

@@ -38,6 +38,8 @@ class TableIndexes {
   [[nodiscard]] uint64_t open_bytes() const { return open_bytes_; }
   // Returns how much more than usual they would need if the tables with the largest ones were open.
   [[nodiscard]] uint64_t excess_bytes() const { return excess_bytes_; }
+  // Returns what that can become while the keys are deleted and compacted.
+  [[nodiscard]] uint64_t peak_bytes() const { return peak_bytes_; }
 
  private:
   void Note(const std::string& path, uint64_t index_bytes);
@@ -47,6 +49,7 @@ class TableIndexes {
   std::map<std::string, uint64_t> excesses_ KEEL_GUARDED_BY(mutex_);  // by path; none is 0
   std::atomic<uint64_t> open_bytes_ = 0;
   std::atomic<uint64_t> excess_bytes_ = 0;
+  std::atomic<uint64_t> peak_bytes_ = 0;
 };
 
 }  // namespace keel::kv

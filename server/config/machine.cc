@@ -89,13 +89,13 @@ kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
           .open_value_files_max = limits.open_value_files};
 }
 
-Status CheckLongKeysFit(const MachineLimits& limits, uint64_t long_key_bytes) {
-  if (long_key_bytes <= limits.memory.stored_long_keys_bytes) return {};
+Status CheckLongKeysFit(const MachineLimits& limits, uint64_t peak_bytes) {
+  if (peak_bytes <= limits.memory.long_keys_peak_bytes) return {};
   return ResourceExhausted(
-      "the long keys in this data need at least " + std::to_string(long_key_bytes >> 20) +
-      " MiB of memory, which is more than half of this member's limit of " +
+      "the long keys in this data need a higher memory limit than " +
       std::to_string(limits.memory.limit_bytes >> 20) +
-      " MiB: give the member more memory, and a higher --memory-limit if it has that flag");
+      " MiB: give the member more memory, or a higher --memory-limit. The limit of the members "
+      "that wrote the data usually suffices, and so does twelve times the size of these keys");
 }
 
 uint64_t RaiseFileLimit() {

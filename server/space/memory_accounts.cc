@@ -76,7 +76,7 @@ void AddMemoryAccounts(const server_api::MemoryMonitor& monitor, const node::Nod
              "Keys above 1 KiB are refused when keel_memory_long_keys_bytes has reached this."},
             static_cast<double>(server_api::MemoryShares{
                 .limit_bytes = node.status().membership->SmallestMemoryBytes(shares.limit_bytes)}
-                                    .huge_keys_bytes));
+                                    .long_keys_bytes));
   page->Add({"keel_memory_client_room_bytes", "Memory that all clients together may use now."},
             static_cast<double>(budget.room_bytes()));
   for (const Account account : {Account::kRequests, Account::kScans, Account::kWatchers}) {

@@ -50,10 +50,11 @@ RequestLimits ApiContext::limits(const kv::ReadView& now) const {
 size_t ApiContext::KeyBytesInMemory() const {
   const MemoryShares smallest{
       .limit_bytes = node().status().membership->SmallestMemoryBytes(options_.memory.limit_bytes)};
-  const uint64_t used_bytes = view()->engine()->LongKeyBytes();
-  if (used_bytes >= smallest.long_keys_bytes) return kShortKeyBytesMax;
+  const ViewPtr now = view();
+  if (now->engine()->LongKeyPeakBytes() > smallest.long_keys_peak_bytes) return kShortKeyBytesMax;
+  const uint64_t used_bytes = now->engine()->LongKeyBytes();
   const bool is_short = memory().room_bytes() < options_.memory.clients_bytes_max / 2;
-  return is_short || used_bytes >= smallest.huge_keys_bytes ? kLongKeyBytesMax : SIZE_MAX;
+  return is_short || used_bytes >= smallest.long_keys_bytes ? kLongKeyBytesMax : SIZE_MAX;
 }
 
 uint64_t ApiContext::GenerateId() {

@@ -46,13 +46,12 @@ struct MemoryShares {
   // ---- the store and the log ----
   uint64_t block_cache_bytes = limit_bytes / 128;
   uint64_t open_tables_bytes = limit_bytes / 8;
-  // These three limit kv::Engine::LongKeyBytes(). Keys above 1 KiB are refused from the first size
-  // on. More of them may still be in the write buffer, and their deletion and its compaction each
-  // take as much memory again. Only millions of shorter keys reach the second size, from which all
-  // but short keys are refused. A member takes over no store beyond the third.
-  uint64_t huge_keys_bytes = open_tables_bytes / 2 - 10 * kMebibyte;
-  uint64_t long_keys_bytes = limit_bytes / 8 * 3;
-  uint64_t stored_long_keys_bytes = limit_bytes / 2;
+  // Keys above 1 KiB are refused when kv::Engine::LongKeyBytes() has this size. More of them may
+  // still be in the write buffer, and they must stay below the next limit even after their
+  // deletion.
+  uint64_t long_keys_bytes = std::max(limit_bytes, kLimitBytesMin) / 24 - 4 * kMebibyte;
+  // Beyond this LongKeyPeakBytes(), a member takes over no store, and accepts only short keys.
+  uint64_t long_keys_peak_bytes = limit_bytes / 2;
   // For the proposed, the uncommitted and the unapplied entries. Each must hold the largest entry.
   uint64_t entries_bytes = std::clamp(limit_bytes / 32, 17 * kMebibyte, 64 * kMebibyte);
   uint64_t log_cache_bytes = entries_bytes / 2;

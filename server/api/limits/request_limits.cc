@@ -25,6 +25,11 @@ Status RequestLimits::Check(const kv::Command& command, size_t encoded_bytes) co
     if (key_bytes <= kShortKeyBytesMax && !is_copy) return {};
     const size_t fitting_bytes = key_bytes_in_memory();
     if ((is_copy ? kLongKeyBytesMax : key_bytes) <= fitting_bytes) return {};
+    if (is_copy) {
+      return TooManyRequests(
+          "the standby has no more memory for the long keys of its source: restart its members "
+          "with as much memory as those of the source");
+    }
     return TooManyRequests("a member has no more memory for keys above " +
                            std::to_string(fitting_bytes) +
                            " bytes: use shorter keys, give all members more memory, or delete such "

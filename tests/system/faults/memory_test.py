@@ -263,7 +263,7 @@ def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
         done = cluster.run_client(program_path("keelctl"), *arguments, timeout_s=5 * TIMEOUT_S)
         assert done.returncode == 0, done.stderr
 
-    cluster.start(memory_limit="3GiB")
+    cluster.start(memory_limit="2GiB")
     fill_with_long_keys(member)
     assert member.put("short", "key")
     keelctl("snapshot", "save", str(snapshot))
@@ -276,5 +276,5 @@ def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
             "--initial-cluster-token=test")
     for _ in range(2):
         expect_refusal(data_dir=restored)
-    cluster.start(memory_limit="3GiB", data_dir=restored)
+    cluster.start(memory_limit="2GiB", data_dir=restored)
     member.await_values({"short": "key"})

@@ -19,6 +19,7 @@ TEST(TableIndexes, TheExcessIsThatOfTheLargestTablesThatCanBeOpenAtOnce) {
   }
   EXPECT_EQ(indexes.open_bytes(), 0u);
   EXPECT_EQ(indexes.excess_bytes(), 50u);
+  EXPECT_EQ(indexes.peak_bytes(), 60u);
   indexes.OnRemoved("30");
   EXPECT_EQ(indexes.excess_bytes(), 30u);
 }

@@ -8,6 +8,7 @@ namespace keel::ctl {
 
 std::vector<Finding> DiagnoseSpace(const Survey& survey) {
   std::vector<Finding> findings;
+  bool has_long_keys = false;
   for (const SurveyedMember& each : survey.members) {
     const double free_bytes = each.metrics.ValueOr("keel_disk_available_bytes", 0);
     const double reserve_bytes = each.metrics.ValueOr("keel_disk_available_bytes_min", 0);
@@ -29,15 +30,17 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
     }
     const double keys_bytes_max = each.metrics.ValueOr("keel_memory_long_keys_limit_bytes", 0);
     const double keys_bytes = each.metrics.ValueOr("keel_memory_long_keys_bytes", 0);
-    if (keys_bytes_max != 0 && keys_bytes >= keys_bytes_max) {
-      findings.push_back({.severity = Finding::Severity::kWarning,
-                          .name = "long-keys",
-                          .what = "long keys need " + HumanEstimate(keys_bytes) +
-                                  " of memory on member " + each.name(),
-                          .meaning = "it refuses to write keys above 1 KiB, because the member "
-                                     "with the least memory must store them too",
-                          .advice = "give all members more memory, or delete such keys as in "
-                                    "docs/reference/limits.md, Long keys"});
+    if (keys_bytes_max != 0 && keys_bytes >= keys_bytes_max &&
+        !std::exchange(has_long_keys, true)) {
+      findings.push_back(
+          {.severity = Finding::Severity::kWarning,
+           .name = "long-keys",
+           .what = "long keys need " + HumanEstimate(keys_bytes) +
+                   " of memory, and the member with the lowest memory limit allows " +
+                   HumanEstimate(keys_bytes_max),
+           .meaning = "writes of keys above 1 KiB are refused",
+           .advice = "give that member more memory, or delete such keys as in "
+                     "docs/reference/limits.md, Long keys"});
     }
     const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
     const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);

@@ -25,14 +25,16 @@ std::optional<int> TakeTwoDigits(std::string_view shape, std::string_view* text)
   return (taken[shape.size() - 2] - '0') * 10 + (taken.back() - '0');
 }
 
-// Returns the minutes of Z, +02:00, +0200 or +02, or nothing if the text is none of these.
-std::optional<int> ParseZoneOffset(std::string_view text) {
-  if (text == "Z" || text == "z") return 0;
+// Returns the minutes of +02:00, of date's +0200 or of PostgreSQL's +02. The short forms are
+// limited to what these programs print, because an id may end with a counter such as -0001.
+std::optional<int> ParseZoneOffset(std::string_view text, bool has_t) {
   const bool is_west = text.starts_with('-');
   const std::optional<int> hours = TakeTwoDigits(is_west ? "-00" : "+00", &text);
-  const int minutes = TakeTwoDigits(text.starts_with(':') ? ":00" : "00", &text).value_or(0);
+  const bool has_colon = text.starts_with(':');
+  const std::optional<int> minutes = TakeTwoDigits(has_colon ? ":00" : "00", &text);
   if (!hours.has_value() || *hours > 23 || minutes > 59 || !text.empty()) return std::nullopt;
-  return (is_west ? -1 : 1) * (*hours * 60 + minutes);
+  if (minutes.has_value() ? !has_colon && *minutes % 15 != 0 : has_t) return std::nullopt;
+  return (is_west ? -1 : 1) * (*hours * 60 + minutes.value_or(0));
 }
 
 // Takes a point and its digits, and returns them without the zeros at their end.
@@ -59,9 +61,10 @@ std::optional<std::string> ToSortableTime(std::string_view text) {
   const std::optional<int> minute = TakeTwoDigits(":00", &text);
   const std::optional<int> second = TakeTwoDigits(":00", &text);
   const std::string_view fraction = second.has_value() ? TakeFraction(&text) : "";
-  // Without a T, only a zone tells a time from other text that begins with a date.
-  if (text.empty() ? !has_t : !minute.has_value()) return std::nullopt;
-  const std::optional<int> offset = ParseZoneOffset(text.empty() ? "Z" : text);
+  // Other text can begin with a date too, such as the span 2024-05-06 10:00-11:00.
+  const bool is_utc = text.empty() ? has_t : text == "Z" || text == "z";
+  if (!is_utc && !second.has_value()) return std::nullopt;
+  const std::optional<int> offset = ParseZoneOffset(is_utc ? "+00:00" : text, has_t);
   if (!offset.has_value()) return std::nullopt;
   if (!date.ok() || hour.value_or(24) > 23 || minute > 59) return std::nullopt;
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 #include <vector>
 
 #include "base/mutant.h"
@@ -34,8 +35,11 @@ void ClusterClock::OnReport(NodeId peer, const ClockReport& report) {
   Heard heard{.report = report, .at_ms = now_ms};
   // If this member's clock has stopped, it cannot tell the age of reports that were sent before.
   if (report.echo_ms <= disputed_ms_) heard.report.echo_ms = 0;
+  const uint64_t lead_ms = LeadOf(heard);
+  if (const auto before = heard_.find(peer); before != heard_.end())
+    heard.settled_lead_ms = std::min(before->second.settled_lead_ms, lead_ms);
   if (is_confirmed_ && report.is_confirmed &&
-      report.agreed_ms > now_ms + *agreed_offset_ms_ + kConfirmedSlowMsMax) {
+      lead_ms > heard.settled_lead_ms + kConfirmedSlowMsMax) {
     is_confirmed_ = false;
     is_disputed_ = true;
     disputed_ms_ = now_ms;
@@ -47,6 +51,12 @@ void ClusterClock::OnReport(NodeId peer, const ClockReport& report) {
   if (knows_better && report.agreed_ms != 0) {
     agreed_offset_ms_ = report.agreed_ms - now_ms;
   }
+}
+
+uint64_t ClusterClock::LeadOf(const Heard& heard) const {
+  if (!agreed_offset_ms_.has_value()) return 0;
+  return heard.report.agreed_ms -
+         std::min(heard.report.agreed_ms, heard.at_ms + *agreed_offset_ms_);
 }
 
 ClusterClock::Bounds ClusterClock::Heard::BoundsOf(uint64_t sent_ms, uint64_t monotonic_ms) const {
@@ -151,7 +161,9 @@ ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) 
   if (follows_leader && from_leader->report.is_confirmed) is_disputed_ = false;
   if (!is_confirmed_)
     is_confirmed_ = LatestPossibleMs(config, own) <= agreed_ms + kConfirmedSlowMsMax;
-  if (is_confirmed_) is_disputed_ = false;
+  if (is_confirmed_ && std::exchange(is_disputed_, false)) {
+    for (auto& [peer, heard] : heard_) heard.settled_lead_ms = LeadOf(heard);
+  }
   if (KEEL_MUTANT(kLeaderClockAlone)) return by_own_clock;
   // The agreed time may be slow by the delay of a message, so a write could be stamped before it
   // was sent. That is why this member's own clock is used while it is close.

@@ -67,8 +67,12 @@ class ClusterClock {
 
     ClockReport report;
     uint64_t at_ms = 0;  // on the monotonic clock
+    // A majority has shown that the sender's time is this much fast, so that begins no new dispute.
+    uint64_t settled_lead_ms = 0;
   };
 
+  // Returns how far the sender's agreed time is at least ahead of this member's.
+  [[nodiscard]] uint64_t LeadOf(const Heard& heard) const;
   [[nodiscard]] const Heard* FindRecent(NodeId peer, uint64_t monotonic_ms) const;
   // Returns nothing if the clocks of a majority are unknown.
   [[nodiscard]] std::optional<Bounds> MajorityBounds(const raft::Config& config,

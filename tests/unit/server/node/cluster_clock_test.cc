@@ -179,6 +179,16 @@ TEST_F(DisputedTimeTest, IsConfirmedIfTheThirdVoterShowsThatTheOtherClockHasJump
   EXPECT_TRUE(clock_->is_confirmed());
 }
 
+TEST_F(DisputedTimeTest, IsNotDisputedAgainUntilTheOtherClockGainsMore) {
+  HearAgreedTime(NodeId(3), 0);
+  EXPECT_EQ(Read(voters_), 0);
+  HearAgreedTime(NodeId(2), kDowntimeMs + 1'000, kDowntimeMs);
+  EXPECT_TRUE(clock_->is_confirmed());
+  HearAgreedTime(NodeId(2), 0);
+  HearAgreedTime(NodeId(2), 3'000, 3'000);
+  EXPECT_FALSE(clock_->is_confirmed());
+}
+
 TEST_F(DisputedTimeTest, IsReplacedByTheTimeOfANewLeader) {
   leader_ = NodeId(2);
   EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)})),

@@ -125,7 +125,7 @@ LEASE_ID = b"\x08\x01"
 TABLES = "/keel.api.Tables/"
 TABLE_ROWS = 4_000
 EIGHT_INDEXES = ("abc", "acb", "bac", "bca", "cab", "cba", "ab", "ba")
-SMALL_ROW, LONG_ROW = json_row(a=1, b=2, c=3), json_row(**dict.fromkeys("abc", "x" * 512))
+SMALL_ROW, LONG_ROW = json_row(a=1, b=2, c=3), json_row(**dict.fromkeys("abc", "x" * 310))
 # An update parses each level of this row again.
 DEEP_ROW = b'{"a":1,"o":' * 8 + json_row(list=[0] * 300_000) + b"}" * 8
 QUERY_ROWS = table(b"rows") + field(3, b"a")
@@ -240,7 +240,7 @@ def prepare_tables(member):
     for number in range(880):
         call(member, TABLES + "Create", table(b"empty/%d" % number, [[letter * 128 for letter in index] for index in EIGHT_INDEXES]))
     contents = {**dict.fromkeys((b"plain", b"deleted", b"dropped"), (SMALL_ROW, 2_000, 125)), b"rows": (SMALL_ROW, TABLE_ROWS, 125),
-                b"long": (json_row(a="x" * 512, b="x" * 512), 500, 125), b"deep": (DEEP_ROW, 4, 1)}
+                b"long": (json_row(a="x" * 310, b="x" * 310), 500, 125), b"deep": (DEEP_ROW, 4, 1)}
     for name, (value, count, batch) in contents.items():
         for first in range(0, count, batch):
             call(member, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/%s/%d" % (name, number), value=value)

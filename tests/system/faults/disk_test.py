@@ -416,9 +416,9 @@ def test_a_backlog_of_many_index_entries_does_not_fill_the_disk(cluster, backlog
     make_leader(cluster, large)
 
     def put_rows():
-        for first in range(0, 7_000, 100):
+        for first in range(0, 11_200, 100):
             call(large, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/rows/%d" % number, value=json_row(
-                **{name: CHOOSE.randbytes(250).hex() for name in "abc"})) for number in range(first, first + 100))))
+                **{name: CHOOSE.randbytes(156).hex() for name in "abc"})) for number in range(first, first + 100))))
     if backlog == "new indexes":
         put_rows()
         wait_until_equal(cluster)
@@ -427,7 +427,7 @@ def test_a_backlog_of_many_index_entries_does_not_fill_the_disk(cluster, backlog
     if backlog == "rows":
         put_rows()
     entries = rpc.RangeRequest(key=b"__keel/tables/index/", range_end=b"__keel/tables/index0", count_only=True)
-    wait_for("all entries exist", lambda: rpc.RangeResponse.FromString(call(large, KV + "Range", entries)).count == 56_000, 3 * PATIENCE_S)
+    wait_for("all entries exist", lambda: rpc.RangeResponse.FromString(call(large, KV + "Range", entries)).count == 89_600, 3 * PATIENCE_S)
     cluster.small.start()
     wait_for("the member has used its room", lambda: "event=disk_low" in cluster.small.log(), PATIENCE_S)
     wait_for("it takes no more entries", lambda: cluster.small.metric("keel_disk_full") == 1, PATIENCE_S)

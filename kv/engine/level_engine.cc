@@ -155,7 +155,8 @@ LevelEngine::LevelEngine(const LevelOptions& options)
                .handles_max = options.open_value_files_max}),
       tables_({.files = options.files,
                .directory = options.directory,
-               .manifest_slack_bytes = options.manifest_slack_bytes}),
+               .manifest_slack_bytes = options.manifest_slack_bytes,
+               .on_changed = [this](const Manifest& now) { indexes_.OnManifestChanged(now); }}),
       indexes_(static_cast<size_t>(options.open_files_max)) {
   if (options.deterministic) {
     jobs_ = std::make_unique<DeferredJobs>();

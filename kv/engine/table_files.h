@@ -10,6 +10,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -39,6 +40,7 @@ class TableFiles {
     std::string directory;
     // The MANIFEST stays below twice its needed size plus this many bytes.
     uint64_t manifest_slack_bytes = 0;
+    std::function<void(const Manifest&)> on_changed = nullptr;  // it must not call this object
   };
   explicit TableFiles(Options options) : options_(std::move(options)) {}
   [[nodiscard]] FileSystem* files() const { return options_.files; }

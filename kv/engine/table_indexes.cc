@@ -6,10 +6,10 @@
 #include <functional>
 #include <numeric>
 #include <span>
-#include <utility>
 #include <vector>
 
 #include "base/coding.h"
+#include "base/numbers.h"
 
 namespace keel::kv {
 
@@ -56,16 +56,23 @@ void TableIndexes::Measure(FileSystem* files, const std::string& path, uint64_t 
 }
 
 void TableIndexes::Note(const std::string& path, uint64_t index_bytes) {
+  const std::string_view name = std::string_view(path).substr(path.rfind('/') + 1);
+  // LevelDB gives all its files different numbers.
+  const uint64_t number = ParseNumber<uint64_t>(name.substr(0, name.find('.'))).value_or(0);
   const MutexLock lock(&mutex_);
   if (index_bytes <= kUsualOpenTableBytes) {
-    if (excesses_.erase(path) == 0) return;
+    excesses_.erase(number);
   } else {
-    const uint64_t excess_bytes = index_bytes - kUsualOpenTableBytes;
-    if (std::exchange(excesses_[path], excess_bytes) == excess_bytes) return;
+    excesses_[number] = index_bytes - kUsualOpenTableBytes;
   }
+}
+
+void TableIndexes::OnManifestChanged(const Manifest& manifest) {
+  const MutexLock lock(&mutex_);
   std::vector<uint64_t> largest;
-  largest.reserve(excesses_.size());
-  for (const auto& [table, excess_bytes] : excesses_) largest.push_back(excess_bytes);
+  for (const auto& [number, excess_bytes] : excesses_) {
+    if (manifest.tables.contains(number)) largest.push_back(excess_bytes);
+  }
   const auto end = largest.begin() + std::min(largest.size(), open_tables_max_);
   std::ranges::nth_element(largest, end, std::greater());
   const uint64_t sum_bytes = std::accumulate(largest.begin(), end, uint64_t{0});

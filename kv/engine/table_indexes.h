@@ -4,6 +4,7 @@
 // tables. An index has a key of each block, so long keys make it many times larger than usual. No
 // option of LevelDB bounds that, so the member refuses long keys by this measure
 // (server/api/limits/memory_shares.h). It covers closed tables too, because a read may open them.
+// It leaves out replaced tables, which an idle LevelDB may keep until its next compaction.
 //
 // The engine owns it. Any thread may use it.
 #pragma once
@@ -17,6 +18,7 @@
 
 #include "base/file_system.h"
 #include "base/mutex.h"
+#include "kv/engine/level_log.h"
 
 namespace keel::kv {
 
@@ -33,6 +35,8 @@ class TableIndexes {
   void OnRemoved(const std::string& path) { Note(path, 0); }
   // Measures a table of an earlier start. It ignores damage, which the first real read reports.
   void Measure(FileSystem* files, const std::string& path, uint64_t size_bytes);
+  // Computes the results below. LevelDB opens a new table before it adds it to the MANIFEST.
+  void OnManifestChanged(const Manifest& manifest);
 
   // Returns the memory of the indexes of the open tables.
   [[nodiscard]] uint64_t open_bytes() const { return open_bytes_; }
@@ -46,7 +50,7 @@ class TableIndexes {
 
   const size_t open_tables_max_;
   Mutex mutex_;
-  std::map<std::string, uint64_t> excesses_ KEEL_GUARDED_BY(mutex_);  // by path; none is 0
+  std::map<uint64_t, uint64_t> excesses_ KEEL_GUARDED_BY(mutex_);  // by number; none is 0
   std::atomic<uint64_t> open_bytes_ = 0;
   std::atomic<uint64_t> excess_bytes_ = 0;
   std::atomic<uint64_t> peak_bytes_ = 0;

@@ -90,7 +90,7 @@ kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
 }
 
 Status CheckLongKeysFit(const MachineLimits& limits, uint64_t peak_bytes) {
-  if (peak_bytes <= limits.memory.long_keys_peak_bytes) return {};
+  if (peak_bytes <= limits.memory.copied_keys_peak_bytes) return {};
   return ResourceExhausted(
       "the long keys in this data need a higher memory limit than " +
       std::to_string(limits.memory.limit_bytes >> 20) +

@@ -51,7 +51,9 @@ size_t ApiContext::KeyBytesInMemory() const {
   const MemoryShares smallest{
       .limit_bytes = node().status().membership->SmallestMemoryBytes(options_.memory.limit_bytes)};
   const ViewPtr now = view();
-  if (now->engine()->LongKeyPeakBytes() > smallest.long_keys_peak_bytes) return kShortKeyBytesMax;
+  const uint64_t peak_bytes = now->engine()->LongKeyPeakBytes();
+  if (peak_bytes > smallest.copied_keys_peak_bytes) return 0;
+  if (peak_bytes > smallest.written_keys_peak_bytes) return kShortKeyBytesMax;
   const uint64_t used_bytes = now->engine()->LongKeyBytes();
   const bool is_short = memory().room_bytes() < options_.memory.clients_bytes_max / 2;
   return is_short || used_bytes >= smallest.long_keys_bytes ? kLongKeyBytesMax : SIZE_MAX;

@@ -65,7 +65,7 @@ class ApiContext {
   // The limits that hold now: the settings of the cluster, or else the options.
   [[nodiscard]] RequestLimits limits(const kv::ReadView& now) const;
   [[nodiscard]] RequestLimits limits() const { return limits(*view()); }
-  // Returns the length of the longest key for which all members have memory.
+  // See RequestLimits::key_bytes_in_memory.
   [[nodiscard]] size_t KeyBytesInMemory() const;
   [[nodiscard]] etcdserverpb::ResponseHeader Header(Revision revision) const;
   // Runs a task that makes replies on the pool. It waits while too many earlier ones are unsent.

@@ -47,11 +47,12 @@ struct MemoryShares {
   uint64_t block_cache_bytes = limit_bytes / 128;
   uint64_t open_tables_bytes = limit_bytes / 8;
   // Keys above 1 KiB are refused when kv::Engine::LongKeyBytes() has this size. More of them may
-  // still be in the write buffer, and they must stay below the next limit even after their
-  // deletion.
+  // still be in the write buffer, and their deletion doubles it.
   uint64_t long_keys_bytes = std::max(limit_bytes, kLimitBytesMin) / 24 - 4 * kMebibyte;
-  // Beyond this LongKeyPeakBytes(), a member takes over no store, and accepts only short keys.
-  uint64_t long_keys_peak_bytes = limit_bytes / 2;
+  // These two limit LongKeyPeakBytes(). Beyond the first, clients may write only short keys. The
+  // second is for a restore or a standby, which must hold what a member of its size has accepted.
+  uint64_t written_keys_peak_bytes = limit_bytes / 8 * 3;
+  uint64_t copied_keys_peak_bytes = limit_bytes / 2;
   // For the proposed, the uncommitted and the unapplied entries. Each must hold the largest entry.
   uint64_t entries_bytes = std::clamp(limit_bytes / 32, 17 * kMebibyte, 64 * kMebibyte);
   uint64_t log_cache_bytes = entries_bytes / 2;

@@ -1,5 +1,6 @@
 #include "server/api/limits/request_limits.h"
 
+#include <algorithm>
 #include <string>
 #include <variant>
 
@@ -24,14 +25,14 @@ Status RequestLimits::Check(const kv::Command& command, size_t encoded_bytes) co
     const bool is_copy = std::holds_alternative<kv::CopyOp>(command.operation);
     if (key_bytes <= kShortKeyBytesMax && !is_copy) return {};
     const size_t fitting_bytes = key_bytes_in_memory();
-    if ((is_copy ? kLongKeyBytesMax : key_bytes) <= fitting_bytes) return {};
-    if (is_copy) {
+    if (is_copy && fitting_bytes == 0) {
       return TooManyRequests(
           "the standby has no more memory for the long keys of its source: restart its members "
-          "with as much memory as those of the source");
+          "with more memory");
     }
+    if (key_bytes <= fitting_bytes) return {};
     return TooManyRequests("a member has no more memory for keys above " +
-                           std::to_string(fitting_bytes) +
+                           std::to_string(std::max(fitting_bytes, kShortKeyBytesMax)) +
                            " bytes: use shorter keys, give all members more memory, or delete such "
                            "keys as in docs/reference/limits.md, Long keys");
   }

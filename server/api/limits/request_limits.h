@@ -24,6 +24,7 @@ struct RequestLimits {
   uint64_t txn_read_bytes_max = 0;
   bool may_grant_lease = true;
   // Returns the longest key for which all members have memory. Only long keys need to ask.
+  // 0 means that even the copies for a standby must wait.
   std::function<size_t()> key_bytes_in_memory = [] { return SIZE_MAX; };
 
   // Returns why a valid command with an encoding of this size must not be proposed.

@@ -220,7 +220,8 @@ def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cl
     reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
     call(member, KV + "Compact", rpc.CompactionRequest(revision=reply.header.revision, physical=True))
     call(member, "/etcdserverpb.Maintenance/Defragment", b"")
-    put_keys(member, [prefix])
+    assert member.metric("keel_memory_long_keys_bytes") < member.metric("keel_memory_long_keys_limit_bytes")
+    wait_for("the memory is no longer short", lambda: member.put("k" * 16_000, ""), TIMEOUT_S)
     check_limit(cluster, limit_mib)
 
 

@@ -13,14 +13,18 @@ namespace {
 
 TEST(TableIndexes, TheExcessIsThatOfTheLargestTablesThatCanBeOpenAtOnce) {
   TableIndexes indexes(/*open_tables_max=*/2);
+  Manifest manifest;
   for (const uint64_t excess_bytes : {0, 30, 10, 20}) {
+    manifest.tables[excess_bytes] = {};
     const std::string block(kUsualOpenTableBytes + excess_bytes + 5, '\0');
-    indexes.OnClosed(indexes.OnOpened(std::to_string(excess_bytes), block));
+    indexes.OnClosed(indexes.OnOpened("/kv/" + TableName(excess_bytes), block));
   }
+  indexes.OnManifestChanged(manifest);
   EXPECT_EQ(indexes.open_bytes(), 0u);
   EXPECT_EQ(indexes.excess_bytes(), 50u);
   EXPECT_EQ(indexes.peak_bytes(), 60u);
-  indexes.OnRemoved("30");
+  manifest.tables.erase(30);  // its file may stay for long
+  indexes.OnManifestChanged(manifest);
   EXPECT_EQ(indexes.excess_bytes(), 30u);
 }
 

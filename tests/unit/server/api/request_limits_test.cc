@@ -25,8 +25,9 @@ TEST(RequestLimits, KeysAreRefusedFromTheLengthThatNoLongerFits) {
 }
 
 TEST(RequestLimits, AStandbyCopiesMoreThanItWouldAcceptButStopsBeforeItsMemoryIsFull) {
-  EXPECT_TRUE(FitsInMemory(kv::CopyOp(), kLongKeyBytesMax));
-  EXPECT_FALSE(FitsInMemory(kv::CopyOp(), kShortKeyBytesMax));
+  EXPECT_TRUE(FitsInMemory(kv::CopyOp(), kShortKeyBytesMax));
+  EXPECT_TRUE(FitsInMemory(kv::PutOp{.key = "short"}, 0));
+  EXPECT_FALSE(FitsInMemory(kv::CopyOp(), 0));
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "client/cpp/core/cluster_check.h"
 
+#include <algorithm>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -34,13 +35,13 @@ bool NeedsConfirmation(const Status& status) {
 
 class ClusterCheck final : public net::CallObserver {
  public:
-  ClusterCheck(net::Channel* channel, uint64_t cluster_id,
-               const std::function<net::Metadata()>* credentials, std::string_view path,
-               std::unique_ptr<net::CallObserver> inner)
+  ClusterCheck(net::Channel* channel, const ExpectedCluster& cluster,
+               const net::CallOptions& options, std::unique_ptr<net::CallObserver> inner)
       : channel_(channel),
-        cluster_id_(cluster_id),
-        credentials_(credentials),
-        has_headers_(path.starts_with("/etcdserverpb.") || path.starts_with("/v3")),
+        cluster_(cluster),
+        deadline_us_(options.timeout_us == 0 ? UINT64_MAX
+                                             : cluster.clock->MonotonicUs() + options.timeout_us),
+        has_headers_(options.path.starts_with("/etcdserverpb.") || options.path.starts_with("/v3")),
         inner_(std::move(inner)) {}
 
   void set_call(net::ClientCallId call) { call_ = call; }
@@ -52,7 +53,7 @@ class ClusterCheck final : public net::CallObserver {
   net::Flow OnMessage(std::string_view message) override {
     if (is_foreign_) return net::Flow::kMore;
     const uint64_t id = has_headers_ ? ReadClusterId(message) : 0;
-    if (id == 0 || id == cluster_id_) return inner_->OnMessage(message);
+    if (id == 0 || id == cluster_.id) return inner_->OnMessage(message);
     is_foreign_ = true;
     channel_->Cancel(call_);
     return net::Flow::kMore;
@@ -61,11 +62,13 @@ class ClusterCheck final : public net::CallObserver {
   void OnDone(const Status& status, const net::Metadata& trailers) override {
     if (is_foreign_) return inner_->OnDone(ForeignAnswer(), {});
     if (!NeedsConfirmation(status)) return inner_->OnDone(status, trailers);
+    const uint64_t now_us = cluster_.clock->MonotonicUs();
+    if (now_us >= deadline_us_) return inner_->OnDone(ForeignAnswer(), trailers);
     net::CallOptions options{.path = "/etcdserverpb.Cluster/MemberList",
-                             .metadata = (*credentials_)(),
-                             .timeout_us = kConfirmationTimeoutUs};
+                             .metadata = (*cluster_.credentials)(),
+                             .timeout_us = std::min(kConfirmationTimeoutUs, deadline_us_ - now_us)};
     net::CallUnary(channel_, std::move(options), Payload(),
-                   [inner = std::shared_ptr(std::move(inner_)), id = cluster_id_, status,
+                   [inner = std::shared_ptr(std::move(inner_)), id = cluster_.id, status,
                     trailers](const net::UnaryResult& list) {
                      etcdserverpb::MemberListResponse reply;
                      const bool is_confirmed =
@@ -76,8 +79,8 @@ class ClusterCheck final : public net::CallObserver {
 
  private:
   net::Channel* const channel_;
-  const uint64_t cluster_id_;
-  const std::function<net::Metadata()>* const credentials_;
+  const ExpectedCluster cluster_;
+  const uint64_t deadline_us_;
   // Only Keel serves the other methods, and their replies may begin with something else.
   const bool has_headers_;
   std::unique_ptr<net::CallObserver> inner_;
@@ -87,13 +90,11 @@ class ClusterCheck final : public net::CallObserver {
 
 }  // namespace
 
-net::ClientCallId StartInCluster(net::Channel* channel, uint64_t cluster_id,
-                                 const std::function<net::Metadata()>* credentials,
+net::ClientCallId StartInCluster(net::Channel* channel, const ExpectedCluster& cluster,
                                  net::CallOptions options,
                                  std::unique_ptr<net::CallObserver> observer) {
-  options.metadata.Add({"keel-cluster-id", std::to_string(cluster_id)});
-  auto owned = std::make_unique<ClusterCheck>(channel, cluster_id, credentials, options.path,
-                                              std::move(observer));
+  options.metadata.Add({"keel-cluster-id", std::to_string(cluster.id)});
+  auto owned = std::make_unique<ClusterCheck>(channel, cluster, options, std::move(observer));
   ClusterCheck* const check = owned.get();
   const net::ClientCallId call = channel->Start(std::move(options), std::move(owned));
   check->set_call(call);

@@ -9,14 +9,21 @@
 #include <functional>
 #include <memory>
 
+#include "base/clock.h"
 #include "net/rpc/channel.h"
 
 namespace keel::client {
 
-// Like Channel::Start, for a call that only the cluster `cluster_id` may answer. The
-// function `credentials` must outlive the call.
-[[nodiscard]] net::ClientCallId StartInCluster(net::Channel* channel, uint64_t cluster_id,
-                                               const std::function<net::Metadata()>* credentials,
+// The clock and the function must outlive the call.
+struct ExpectedCluster {
+  uint64_t id = 0;
+  const Clock* clock = nullptr;
+  const std::function<net::Metadata()>* credentials = nullptr;
+};
+
+// Like Channel::Start, for a call that only `cluster` may answer.
+[[nodiscard]] net::ClientCallId StartInCluster(net::Channel* channel,
+                                               const ExpectedCluster& cluster,
                                                net::CallOptions options,
                                                std::unique_ptr<net::CallObserver> observer);
 

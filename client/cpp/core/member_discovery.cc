@@ -54,8 +54,9 @@ net::ClientCallId MemberDiscovery::StartCall(const Route& route, EndpointPool::E
   if (to->seed || route.kind == Route::Kind::kEndpoint) {
     return channel->Start(std::move(options), std::move(observer));
   }
-  return StartInCluster(channel, cluster_id_, &environment_.credentials, std::move(options),
-                        std::move(observer));
+  const ExpectedCluster cluster{
+      .id = cluster_id_, .clock = environment_.clock, .credentials = &environment_.credentials};
+  return StartInCluster(channel, cluster, std::move(options), std::move(observer));
 }
 
 // The calls that wait for a member have no timers, so both rounds must fit into their timeout.

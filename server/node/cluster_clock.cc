@@ -162,7 +162,9 @@ ClusterClock::Now ClusterClock::Read(const raft::Config& config, NodeId leader) 
   if (!is_confirmed_)
     is_confirmed_ = LatestPossibleMs(config, own) <= agreed_ms + kConfirmedSlowMsMax;
   if (is_confirmed_ && std::exchange(is_disputed_, false)) {
-    for (auto& [peer, heard] : heard_) heard.settled_lead_ms = LeadOf(heard);
+    // A smaller lead may be this member's own error, which later suspensions would add to.
+    for (auto& [peer, heard] : heard_)
+      heard.settled_lead_ms = LeadOf(heard) > kConfirmedSlowMsMax ? LeadOf(heard) : 0;
   }
   if (KEEL_MUTANT(kLeaderClockAlone)) return by_own_clock;
   // The agreed time may be slow by the delay of a message, so a write could be stamped before it

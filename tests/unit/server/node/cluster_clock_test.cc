@@ -189,6 +189,14 @@ TEST_F(DisputedTimeTest, IsNotDisputedAgainUntilTheOtherClockGainsMore) {
   EXPECT_FALSE(clock_->is_confirmed());
 }
 
+TEST_F(DisputedTimeTest, ALeadThatMayBeRightStillCountsAfterIt) {
+  HearAgreedTime(NodeId(2), 1'900, 1'900);
+  Read(voters_);
+  ASSERT_TRUE(clock_->is_confirmed());
+  HearAgreedTime(NodeId(2), 3'700, 3'700);
+  EXPECT_FALSE(clock_->is_confirmed());
+}
+
 TEST_F(DisputedTimeTest, IsReplacedByTheTimeOfANewLeader) {
   leader_ = NodeId(2);
   EXPECT_EQ(Read(raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3), NodeId(4), NodeId(5)})),

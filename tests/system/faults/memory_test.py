@@ -279,3 +279,22 @@ def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
         expect_refusal(data_dir=restored)
     cluster.start(memory_limit="2GiB", data_dir=restored)
     member.await_values({"short": "key"})
+
+
+@pytest.mark.slow
+@SMALLEST
+def test_an_equal_member_restores_long_keys_whose_deletion_is_not_yet_compacted(cluster):
+    member, = cluster.members
+    with pytest.raises(grpc.RpcError, match="no more memory for keys above 256 bytes"):
+        for first in range(0, 1_000_000, 1_000):
+            put_keys(member, [b"%07d%s%07d" % (number // 12, b"k" * 993, number) for number in range(first, first + 1_000)])
+    call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
+    assert member.put("short", "key")
+    snapshot = cluster.directory / "snapshot"
+    saved = cluster.run_client(program_path("keelctl"), "snapshot", "save", str(snapshot), timeout_s=5 * TIMEOUT_S)
+    assert saved.returncode == 0, saved.stderr
+    assert member.metric("keel_memory_long_keys_bytes") < 256 * MIB / 8, "an equal standby would wait for more memory"
+    member.stop()
+    cluster.start(data_dir=cluster.directory / "restored", restore_from=snapshot)
+    member.await_values({"short": "key"}, 5 * TIMEOUT_S)
+    check_limit(cluster, 256)

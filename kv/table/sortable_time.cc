@@ -61,8 +61,8 @@ std::optional<std::string> ToSortableTime(std::string_view text) {
   const std::optional<int> minute = TakeTwoDigits(":00", &text);
   const std::optional<int> second = TakeTwoDigits(":00", &text);
   const std::string_view fraction = second.has_value() ? TakeFraction(&text) : "";
-  // Other text can begin with a date too, such as the span 2024-05-06 10:00-11:00.
   const bool is_utc = text.empty() ? has_t : text == "Z" || text == "z";
+  // Other text can begin with a date too, such as the span 2024-05-06 10:00-11:00.
   // With a T, that is a time of ISO 8601, which Java prints if the seconds are zero.
   const bool is_iso = has_t && minute.has_value() && text.find(':') != std::string_view::npos;
   if (!is_utc && !is_iso && !second.has_value()) return std::nullopt;

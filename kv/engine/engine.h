@@ -129,6 +129,8 @@ class Engine {
   // Returns what that can become while these keys are deleted and compacted. Never blocks.
   [[nodiscard]] virtual uint64_t LongKeyPeakBytes() const { return 0; }
 
+  // Until this call, even a new snapshot may keep the records that recent writes have deleted.
+  virtual Status PrepareDefragment() { return {}; }
   // Rewrites the next part of the data without deleted records that no snapshot needs, and so frees
   // their space. The part begins at the key `*from`, which is then set to its end. An empty key is
   // the beginning and the end of the data. The call blocks, but writes can continue.

@@ -29,6 +29,13 @@ constexpr uint64_t kFlushFreeBuffersMin = 32;
 // passed.
 constexpr uint64_t kPurgedStepsMax = 1'024;
 
+// Moves the write buffer into a table. Every CompactRange does that first, and this range is empty.
+// The call waits for a background thread, which a deterministic engine does not have.
+void FlushAndWait(leveldb::DB* database) {
+  const leveldb::Slice beyond("\xff\xff\xff\xff\xff");
+  database->CompactRange(&beyond, &beyond);
+}
+
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
   while (seen < least && !value->compare_exchange_weak(seen, least)) {
@@ -185,12 +192,9 @@ LevelEngine::~LevelEngine() {
   syncs_->RunAll();
   syncs_.reset();
   if (database_ != nullptr && !waiting()->empty()) (void)Sync();
-  // Flushes LevelDB's log, because a database with an empty log opens without a replay. Every
-  // CompactRange flushes first, and this range is empty. The call waits for a background thread,
-  // which only ThreadedJobs has.
+  // A database with an empty log opens without a replay.
   if (database_ != nullptr && !options_.deterministic && env_->failure().ok()) {
-    const leveldb::Slice beyond("\xff\xff\xff\xff\xff");
-    database_->CompactRange(&beyond, &beyond);
+    FlushAndWait(database_.get());
   }
   // Closing the database waits for its scheduled job, so that job must run now.
   jobs_->RunAll();
@@ -448,9 +452,13 @@ void LevelEngine::NoteWaste(uint64_t comparisons, std::string_view begin, std::s
   });
 }
 
+// A full disk would stop the engine. If there is no room for this, Defragment refuses its work.
+Status LevelEngine::PrepareDefragment() {
+  return values_.AvailableBytes() > 2 * waiting()->size_bytes() ? WriteWaiting() : Status();
+}
+
 Status LevelEngine::Defragment(std::string* from) {
-  // A full disk would stop the engine. If there is no room for this, the check below fails.
-  if (values_.AvailableBytes() > 2 * waiting()->size_bytes()) KEEL_RETURN_IF_ERROR(WriteWaiting());
+  KEEL_RETURN_IF_ERROR(PrepareDefragment());
   const uint64_t free_bytes = values_.AvailableBytes();
   const uint64_t part_bytes = std::min<uint64_t>(options_.defragment_bytes, free_bytes / 8 + 1);
   leveldb::ReadOptions read;
@@ -476,8 +484,11 @@ Status LevelEngine::Defragment(std::string* from) {
                              " free bytes in " + options_.directory +
                              ": delete other files, or enlarge the disk");
   }
-  // CompactRange waits for a background thread, which a deterministic engine does not have.
-  if (!options_.deterministic) KEEL_RETURN_IF_ERROR(Rewrite(*from, end));
+  if (!options_.deterministic) {
+    // CompactRange chooses its levels before it flushes, and so may skip the table that it makes.
+    if (from->empty()) FlushAndWait(database_.get());
+    KEEL_RETURN_IF_ERROR(Rewrite(*from, end));
+  }
   *from = end;
   return env_->failure();
 }

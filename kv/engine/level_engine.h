@@ -79,6 +79,7 @@ class LevelEngine final : public Engine {
   [[nodiscard]] uint64_t IndexBytes() const override { return indexes_.open_bytes(); }
   [[nodiscard]] uint64_t LongKeyBytes() const override { return indexes_.excess_bytes(); }
   [[nodiscard]] uint64_t LongKeyPeakBytes() const override { return indexes_.peak_bytes(); }
+  Status PrepareDefragment() override;
   Status Defragment(std::string* from) override;
 
  private:

@@ -95,7 +95,7 @@ void MaintenanceLoop::StartCleanup() {
   current_waiters_ = std::exchange(next_waiters_, {});
   is_thorough_wanted_ = false;
   if (!job.is_thorough) return Continue(std::move(job));
-  ContinueAfter([store] { store->CloseValueFiles(); }, std::move(job));
+  options_.roles.pool->Post([this, job = std::move(job)]() mutable { Prepare(std::move(job)); });
 }
 
 void MaintenanceLoop::FreeSpace(OnceCallback<Status> done) {
@@ -141,6 +141,18 @@ void MaintenanceLoop::Shutdown() {
 }
 
 // ---- on the pool ----
+
+void MaintenanceLoop::Prepare(Cleanup job) {
+  if (is_stopped_) return;
+  if (const Status status = job.store->engine().PrepareDefragment(); !status.ok()) {
+    return options_.roles.node->Post([this, status] { OnCleanupEnded(status); });
+  }
+  Task let_go = [this, store = job.store] {
+    store->CloseValueFiles();
+    options_.machine->RenewView();
+  };
+  ContinueAfter(std::move(let_go), std::move(job));
+}
 
 void MaintenanceLoop::ContinueAfter(Task task, Cleanup job) {
   options_.roles.apply->Post([this, task = std::move(task), job = std::move(job)]() mutable {

@@ -3,8 +3,7 @@
 // - Compaction deletes old versions. The log decides which revisions are compacted, and each member
 //   deletes them at its own pace.
 // - Cleanup rebuilds the blocks of keys, fills the cache of key metadata, collects the garbage of
-// the
-//   value files, and deletes unused files.
+//   the value files, and deletes unused files.
 //
 // One loop on the pool gives each running job a short step, and then pauses. It skips pauses as
 // needed to keep compaction twice as fast as the writers. The class also flushes the write buffer
@@ -42,7 +41,7 @@ class MaintenanceLoop {
   // Calls `done` once all versions that are compacted by now are deleted.
   void AwaitCompaction(OnceCallback<Status> done);
   // Frees the space of all values that compaction has deleted by now, as far as no reader still
-  // uses it, and then calls `done`.
+  // uses it, and then calls `done`. From then on, the store's own view keeps no deleted record.
   void FreeSpace(OnceCallback<Status> done);
   // Must be called after a snapshot has replaced the state: the deletions in the old state do not
   // count for the new one.
@@ -83,6 +82,8 @@ class MaintenanceLoop {
   void OnCleanupEnded(const Status& status);
 
   // ---- on the pool ----
+  // Makes the store let go of its open value files and its old view, before a thorough cleanup.
+  void Prepare(Cleanup job);
   void Wake();
   void Turn();
   // Returns true if the writers are ahead.

@@ -406,6 +406,19 @@ TEST(LevelDefragmentation, FreesRecordsThatAReaderKeptDuringTheLastRun) {
   EXPECT_LT(engine->SizeBytes(), 10'000U);
 }
 
+TEST(LevelDefragmentation, FreesRecordsThatAreOnlyInTheWriteBuffer) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open({.files = &disk, .directory = "/kv", .compress = false}).value();
+  WriteBatch batch;
+  batch.Put("key", std::string(100'000, 'v'));
+  batch.Delete("key");
+  ASSERT_TRUE(engine->Write(batch, Index(1)).ok());
+  std::string from;
+  ASSERT_TRUE(engine->Defragment(&from).ok());
+  EXPECT_LT(engine->SizeBytes(), 10'000U);
+}
+
 TEST(LevelDefragmentation, IsRefusedIfItWouldFillTheDisk) {
   simfs::SimulatedFileSystem disk;
   const auto engine =

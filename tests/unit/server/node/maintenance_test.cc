@@ -3,10 +3,12 @@
 #include <gtest/gtest.h>
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "kv/engine/level_engine.h"
 #include "tests/support/kv/memory_engine.h"
 #include "tests/support/node/sim_cluster.h"
 
@@ -17,17 +19,21 @@ constexpr int kManyKeys = 40'000;
 
 std::string KeyNumber(int number) { return "/registry/pods/" + std::to_string(number); }
 
+void Apply(kv::Store* store, const kv::Command& command) {
+  const std::string payload = kv::EncodeCommand(command);
+  const kv::LogEntry entry{
+      .index = store->state().applied.Next(), .term = Term(1), .payload = payload};
+  std::vector<kv::Outcome> outcomes;
+  EXPECT_EQ(store->Apply({&entry, 1}, &outcomes), Status::Ok());
+}
+
 std::unique_ptr<kv::Engine> EngineWithManyKeys() {
   auto engine = std::make_unique<kv::MemoryEngine>();
   const auto store = kv::Store::Open({.engine = engine.get()}).value();
   for (int first = 0; first < kManyKeys; first += 100) {
     kv::TxnOp txn;
     for (int i = first; i < first + 100; ++i) txn.success.emplace_back(kv::PutOp{KeyNumber(i)});
-    const std::string payload = kv::EncodeCommand({.operation = std::move(txn)});
-    const kv::LogEntry entry{
-        .index = store->state().applied.Next(), .term = Term(1), .payload = payload};
-    std::vector<kv::Outcome> outcomes;
-    EXPECT_EQ(store->Apply({&entry, 1}, &outcomes), Status::Ok());
+    Apply(store.get(), {.operation = std::move(txn)});
   }
   return engine;
 }
@@ -53,6 +59,40 @@ TEST(MaintenanceLoop, FillsTheKeyCacheOnlyAfterManyMisses) {
   EXPECT_EQ(misses_of(0, 10'000), 10'000u);
   EXPECT_EQ(misses_of(10'000, 25'000), 15'000u);
   EXPECT_LT(misses_of(0, kManyKeys), 100u);
+}
+
+// The deletions are too few to start a sync, and no write follows that would renew the view.
+TEST(MaintenanceLoop, TheStoresOwnViewKeepsNothingFromADefragmentation) {
+  simfs::SimulatedFileSystem disk;
+  auto engine =
+      kv::LevelEngine::Open({.files = &disk, .directory = "/kv", .compress = false}).value();
+  {
+    const auto store = kv::Store::Open({.engine = engine.get()}).value();
+    kv::TxnOp txn;
+    for (int i = 0; i < 50; ++i)
+      txn.success.emplace_back(kv::PutOp{KeyNumber(i) + std::string(4'000, 'k')});
+    Apply(store.get(), {.operation = std::move(txn)});
+    Apply(store.get(), {.operation = kv::DeleteRangeOp{.keys = {"/", "0"}}});
+    Apply(store.get(), {.operation = kv::PutOp{"short"}});
+    Apply(store.get(), {.operation = kv::CompactOp{store->state().revision}});
+    ASSERT_EQ(engine->Sync(), Status::Ok());
+  }
+  const auto machine = StateMachine::Open({.self = NodeId(1)}, std::move(engine)).value();
+  node_test::World world(1);
+  node_test::SimExecutor role(&world, {});
+  MaintenanceLoop loop({.roles = {.node = &role, .apply = &role, .pool = &role},
+                        .machine = machine.get(),
+                        .on_failed = [](const Status& failure) { ADD_FAILURE() << failure; }});
+  std::optional<Status> freed;
+  loop.AwaitCompaction([&](const Status& /*compacted*/) {
+    loop.FreeSpace([&](const Status& status) { freed = status; });
+  });
+  ASSERT_TRUE(world.RunUntil([&] { return freed.has_value(); }, 1'000'000));
+  ASSERT_EQ(*freed, Status::Ok());
+  std::string from;
+  ASSERT_EQ(machine->Defragment(&from), Status::Ok());
+  ASSERT_EQ(from, "");
+  EXPECT_LT(machine->SizeBytes(), 50'000u);
 }
 
 TEST(MaintenanceLoop, EmptiesTheWriteBufferWhenTheWritesPause) {

@@ -29,13 +29,6 @@ constexpr uint64_t kFlushFreeBuffersMin = 32;
 // passed.
 constexpr uint64_t kPurgedStepsMax = 1'024;
 
-// Moves the write buffer into a table. Every CompactRange does that first, and this range is empty.
-// The call waits for a background thread, which a deterministic engine does not have.
-void FlushAndWait(leveldb::DB* database) {
-  const leveldb::Slice beyond("\xff\xff\xff\xff\xff");
-  database->CompactRange(&beyond, &beyond);
-}
-
 void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
   uint64_t seen = value->load();
   while (seen < least && !value->compare_exchange_weak(seen, least)) {
@@ -192,9 +185,12 @@ LevelEngine::~LevelEngine() {
   syncs_->RunAll();
   syncs_.reset();
   if (database_ != nullptr && !waiting()->empty()) (void)Sync();
-  // A database with an empty log opens without a replay.
+  // Flushes LevelDB's log, because a database with an empty log opens without a replay. Every
+  // CompactRange flushes first, and this range is empty. The call waits for a background thread,
+  // which only ThreadedJobs has.
   if (database_ != nullptr && !options_.deterministic && env_->failure().ok()) {
-    FlushAndWait(database_.get());
+    const leveldb::Slice beyond("\xff\xff\xff\xff\xff");
+    database_->CompactRange(&beyond, &beyond);
   }
   // Closing the database waits for its scheduled job, so that job must run now.
   jobs_->RunAll();
@@ -428,14 +424,23 @@ Status LevelEngine::DeleteMissingKeyAfter(std::string key) {
 }
 
 Status LevelEngine::Rewrite(const std::string& begin, const std::string& end) {
-  // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key that
-  // does not exist at each end of the part.
-  KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(begin));
-  KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
   const leveldb::Slice first(begin);
   const leveldb::Slice last(end);
-  database_->CompactRange(begin.empty() ? nullptr : &first, end.empty() ? nullptr : &last);
-  return {};
+  // CompactRange chooses its last level at its start. Its own flush or another compaction may then
+  // put records on a deeper one, and only a second call reaches them.
+  for (uint64_t done_level = 0;;) {
+    const TableFiles::Overlap tables = tables_.FindOverlap(begin, end);
+    const uint64_t level = std::max<uint64_t>(tables.deepest_level, 1);
+    if (level <= done_level) return {};
+    done_level = level;
+    // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key
+    // that does not exist at each end of the part, and within each table.
+    KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(begin));
+    for (const std::string& key : tables.first_keys)
+      KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(key));
+    KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
+    database_->CompactRange(begin.empty() ? nullptr : &first, end.empty() ? nullptr : &last);
+  }
 }
 
 void LevelEngine::NoteWaste(uint64_t comparisons, std::string_view begin, std::string_view end) {
@@ -484,11 +489,8 @@ Status LevelEngine::Defragment(std::string* from) {
                              " free bytes in " + options_.directory +
                              ": delete other files, or enlarge the disk");
   }
-  if (!options_.deterministic) {
-    // CompactRange chooses its levels before it flushes, and so may skip the table that it makes.
-    if (from->empty()) FlushAndWait(database_.get());
-    KEEL_RETURN_IF_ERROR(Rewrite(*from, end));
-  }
+  // CompactRange waits for a background thread, which a deterministic engine does not have.
+  if (!options_.deterministic) KEEL_RETURN_IF_ERROR(Rewrite(*from, end));
   *from = end;
   return env_->failure();
 }

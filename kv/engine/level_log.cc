@@ -180,6 +180,20 @@ bool BeginsLevelRecord(std::string_view header) {
 }
 
 // LevelDB encodes the deleted tables first, so a table that moves to another level stays.
+// Apply has checked the field.
+Manifest::Table::Place Manifest::Table::DecodePlace() const {
+  constexpr size_t kSequenceBytes = 8;  // LevelDB appends them to each key
+  Place place;
+  ByteReader reader(field);
+  uint64_t skipped = 0;
+  for (uint64_t* number : {&skipped, &place.level, &skipped, &skipped}) reader.ReadVarint64(number);
+  for (std::string_view* key : {&place.first_key, &place.last_key}) {
+    reader.ReadLengthPrefixed(key);
+    key->remove_suffix(std::min(key->size(), kSequenceBytes));
+  }
+  return place;
+}
+
 bool Manifest::Apply(std::string_view record) {
   for (ByteReader reader(record); !reader.AtEnd();) {
     if (!ReadEditField(&reader, this)) return false;

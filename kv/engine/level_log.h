@@ -34,6 +34,13 @@ struct Manifest {
   struct Table {
     uint64_t size_bytes = 0;
     std::string field;  // as LevelDB has encoded it, with the level and the first and last key
+
+    struct Place {
+      uint64_t level = 0;
+      std::string_view first_key;  // both point into the field
+      std::string_view last_key;
+    };
+    [[nodiscard]] Place DecodePlace() const;
   };
   std::string comparator;
   uint64_t log_number = 0;

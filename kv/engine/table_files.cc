@@ -165,6 +165,18 @@ uint64_t TableFiles::EndNumber() const {
   return manifest_.next_file_number;
 }
 
+TableFiles::Overlap TableFiles::FindOverlap(std::string_view begin, std::string_view end) const {
+  const MutexLock lock(&mutex_);
+  Overlap overlap;
+  for (const auto& [number, table] : manifest_.tables) {
+    const Manifest::Table::Place place = table.DecodePlace();
+    if (place.last_key < begin || (!end.empty() && place.first_key > end)) continue;
+    overlap.deepest_level = std::max(overlap.deepest_level, place.level);
+    if (place.first_key > begin) overlap.first_keys.emplace_back(place.first_key);
+  }
+  return overlap;
+}
+
 Status TableFiles::Verify(const Table& table) {
   Status read = ReadWholeTable(options_.files, options_.directory + "/" + TableName(table.number),
                                table.size_bytes);

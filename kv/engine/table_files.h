@@ -64,6 +64,12 @@ class TableFiles {
   [[nodiscard]] std::optional<Table> FindFrom(uint64_t number) const;
   // Returns a number that is higher than those of all tables in use.
   [[nodiscard]] uint64_t EndNumber() const;
+  struct Overlap {
+    uint64_t deepest_level = 0;
+    std::vector<std::string> first_keys;  // of those that begin within the range
+  };
+  // Describes the tables in use that overlap a range, which includes its end. An empty end is none.
+  [[nodiscard]] Overlap FindOverlap(std::string_view begin, std::string_view end) const;
   // Reads the table from the disk. A table that is no longer in use passes.
   Status Verify(const Table& table);
 

@@ -419,6 +419,25 @@ TEST(LevelDefragmentation, FreesRecordsThatAreOnlyInTheWriteBuffer) {
   EXPECT_LT(engine->SizeBytes(), 10'000U);
 }
 
+// The first two tables go to the last level. The third stays above, and overlaps only the second.
+TEST(LevelDefragmentation, FreesRecordsInATableThatNoOtherOverlaps) {
+  simfs::SimulatedFileSystem disk;
+  const auto engine =
+      LevelEngine::Open({.files = &disk, .directory = "/kv", .compress = false}).value();
+  for (const std::string prefix : {"a", "b", "b"}) {
+    WriteBatch batch;
+    for (const std::string& key : {prefix + "1", prefix + "2"}) {
+      batch.Put(key, std::string(3 << 20, 'v'));
+      batch.Delete(key);
+    }
+    ASSERT_TRUE(engine->Write(batch, Index(1)).ok());
+    ASSERT_TRUE(engine->FlushWriteBuffer().ok());
+  }
+  std::string from;
+  ASSERT_TRUE(engine->Defragment(&from).ok());
+  EXPECT_LT(engine->SizeBytes(), 10'000U);
+}
+
 TEST(LevelDefragmentation, IsRefusedIfItWouldFillTheDisk) {
   simfs::SimulatedFileSystem disk;
   const auto engine =

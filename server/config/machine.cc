@@ -85,6 +85,8 @@ MachineLimits ShareMachine(const Machine& machine) {
 
 kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
   return {.cache_bytes = limits.memory.block_cache_bytes,
+          .write_buffer_bytes = std::min<size_t>(kv::LevelOptions().write_buffer_bytes,
+                                                 limits.memory.write_buffer_bytes_max),
           .open_files_max = limits.open_tables,
           .open_value_files_max = limits.open_value_files};
 }

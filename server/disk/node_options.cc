@@ -78,7 +78,8 @@ kv::LevelOptions EngineOptionsOf(const Config& config, FileSystem* files, const 
   };
   if (const Result<DiskSpace> space = files->Space(config.data_dir); space.ok()) {
     const DiskShares shares = ShareDisk(space->total_bytes);
-    options.write_buffer_bytes = shares.write_buffer_bytes;
+    options.write_buffer_bytes =
+        std::min<size_t>(options.write_buffer_bytes, shares.write_buffer_bytes);
     options.sync_every_bytes =
         std::min<size_t>(options.sync_every_bytes, shares.write_buffer_bytes / 4);
     options.table_bytes = shares.table_bytes;

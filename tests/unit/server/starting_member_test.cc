@@ -251,6 +251,18 @@ TEST(NodeOptionsOf, TheStoreGetsItsShareOfALargeMachine) {
   EXPECT_EQ(engine.open_value_files_max, 10'000u);
 }
 
+TEST(NodeOptionsOf, ASmallMemberGetsASmallWriteBuffer) {
+  const net::SystemClock clock;
+  simfs::SimulatedFileSystem disk;
+  Config config;
+  config.data_dir = "/";
+  disk.SetCapacity(uint64_t{1} << 40);
+  for (const auto& [memory_mib, buffer_mib] : {std::pair(256u, 8u), {512u, 16u}, {65'536u, 16u}}) {
+    config.limits = ShareMachine({.memory_bytes = uint64_t{memory_mib} << 20, .files = 1'024});
+    EXPECT_EQ(EngineOptionsOf(config, &disk, &clock).write_buffer_bytes, buffer_mib << 20);
+  }
+}
+
 TEST(ClientPorts, EachAddressGetsAShareOfTheLimits) {
   Config config;
   config.client_addresses.resize(3);

@@ -85,6 +85,8 @@ class LevelEngine final : public Engine {
  private:
   class Held;
   class Cursor;
+  // A flush needs free space of this many buffers for the compaction that it may start.
+  static constexpr uint64_t kFlushFreeBuffersMin = 32;
 
   explicit LevelEngine(const LevelOptions& options);
   [[nodiscard]] Status OpenDatabase();
@@ -92,6 +94,9 @@ class LevelEngine final : public Engine {
   [[nodiscard]] leveldb::ReadOptions ReadOptionsFor(const EngineSnapshot* snapshot) const;
   [[nodiscard]] uint64_t RecordBytes();
   [[nodiscard]] Status WriteToDatabase(const WriteBatch& batch);
+  // Moves the write buffer into a table, and waits for the compaction that is running. It needs a
+  // background thread, which a deterministic engine does not have.
+  void FlushAndWait();
   // Writes a deletion for a key that is close behind `key` and does not exist.
   [[nodiscard]] Status DeleteMissingKeyAfter(std::string key);
   // Rewrites the tables between two keys without their hidden records. An empty key is no limit.

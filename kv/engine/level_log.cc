@@ -110,6 +110,7 @@ bool ReadEditField(ByteReader* reader, Manifest* manifest) {
     case kDeletedTableTag:
       if (!reader->ReadVarint64(&level) || !reader->ReadVarint64(&number)) return false;
       RemoveTable(number, manifest);
+      manifest->last_removed = number;
       return true;
     case kNewTableTag:
       if (!reader->ReadVarint64(&level) || !reader->ReadVarint64(&number) ||
@@ -119,7 +120,9 @@ bool ReadEditField(ByteReader* reader, Manifest* manifest) {
       }
       RemoveTable(number, manifest);
       text = from.substr(0, from.size() - reader->rest().size());
-      manifest->tables[number] = {.size_bytes = size_bytes, .field = std::string(text)};
+      manifest->tables[number] = {.size_bytes = size_bytes,
+                                  .field = std::string(text),
+                                  .is_moved = number == manifest->last_removed};
       manifest->needed_bytes += text.size();
       return true;
     default:

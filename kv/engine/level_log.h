@@ -33,7 +33,8 @@ struct LevelLogScan {
 struct Manifest {
   struct Table {
     uint64_t size_bytes = 0;
-    std::string field;  // as LevelDB has encoded it, with the level and the first and last key
+    std::string field;      // as LevelDB has encoded it, with the level and the first and last key
+    bool is_moved = false;  // it came from a higher level without a rewrite
 
     struct Place {
       uint64_t level = 0;
@@ -49,6 +50,7 @@ struct Manifest {
   uint64_t last_sequence = 0;
   std::map<uint64_t, Table> tables;  // by number
   uint64_t needed_bytes = 0;         // the sum of their fields
+  uint64_t last_removed = 0;         // a record that moves a table removes it first
 
   // Returns false if the record cannot be decoded.
   [[nodiscard]] bool Apply(std::string_view record);

@@ -97,11 +97,13 @@ void KeyMap::AddChanges(std::span<const EventView> events) {
   blocks_->Update(events);
   CheckSplits(dead_ranges_->Update(events));
   // A range needs this many deleted keys. One look for as many deletions soon finds a longer run.
+  // The pauses are random but bounded, so that bad luck cannot hide a run for long.
   const uint64_t keys_min = (dead_ranges_->records_min() + 1) / 2;
   for (const EventView& event : events) {
     if (event.kind != EventKind::kDelete) continue;
+    if (deletions_until_look_ == 0) deletions_until_look_ = 1 + prng_.Below(2 * keys_min - 1);
     // A known range always reaches to the next live key. Only new ones are found by chance.
-    if (prng_.Chance(1, keys_min) || dead_ranges_->Borders(layout::DataPrefix(event.kv.key)))
+    if (--deletions_until_look_ == 0 || dead_ranges_->Borders(layout::DataPrefix(event.kv.key)))
       FindDeadRangeAround(event.kv.key);
   }
 }

@@ -80,8 +80,9 @@ class KeyMap {
   std::shared_ptr<KeyBlocks> blocks_;
   std::shared_ptr<DeadRanges> dead_ranges_;
   Prng prng_;
-  Revision revision_;   // the engine has no later change
-  Revision compacted_;  // at the last KeyBlocks::Shrink
+  uint64_t deletions_until_look_ = 0;  // for a new dead range; 0: not drawn yet
+  Revision revision_;                  // the engine has no later change
+  Revision compacted_;                 // at the last KeyBlocks::Shrink
   uint64_t changes_since_check_ = 0;
 
   Revision saved_revision_;  // none: the engine has no map that a start could use

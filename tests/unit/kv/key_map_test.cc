@@ -110,6 +110,25 @@ TEST_F(KeyMapTest, BlocksOfCompactedKeysAreMerged) {
   EXPECT_EQ(Count({"a", "z"}, Revision()), 11u);
 }
 
+TEST(DeletedKeys, ARunOfThirtyOneIsFoundWithEverySecret) {
+  std::vector<std::string> keys;
+  for (int i = 0; i < 31; ++i) keys.push_back("k" + std::to_string(i));
+  for (uint64_t secret = 0; secret < 100; ++secret) {
+    StoreWorld world;
+    for (const std::string& key : keys) world.Put(key, "v");
+    const StoreState before = world.store().state();
+    KeyMap map({.engine = &world.engine(), .revision = before.revision, .secret = secret});
+    ASSERT_TRUE(map.Load(before).ok());
+    world.Apply(DeleteRangeOp{PrefixRange("k")});
+    for (const std::string& key : keys) {
+      const EventView event{.kind = EventKind::kDelete,
+                            .kv = {.key = key, .mod = before.revision.Next()}};
+      map.Update({&event, 1}, Revision());
+    }
+    EXPECT_EQ(map.dead_ranges()->size(), 1u) << secret;
+  }
+}
+
 TEST(Compaction, GetsPastLargeRevisionsThatShareARecordOfTheIndex) {
   StoreWorld world;
   TxnOp txn;

@@ -182,7 +182,6 @@ bool BeginsLevelRecord(std::string_view header) {
   return header.back() == kFull || header.back() == kFirst;
 }
 
-// LevelDB encodes the deleted tables first, so a table that moves to another level stays.
 // Apply has checked the field.
 Manifest::Table::Place Manifest::Table::DecodePlace() const {
   constexpr size_t kSequenceBytes = 8;  // LevelDB appends them to each key
@@ -197,6 +196,7 @@ Manifest::Table::Place Manifest::Table::DecodePlace() const {
   return place;
 }
 
+// LevelDB encodes the deleted tables first, so a table that moves to another level stays.
 bool Manifest::Apply(std::string_view record) {
   for (ByteReader reader(record); !reader.AtEnd();) {
     if (!ReadEditField(&reader, this)) return false;

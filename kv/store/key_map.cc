@@ -97,7 +97,7 @@ void KeyMap::AddChanges(std::span<const EventView> events) {
   blocks_->Update(events);
   CheckSplits(dead_ranges_->Update(events));
   // A range needs this many deleted keys. One look for as many deletions soon finds a longer run.
-  // The pauses are random but bounded, so that bad luck cannot hide a run for long.
+  // The pauses are random but bounded. So a run can stay hidden only among other deletions.
   const uint64_t keys_min = (dead_ranges_->records_min() + 1) / 2;
   for (const EventView& event : events) {
     if (event.kind != EventKind::kDelete) continue;

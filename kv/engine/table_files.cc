@@ -173,7 +173,9 @@ TableFiles::Overlap TableFiles::FindOverlap(std::string_view begin, std::string_
     if (place.last_key < begin || (!end.empty() && place.first_key > end)) continue;
     overlap.deepest_level = std::max(overlap.deepest_level, place.level);
     if (place.first_key > begin) overlap.first_keys.emplace_back(place.first_key);
-    if (table.is_moved) overlap.moved.emplace_back(place.first_key, place.last_key);
+    if (!table.is_moved) continue;
+    overlap.moved.emplace_back(std::max(place.first_key, begin),
+                               end.empty() ? place.last_key : std::min(place.last_key, end));
   }
   return overlap;
 }

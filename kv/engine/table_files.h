@@ -66,8 +66,9 @@ class TableFiles {
   [[nodiscard]] uint64_t EndNumber() const;
   struct Overlap {
     uint64_t deepest_level = 0;
-    std::vector<std::string> first_keys;                     // of those that begin within the range
-    std::vector<std::pair<std::string, std::string>> moved;  // first and last key; see Manifest
+    std::vector<std::string> first_keys;  // of those that begin within the range
+    // The parts of the range that tables with Manifest::Table::is_moved cover.
+    std::vector<std::pair<std::string, std::string>> moved;
   };
   // Describes the tables in use that overlap a range, which includes its end. An empty end is none.
   [[nodiscard]] Overlap FindOverlap(std::string_view begin, std::string_view end) const;

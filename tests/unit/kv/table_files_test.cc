@@ -31,10 +31,13 @@ TEST(TableFiles, AnOverlapNamesTheTablesThatLevelDbHasMovedWithoutARewrite) {
   const std::string move = RemovedTable(1, 6) + AddedTable(2, 6, {"d", "f"});
   const std::string rewrite = RemovedTable(1, 5) + AddedTable(2, 8, {"a", "c"});
   ASSERT_EQ(tables.AddEdits({first, move, rewrite}), Status::Ok());
-  const TableFiles::Overlap overlap = tables.FindOverlap("b", "d");
+  const TableFiles::Overlap overlap = tables.FindOverlap("b", "f");
   EXPECT_EQ(overlap.deepest_level, 2u);
   EXPECT_EQ(overlap.first_keys, std::vector<std::string>{"d"});
   EXPECT_EQ(overlap.moved, (decltype(overlap.moved){{"d", "f"}}));
+  EXPECT_EQ(tables.FindOverlap("d1", "e").moved, (decltype(overlap.moved){{"d1", "e"}}));
+  EXPECT_EQ(tables.FindOverlap("e", "").moved, (decltype(overlap.moved){{"e", "f"}}));
+  EXPECT_EQ(tables.FindOverlap("b", "d").first_keys, overlap.first_keys);
   EXPECT_EQ(tables.FindOverlap("g", "").deepest_level, 3u);
   EXPECT_TRUE(tables.FindOverlap("g", "").moved.empty());
 }

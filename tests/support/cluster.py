@@ -39,6 +39,9 @@ os.environ["GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS"] = "50"
 LOG_LINES = 25
 # On a busy machine a member may get no CPU time for seconds.
 CALL_TIMEOUT_S = 30.0
+# This limit only ends a command that hangs. It must be far above the time that a command waits on purpose, such as the
+# 45 s of `keelctl rollout promote`.
+COMMAND_TIMEOUT_S = 180
 # With this flag such a pause causes no election. A start or a killed leader still causes one at once, but a leader
 # that is frozen or cut off stays for five seconds, and the shortest lease lasts eight. Member.start raises
 # --election-timeout-min with it.
@@ -297,7 +300,7 @@ class Cluster:
         addresses = ",".join(member.endpoint for member in endpoints or self.running())
         return [program, f"--endpoints={addresses}", *self.client_flags, *arguments]
 
-    def run_client(self, program, *arguments, endpoints=None, stdin=None, timeout_s=30):
+    def run_client(self, program, *arguments, endpoints=None, stdin=None, timeout_s=COMMAND_TIMEOUT_S):
         """Runs etcdctl or keelctl and returns the finished process with its output as text."""
         return subprocess.run(self.client_command(program, *arguments, endpoints=endpoints), input=stdin, text=True,
                               capture_output=True, timeout=timeout_s, check=False, env=ENVIRONMENT)

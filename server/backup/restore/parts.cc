@@ -18,8 +18,6 @@ namespace keel::restore {
 
 namespace {
 
-// Only this restore writes to the store, and it syncs everything at the end.
-constexpr size_t kWriteBufferBytes = size_t{32} << 20;
 // The batches of several syncs can wait in memory, and a rehearsal runs beside a member.
 constexpr size_t kSyncEveryBytes = size_t{4} << 20;
 
@@ -96,7 +94,6 @@ Result<std::unique_ptr<kv::Engine>> OpenState(const RestoreOptions& options,
   level.files = options.files;
   level.directory = directory.active();
   level.clock = options.clock;
-  level.write_buffer_bytes = kWriteBufferBytes;
   level.sync_every_bytes = kSyncEveryBytes;
   KEEL_ASSIGN_OR_RETURN(std::unique_ptr<kv::Engine> engine, kv::LevelEngine::Open(level));
   return engine;

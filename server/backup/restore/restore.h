@@ -47,7 +47,7 @@ struct RestoreOptions {
   std::vector<backup::Head> heads = {};
   // A backup of a later cluster version is refused.
   uint32_t version_max = node::kClusterVersionMax;
-  // The sizes of the caches and the limits of open files. The restore sets the rest.
+  // The sizes of caches and write buffers, and the limits of open files. The restore sets the rest.
   kv::LevelOptions engine = {};
   // Called regularly with the number of bytes that have been read and their total. If it returns an
   // error, the restore ends and leaves nothing behind.

@@ -12,6 +12,7 @@
 #include "kv/engine/level_engine.h"
 #include "kv/snapshot/store_directory.h"
 #include "server/backup/restore/initial_cluster.h"
+#include "server/backup/restore/parts.h"
 #include "server/node/members/membership.h"
 #include "server/node/storage/member_files.h"
 #include "tests/support/simfs/simulated_file_system.h"
@@ -115,6 +116,22 @@ TEST_F(RestoreTest, TheRestoredStateHasLaterRevisions) {
   const auto now = (*store)->view()->Range({.keys = kv::PrefixRange("k")});
   const auto then = world_.store().view()->Range({.keys = kv::PrefixRange("k")});
   EXPECT_EQ(now->kvs, then->kvs);
+}
+
+TEST_F(RestoreTest, KeepsToTheMemoryThatTheMemberHasForItsStore) {
+  RestoreOptions options = Options("a");
+  options.engine = {
+      .deterministic = true, .cache_bytes = size_t{1} << 20, .write_buffer_bytes = size_t{1} << 20};
+  const auto engine = OpenState(options, root_ + "/kv");
+  ASSERT_TRUE(engine.ok()) << engine.status();
+  for (int round = 0; round < 24; ++round) {
+    kv::WriteBatch batch;
+    for (int key = 0; key < 5'000; ++key)
+      batch.Put(std::to_string(round * 5'000 + key), std::string(100, 'v'));
+    ASSERT_TRUE((*engine)->Write(batch, Index()).ok());
+    ASSERT_TRUE((*engine)->Sync().ok());
+    ASSERT_LT((*engine)->MemoryBytes(), uint64_t{5} << 20) << "round " << round;
+  }
 }
 
 TEST_F(RestoreTest, AnotherTokenOrSnapshotMakesAnotherCluster) {

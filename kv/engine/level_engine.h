@@ -42,7 +42,7 @@ struct LevelOptions {
   bool deterministic = false;
   size_t cache_bytes = size_t{16} << 20;
   size_t write_buffer_bytes = size_t{16} << 20;
-  size_t table_bytes = size_t{4} << 20;
+  size_t table_bytes = kFullTableBytes;
   size_t sync_every_bytes = size_t{1536} << 10;
   size_t small_batch_records_max = 16;
   size_t defragment_bytes = size_t{64} << 20;  // live data that one call of Defragment rewrites

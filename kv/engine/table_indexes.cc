@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <numeric>
 #include <span>
 #include <vector>
 
@@ -23,6 +22,29 @@ constexpr size_t kBlockTrailerBytes = 5;
 uint64_t UncompressedBytes(std::string_view head, char compression, uint64_t stored_bytes) {
   if (compression == leveldb::kSnappyCompression) ByteReader(head).ReadVarint64(&stored_bytes);
   return stored_bytes;
+}
+
+// By how much the index of a table is larger than usual.
+struct Excess {
+  uint64_t bytes = 0;
+  uint64_t table_bytes = 0;  // at most that of a full table
+
+  [[nodiscard]] double Density() const {
+    return static_cast<double>(bytes) / static_cast<double>(table_bytes);
+  }
+};
+
+// Returns the sum for as much data from the front as fits into this many full tables.
+uint64_t SumFirst(std::span<const Excess> excesses, uint64_t full_tables) {
+  uint64_t room_bytes = full_tables * kFullTableBytes;
+  uint64_t sum_bytes = 0;
+  for (const Excess& each : excesses) {
+    if (each.table_bytes > room_bytes)
+      return sum_bytes + each.bytes * room_bytes / each.table_bytes;
+    room_bytes -= each.table_bytes;
+    sum_bytes += each.bytes;
+  }
+  return sum_bytes;
 }
 
 }  // namespace
@@ -60,26 +82,28 @@ void TableIndexes::Note(const std::string& path, uint64_t index_bytes) {
   // LevelDB gives all its files different numbers.
   const uint64_t number = ParseNumber<uint64_t>(name.substr(0, name.find('.'))).value_or(0);
   const MutexLock lock(&mutex_);
-  if (index_bytes <= kUsualOpenTableBytes) {
-    excesses_.erase(number);
+  if (index_bytes == 0) {
+    index_sizes_.erase(number);
   } else {
-    excesses_[number] = index_bytes - kUsualOpenTableBytes;
+    index_sizes_[number] = index_bytes;
   }
 }
 
 void TableIndexes::OnManifestChanged(const Manifest& manifest) {
   const MutexLock lock(&mutex_);
-  std::vector<uint64_t> largest;
-  for (const auto& [number, excess_bytes] : excesses_) {
-    if (manifest.tables.contains(number)) largest.push_back(excess_bytes);
+  std::vector<Excess> excesses;
+  for (const auto& [number, index_bytes] : index_sizes_) {
+    const auto table = manifest.tables.find(number);
+    if (table == manifest.tables.end()) continue;
+    const uint64_t size_bytes = std::clamp<uint64_t>(table->second.size_bytes, 1, kFullTableBytes);
+    const uint64_t usual_bytes = kUsualOpenTableBytes * size_bytes / kFullTableBytes;
+    if (index_bytes > usual_bytes) excesses.push_back({index_bytes - usual_bytes, size_bytes});
   }
-  const auto end = largest.begin() + std::min(largest.size(), open_tables_max_);
-  std::ranges::nth_element(largest, end, std::greater());
-  const uint64_t sum_bytes = std::accumulate(largest.begin(), end, uint64_t{0});
+  std::ranges::sort(excesses, std::greater(), &Excess::Density);
+  const uint64_t sum_bytes = SumFirst(excesses, open_tables_max_);
   excess_bytes_ = sum_bytes;
   // A deletion writes each key again, and a compaction both versions. But no more tables are open.
-  peak_bytes_ =
-      largest.empty() ? 0 : std::min(4 * sum_bytes, open_tables_max_ * std::ranges::max(largest));
+  peak_bytes_ = std::min(4 * sum_bytes, open_tables_max_ * SumFirst(excesses, 1));
 }
 
 }  // namespace keel::kv

@@ -6,6 +6,9 @@
 // (server/api/limits/memory_shares.h). It covers closed tables too, because a read may open them.
 // It leaves out replaced tables, which an idle LevelDB may keep until its next compaction.
 //
+// Keys that compress well first lie in many small tables, which a compaction may merge at any time.
+// So a small table counts as a part of a full one, and the measure depends only on the data.
+//
 // The engine owns it. Any thread may use it.
 #pragma once
 
@@ -22,7 +25,9 @@
 
 namespace keel::kv {
 
-// The index and the Bloom filter of a table of short keys with small values have this size.
+// A compaction fills tables up to this size, unless the disk is small.
+inline constexpr uint64_t kFullTableBytes = uint64_t{4} << 20;
+// The index and the Bloom filter of a full table of short keys with small values have this size.
 inline constexpr uint64_t kUsualOpenTableBytes = uint64_t{320} << 10;
 
 class TableIndexes {
@@ -50,7 +55,7 @@ class TableIndexes {
 
   const size_t open_tables_max_;
   Mutex mutex_;
-  std::map<uint64_t, uint64_t> excesses_ KEEL_GUARDED_BY(mutex_);  // by number; none is 0
+  std::map<uint64_t, uint64_t> index_sizes_ KEEL_GUARDED_BY(mutex_);  // by number
   std::atomic<uint64_t> open_bytes_ = 0;
   std::atomic<uint64_t> excess_bytes_ = 0;
   std::atomic<uint64_t> peak_bytes_ = 0;

@@ -15,7 +15,7 @@ TEST(TableIndexes, TheExcessIsThatOfTheLargestTablesThatCanBeOpenAtOnce) {
   TableIndexes indexes(/*open_tables_max=*/2);
   Manifest manifest;
   for (const uint64_t excess_bytes : {0, 30, 10, 20}) {
-    manifest.tables[excess_bytes] = {};
+    manifest.tables[excess_bytes].size_bytes = kFullTableBytes;
     const std::string block(kUsualOpenTableBytes + excess_bytes + 5, '\0');
     indexes.OnClosed(indexes.OnOpened("/kv/" + TableName(excess_bytes), block));
   }
@@ -26,6 +26,22 @@ TEST(TableIndexes, TheExcessIsThatOfTheLargestTablesThatCanBeOpenAtOnce) {
   manifest.tables.erase(30);  // its file may stay for long
   indexes.OnManifestChanged(manifest);
   EXPECT_EQ(indexes.excess_bytes(), 30u);
+}
+
+TEST(TableIndexes, SmallTablesCountAsTheFullOnesThatACompactionMakesOfThem) {
+  for (const uint64_t parts : {1, 4, 32}) {
+    TableIndexes indexes(/*open_tables_max=*/8);
+    Manifest manifest;
+    // Ten full tables, whose indexes have three times the usual size.
+    for (uint64_t number = 1; number <= 10 * parts; ++number) {
+      manifest.tables[number].size_bytes = kFullTableBytes / parts;
+      const std::string block(3 * kUsualOpenTableBytes / parts + 5, '\0');
+      indexes.OnClosed(indexes.OnOpened("/kv/" + TableName(number), block));
+    }
+    indexes.OnManifestChanged(manifest);
+    EXPECT_EQ(indexes.excess_bytes(), 8 * 2 * kUsualOpenTableBytes) << parts << " parts";
+    EXPECT_EQ(indexes.peak_bytes(), 8 * 2 * kUsualOpenTableBytes) << parts << " parts";
+  }
 }
 
 TEST(TableIndexes, AStartMeasuresTheTablesBeforeAnyReadOpensThem) {
@@ -45,7 +61,8 @@ TEST(TableIndexes, AStartMeasuresTheTablesBeforeAnyReadOpensThem) {
     EXPECT_EQ(engine->IndexBytes(), 0u);
     EXPECT_TRUE(engine->Get("a" + std::string(16'000, 'k') + "7", &from).value());
     EXPECT_GT(measured_bytes, 100u * 16'000);
-    EXPECT_EQ(measured_bytes, engine->IndexBytes() - kUsualOpenTableBytes);
+    EXPECT_LT(measured_bytes, engine->IndexBytes());
+    EXPECT_GE(measured_bytes, engine->IndexBytes() - kUsualOpenTableBytes);
   }
 }
 

@@ -53,8 +53,8 @@ struct MemoryShares {
   uint64_t long_keys_bytes = std::max(limit_bytes, kLimitBytesMin) / 24 - 4 * kMebibyte;
   // These two limit LongKeyPeakBytes(). Beyond the first, clients may write only short keys. The
   // second is for a restore or a standby, which must hold what a member of its size has accepted,
-  // also while the deletion of these keys has doubled the measure.
-  uint64_t written_keys_peak_bytes = limit_bytes / 4;
+  // including the keys in its write buffers, also while their deletion has doubled the measure.
+  uint64_t written_keys_peak_bytes = limit_bytes / 5;
   uint64_t copied_keys_peak_bytes = limit_bytes / 2;
   // For the proposed, the uncommitted and the unapplied entries. Each must hold the largest entry.
   uint64_t entries_bytes = std::clamp(limit_bytes / 32, 17 * kMebibyte, 64 * kMebibyte);

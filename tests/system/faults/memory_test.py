@@ -13,6 +13,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, field
 from tests.support.settings import program_path
+from tests.system.backup.calls import wait_until_archived
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, WATCH, call, log_in
 from tests.system.faults.costs import BY_VALUE, LARGE, LONG, MANY, Attack, encode_calls, prepare, txn, watch
 from tests.system.faults.storm import encode_table, send_at_once
@@ -282,19 +283,25 @@ def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
 
 
 @pytest.mark.slow
-@SMALLEST
-def test_an_equal_member_restores_long_keys_whose_deletion_is_not_yet_compacted(cluster):
+@pytest.mark.cluster(nodes=1, starts=False, extra=("--memory-limit=256MiB",))
+@pytest.mark.parametrize("group", [2, 3, 12])  # so many keys differ only at their end
+def test_an_equal_member_restores_long_keys_whose_deletion_is_not_yet_compacted(cluster, group):
     member, = cluster.members
+    archive = cluster.directory / "archive"
+    archive.mkdir()
+    cluster.start(archive=archive, archive_rehearsal_interval="0")
     with pytest.raises(grpc.RpcError, match="no more memory for keys above 256 bytes"):
         for first in range(0, 1_000_000, 1_000):
-            put_keys(member, [b"%07d%s%07d" % (number // 12, b"k" * 993, number) for number in range(first, first + 1_000)])
+            put_keys(member, [b"%07d%s%07d" % (number // group, b"k" * 993, number) for number in range(first, first + 1_000)])
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
     assert member.put("short", "key")
     snapshot = cluster.directory / "snapshot"
     saved = cluster.run_client(program_path("keelctl"), "snapshot", "save", str(snapshot), timeout_s=5 * TIMEOUT_S)
     assert saved.returncode == 0, saved.stderr
     assert member.metric("keel_memory_long_keys_bytes") < 256 * MIB / 8, "an equal standby would wait for more memory"
-    member.stop()
-    cluster.start(data_dir=cluster.directory / "restored", restore_from=snapshot)
-    member.await_values({"short": "key"}, 5 * TIMEOUT_S)
-    check_limit(cluster, 256)
+    wait_until_archived(cluster)
+    for source in (snapshot, archive):
+        member.stop()
+        cluster.start(data_dir=cluster.directory / f"from-{source.name}", restore_from=source)
+        member.await_values({"short": "key"}, 5 * TIMEOUT_S)
+        check_limit(cluster, 256)

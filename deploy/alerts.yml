@@ -313,7 +313,7 @@ groups:
           summary: >-
             No rehearsal of a restore of {{ $labels.job }} has passed for twice the usual interval.
             Look for event=rehearsal_skipped in the members' logs: a rehearsal needs free disk space
-            for a second copy of the data.
+            and memory for a second copy of the data.
       # The hashes are comparable only if all members report the same index.
       - alert: KeelDivergence
         expr: >-

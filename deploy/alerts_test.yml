@@ -645,8 +645,8 @@ tests:
             exp_annotations:
               summary: >-
                 No rehearsal of a restore of keel has passed for twice the usual interval. Look for
-                event=rehearsal_skipped in the members' logs: a rehearsal needs free disk space for a
-                second copy of the data.
+                event=rehearsal_skipped in the members' logs: a rehearsal needs free disk space and
+                memory for a second copy of the data.
   - name: KeelDivergence
     interval: 1m
     input_series:

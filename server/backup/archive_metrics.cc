@@ -115,8 +115,8 @@ void AddArchiveMetrics(const Config& config, const ArchiveRunner& runner, const 
              "The time between two rehearsals of a restore; 0 if there are none."},
             SecondsOf(runner.rehearsal_interval_ms()));
   page->Add({"keel_archive_rehearsals_skipped_total",
-             "Rehearsals that this member has given up, because disk space was short or the "
-             "archive did not answer.",
+             "Rehearsals that this member has given up, because disk space or memory was short, "
+             "or the archive did not answer.",
              MetricKind::kCounter},
             static_cast<double>(runner.rehearsals_skipped()));
   const bool names_newest =

@@ -16,6 +16,7 @@
 #include "server/backup/restore/staging_directory.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
+#include "server/threads/allocator.h"
 
 namespace keel::server {
 
@@ -263,7 +264,7 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(const restore::RestorePlan& 
     KEEL_RETURN_IF_ERROR(ring.AddRandomKey());
     files.Enable(std::move(ring), {scratch_});
   }
-  const restore::RestoreOptions member{
+  restore::RestoreOptions member{
       .files = &files,
       .clock = environment_.clock,
       .version_max = config_.release.version_max,
@@ -272,6 +273,7 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(const restore::RestorePlan& 
         KEEL_RETURN_IF_ERROR(CheckSpace(0));
         return Pause();
       }};
+  member.engine.check_long_keys = std::bind_front(&Rehearsal::CheckMemory, this);
   const uint64_t began_ms = environment_.clock->MonotonicMs() - slept_ms_;
   KEEL_ASSIGN_OR_RETURN(const restore::RestoredPoint point,
                         restore::RebuildState(plan, member, scratch_));
@@ -297,6 +299,17 @@ Status Rehearsal::CheckSpace(uint64_t needed_bytes) const {
                            std::to_string(needed_bytes) + " free bytes in " + config_.data_dir +
                            ", which has " + std::to_string(room.available_bytes) +
                            "; enlarge the disk");
+}
+
+// The scratch store has its own indexes, leases and sessions, which no cache can make room for.
+// The process has already paid for a part of the peak, and a compaction can take the rest at once.
+Status Rehearsal::CheckMemory(uint64_t long_key_peak_bytes) const {
+  const server_api::MemoryShares& memory = config_.limits.memory;
+  if (ProcessMemoryBytes() + long_key_peak_bytes / 2 <= memory.rehearsal_ends_bytes) return {};
+  return ResourceExhausted("memory is short: a rehearsal opens a second store, for which " +
+                           std::to_string(memory.limit_bytes >> 20) +
+                           " MiB are too little; give the member more memory, or a higher "
+                           "--memory-limit");
 }
 
 Status Rehearsal::Pause() {

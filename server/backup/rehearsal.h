@@ -5,8 +5,8 @@
 //
 // A follower does that, unless none has taken on a rehearsal that is due. The claim and the result
 // are records in the replicated state, so all members share one schedule. After a failure the
-// leader writes a new base. A rehearsal is skipped or abandoned when disk space is short. If the
-// data directory is encrypted, the scratch copy is too, with a key that is never stored.
+// leader writes a new base. A rehearsal is skipped or abandoned when disk space or memory is short.
+// If the data directory is encrypted, the scratch copy is too, with a key that is never stored.
 //
 // Everything runs on `executor`, a thread with low priority that it blocks for long. Any thread may
 // call skipped().
@@ -83,6 +83,8 @@ class Rehearsal {
   [[nodiscard]] Result<Sample> RestoreAndHash(const restore::RestorePlan& plan,
                                               backup::Rehearsals* result);
   [[nodiscard]] Status CheckSpace(uint64_t needed_bytes) const;
+  // The argument is kv::Engine::LongKeyPeakBytes() of the scratch store.
+  [[nodiscard]] Status CheckMemory(uint64_t long_key_peak_bytes) const;
   // Sleeps as long as the work since the last pause has taken. Returns CANCELLED at a stop.
   [[nodiscard]] Status Pause();
 

@@ -17,6 +17,8 @@ struct MemoryShares {
   uint64_t limit_bytes = 4'096 * kMebibyte;
   // The rest is the reserve for heartbeats, renewals, probes and apply, which never ask for memory.
   uint64_t target_bytes = limit_bytes - std::min(limit_bytes / 2, limit_bytes / 4 + 32 * kMebibyte);
+  // A rehearsal of a restore is abandoned above this. By then the caches have given way.
+  uint64_t rehearsal_ends_bytes = target_bytes + (limit_bytes - target_bytes) / 8;
   // The reply of a write exists twice in that reserve. This lowers the default of
   // max-txn-read-bytes; the log entry carries it to the other members.
   uint64_t write_budget_bytes = limit_bytes / 8;
@@ -51,9 +53,9 @@ struct MemoryShares {
   // Keys above 1 KiB are refused when kv::Engine::LongKeyBytes() has this size. More of them may
   // still be in the write buffer, and their deletion doubles it.
   uint64_t long_keys_bytes = std::max(limit_bytes, kLimitBytesMin) / 24 - 4 * kMebibyte;
-  // These two limit LongKeyPeakBytes(). Beyond the first, clients may write only short keys. The
-  // second is for a restore or a standby, which must hold what a member of its size has accepted,
-  // including the keys in its write buffers, also while their deletion has doubled the measure.
+  // These two limit LongKeyPeakBytes(). Beyond the first, clients may write only short keys. Beyond
+  // the second, a standby waits, and a member takes over no store from larger members. It leaves
+  // room for the keys in the write buffers, also while their deletion has doubled the measure.
   uint64_t written_keys_peak_bytes = limit_bytes / 5;
   uint64_t copied_keys_peak_bytes = limit_bytes / 2;
   // For the proposed, the uncommitted and the unapplied entries. Each must hold the largest entry.

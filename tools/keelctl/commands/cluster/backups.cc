@@ -163,7 +163,7 @@ void CheckRehearsals(const Survey& survey, const Backups& backups, std::vector<F
   if (skipped != 0) finding.what += "; the members have skipped " + Fixed(skipped, 0);
   finding.advice =
       "look for event=rehearsal_skipped in the logs of the members"
-      "; a rehearsal needs free disk space for a second copy of the data";
+      "; a rehearsal needs free disk space and memory for a second copy of the data";
   findings->push_back(std::move(finding));
 }
 

@@ -34,9 +34,8 @@ struct Excess {
   }
 };
 
-// Returns the sum for as much data from the front as fits into this many full tables.
-uint64_t SumFirst(std::span<const Excess> excesses, uint64_t full_tables) {
-  uint64_t room_bytes = full_tables * kFullTableBytes;
+// Returns the sum for the tables at the front that have this size together.
+uint64_t SumFirst(std::span<const Excess> excesses, uint64_t room_bytes) {
   uint64_t sum_bytes = 0;
   for (const Excess& each : excesses) {
     if (each.table_bytes > room_bytes)
@@ -100,10 +99,11 @@ void TableIndexes::OnManifestChanged(const Manifest& manifest) {
     if (index_bytes > usual_bytes) excesses.push_back({index_bytes - usual_bytes, size_bytes});
   }
   std::ranges::sort(excesses, std::greater(), &Excess::Density);
-  const uint64_t sum_bytes = SumFirst(excesses, open_tables_max_);
-  excess_bytes_ = sum_bytes;
+  const uint64_t room_bytes = open_tables_max_ * kFullTableBytes;
+  excess_bytes_ = SumFirst(excesses, room_bytes);
   // A deletion writes each key again, and a compaction both versions. But no more tables are open.
-  peak_bytes_ = std::min(4 * sum_bytes, open_tables_max_ * SumFirst(excesses, 1));
+  constexpr uint64_t kCopies = 4;
+  peak_bytes_ = kCopies * SumFirst(excesses, room_bytes / kCopies);
 }
 
 }  // namespace keel::kv

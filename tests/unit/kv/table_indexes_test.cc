@@ -44,6 +44,38 @@ TEST(TableIndexes, SmallTablesCountAsTheFullOnesThatACompactionMakesOfThem) {
   }
 }
 
+TEST(TableIndexes, AFewLongKeysAddToThePeakOnlyWhatTheirOwnCopiesNeed) {
+  constexpr uint64_t kTables = 100;
+  constexpr uint64_t kFewBytes = 1 << 20;
+  TableIndexes indexes(/*open_tables_max=*/kTables);
+  Manifest manifest;
+  const auto add = [&](uint64_t number, uint64_t excess_bytes) {
+    manifest.tables[number].size_bytes = kFullTableBytes;
+    const std::string block(kUsualOpenTableBytes + excess_bytes + 5, '\0');
+    indexes.OnClosed(indexes.OnOpened("/kv/" + TableName(number), block));
+    indexes.OnManifestChanged(manifest);
+  };
+  for (uint64_t number = 1; number <= kTables; ++number) add(number, 100'000);
+  const uint64_t before_bytes = indexes.peak_bytes();
+  add(kTables + 1, kFewBytes);
+  EXPECT_GT(indexes.peak_bytes(), before_bytes);
+  EXPECT_LE(indexes.peak_bytes(), before_bytes + 4 * kFewBytes);
+}
+
+TEST(TableIndexes, LongKeysThatDifferEarlyAreMeasuredBeforeTheyHaveASecondVersion) {
+  simfs::SimulatedFileSystem disk;
+  const LevelOptions options{.files = &disk, .directory = "/kv"};
+  auto engine = LevelEngine::Open(options).value();
+  WriteBatch batch;
+  // LevelDB can shorten a key only if another byte fits between it and the next one.
+  for (char first = 2; first < 122; first += 2)
+    batch.Put(std::string{'a', first} + std::string(16'000, 'k'), "");
+  ASSERT_TRUE(engine->Write(batch, Index()).ok());
+  ASSERT_TRUE(engine->Sync().ok());
+  engine.reset();  // writes the table
+  EXPECT_GT(LevelEngine::Open(options).value()->LongKeyBytes(), 50u * 16'000);
+}
+
 TEST(TableIndexes, AStartMeasuresTheTablesBeforeAnyReadOpensThem) {
   for (const bool compress : {false, true}) {
     simfs::SimulatedFileSystem disk;

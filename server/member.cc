@@ -43,11 +43,13 @@ Status IdIsTaken(const std::string& data_dir) {
 }
 
 // A member that has run with its limit can always start again. A new or lower limit must suffice.
+// The memory of equal machines differs a little, and so does that of one after a kernel update.
 Status CheckMemory(const Config& config, const node::Node& node) {
   const node::NodeStatus status = node.status();
   const node::MemberInfo* const known = status.membership->Find(status.id);
   const uint64_t before_mib = known == nullptr ? 0 : known->memory_limit_mib;
-  if (before_mib != 0 && before_mib <= MemberInfoOf(config).memory_limit_mib) return {};
+  const uint64_t now_mib = MemberInfoOf(config).memory_limit_mib;
+  if (before_mib != 0 && before_mib - before_mib / 16 <= now_mib) return {};
   return CheckLongKeysFit(config.limits, node.view()->engine()->LongKeyPeakBytes());
 }
 

@@ -15,6 +15,7 @@
 #include "server/backup/restore/archive_restore.h"
 #include "server/backup/restore/staging_directory.h"
 #include "server/observe/log.h"
+#include "server/threads/allocator.h"
 
 namespace keel::server {
 
@@ -52,6 +53,15 @@ Result<std::unique_ptr<backup::SnapshotFileReader>> OpenSnapshot(
   return backup::SnapshotFileReader::Open(place->store.get(), place->name, key);
 }
 
+// Ends a restore before the kernel does. While the memory suffices, it goes on even with many long
+// keys: their members may have been no larger than this one, which the start then finds out.
+Status CheckMemory(const MachineLimits& limits, uint64_t long_key_peak_bytes) {
+  const Status fits = CheckLongKeysFit(limits, long_key_peak_bytes);
+  if (fits.ok() || ProcessMemoryBytes() <= limits.memory.target_bytes) return {};
+  ReleaseFreePages();
+  return ProcessMemoryBytes() <= limits.memory.target_bytes ? Status() : fits;
+}
+
 }  // namespace
 
 FoundingRestore::FoundingRestore(const Config& config, const Environment& environment)
@@ -83,7 +93,7 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .encryption_key = encryption_key,
               .version_max = config_.release.version_max,
               .engine = EngineLimitsOf(config_.limits)};
-  options_.engine.check_long_keys = std::bind_front(CheckLongKeysFit, config_.limits);
+  options_.engine.check_long_keys = std::bind_front(CheckMemory, config_.limits);
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(options_.key,
                           backup::ReadKeyFile(options_.files, config_.archive_key_file));

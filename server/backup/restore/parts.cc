@@ -21,7 +21,7 @@ namespace {
 // The batches of several syncs can wait in memory, and a rehearsal runs beside a member.
 constexpr size_t kSyncEveryBytes = size_t{4} << 20;
 
-Status ReportOldCluster(const RestoreOptions& options, kv::Engine* engine) {
+Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   using kv::layout::NameKey;
   RestoreOptions::OldCluster old;
   std::string entry;
@@ -32,7 +32,15 @@ Status ReportOldCluster(const RestoreOptions& options, kv::Engine* engine) {
           .status());
   const node::ConfigAndMembers decoded = node::DecodeConfigEntry(entry);
   if (decoded.membership.has_value()) old.members = decoded.membership->members();
-  return options.on_verified(old);
+  return old;
+}
+
+// The new members count as having run with the limit for which the old ones accepted the data, so
+// an equal machine can always start with it. They report their real limits when they have started.
+void InheritMemoryLimit(const std::vector<node::MemberInfo>& old, NewCluster* cluster) {
+  const uint64_t smallest_bytes = node::Membership(old).SmallestMemoryBytes(UINT64_MAX);
+  if (smallest_bytes == UINT64_MAX) return;  // as in a snapshot of etcd
+  for (node::MemberInfo& member : cluster->members) member.memory_limit_mib = smallest_bytes >> 20;
 }
 
 // Returns a first revision that no earlier restore has reached, even an unknown one: the
@@ -159,7 +167,9 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
   KEEL_ASSIGN_OR_RETURN(const auto engine, OpenState(inner, root));
   KEEL_ASSIGN_OR_RETURN(member.cluster.version,
                         node::CheckVersion(engine.get(), options.version_max));
-  if (options.on_verified) KEEL_RETURN_IF_ERROR(ReportOldCluster(options, engine.get()));
+  KEEL_ASSIGN_OR_RETURN(const RestoreOptions::OldCluster former, ReadOldCluster(engine.get()));
+  if (options.on_verified) KEEL_RETURN_IF_ERROR(options.on_verified(former));
+  InheritMemoryLimit(former.members, &member.cluster);
   KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine.get()));
   Restored& restored = member.restored;
   restored = {.cluster_id = member.cluster.id,

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import hashlib
 import random
 import re
 
@@ -13,13 +14,20 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, field
 from tests.support.settings import program_path
-from tests.system.backup.calls import wait_until_archived
+from tests.system.backup.calls import make_leader, wait_until_archived
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, WATCH, call, log_in
 from tests.system.faults.costs import BY_VALUE, LARGE, LONG, MANY, Attack, encode_calls, prepare, txn, watch
 from tests.system.faults.storm import encode_table, send_at_once
 
 pytestmark = [pytest.mark.heavy, pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])]
 LONG_PREFIX = b"k" * 16_000
+RANDOM_PREFIX = random.Random(1).randbytes(16_000)
+LONG_NAMES = {
+    "compressible": lambda number: LONG_PREFIX + b"%05d" % number,
+    "random": lambda number: RANDOM_PREFIX + b"%05d" % number,
+    # An index needs only the first bytes to tell these apart, until a key has a second version.
+    "early_difference": lambda number: bytes([number >> 12, number >> 6 & 63, 2 * (number & 63)]) + LONG_PREFIX,
+}
 SMALLEST = pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB",))
 
 
@@ -204,23 +212,32 @@ def test_many_small_connections_without_a_login_do_not_cut_a_large_request(clust
             put(field(1, b"large") + field(2, LONG), TIMEOUT_S, login)
 
 
-def fill_with_long_keys(member, prefix=LONG_PREFIX):
+def keelctl(cluster, *arguments):
+    done = cluster.run_client(program_path("keelctl"), *arguments, timeout_s=5 * TIMEOUT_S)
+    assert done.returncode == 0, done.stderr
+
+
+def fill_with_long_keys(member, name_of=LONG_NAMES["compressible"]):
     with pytest.raises(grpc.RpcError, match="no more memory for keys above 1024 bytes"):
         for first in range(0, 40_000, 80):
-            put_keys(member, [prefix + b"%05d" % number for number in range(first, first + 80)])
+            put_keys(member, [name_of(number) for number in range(first, first + 80)])
 
 
-@pytest.mark.cluster(nodes=1, starts=False)
-@pytest.mark.parametrize("limit_mib", [256, 512])
-@pytest.mark.parametrize("prefix", [LONG_PREFIX, random.Random(1).randbytes(16_000)], ids=["compressible", "random"])
-def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, prefix, limit_mib):
-    cluster.start(f"--memory-limit={limit_mib}MiB")
-    member, = cluster.members
-    fill_with_long_keys(member, prefix)
+def remove_long_keys(member):
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
     reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
     call(member, KV + "Compact", rpc.CompactionRequest(revision=reply.header.revision, physical=True))
     call(member, "/etcdserverpb.Maintenance/Defragment", b"")
+
+
+@pytest.mark.cluster(nodes=1, starts=False)
+@pytest.mark.parametrize("limit_mib", [256, 512])
+@pytest.mark.parametrize("shape", LONG_NAMES)
+def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, shape, limit_mib):
+    cluster.start(f"--memory-limit={limit_mib}MiB")
+    member, = cluster.members
+    fill_with_long_keys(member, LONG_NAMES[shape])
+    remove_long_keys(member)
     assert member.metric("keel_memory_long_keys_bytes") < member.metric("keel_memory_long_keys_limit_bytes")
     wait_for("the memory is no longer short", lambda: member.put("k" * 16_000, ""), TIMEOUT_S)
     check_limit(cluster, limit_mib)
@@ -252,6 +269,56 @@ def test_the_smallest_member_limits_long_keys_even_while_it_is_down_and_after_a_
 
 
 @pytest.mark.cluster(nodes=1, starts=False)
+def test_a_member_gives_up_a_rehearsal_for_which_it_has_no_memory(cluster):
+    """The long keys are gone from the store, but a replay of the archive brings them back."""
+    member, = cluster.members
+    archive = cluster.directory / "archive"
+    archive.mkdir()
+    cluster.start(memory_limit="2GiB", archive=archive, archive_rehearsal_interval="0")
+    wait_until_archived(cluster)
+    fill_with_long_keys(member)
+    remove_long_keys(member)
+    wait_until_archived(cluster)
+    member.stop()
+    cluster.start(memory_limit="256MiB", archive=archive)
+    keelctl(cluster, "settings", "set", "archive-rehearsal-interval", "1h")
+    ended = wait_for("the rehearsal ends", lambda: re.search("event=rehearsal_(passed|failed|skipped).*", member.log()), 5 * TIMEOUT_S)
+    check_limit(cluster, 256)
+    assert "memory is short" in ended[0]
+    member.stop()
+    cluster.start(memory_limit="2GiB", archive=archive)
+    wait_for("it passes with more memory", lambda: "event=rehearsal_passed" in member.log(), 5 * TIMEOUT_S)
+
+
+@pytest.mark.cluster(nodes=3, starts=False)
+def test_a_member_takes_over_the_long_keys_that_one_of_about_its_size_has_held(cluster):
+    """The small member gets its limit while it is behind, so it holds more long keys than it would take over from others."""
+    large, _, small = cluster.members
+    cluster.start(memory_limit="1GiB")
+    make_leader(cluster, large)
+    small.stop()
+    fill_with_long_keys(large)
+    assert large.put("short", "key")
+    generous = large.metric("keel_memory_long_keys_limit_bytes")
+    small.start(memory_limit="264MiB")
+    small.await_values({"short": "key"}, 5 * TIMEOUT_S)
+    wait_for("the cluster knows the limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous)
+    assert large.put("known", "limit")
+    small.await_values({"known": "limit"})
+    wait_for("they exceed the limit for copies", lambda: small.metric("keel_memory_long_keys_bytes") > 264 * MIB / 8)
+    snapshot = cluster.directory / "snapshot"
+    keelctl(cluster, "snapshot", "save", str(snapshot))
+    small.stop()
+    small.start(memory_limit="256MiB")
+    small.await_values({"short": "key"}, 5 * TIMEOUT_S)
+    for member in cluster.members:
+        member.stop()
+    for member in cluster.members:
+        member.start(memory_limit="256MiB", data_dir=cluster.directory / f"restored-{member.name}", restore_from=snapshot)
+    large.await_values({"short": "key"}, 5 * TIMEOUT_S)
+
+
+@pytest.mark.cluster(nodes=1, starts=False)
 def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
     member, = cluster.members
     snapshot = cluster.directory / "snapshot"
@@ -261,19 +328,15 @@ def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
         assert member.process.wait(5 * TIMEOUT_S) != 0
         assert "give the member more memory" in member.log().splitlines()[-1]
 
-    def keelctl(*arguments):
-        done = cluster.run_client(program_path("keelctl"), *arguments, timeout_s=5 * TIMEOUT_S)
-        assert done.returncode == 0, done.stderr
-
     cluster.start(memory_limit="2GiB")
     fill_with_long_keys(member)
     assert member.put("short", "key")
-    keelctl("snapshot", "save", str(snapshot))
+    keelctl(cluster, "snapshot", "save", str(snapshot))
     member.stop()
     expect_refusal()
     expect_refusal(data_dir=cluster.directory / "direct", restore_from=snapshot)
     restored = cluster.directory / "restored"
-    keelctl("snapshot", "restore", str(snapshot), f"--data-dir={restored}", f"--name={member.name}",
+    keelctl(cluster, "snapshot", "restore", str(snapshot), f"--data-dir={restored}", f"--name={member.name}",
             f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
             "--initial-cluster-token=test")
     for _ in range(2):
@@ -284,20 +347,24 @@ def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
 
 @pytest.mark.slow
 @pytest.mark.cluster(nodes=1, starts=False, extra=("--memory-limit=256MiB",))
-@pytest.mark.parametrize("group", [2, 3, 12])  # so many keys differ only at their end
-def test_an_equal_member_restores_long_keys_whose_deletion_is_not_yet_compacted(cluster, group):
+@pytest.mark.parametrize("group, is_hashed", [(1, True), (2, False), (3, False), (12, False)])
+def test_an_equal_member_restores_long_keys_whose_deletion_is_not_yet_compacted(cluster, group, is_hashed):
+    """The keys of a group differ only at their end."""
+    def name_of(number):
+        start = b"%07d" % (number // group)
+        return (hashlib.sha256(start).hexdigest()[:7].encode() if is_hashed else start) + b"k" * 993 + b"%07d" % number
+
     member, = cluster.members
     archive = cluster.directory / "archive"
     archive.mkdir()
     cluster.start(archive=archive, archive_rehearsal_interval="0")
     with pytest.raises(grpc.RpcError, match="no more memory for keys above 256 bytes"):
         for first in range(0, 1_000_000, 1_000):
-            put_keys(member, [b"%07d%s%07d" % (number // group, b"k" * 993, number) for number in range(first, first + 1_000)])
+            put_keys(member, [name_of(number) for number in range(first, first + 1_000)])
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
     assert member.put("short", "key")
     snapshot = cluster.directory / "snapshot"
-    saved = cluster.run_client(program_path("keelctl"), "snapshot", "save", str(snapshot), timeout_s=5 * TIMEOUT_S)
-    assert saved.returncode == 0, saved.stderr
+    keelctl(cluster, "snapshot", "save", str(snapshot))
     assert member.metric("keel_memory_long_keys_bytes") < 256 * MIB / 8, "an equal standby would wait for more memory"
     wait_until_archived(cluster)
     for source in (snapshot, archive):

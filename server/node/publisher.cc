@@ -15,14 +15,17 @@ void Publisher::PollLater() {
 void Publisher::Poll() {
   const NodeStatus status = options_.node->status();
   const MemberInfo* known = status.membership->Find(status.id);
+  // Only a config entry brings the founders' version and memory limits into the state, and so into
+  // backups. It should come before the clients' writes, so a read waits for the first leader.
+  const bool is_saved = !options_.node->core().configs().current_index().IsNone();
+  if (known != nullptr && !known->name.empty() && !is_saved && !std::exchange(has_read_, true)) {
+    return options_.node->Read(
+        [this](const ReadOutcome&, const ReadTimes&) { options_.role->Post([this] { Poll(); }); });
+  }
   // This member does not find itself in the membership yet, or there is no leader that could accept
   // a change.
   if (known == nullptr || status.leader.IsNone()) return PollLater();
-  // Only a config entry brings the founders' version into the state, and so into backups. Without
-  // one, a state has the first version.
-  const bool is_version_saved = status.membership->version().number == 1 ||
-                                !options_.node->core().configs().current_index().IsNone();
-  if (is_version_saved && known->name == options_.self.name &&
+  if (is_saved && known->name == options_.self.name &&
       known->client_urls == options_.self.client_urls) {
     done_ = true;
     if (known->memory_limit_mib == options_.self.memory_limit_mib) return PublishPriority(status);

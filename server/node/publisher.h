@@ -38,6 +38,7 @@ class Publisher {
   void PublishPriority(const NodeStatus& status);
 
   const Options options_;
+  bool has_read_ = false;
   bool done_ = false;
 };
 

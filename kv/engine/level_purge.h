@@ -39,7 +39,9 @@ class CountingComparator final : public leveldb::Comparator {
   void FindShortSuccessor(std::string* key) const override { plain_->FindShortSuccessor(key); }
 
  private:
-  static constexpr size_t kShortenedBytesMax = 256;
+  // Keys of up to 256 bytes are never refused, so nothing is gained by noticing them early. The
+  // store adds a few bytes to each key.
+  static constexpr size_t kShortenedBytesMax = 256 + 16;
   static inline constinit thread_local uint64_t count_ = 0;
   const leveldb::Comparator* const plain_ = leveldb::BytewiseComparator();
 };

@@ -305,7 +305,14 @@ Status Rehearsal::CheckSpace(uint64_t needed_bytes) const {
 // The process has already paid for a part of the peak, and a compaction can take the rest at once.
 Status Rehearsal::CheckMemory(uint64_t long_key_peak_bytes) const {
   const server_api::MemoryShares& memory = config_.limits.memory;
-  if (ProcessMemoryBytes() + long_key_peak_bytes / 2 <= memory.rehearsal_ends_bytes) return {};
+  const auto fits = [&] {
+    const uint64_t used_bytes = ProcessMemoryBytes();
+    return used_bytes <= memory.rehearsal_ends_bytes &&
+           used_bytes + long_key_peak_bytes / 2 <= memory.rehearsal_peak_bytes;
+  };
+  if (fits()) return {};
+  ReleaseFreePages();
+  if (fits()) return {};
   return ResourceExhausted("memory is short: a rehearsal opens a second store, for which " +
                            std::to_string(memory.limit_bytes >> 20) +
                            " MiB are too little; give the member more memory, or a higher "

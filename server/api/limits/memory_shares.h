@@ -17,8 +17,10 @@ struct MemoryShares {
   uint64_t limit_bytes = 4'096 * kMebibyte;
   // The rest is the reserve for heartbeats, renewals, probes and apply, which never ask for memory.
   uint64_t target_bytes = limit_bytes - std::min(limit_bytes / 2, limit_bytes / 4 + 32 * kMebibyte);
-  // A rehearsal of a restore is abandoned above this. By then the caches have given way.
+  // A rehearsal of a restore is abandoned if the process is above the first, at which the caches
+  // have given way, or if a deletion of long keys could take it above the second.
   uint64_t rehearsal_ends_bytes = target_bytes + (limit_bytes - target_bytes) / 8;
+  uint64_t rehearsal_peak_bytes = target_bytes + (limit_bytes - target_bytes) / 2;
   // The reply of a write exists twice in that reserve. This lowers the default of
   // max-txn-read-bytes; the log entry carries it to the other members.
   uint64_t write_budget_bytes = limit_bytes / 8;

@@ -85,7 +85,7 @@ function* problemsOfRehearsals() {
   } else if (state === 'overdue') {
     yield { level: 'warn', page: 'backups', title: t('A restore rehearsal is overdue'),
       effect: t('Nothing proves that the archive can be restored.'),
-      steps: [t('Look for `event=rehearsal_skipped` in the log of the leader. It needs disk space and memory for a second copy of the data.')] };
+      steps: [t('Look for `event=rehearsal_skipped` in the logs. A rehearsal needs disk space and memory for a copy of the data.')] };
   }
 }
 

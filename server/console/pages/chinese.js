@@ -207,8 +207,8 @@ export const CHINESE = {
   'Logins are off: everybody who can connect may read and change everything.': '登录未启用：任何能连接的人都可以读取和修改所有数据。',
   'Longest stage': '最长的阶段',
   'Look for `event=archive_failed` in the log of {name}: it says what to change.': '在 {name} 的日志中查找 `event=archive_failed`：其中说明了需要修改什么。',
-  'Look for `event=rehearsal_skipped` in the log of the leader. It needs disk space and memory for a second copy of the data.':
-    '在领导者的日志中查找 `event=rehearsal_skipped`。演练需要能再容纳一份数据的磁盘空间和内存。',
+  'Look for `event=rehearsal_skipped` in the logs. A rehearsal needs disk space and memory for a copy of the data.':
+    '在日志中查找 `event=rehearsal_skipped`。演练需要能再容纳一份数据的磁盘空间和内存。',
   'Look for large transactions, or a member that is behind.': '排查大事务或落后的成员。',
   'Lower limits delete old changes for good.': '调低限额会永久删除较早的变更。',
   'Make leader': '设为领导者',

@@ -43,14 +43,22 @@ Status IdIsTaken(const std::string& data_dir) {
 }
 
 // A member that has run with its limit can always start again. A new or lower limit must suffice.
-// The memory of equal machines differs a little, and so does that of one after a kernel update.
 Status CheckMemory(const Config& config, const node::Node& node) {
   const node::NodeStatus status = node.status();
+  const auto view = node.view();
   const node::MemberInfo* const known = status.membership->Find(status.id);
-  const uint64_t before_mib = known == nullptr ? 0 : known->memory_limit_mib;
-  const uint64_t now_mib = MemberInfoOf(config).memory_limit_mib;
-  if (before_mib != 0 && before_mib - before_mib / 16 <= now_mib) return {};
-  return CheckLongKeysFit(config.limits, node.view()->engine()->LongKeyPeakBytes());
+  if (known != nullptr && known->memory_limit_mib != 0) {
+    const uint64_t before_mib = known->memory_limit_mib;
+    const uint64_t now_mib = MemberInfoOf(config).memory_limit_mib;
+    // A restored member has its limit from the old cluster, and no client URLs until it has run.
+    if (before_mib <= now_mib && !known->client_urls.empty()) return {};
+    // Equal machines differ a little. They need room to read the keys, but not to delete them all.
+    if (before_mib - before_mib / 16 <= now_mib &&
+        view->engine()->LongKeyBytes() <= config.limits.memory.copied_keys_peak_bytes) {
+      return {};
+    }
+  }
+  return CheckLongKeysFit(config.limits, view->engine()->LongKeyPeakBytes());
 }
 
 // While the first start waits for other members, the client ports tell clients for which ones.

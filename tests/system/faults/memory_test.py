@@ -217,6 +217,20 @@ def keelctl(cluster, *arguments):
     assert done.returncode == 0, done.stderr
 
 
+def restore(cluster, member, snapshot):
+    restored = cluster.directory / f"restored-{member.name}"
+    keelctl(cluster, "snapshot", "restore", str(snapshot), f"--data-dir={restored}", f"--name={member.name}",
+            f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
+            "--initial-cluster-token=test")
+    return restored
+
+
+def expect_refusal(member, **flags):
+    member.start(memory_limit="256MiB", **flags)
+    assert member.process.wait(5 * TIMEOUT_S) != 0
+    assert "give the member more memory" in member.log().splitlines()[-1]
+
+
 def fill_with_long_keys(member, name_of=LONG_NAMES["compressible"]):
     with pytest.raises(grpc.RpcError, match="no more memory for keys above 1024 bytes"):
         for first in range(0, 40_000, 80):
@@ -318,29 +332,59 @@ def test_a_member_takes_over_the_long_keys_that_one_of_about_its_size_has_held(c
     large.await_values({"short": "key"}, 5 * TIMEOUT_S)
 
 
+@pytest.mark.cluster(nodes=3, starts=False)
+def test_a_backup_knows_the_memory_limit_of_members_that_never_changed(cluster):
+    """A restored cluster goes by that limit until all its members have reported their own."""
+    first, second, _ = cluster.members
+    cluster.start(memory_limit="256MiB")
+    strict = first.metric("keel_memory_long_keys_limit_bytes")
+    snapshot = cluster.directory / "snapshot"
+
+    def has_members():
+        snapshot.unlink(missing_ok=True)
+        keelctl(cluster, "snapshot", "save", str(snapshot))
+        return b"membership" in snapshot.read_bytes()  # the name of their record
+
+    wait_for("a backup names the members", has_members, TIMEOUT_S)
+    for member in cluster.members:
+        member.stop()
+    for member in (first, second):
+        member.start(memory_limit="1GiB", data_dir=restore(cluster, member, snapshot))
+    wait_for("the restored cluster serves", lambda: first.put("short", "key"))
+    assert first.metric("keel_memory_long_keys_limit_bytes") == strict
+
+
+@pytest.mark.cluster(nodes=3, starts=False)
+def test_a_small_former_member_does_not_excuse_long_keys_that_cannot_fit(cluster):
+    large, _, small = cluster.members
+    cluster.start(memory_limit="4GiB")
+    make_leader(cluster, large)
+    small.stop()
+    fill_with_long_keys(large)
+    generous = large.metric("keel_memory_long_keys_limit_bytes")
+    small.start(memory_limit="256MiB")
+    wait_for("the cluster knows the limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous, 5 * TIMEOUT_S)
+    snapshot = cluster.directory / "snapshot"
+    keelctl(cluster, "snapshot", "save", str(snapshot))
+    for member in cluster.members:
+        member.stop()
+    expect_refusal(small, data_dir=restore(cluster, small, snapshot))
+
+
 @pytest.mark.cluster(nodes=1, starts=False)
 def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
     member, = cluster.members
     snapshot = cluster.directory / "snapshot"
-
-    def expect_refusal(**flags):
-        member.start(memory_limit="256MiB", **flags)
-        assert member.process.wait(5 * TIMEOUT_S) != 0
-        assert "give the member more memory" in member.log().splitlines()[-1]
-
     cluster.start(memory_limit="2GiB")
     fill_with_long_keys(member)
     assert member.put("short", "key")
     keelctl(cluster, "snapshot", "save", str(snapshot))
     member.stop()
-    expect_refusal()
-    expect_refusal(data_dir=cluster.directory / "direct", restore_from=snapshot)
-    restored = cluster.directory / "restored"
-    keelctl(cluster, "snapshot", "restore", str(snapshot), f"--data-dir={restored}", f"--name={member.name}",
-            f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
-            "--initial-cluster-token=test")
+    expect_refusal(member)
+    expect_refusal(member, data_dir=cluster.directory / "direct", restore_from=snapshot)
+    restored = restore(cluster, member, snapshot)
     for _ in range(2):
-        expect_refusal(data_dir=restored)
+        expect_refusal(member, data_dir=restored)
     cluster.start(memory_limit="2GiB", data_dir=restored)
     member.await_values({"short": "key"})
 

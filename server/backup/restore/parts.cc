@@ -36,7 +36,7 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
 }
 
 // The new members count as having run with the limit for which the old ones accepted the data, so
-// an equal machine can always start with it. They report their real limits when they have started.
+// an equal machine can start with it. They report their real limits when they have started.
 void InheritMemoryLimit(const std::vector<node::MemberInfo>& old, NewCluster* cluster) {
   const uint64_t smallest_bytes = node::Membership(old).SmallestMemoryBytes(UINT64_MAX);
   if (smallest_bytes == UINT64_MAX) return;  // as in a snapshot of etcd

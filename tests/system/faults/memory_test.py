@@ -237,6 +237,20 @@ def fill_with_long_keys(member, name_of=LONG_NAMES["compressible"]):
             put_keys(member, [name_of(number) for number in range(first, first + 80)])
 
 
+def shrink_a_member_that_is_behind(cluster, large_limit, small_limit):
+    """Returns the leader, which is full of long keys, and the member that has missed them."""
+    large, _, small = cluster.members
+    cluster.start(memory_limit=large_limit)
+    make_leader(cluster, large)
+    small.stop()
+    fill_with_long_keys(large)
+    assert large.put("short", "key")
+    generous = large.metric("keel_memory_long_keys_limit_bytes")
+    small.start(memory_limit=small_limit)
+    wait_for("the cluster knows the limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous, 5 * TIMEOUT_S)
+    return large, small
+
+
 def remove_long_keys(member):
     call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
     reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
@@ -307,16 +321,8 @@ def test_a_member_gives_up_a_rehearsal_for_which_it_has_no_memory(cluster):
 @pytest.mark.cluster(nodes=3, starts=False)
 def test_a_member_takes_over_the_long_keys_that_one_of_about_its_size_has_held(cluster):
     """The small member gets its limit while it is behind, so it holds more long keys than it would take over from others."""
-    large, _, small = cluster.members
-    cluster.start(memory_limit="1GiB")
-    make_leader(cluster, large)
-    small.stop()
-    fill_with_long_keys(large)
-    assert large.put("short", "key")
-    generous = large.metric("keel_memory_long_keys_limit_bytes")
-    small.start(memory_limit="264MiB")
+    large, small = shrink_a_member_that_is_behind(cluster, "1GiB", "264MiB")
     small.await_values({"short": "key"}, 5 * TIMEOUT_S)
-    wait_for("the cluster knows the limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous)
     assert large.put("known", "limit")
     small.await_values({"known": "limit"})
     wait_for("they exceed the limit for copies", lambda: small.metric("keel_memory_long_keys_bytes") > 264 * MIB / 8)
@@ -356,14 +362,7 @@ def test_a_backup_knows_the_memory_limit_of_members_that_never_changed(cluster):
 
 @pytest.mark.cluster(nodes=3, starts=False)
 def test_a_small_former_member_does_not_excuse_long_keys_that_cannot_fit(cluster):
-    large, _, small = cluster.members
-    cluster.start(memory_limit="4GiB")
-    make_leader(cluster, large)
-    small.stop()
-    fill_with_long_keys(large)
-    generous = large.metric("keel_memory_long_keys_limit_bytes")
-    small.start(memory_limit="256MiB")
-    wait_for("the cluster knows the limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous, 5 * TIMEOUT_S)
+    _, small = shrink_a_member_that_is_behind(cluster, "4GiB", "256MiB")
     snapshot = cluster.directory / "snapshot"
     keelctl(cluster, "snapshot", "save", str(snapshot))
     for member in cluster.members:

@@ -54,7 +54,7 @@ Status CheckMemory(const Config& config, const node::Node& node) {
     if (before_mib <= now_mib && !known->client_urls.empty()) return {};
     // Equal machines differ a little. They need room to read the keys, but not to delete them all.
     if (before_mib - before_mib / 16 <= now_mib &&
-        view->engine()->LongKeyBytes() <= config.limits.memory.copied_keys_peak_bytes) {
+        view->engine()->LongKeyBytes() <= config.limits.memory.held_keys_bytes) {
       return {};
     }
   }

@@ -60,6 +60,8 @@ struct MemoryShares {
   // room for the keys in the write buffers, also while their deletion has doubled the measure.
   uint64_t written_keys_peak_bytes = limit_bytes / 5;
   uint64_t copied_keys_peak_bytes = limit_bytes / 2;
+  // This limits LongKeyBytes() when a member takes over a store from members of about its size.
+  uint64_t held_keys_bytes = limit_bytes / 2;
   // For the proposed, the uncommitted and the unapplied entries. Each must hold the largest entry.
   uint64_t entries_bytes = std::clamp(limit_bytes / 32, 17 * kMebibyte, 64 * kMebibyte);
   uint64_t log_cache_bytes = entries_bytes / 2;

@@ -1,5 +1,6 @@
 #include "backup/snapshot_format.h"
 
+#include "backup/bolt_format.h"
 #include "backup/sealed_bytes.h"
 #include "base/check.h"
 #include "base/coding.h"
@@ -31,6 +32,10 @@ std::string EncodeFileHeader(const FileHeader& header) {
 Result<FileHeader> DecodeFileHeader(std::string_view bytes) {
   if (magic::IsPrerelease(bytes)) return magic::RefusePrerelease("it");
   if (bytes.size() < kFileHeaderBytes || !bytes.starts_with(magic::kSnapshotFile)) {
+    if (IsBoltFile(bytes)) {
+      return FailedPrecondition(
+          "it is a snapshot in etcd's format; restore it with `keelctl snapshot restore`");
+    }
     return DataLoss("it is no snapshot file of Keel, or its header is damaged");
   }
   const std::string_view body = WithoutChecksum(bytes.substr(0, kFileHeaderBytes));

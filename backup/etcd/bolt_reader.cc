@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "backup/etcd/bolt_format.h"
+#include "backup/bolt_format.h"
 #include "base/coding.h"
 
 namespace keel::backup {
@@ -50,11 +50,6 @@ Status CheckElementCount(std::string_view page) {
 }
 
 }  // namespace
-
-bool IsBoltFile(std::string_view begin) {
-  return begin.size() >= bolt::kPageHeaderBytes + 4 &&
-         DecodeFixed32(begin.data() + bolt::kPageHeaderBytes) == bolt::kMagic;
-}
 
 Result<std::unique_ptr<BoltReader>> BoltReader::Open(std::unique_ptr<ReadableFile> file) {
   std::unique_ptr<BoltReader> reader(new BoltReader(std::move(file)));

@@ -12,12 +12,10 @@
 #include <string>
 #include <string_view>
 
+#include "backup/bolt_format.h"
 #include "base/file_system.h"
 
 namespace keel::backup {
-
-// Returns whether a file or stream that begins with these bytes is a bbolt file.
-[[nodiscard]] bool IsBoltFile(std::string_view begin);
 
 class BoltReader {
  public:

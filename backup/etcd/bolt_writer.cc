@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "backup/etcd/bolt_format.h"
+#include "backup/bolt_format.h"
 #include "base/check.h"
 #include "base/coding.h"
 

@@ -7,8 +7,8 @@
 
 #include "api/etcdserverpb/files.pb.h"
 #include "api/mvccpb/kv.pb.h"
+#include "backup/bolt_format.h"
 #include "backup/crypt.h"
-#include "backup/etcd/bolt_format.h"
 #include "backup/etcd/schema.h"
 #include "backup/etcd/stream_sum.h"
 #include "base/checksum.h"

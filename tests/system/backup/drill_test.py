@@ -186,6 +186,17 @@ def test_a_snapshot_needs_its_key_and_every_byte(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
+def test_a_member_does_not_call_a_snapshot_in_the_format_of_etcd_damaged(cluster):
+    member, = cluster.members
+    path = cluster.directory / "etcd.db"
+    assert cluster.etcdctl("snapshot", "save", str(path)).returncode == 0
+    member.stop()
+    member.start(data_dir=cluster.directory / "restored", restore_from=path)
+    assert member.process.wait(300) != 0
+    assert "restore it with `keelctl snapshot restore`" in member.log().splitlines()[-1]
+
+
+@pytest.mark.cluster(nodes=1)
 def test_keys_are_exported_and_imported(cluster):
     """Exports and imports keys as JSON lines, and resumes both after an interruption."""
     fill(cluster)

@@ -15,6 +15,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "base/coding.h"
+
 namespace keel::backup::bolt {
 
 inline constexpr uint32_t kMagic = 0xed0cdaed;
@@ -39,3 +41,13 @@ inline constexpr uint32_t kIsBucket = 1;  // a flag of a leaf's element
 }
 
 }  // namespace keel::backup::bolt
+
+namespace keel::backup {
+
+// Returns whether a file or stream that begins with these bytes is a bbolt file.
+[[nodiscard]] inline bool IsBoltFile(std::string_view begin) {
+  return begin.size() >= bolt::kPageHeaderBytes + 4 &&
+         DecodeFixed32(begin.data() + bolt::kPageHeaderBytes) == bolt::kMagic;
+}
+
+}  // namespace keel::backup

@@ -38,9 +38,11 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
            .what = "long keys need " + HumanEstimate(keys_bytes) +
                    " of memory, and the member with the lowest memory limit allows " +
                    HumanEstimate(keys_bytes_max),
-           .meaning = "writes of keys above 1 KiB are refused",
-           .advice = "give that member more memory, or delete such keys as in "
-                     "docs/reference/limits.md, Long keys"});
+           .meaning = "writes of keys above 1 KiB are refused, and if they need much more, "
+                      "also those above 256 bytes",
+           .advice =
+               "give that member more memory, or delete such keys, compact and defragment as in "
+               "docs/reference/limits.md, Long keys"});
     }
     const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
     const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);

@@ -102,10 +102,10 @@ void Raft::OnEntriesFetched(const EntriesFetched& fetched) {
     return;
   }
   Progress* peer = Peer(fetched.peer);
-  if (role_ != Role::kLeader || peer == nullptr || !peer->fetching) return;
-  peer->fetching = false;
-  if (fetched.entries.empty()) return WantSnapshot(*peer, std::min(commit_, peer->next));
-  if (entries.empty() || fetched.first != peer->next || !IsSendable(*peer)) return;
+  if (role_ != Role::kLeader || peer == nullptr || !peer->flow.fetching) return;
+  peer->flow.fetching = false;
+  if (fetched.entries.empty()) return WantSnapshot(*peer, std::min(commit_, peer->flow.next));
+  if (entries.empty() || fetched.first != peer->flow.next || !IsSendable(*peer)) return;
   SendEntries(*peer, std::move(entries), bytes);
 }
 

@@ -21,14 +21,15 @@ constexpr DurationMs kYieldsForgottenTimeouts = 900;
 // transfer starts again with each change.
 void Raft::OnHandicap(const Handicap& handicap) {
   is_handicapped_ = handicap.is_handicapped;
-  for (Progress& peer : peers_) peer.steady_since = {};
+  for (Progress& peer : peers_) peer.liveness.ResetSteadyTime();
 }
 
 Raft::Fitness Raft::Rate(NodeId member_id, bool keeps_up, StateHealth state) const {
   const Member* member = config().Find(member_id);
   if (member == nullptr || !member->votes || state == StateHealth::kLost) return {};
   const bool is_intact = state == StateHealth::kIntact;
-  const bool is_handicapped = member_id == id() ? is_handicapped_ : Peer(member_id)->is_handicapped;
+  const bool is_handicapped =
+      member_id == id() ? is_handicapped_ : Peer(member_id)->status.is_handicapped;
   return {.can_lead = true,
           .keeps_up = keeps_up,
           .is_intact = is_intact,
@@ -41,8 +42,8 @@ Raft::Fitness Raft::OwnFitness() const {
 }
 
 Raft::Fitness Raft::FitnessOf(const Progress& peer) const {
-  if (!peer.IsRecentlyActive() || peer.health != Health::kWhole) return {};
-  return Rate(peer.id, KeepsUp(peer), peer.state_health);
+  if (!peer.liveness.IsRecentlyActive() || !peer.IsWhole()) return {};
+  return Rate(peer.id, KeepsUp(peer), peer.status.state_health);
 }
 
 // Speed is relative. If this leader is stuck, a peer must be clearly better at what it is stuck in,
@@ -50,11 +51,12 @@ Raft::Fitness Raft::FitnessOf(const Progress& peer) const {
 // about as fast as this leader, or it would soon hand the leadership back.
 bool Raft::KeepsUp(const Progress& peer) const {
   if (IsDiskTooSlowToLead()) {
-    return peer.match > durability_.index() || peer.disk_ms <= durability_.WaitingMs(now_) / 3;
+    return peer.match > durability_.index() ||
+           peer.status.disk_ms <= durability_.WaitingMs(now_) / 3;
   }
-  if (IsApplyStalled()) return peer.applied > applied_;
-  return peer.applied >= std::max(term_start_, checked_.commit_before) &&
-         peer.disk_ms <= std::max(options_.election_timeout_ms / 2, 2 * DiskMs());
+  if (IsApplyStalled()) return peer.status.applied > applied_;
+  return peer.status.applied >= std::max(term_start_, checked_.commit_before) &&
+         peer.status.disk_ms <= std::max(options_.election_timeout_ms / 2, 2 * DiskMs());
 }
 
 // A leader's disk is too slow when a write takes an election timeout, and three times as long as
@@ -78,8 +80,8 @@ bool Raft::IsDiskTooSlowToLead() const {
 std::optional<DurationMs> Raft::FollowersDiskMs() const {
   const uint64_t speed = MajorityValue(config(), [this](NodeId voter) -> uint64_t {
     const Progress* peer = Peer(voter);
-    if (peer == nullptr || !peer->IsRecentlyActive() || peer->health != Health::kWhole) return 0;
-    return kOrdinalMax - std::min(peer->disk_ms, kOrdinalMax);
+    if (peer == nullptr || !peer->liveness.IsRecentlyActive() || !peer->IsWhole()) return 0;
+    return kOrdinalMax - std::min(peer->status.disk_ms, kOrdinalMax);
   });
   if (speed == 0) return std::nullopt;
   return kOrdinalMax - speed;
@@ -114,10 +116,10 @@ void Raft::MaybeYield() {
 // A fitter peer must have replied steadily for a time that doubles with each transfer, so that a
 // peer that keeps failing leads ever more rarely. A damaged leader waits only between its attempts.
 bool Raft::HasWaitedFor(const Progress& peer) const {
-  if (peer.steady_since.IsNone()) return false;
+  if (peer.liveness.steady_since().IsNone()) return false;
   const DurationMs wait_ms = kSteadyTimeouts * options_.election_timeout_ms;
   if (!IsStateIntact()) return yields_.count == 0 || now_ >= yields_.last_at + wait_ms;
-  return now_ >= std::max(peer.steady_since, yields_.last_at) +
+  return now_ >= std::max(peer.liveness.steady_since(), yields_.last_at) +
                      (wait_ms << std::min(yields_.count, kDoublingsMax));
 }
 
@@ -127,7 +129,7 @@ bool Raft::HasWaitedFor(const Progress& peer) const {
 NodeId Raft::BestSuccessor() const {
   const auto rank = [this](const Progress& peer) {
     const Fitness fitness = FitnessOf(peer);
-    return std::tuple(fitness.keeps_up, !peer.connection_broke, fitness.is_intact, peer.match,
+    return std::tuple(fitness.keeps_up, !peer.flow.connection_broke, fitness.is_intact, peer.match,
                       fitness.is_equipped, config().Find(peer.id)->priority);
   };
   const Progress* best = nullptr;

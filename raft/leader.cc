@@ -40,8 +40,8 @@ void Raft::LeaderTick() {
   if (role_ != Role::kLeader) return;
   if (now_ >= heartbeat_due_) Broadcast();
   for (Progress& peer : peers_) {
-    const bool waits_for_snapshot = peer.state == FlowState::kSnapshot;
-    if (waits_for_snapshot && now_ >= peer.snapshot_requested_at + options_.snapshot_timeout_ms) {
+    const bool waits_for_snapshot = peer.flow.state == FlowState::kSnapshot;
+    if (waits_for_snapshot && now_ >= peer.snapshot.requested_at + options_.snapshot_timeout_ms) {
       peer.BecomeProbe(peer.match.Next());
     }
     ProbeAgain(peer);
@@ -66,22 +66,19 @@ void Raft::CheckQuorum() {
   const VoteResult verdict = CountVotes(config(), [this](NodeId voter) {
     if (voter == id()) return Ballot::kYes;
     const Progress* peer = Peer(voter);
-    return peer != nullptr && peer->active ? Ballot::kYes : Ballot::kNo;
+    return peer != nullptr && peer->liveness.is_active() ? Ballot::kYes : Ballot::kNo;
   });
   if (verdict != VoteResult::kWon && !KEEL_MUTANT(kNoCheckQuorum27)) {
-    const bool is_deaf = std::none_of(peers_.begin(), peers_.end(),
-                                      [](const Progress& peer) { return peer.active; });
+    const bool is_deaf = std::none_of(peers_.begin(), peers_.end(), [](const Progress& peer) {
+      return peer.liveness.is_active();
+    });
     constexpr std::string_view kWhy = "it has not heard from a majority";
     return is_deaf ? Resign(kWhy) : StepDown(kWhy);
   }
   if (!ReachesMajority() && !KEEL_MUTANT(kLeadsWithoutProgress61)) {
     return Resign("its entries reach no majority");
   }
-  for (Progress& peer : peers_) {
-    peer.was_active = std::exchange(peer.active, false);
-    peer.received_before = peer.received;
-    peer.snapshot_failed = peer.answered = false;
-  }
+  for (Progress& peer : peers_) peer.NoteQuorumCheck();
 }
 
 // Returns whether the leader's entries arrive at a majority. Entries and heartbeats use different
@@ -101,8 +98,7 @@ bool Raft::ReachesMajority() {
 }
 
 bool Raft::IsUnanswered(const Progress& peer) const {
-  return !peer.unanswered_since.IsNone() &&
-         now_ > peer.unanswered_since + options_.heartbeat_ms * 3 / 2;
+  return peer.liveness.IsUnanswered(now_, options_.heartbeat_ms);
 }
 
 bool Raft::LacksMajority(NodeId even_with) const {
@@ -115,34 +111,21 @@ bool Raft::LacksMajority(NodeId even_with) const {
 
 // Sends a heartbeat to every peer. Each such round also confirms the reads that wait.
 void Raft::Broadcast() {
-  // If this leader was paused, the replies may be waiting unread.
   const DurationMs late_ms = now_ - std::min(now_, heartbeat_due_);
-  for (Progress& peer : peers_) {
-    if (!peer.unanswered_since.IsNone()) peer.unanswered_since = peer.unanswered_since + late_ms;
-  }
+  for (Progress& peer : peers_) peer.liveness.NoteLeaderPause(late_ms);
   heartbeat_due_ = now_ + options_.heartbeat_ms;
   ++round_;
   reads_.BeginRound(round_);
   const Index majority = MajorityMatch();
   const bool lacks_majority = LacksMajority(/*even_with=*/NodeId());
   for (Progress& peer : peers_) {
-    const bool is_unanswered = IsUnanswered(peer);
-    if (is_unanswered) peer.steady_since = Instant();
-    if (peer.unanswered_since.IsNone()) peer.unanswered_since = now_;
     const Index known = KEEL_MUTANT(kCommitBeyondVerified6) ? commit_ : peer.match;
     HeartbeatRequest heartbeat{.commit = std::min(CommitFor(peer), known),
                                .round = round_,
-                               .is_unanswered = is_unanswered || lacks_majority,
+                               .is_unanswered = IsUnanswered(peer) || lacks_majority,
                                .patience_ms = detector_.PatienceMs()};
-    // Tells a damaged peer when it counts as healthy again: once a majority without it holds
-    // everything up to its target, including an entry of this term.
-    const bool is_covered = peer.heal_target >= term_start_ && majority >= peer.heal_target;
-    if (peer.lost_entries) {
-      heartbeat.damaged_boot = peer.boot;
-    } else if (peer.health == Health::kDamaged && is_covered) {
-      heartbeat.healed_boot = peer.boot;
-      heartbeat.healed_from = peer.heal_target;
-    }
+    peer.repair.FillHeartbeat(term_start_, majority, &heartbeat);
+    peer.liveness.NoteHeartbeatSent(now_, options_.heartbeat_ms);
     Send(peer.id, heartbeat);
   }
   ConfirmRounds();
@@ -153,107 +136,52 @@ void Raft::OnHeartbeatReply(const Message& message, const HeartbeatReply& reply)
   if (role_ != Role::kLeader || peer == nullptr) return;
   if (reply.round == kNoRound || reply.round > round_) return;
   if (!NoteHealth(*peer, reply.boot, reply.health)) return;
-  if (reply.round >= peer->round_acked) {
-    peer->state_health = reply.state_health;
-    if (std::exchange(peer->is_handicapped, reply.is_handicapped) != reply.is_handicapped)
-      peer->steady_since = {};  // see OnHandicap
-  }
-  if (peer->health == Health::kWhole) {
-    peer->active = true;
-    peer->heard_at = now_;
-    peer->received = reply.received;
-    peer->applied = reply.applied;
-    peer->is_disk_idle = reply.is_disk_idle;
-    peer->disk_ms = reply.disk_ms;
-    peer->round_acked = std::max(peer->round_acked, reply.round);
-    ConfirmRounds();
-  }
+  peer->NoteStatus(reply, now_);
+  if (peer->IsWhole()) ConfirmRounds();
   // The peer may have installed the snapshot and restarted before it could reply.
   const Index held = std::min(reply.commit, commit_);
   const Index base = log_.base().index;
-  if (peer->state == FlowState::kProbe && peer->next <= base && held >= base) {
+  if (peer->flow.state == FlowState::kProbe && peer->flow.next <= base && held >= base) {
     peer->BecomeProbe(held.Next());
-    peer->probing = peer->awaiting;
+    peer->flow.probing = peer->flow.timer.is_running();
   }
   // The peer is installing the snapshot. Another one would not help, however long that takes.
-  if (peer->snapshot_offer.has_value() && held >= peer->snapshot_index && !reply.is_disk_idle) {
-    peer->snapshot_requested_at = now_;
+  if (peer->snapshot.IsCoveredBy(held) && !reply.is_disk_idle) {
+    peer->snapshot.requested_at = now_;
   }
-  if (KEEL_MUTANT(kHeartbeatResends59)) peer->probing = false;
-  // The peer is reachable again, so messages that were lost with the connection are repeated at
-  // once.
-  if (std::exchange(peer->connection_broke, false) && peer->awaiting) peer->retry_at = now_;
+  peer->flow.NoteHeartbeatReply(now_);
   ProbeAgain(*peer);
   // If there are entries to send, the peer gets those. Otherwise the peer may still lack entries,
   // or not know that its entries are committed; an empty append finds out which, and sends the
   // commit index.
   const bool has_all = peer->match == log_.last().index;
   const bool is_unaware = reply.commit < std::min(CommitFor(*peer), peer->match);
-  const bool has_more = peer->next <= log_.last().index;
+  const bool has_more = peer->flow.next <= log_.last().index;
   const bool should_ask = (!has_all && !has_more) || is_unaware;
-  if (should_ask && !peer->awaiting && IsSendable(*peer)) SendAppend(*peer, /*with_entries=*/false);
+  if (should_ask && !peer->flow.timer.is_running() && IsSendable(*peer))
+    SendAppend(*peer, /*with_entries=*/false);
 }
 
 // Records the health that a reply reports. Returns false if the reply comes from an earlier boot of
 // the peer and is therefore obsolete.
-bool Raft::NoteHealth(Progress& peer, BootId boot, Health health) {
-  if (boot < peer.boot) return false;
-  peer.silent_from = now_ + options_.election_timeout_ms;
-  peer.unanswered_since = Instant();
-  const bool is_new_start = boot > peer.boot;
-  if (is_new_start || peer.steady_since.IsNone()) peer.steady_since = now_;
-  if (is_new_start) {
-    peer.boot = boot;
-    peer.rebuild = {};
-    peer.applied = peer.received = peer.received_before = Index();
-    peer.awaiting = false;
-    peer.answered = true;  // nothing was sent to this boot yet
-    // The peer may have stopped before it had saved that it is damaged, so the leader reports it
-    // again.
-    peer.lost_entries |=
-        std::exchange(peer.damage_reported, false) && peer.health != Health::kWhole;
-    // Messages in flight to the earlier boot are lost. The peer should still have the entries that
-    // it acknowledged, but its disk may have lost them. They count again once this boot has
-    // acknowledged them too.
-    const bool is_known = peer.state == FlowState::kReplicate;
-    const Index next = is_known ? peer.match.Next() : peer.next;
-    peer.acknowledged_before = std::max(peer.acknowledged_before, peer.match);
-    peer.match = Index();
-    peer.BecomeProbe(next);
-  }
-  if (peer.lost_entries) {
-    // The peer reports itself as healthy until it has heard that it is damaged.
-    peer.lost_entries = health == Health::kWhole;
-    peer.damage_reported = !peer.lost_entries;
-    if (peer.lost_entries) health = Health::kDamaged;
-  } else if (!is_new_start && peer.health == Health::kWhole && !peer.damage_reported) {
-    // Within one boot a healthy member stays healthy unless the leader has reported damage to it. A
-    // reply that says otherwise is an old one.
-    health = Health::kWhole;
-  }
+bool Raft::NoteHealth(Progress& peer, BootId boot, Health reported) {
+  if (boot < peer.repair.boot()) return false;
+  const bool is_new_boot = boot > peer.repair.boot();
+  const bool was_whole = peer.IsWhole();
+  if (is_new_boot) peer.NoteRestart(boot);
+  peer.liveness.NoteReply(now_, options_.election_timeout_ms);
+  peer.repair.NoteReportedHealth(reported, is_new_boot);
   // Entries that the peer acknowledged while it did not count are counted from now on.
-  commit_may_move_ |= health == Health::kWhole && peer.health != Health::kWhole;
-  if (health != Health::kWhole && (peer.health == Health::kWhole || is_new_start)) {
-    trace_("finds that ", peer.id,
-           health == Health::kDamaged ? " is damaged" : " has an empty disk");
-    MarkDamaged(peer, health);
-    if (health == Health::kEmpty && config().IsVoter(peer.id)) {
+  commit_may_move_ |= peer.IsWhole() && !was_whole;
+  if (!peer.IsWhole() && (was_whole || is_new_boot)) {
+    const bool is_empty = peer.repair.health() == Health::kEmpty;
+    trace_("finds that ", peer.id, is_empty ? " has an empty disk" : " is damaged");
+    peer.BeginRepair(log_.last().index);
+    if (is_empty && config().IsVoter(peer.id)) {
       out_->notices.push_back({NoticeKind::kPeerWiped, peer.id});
     }
   }
-  peer.health = health;
-  if (health == Health::kWhole) peer.heal_target = Index();
   return true;
-}
-
-// Resets the match index, because acknowledged entries may be lost. A second damage may have
-// destroyed more than the first.
-void Raft::MarkDamaged(Progress& peer, Health health) {
-  peer.health = health;
-  peer.match = peer.acknowledged_before = Index();
-  peer.heal_target = log_.last().index;
-  peer.caught_up = false;
-  if (peer.state != FlowState::kSnapshot) peer.BecomeProbe(peer.next);
 }
 
 // Returns the index up to which every majority has durable entries. The leader's own log counts as

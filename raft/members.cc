@@ -87,10 +87,9 @@ void Raft::OnConfigAppended() {
       next.push_back(std::move(*known));
       continue;
     }
-    Progress fresh{.id = member.id, .next = log_.last().index.Next()};
-    fresh.catchup_target = log_.last().index;
-    fresh.catchup_began_at = now_;
-    next.push_back(std::move(fresh));
+    next.push_back({.id = member.id,
+                    .flow = {.next = log_.last().index.Next()},
+                    .catch_up = {.target = log_.last().index, .began_at = now_}});
   }
   peers_ = std::move(next);
   commit_may_move_ = true;
@@ -127,9 +126,11 @@ void Raft::OnConfigCommitted() {
 bool Raft::IsCaughtUp(NodeId learner) const {
   if (KEEL_MUTANT(kPromotesLaggard24)) return true;
   const Progress* peer = Peer(learner);
-  return peer != nullptr && peer->caught_up && peer->health == Health::kWhole &&
-         peer->state_health == StateHealth::kIntact && peer->state == FlowState::kReplicate &&
-         now_ < peer->heard_at + options_.election_timeout_ms && peer->match >= commit_at_tick_;
+  return peer != nullptr && peer->catch_up.is_done && peer->IsWhole() &&
+         peer->status.state_health == StateHealth::kIntact &&
+         peer->flow.state == FlowState::kReplicate &&
+         now_ < peer->liveness.heard_at() + options_.election_timeout_ms &&
+         peer->match >= commit_at_tick_;
 }
 
 void Raft::PromoteLearners() {

@@ -261,12 +261,7 @@ void Raft::OnPersistDone(const PersistDone& done) {
 
 void Raft::OnPeerLost(const PeerLost& lost) {
   if (role_ == Role::kLeader) {
-    // Messages in flight on the old connection may be lost. The reply timer detects this.
-    if (Progress* peer = Peer(lost.peer); peer != nullptr) {
-      peer->connection_broke = true;
-      if (peer->state == FlowState::kReplicate) peer->BecomeProbe(peer->match.Next());
-      if (peer->state == FlowState::kProbe) peer->probing = peer->awaiting;
-    }
+    if (Progress* peer = Peer(lost.peer); peer != nullptr) peer->NoteConnectionLost();
     return;
   }
   // The leader's replies may be lost, so the clients of these reads are told to retry, by then

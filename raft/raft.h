@@ -171,8 +171,7 @@ class Raft {
   [[nodiscard]] ProposalRefusal CheckProposal(const Payload& payload) const;
   void AppendOwn(EntryKind kind, Payload payload);
   void OnHeartbeatReply(const Message& message, const HeartbeatReply& reply);
-  [[nodiscard]] bool NoteHealth(Progress& peer, BootId boot, Health health);
-  void MarkDamaged(Progress& peer, Health health);
+  [[nodiscard]] bool NoteHealth(Progress& peer, BootId boot, Health reported);
   void MaybeCommit();
   [[nodiscard]] Index MajorityMatch() const;
   void StepDown(std::string_view why);
@@ -195,8 +194,6 @@ class Raft {
   void WantSnapshot(Progress& peer, Index at_least);
   void OnSnapshotReady(const SnapshotReady& ready);
   void OnSnapshotFailed(const SnapshotFailed& failed);
-  void NoteLostEntries(Progress& peer, Index refused);
-  void NoteCatchUp(Progress& peer);
 
   // ---- members.cc ----
   void OnChangeConfig(const ChangeConfig& change);

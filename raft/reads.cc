@@ -49,7 +49,7 @@ void Raft::ConfirmRounds() {
   const uint64_t confirmed = MajorityValue(config(), [this](NodeId voter) {
     if (voter == id()) return round_;
     const Progress* peer = Peer(voter);
-    return peer != nullptr && peer->health == Health::kWhole ? peer->round_acked : 0;
+    return peer != nullptr && peer->IsWhole() ? peer->liveness.round_acked() : 0;
   });
   read_scratch_.clear();
   reads_.Confirm(confirmed, &read_scratch_);

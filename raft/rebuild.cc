@@ -20,16 +20,16 @@ Index Raft::CommitFor(const Progress& peer) const {
 }
 
 void Raft::AdvanceRebuild(Progress& peer) {
-  Progress::Rebuild& rebuild = peer.rebuild;
+  Rebuild& rebuild = peer.rebuild;
   // Before the first commit of this term, the peer may know a higher commit index than this leader.
   const bool can_send = !IsApplyStalled() && commit_ >= term_start_;
   // A damaged leader still tries for a peer that has nothing: the snapshot fails if it meets
   // damage.
-  if (!can_send || peer.state_health <= state_health_) {
+  if (!can_send || peer.status.state_health <= state_health_) {
     rebuild = {};
     return;
   }
-  if (peer.state == FlowState::kSnapshot || now_ >= peer.silent_from) return;
+  if (peer.flow.state == FlowState::kSnapshot || peer.liveness.IsSilent(now_)) return;
   if (now_ < rebuild.request_at) {
     if (rebuild.offer.has_value() && now_ >= rebuild.offer_at) OfferRebuild(peer, *rebuild.offer);
     return;

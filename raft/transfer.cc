@@ -15,9 +15,9 @@ void Raft::OnTransferLeadership(const TransferLeadership& request) {
   const Progress* peer = Peer(target);
   // The target need not have replied lately, because the transfer waits for it. A damaged one would
   // hand the leadership back at once, so nobody can choose it over an intact leader.
-  const bool may_lead = peer != nullptr && peer->health == Health::kWhole &&
-                        Rate(target, /*keeps_up=*/true, peer->state_health).can_lead &&
-                        (request.target.IsNone() || peer->state_health <= state_health_);
+  const bool may_lead = peer != nullptr && peer->IsWhole() &&
+                        Rate(target, /*keeps_up=*/true, peer->status.state_health).can_lead &&
+                        (request.target.IsNone() || peer->status.state_health <= state_health_);
   if (!may_lead) return answer(request.target, TransferOutcome::kUnknownTarget);
   answer(target, TransferOutcome::kStarted);
   StartTransfer(target, /*is_requested=*/true);

@@ -19,7 +19,7 @@ void WriteLink(const peers::PeerCounts& counts, const raft::Raft& core,
     if (!peer.match.IsNone() && peer.match < core.commit()) {
       link->set_lag(core.commit().value() - peer.match.value());
     }
-    link->set_gets_snapshot(peer.state == raft::FlowState::kSnapshot || peer.IsRebuilding());
+    link->set_gets_snapshot(peer.flow.state == raft::FlowState::kSnapshot || peer.IsRebuilding());
   }
 }
 

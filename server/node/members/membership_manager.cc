@@ -152,7 +152,7 @@ bool MembershipManager::IsHealthy(NodeId member) const {
   const auto& peers = options_.core->peers();
   const auto found = std::ranges::find(peers, member, &raft::Progress::id);
   if (found == peers.end()) return member == options_.core->id();
-  return found->IsRecentlyActive() && found->health == raft::Health::kWhole;
+  return found->liveness.IsRecentlyActive() && found->IsWhole();
 }
 
 // Only a running process counts: a member that is down may come back with an older release.
@@ -160,7 +160,7 @@ bool MembershipManager::AllSupport(uint32_t version) const {
   return version <= options_.release.version_max &&
          std::ranges::all_of(options_.core->peers(), [&](const raft::Progress& peer) {
            const auto known = versions_max_.find(peer.id);
-           return peer.IsRecentlyActive() && known != versions_max_.end() &&
+           return peer.liveness.IsRecentlyActive() && known != versions_max_.end() &&
                   known->second >= version;
          });
 }

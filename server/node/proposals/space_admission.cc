@@ -92,8 +92,8 @@ NodeId SpaceAdmission::Update(const Now& now) {
   Index measured(UINT64_MAX);
   for (auto& [id, member] : members_) {
     const auto peer = std::ranges::find(now.peers, id, &raft::Progress::id);
-    member.can_commit = now.now_ms < member.present_until_ms &&
-                        (peer == now.peers.end() || peer->health == raft::Health::kWhole);
+    member.can_commit =
+        now.now_ms < member.present_until_ms && (peer == now.peers.end() || peer->IsWhole());
     const uint64_t room_bytes =
         (member.report.RoomAbove(DiskFloor::kWrites) + kDiskBytesPerLogByte - 1) /
         kDiskBytesPerLogByte;

@@ -65,12 +65,12 @@ void LogRetention::TrackFollowers(std::span<const raft::Progress> peers, Index o
   for (const raft::Progress& peer : peers) {
     Consumer& follower = followers_.try_emplace(peer.id, unknown).first->second;
     // The core forgets the match of a follower that restarts, so the last position stays then.
-    const bool follows_log = peer.state != raft::FlowState::kSnapshot && !peer.IsRebuilding() &&
-                             !peer.match.IsNone() && peer.match >= base_;
+    const bool follows_log = peer.flow.state != raft::FlowState::kSnapshot &&
+                             !peer.IsRebuilding() && !peer.match.IsNone() && peer.match >= base_;
     const bool has_advanced = follows_log && peer.match != follower.position;
     if (has_advanced) follower = advance_to(peer.match);
     if (has_advanced || peer.match >= own) follower.advances_until_ms = now_ms + kAdvancePauseMsMax;
-    if (follows_log && !peer.connection_broke && now_ms < follower.advances_until_ms &&
+    if (follows_log && !peer.flow.connection_broke && now_ms < follower.advances_until_ms &&
         sizes_.BytesAfter(peer.match) < options_.lag_bytes_max) {
       lagging_after_ = std::min(lagging_after_, peer.match);
     }

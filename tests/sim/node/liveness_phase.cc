@@ -104,7 +104,7 @@ bool LivenessPhase::SendsSnapshot(bool to_voter) {
   if (leader == nullptr) return false;
   const raft::Raft& core = leader->member->node().core();
   return std::ranges::any_of(core.peers(), [&](const raft::Progress& peer) {
-    return peer.state == raft::FlowState::kSnapshot &&
+    return peer.flow.state == raft::FlowState::kSnapshot &&
            (!to_voter || core.config().IsVoter(peer.id));
   });
 }

@@ -146,9 +146,7 @@ void Host::OnFlushDone() {
 Index Host::LowestStreamed() const {
   Index lowest = core().log().last().index.Next();
   for (const raft::Progress& peer : core().peers()) {
-    const bool is_streamed =
-        peer.state == raft::FlowState::kSnapshot && !peer.snapshot_index.IsNone();
-    if (is_streamed) lowest = std::min(lowest, peer.snapshot_index);
+    if (peer.snapshot.offer) lowest = std::min(lowest, peer.snapshot.offer->last.index);
   }
   return lowest;
 }

@@ -102,9 +102,9 @@ void ExpectPeer(const Node& node, Words& words) {
   const NodeId id = words.TakeNode();
   for (const Progress& peer : node.core().peers()) {
     if (peer.id != id) continue;
-    const std::string state = peer.state == FlowState::kProbe       ? "probe"
-                              : peer.state == FlowState::kReplicate ? "replicate"
-                                                                    : "snapshot";
+    const std::string state = peer.flow.state == FlowState::kProbe       ? "probe"
+                              : peer.flow.state == FlowState::kReplicate ? "replicate"
+                                                                         : "snapshot";
     return Same(words, words.TakeRest(), state + " match " + Text(peer.match));
   }
   words.Fail("the member is not a leader with such a peer");

@@ -121,7 +121,7 @@ void Checks::CheckPeers(const Node& leader, const std::map<NodeId, Node>& all) {
     const auto found = all.find(peer.id);
     if (found == all.end() || !found->second.IsUp()) continue;
     const Node& other = found->second;
-    const bool same_start = peer.boot == other.core().options().boot;
+    const bool same_start = peer.repair.boot() == other.core().options().boot;
     if (!same_start || other.core().term() != core.term()) continue;
     const Index counted = peer.CountedMatch();
     const std::optional<Term> term = core.log().TermAt(counted);

@@ -16,7 +16,7 @@ bool HearsMajority(const Raft& leader, Instant now) {
   return CountVotes(leader.config(), [&](NodeId voter) {
            const auto peer = std::ranges::find(leader.peers(), voter, &Progress::id);
            const bool is_heard = peer != leader.peers().end() &&
-                                 now <= peer->heard_at + leader.options().heartbeat_ms;
+                                 now <= peer->liveness.heard_at() + leader.options().heartbeat_ms;
            return is_heard || voter == leader.id() ? Ballot::kYes : Ballot::kNo;
          }) == VoteResult::kWon;
 }

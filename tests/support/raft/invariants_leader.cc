@@ -72,20 +72,20 @@ void ClusterChecker::CheckLeaderCommit(Node& node, const Raft& core) {
 void ClusterChecker::CheckPeers(Node& node, const Raft& core) {
   const Options& options = core.options();
   for (const Progress& peer : core.peers()) {
-    if (peer.match.IsNone() && peer.inflight.messages() == 0) continue;
+    if (peer.match.IsNone() && peer.flow.inflight.messages() == 0) continue;
     const Shadow& shadow = FindShadow(node, peer.id);
     if (peer.match > shadow.match) {
       Report("match-truth", node.id,
              "it believes that " + HexNumber(peer.id.value()) + " holds " + EntryAt(peer.match) +
                  ", but that member has acknowledged only " + EntryAt(shadow.match));
     }
-    if (peer.next <= peer.match) {
+    if (peer.flow.next <= peer.match) {
       Report("match-before-next", node.id, "it sends entries that are already acknowledged");
     }
     const size_t one_more =
         std::max(options.message_bytes_max, options.entry_bytes_max + kEntryOverheadBytes);
-    if (peer.inflight.messages() > options.inflight_messages_max ||
-        peer.inflight.bytes() > options.inflight_bytes_max + one_more) {
+    if (peer.flow.inflight.messages() > options.inflight_messages_max ||
+        peer.flow.inflight.bytes() > options.inflight_bytes_max + one_more) {
       Report("inflight-bound", node.id, "too much is in flight to one peer");
     }
     if (shadow.unanswered_bytes > options.inflight_bytes_max + 2 * one_more) {

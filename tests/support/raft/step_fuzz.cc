@@ -290,8 +290,8 @@ class World {
     KEEL_CHECK(core.vote().term >= core.log().last().term);
     KEEL_CHECK(core.peers().empty() || core.role() == Role::kLeader);
     for (const Progress& peer : core.peers()) {
-      KEEL_CHECK(peer.match < peer.next && peer.match <= core.log().last().index);
-      KEEL_CHECK(peer.inflight.messages() <= core.options().inflight_messages_max);
+      KEEL_CHECK(peer.match < peer.flow.next && peer.match <= core.log().last().index);
+      KEEL_CHECK(peer.flow.inflight.messages() <= core.options().inflight_messages_max);
     }
     vote_ = core.vote();
     commit_ = core.commit();

@@ -204,8 +204,8 @@ TEST(Limits, MemoryForADeadFollowerIsLimited) {
     cluster->Propose(1_node, std::vector<std::string>(20, std::string(80, 'x')));
     cluster->Settle();
     const Progress& dead = cluster->core(1_node).peers().back();
-    ASSERT_LE(dead.inflight.messages(), options.inflight_messages_max);
-    ASSERT_LT(dead.inflight.bytes(), options.inflight_bytes_max + options.message_bytes_max);
+    ASSERT_LE(dead.flow.inflight.messages(), options.inflight_messages_max);
+    ASSERT_LT(dead.flow.inflight.bytes(), options.inflight_bytes_max + options.message_bytes_max);
     ASSERT_LE(cluster->core(1_node).log().cached_bytes(), options.cache_bytes_max);
   }
   EXPECT_EQ(cluster->core(1_node).commit(), Index(2 + 200 * 20));

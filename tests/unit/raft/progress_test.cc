@@ -34,37 +34,37 @@ TEST(Inflight, ClearRemovesAllMessages) {
 
 TEST(Progress, AProbeWaitsForItsReply) {
   Progress peer = Probing(0, 5);
-  EXPECT_FALSE(peer.IsPaused(1, 1));
-  peer.probing = true;
-  EXPECT_TRUE(peer.IsPaused(1, 1));
+  EXPECT_FALSE(peer.flow.IsPaused(1, 1));
+  peer.flow.probing = true;
+  EXPECT_TRUE(peer.flow.IsPaused(1, 1));
 }
 
 TEST(Progress, ReplicationPausesAtEitherLimit) {
   Progress peer = Probing(0, 1);
   peer.BecomeReplicate();
-  peer.inflight.Add(Index(1), 10);
-  EXPECT_FALSE(peer.IsPaused(2, 11));
-  EXPECT_TRUE(peer.IsPaused(1, 11));
-  EXPECT_TRUE(peer.IsPaused(2, 10));
+  peer.flow.inflight.Add(Index(1), 10);
+  EXPECT_FALSE(peer.flow.IsPaused(2, 11));
+  EXPECT_TRUE(peer.flow.IsPaused(1, 11));
+  EXPECT_TRUE(peer.flow.IsPaused(2, 10));
 }
 
 TEST(Progress, PeerThatWaitsForASnapshotGetsNoEntries) {
   Progress peer = Probing(0, 1);
   peer.BecomeSnapshot(Instant(70), Index(4));
-  EXPECT_TRUE(peer.IsPaused(1'000, 1'000));
-  EXPECT_EQ(peer.snapshot_requested_at, Instant(70));
-  EXPECT_TRUE(peer.snapshot_index.IsNone());
+  EXPECT_TRUE(peer.flow.IsPaused(1'000, 1'000));
+  EXPECT_EQ(peer.snapshot.requested_at, Instant(70));
+  EXPECT_FALSE(peer.snapshot.offer.has_value());
 }
 
 TEST(Progress, AcknowledgementRaisesMatchAndFreesInflightMessages) {
   Progress peer = Probing(0, 1);
   peer.BecomeReplicate();
-  peer.inflight.Add(Index(3), 10);
-  peer.next = Index(4);
+  peer.flow.inflight.Add(Index(3), 10);
+  peer.flow.next = Index(4);
   EXPECT_TRUE(peer.Acknowledge(Index(3)));
   EXPECT_EQ(peer.match, Index(3));
-  EXPECT_EQ(peer.next, Index(4));
-  EXPECT_EQ(peer.inflight.messages(), 0u);
+  EXPECT_EQ(peer.flow.next, Index(4));
+  EXPECT_EQ(peer.flow.inflight.messages(), 0u);
 }
 
 TEST(Progress, LateAcknowledgementIsIgnored) {
@@ -72,52 +72,72 @@ TEST(Progress, LateAcknowledgementIsIgnored) {
   EXPECT_FALSE(peer.Acknowledge(Index(5)));
   EXPECT_FALSE(peer.Acknowledge(Index(7)));
   EXPECT_EQ(peer.match, Index(7));
-  EXPECT_EQ(peer.next, Index(8));
+  EXPECT_EQ(peer.flow.next, Index(8));
 }
 
 TEST(Progress, RefusalMovesTheProbeToTheHint) {
   Progress peer = Probing(0, 20);
-  peer.probing = true;
+  peer.flow.probing = true;
   EXPECT_TRUE(peer.Refuse(Index(19), Index(6)));
-  EXPECT_EQ(peer.next, Index(7));
-  EXPECT_FALSE(peer.probing);
+  EXPECT_EQ(peer.flow.next, Index(7));
+  EXPECT_FALSE(peer.flow.probing);
 }
 
 TEST(Progress, ARefusalAlwaysMovesTheProbeBack) {
   Progress peer = Probing(0, 20);
   EXPECT_TRUE(peer.Refuse(Index(19), Index(19)));
-  EXPECT_EQ(peer.next, Index(19));
+  EXPECT_EQ(peer.flow.next, Index(19));
 }
 
 TEST(Progress, AStaleRefusalOfAProbeIsIgnored) {
   Progress peer = Probing(0, 20);
   EXPECT_FALSE(peer.Refuse(Index(12), Index(3)));
-  EXPECT_EQ(peer.next, Index(20));
+  EXPECT_EQ(peer.flow.next, Index(20));
 }
 
 TEST(Progress, RefusalOfAnAcknowledgedEntryIsStale) {
   Progress peer = Probing(9, 10);
   peer.BecomeReplicate();
   EXPECT_FALSE(peer.Refuse(Index(9), Index(2)));
-  EXPECT_EQ(peer.state, FlowState::kReplicate);
+  EXPECT_EQ(peer.flow.state, FlowState::kReplicate);
 }
 
 TEST(Progress, RefusalNeverMovesTheProbeBelowMatch) {
   Progress peer = Probing(4, 5);
   peer.BecomeReplicate();
-  peer.next = Index(30);
+  peer.flow.next = Index(30);
   EXPECT_TRUE(peer.Refuse(Index(29), Index(1)));
-  EXPECT_EQ(peer.state, FlowState::kProbe);
-  EXPECT_EQ(peer.next, Index(5));
+  EXPECT_EQ(peer.flow.state, FlowState::kProbe);
+  EXPECT_EQ(peer.flow.next, Index(5));
 }
 
 TEST(Progress, EntriesOfADamagedPeerDoNotCount) {
   Progress peer = Probing(9, 10);
   EXPECT_EQ(peer.CountedMatch(), Index(9));
-  peer.health = Health::kDamaged;
+  peer.repair.NoteReportedHealth(Health::kDamaged, /*is_new_boot=*/true);
   EXPECT_EQ(peer.CountedMatch(), Index());
-  peer.health = Health::kEmpty;
+  peer.repair.NoteReportedHealth(Health::kEmpty, /*is_new_boot=*/true);
   EXPECT_EQ(peer.CountedMatch(), Index());
+}
+
+TEST(Repair, APeerThatLostAcknowledgedEntriesIsDamagedAlthoughItReportsNoDamage) {
+  Repair repair;
+  repair.NoteRestart(BootId(2), Index(9));
+  EXPECT_FALSE(repair.DetectLostEntries(Index(10)));
+  EXPECT_TRUE(repair.DetectLostEntries(Index(9)));
+  repair.NoteReportedHealth(Health::kWhole, /*is_new_boot=*/false);
+  EXPECT_EQ(repair.health(), Health::kDamaged);
+  HeartbeatRequest heartbeat;
+  repair.FillHeartbeat(Index(1), Index(20), &heartbeat);
+  EXPECT_EQ(heartbeat.damaged_boot, BootId(2));
+}
+
+TEST(Liveness, APauseOfTheLeaderDoesNotMakeAReplyOverdue) {
+  Liveness liveness;
+  liveness.NoteHeartbeatSent(Instant(1'000), 100);
+  EXPECT_TRUE(liveness.IsUnanswered(Instant(1'500), 100));
+  liveness.NoteLeaderPause(400);
+  EXPECT_FALSE(liveness.IsUnanswered(Instant(1'500), 100));
 }
 
 }  // namespace

@@ -167,7 +167,7 @@ TEST(Snapshot, SlowSnapshotIsUsedWhenItArrives) {
       << "the leader must request another snapshot after the timeout";
   cluster->Release(1_node, 3_node);
   cluster->Advance(300);
-  EXPECT_EQ(cluster->core(1_node).peers().back().state, FlowState::kReplicate);
+  EXPECT_EQ(cluster->core(1_node).peers().back().flow.state, FlowState::kReplicate);
   EXPECT_EQ(cluster->node(3_node).state.commands.size(), 4u);
   // The leader does not need the second snapshot any more.
   ASSERT_TRUE(cluster->node(1_node).ServeSnapshotRequest());

@@ -78,7 +78,7 @@ TEST(Transfer, FindsASuccessorRightAfterAQuorumCheck) {
   cluster->Advance(950);
   const auto anybody_active = [&] {
     for (const Progress& peer : cluster->core(1_node).peers()) {
-      if (peer.active) return true;
+      if (peer.liveness.is_active()) return true;
     }
     return false;
   };

@@ -2,7 +2,6 @@
 // docs/guides/config.md has the rules. Pure functions; any thread may call them.
 #pragma once
 
-#include <cstdint>
 #include <map>
 #include <string>
 
@@ -13,17 +12,10 @@ namespace keel::schema {
 // Values by the part of their key that follows the prefix.
 using Keys = std::map<std::string, std::string>;
 
-// Says which values are read as JSON. All others are strings.
-enum class Parse : uint8_t {
-  // Only those that are written back with the same bytes, and into one key.
-  kReversible,
-  // All, except JSON strings. They keep their text in Value::as_string.
-  kAll,
-};
-
 // Returns a map. If a key has a value and also keys below it, their names keep the "/": the keys
 // a and a/b become {"a": 1, "a/b": 2}. So the names on the way to a value, joined by "/", are
-// always its key.
-[[nodiscard]] Value BuildTree(const Keys& keys, Parse parse);
+// always its key. A value is read as JSON only if it would be written back with the same bytes, and
+// into one key. All other values are strings.
+[[nodiscard]] Value BuildTree(const Keys& keys);
 
 }  // namespace keel::schema

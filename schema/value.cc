@@ -146,19 +146,6 @@ Result<Value> ParseJson(std::string_view text, const JsonLimits& limits) {
   return builder.TakeResult();
 }
 
-size_t EstimateJsonValues(std::string_view text) {
-  if (text.find_first_not_of(" \t\r\n") != text.find_first_of("[{")) return 1;
-  size_t count = 1;
-  bool is_in_string = false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    if (c == '\\') ++i;
-    if (c == '"') is_in_string = !is_in_string;
-    if (!is_in_string && (c == ',' || c == '[' || c == '{')) ++count;
-  }
-  return count;
-}
-
 std::string ToJson(const Value& value, JsonStyle style) {
   std::string out;
   AppendJson(value, style == JsonStyle::kIndented ? "\n" : "", &out);

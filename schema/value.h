@@ -36,7 +36,7 @@ struct Value {
   std::string text = "null";
   std::vector<Value> items;
   std::vector<Member> members;  // sorted by name
-  // A key has no type: its value 80 is a number, but also a string. This is that string.
+  // Only a YAML value that is left out has this: it is null, but as a key it is the empty string.
   std::shared_ptr<const Value> as_string;
 };
 
@@ -54,9 +54,6 @@ struct JsonLimits {
 // Returns INVALID_ARGUMENT with the line and column if `text` is not JSON. Duplicate names are an
 // error too, because programs disagree on which one counts.
 [[nodiscard]] Result<Value> ParseJson(std::string_view text, const JsonLimits& limits = {});
-
-// Returns at least the number of values that ParseJson would make, without using memory for them.
-[[nodiscard]] size_t EstimateJsonValues(std::string_view text);
 
 enum class JsonStyle : uint8_t { kCompact, kIndented };
 // The result is JSON if all strings are UTF-8.

@@ -3,9 +3,6 @@
 #include <yaml.h>
 
 #include <algorithm>
-#include <array>
-#include <charconv>
-#include <cmath>
 #include <map>
 #include <optional>
 #include <set>
@@ -18,7 +15,6 @@ namespace {
 
 // The copies that aliases make can grow exponentially. So many of their bytes count as one value.
 constexpr size_t kYamlBytesPerValue = 128;
-constexpr size_t kYamlStepsPerValue = 16;
 // All copies together may be so many times as large as the text. Here each value counts with its
 // text and this many further bytes.
 constexpr size_t kAliasExpansionMax = 64;
@@ -31,59 +27,19 @@ std::string YamlText(const yaml_char_t* text) {
   return text == nullptr ? "" : reinterpret_cast<const char*>(text);
 }
 
-// Returns nothing if a character is no digit. Numbers beyond 64 bits are rounded.
-std::optional<std::string> ConvertDigits(std::string_view digits, int base) {
-  const char* const end = digits.data() + digits.size();
-  uint64_t whole = 0;
-  const auto [stop, error] = std::from_chars(digits.data(), end, whole, base);
-  if (digits.empty() || stop != end) return std::nullopt;
-  if (error == std::errc()) return std::to_string(whole);
-  double rounded = 0;
-  for (const char c : digits) rounded = rounded * base + (c <= '9' ? c - '0' : c - 'a' + 10);
-  return std::isinf(rounded) ? "1e999" : std::to_string(rounded);
-}
-
-// Returns the decimal text of a number that the JSON parser does not read, or nothing.
-std::optional<std::string> ConvertNumber(std::string_view written) {
-  const std::string sign = written.starts_with('-') ? "-" : "";
-  if (written.starts_with('-') || written.starts_with('+')) written.remove_prefix(1);
-  if (written.find_first_of(".0123456789") != 0) return std::nullopt;
-  std::string text = LowerCase(written);
-  if (text == ".inf") return sign + "1e999";
-  std::erase(text, '_');
-  const int base = text.starts_with("0x")   ? 16
-                   : text.starts_with("0o") ? 8
-                   : text.starts_with("0b") ? 2
-                                            : 10;
-  if (base != 10) {
-    const std::optional<std::string> whole = ConvertDigits(std::string_view(text).substr(2), base);
-    return whole.has_value() ? std::optional(sign + *whole) : std::nullopt;
-  }
-  const char* const end = text.data() + text.size();
-  double number = 0;
-  const auto [stop, error] = std::from_chars(text.data(), end, number);
-  if (stop != end) return std::nullopt;
-  if (error == std::errc::result_out_of_range) return sign + text;
-  std::array<char, 32> digits{};
-  return sign + std::string(digits.data(), std::to_chars(digits.begin(), digits.end(), number).ptr);
-}
-
-Value ReadPlainScalar(const std::string& text, bool converts_numbers) {
+Value ReadPlainScalar(const std::string& text) {
   if (text == "~" || text == "null" || text == "Null" || text == "NULL") return {};
   if (text == "true" || text == "True" || text == "TRUE") return Value::Bool(true);
   if (text == "false" || text == "False" || text == "FALSE") return Value::Bool(false);
   const bool is_number =
       text.find_first_not_of("0123456789+-.eE") == std::string::npos && ParseJson(text).ok();
-  if (is_number) return Value::Number(text);
-  const std::optional<std::string> converted =
-      converts_numbers ? ConvertNumber(text) : std::nullopt;
-  return converted.has_value() ? Value::Number(*converted) : Value::String(text);
+  return is_number ? Value::Number(text) : Value::String(text);
 }
 
 class YamlReader {
  public:
-  YamlReader(std::string_view text, const YamlOptions& options)
-      : options_(options), copied_bytes_max_(kAliasExpansionMax * text.size()) {
+  YamlReader(std::string_view text, const JsonLimits& limits)
+      : limits_(limits), copied_bytes_max_(kAliasExpansionMax * text.size()) {
     yaml_parser_initialize(&parser_);
     yaml_parser_set_encoding(&parser_, YAML_UTF8_ENCODING);
     yaml_parser_set_input_string(&parser_, reinterpret_cast<const unsigned char*>(text.data()),
@@ -143,8 +99,7 @@ class YamlReader {
 
   bool CountValues(size_t count) {
     values_ += count;
-    return values_ <= options_.limits.values_max &&
-           (options_.budget == nullptr || options_.budget->Spend(count * kYamlStepsPerValue));
+    return values_ <= limits_.values_max;
   }
 
   Status CountCopy(const Anchor& anchor, size_t depth) {
@@ -154,7 +109,7 @@ class YamlReader {
                    " times the size of the text: use fewer aliases, or smaller anchors");
     }
     const bool fits = CountValues(anchor.values + anchor.text_bytes / kYamlBytesPerValue) &&
-                      depth + anchor.height <= options_.limits.depth_max;
+                      depth + anchor.height <= limits_.depth_max;
     return fits ? Status() : Error("the aliases expand to too much data");
   }
 
@@ -163,13 +118,13 @@ class YamlReader {
     const std::string tag = YamlText(event_.data.scalar.tag);
     const bool is_standard = tag.starts_with("tag:yaml.org,2002:") && tag.size() <= kTagBytesMax;
     if (tag.empty() || tag == "!" || is_standard) return {};
-    // The tag may be a password that lacks its quotes, and errors reach the audit log.
+    // The tag may be a password that lacks its quotes, so the error does not show it.
     return Error("this tag is not supported: put text that begins with ! in quotes");
   }
 
   // Reads the node that begins with the current event.
   Result<Value> ReadNode(size_t depth) {
-    if (depth > options_.limits.depth_max) return Error("too many levels of nesting");
+    if (depth > limits_.depth_max) return Error("too many levels of nesting");
     if (!CountValues(1)) return Error("too many values");
     if (event_.type == YAML_ALIAS_EVENT) {
       const auto found = anchors_.find(YamlText(event_.data.alias.anchor));
@@ -206,7 +161,7 @@ class YamlReader {
     const bool is_string =
         tag.empty() ? scalar.style != YAML_PLAIN_SCALAR_STYLE : tag == "!" || tag == YAML_STR_TAG;
     if (is_name || is_string) return Value::String(std::move(text));
-    return text.empty() ? left_out_ : ReadPlainScalar(text, options_.converts_numbers);
+    return text.empty() ? left_out_ : ReadPlainScalar(text);
   }
 
   Result<Value> ReadList(size_t depth) {
@@ -256,7 +211,7 @@ class YamlReader {
     return Value::Map(std::move(members));
   }
 
-  const YamlOptions options_;
+  const JsonLimits limits_;
   const size_t copied_bytes_max_;
   const Value left_out_{.as_string = std::make_shared<const Value>(Value::String(""))};
   yaml_parser_t parser_{};
@@ -268,7 +223,7 @@ class YamlReader {
 
 }  // namespace
 
-Result<std::vector<Value>> ParseYaml(std::string_view text, const YamlOptions& options) {
+Result<std::vector<Value>> ParseYaml(std::string_view text, const JsonLimits& limits) {
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
   if (text.empty()) return std::vector<Value>();
   size_t directives = 0;
@@ -279,7 +234,7 @@ Result<std::vector<Value>> ParseYaml(std::string_view text, const YamlOptions& o
     if (may_begin_line && ++directives > kTagDirectivesMax)
       return InvalidArgument("too many %TAG directives");
   }
-  return YamlReader(text, options).ReadDocuments();
+  return YamlReader(text, limits).ReadDocuments();
 }
 
 }  // namespace keel::schema

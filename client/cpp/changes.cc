@@ -194,8 +194,7 @@ WriteReport WriteAtOnce(const Kv& kv, std::span<const Change> changes,
     if (!IsTooLarge(report.status) || !report.unknown.empty()) return report;
   }
   // No revision is below zero, so that compare never holds.
-  const Revision limit =
-      options.only_checks || options.read_at.IsNone() ? Revision() : options.read_at.Next();
+  const Revision limit = options.only_checks ? Revision() : options.read_at.Next();
   KeyRange keys{.begin = changes.front().key, .end = changes.back().key};
   if (!options.unchanged.empty()) {
     keys.begin = std::min(keys.begin, options.unchanged.front().key);

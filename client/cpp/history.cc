@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "api/keel/history.pb.h"
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "base/timestamp.h"
 #include "client/cpp/core/convert.h"
 #include "client/cpp/core/view_call.h"

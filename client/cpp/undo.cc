@@ -1,15 +1,13 @@
 // Plans and writes an undo (keel/history.h).
 #include <algorithm>
-#include <array>
 #include <cstdlib>
-#include <iterator>
 #include <map>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "keel/history.h"
 #include "keel/kv.h"
 #include "keel/lease.h"
@@ -20,8 +18,6 @@ namespace {
 
 // Authors and times only help the reader of a plan, so the search for them is short.
 constexpr int kOriginPagesMax = 20;
-// Up to this number, WriteAtOnce() compares each key, and so notices a delete.
-constexpr size_t kComparedKeysMax = 128;
 
 bool HasKey(const std::vector<Change>& changes, const std::string& key) {
   return std::ranges::binary_search(changes, key, {}, &Change::key);
@@ -44,35 +40,6 @@ bool LowersTableCounter(const std::string& view_prefix, const Change& change) {
          number(change.after) < number(change.before);
 }
 
-template <class T>
-void MoveToEnd(std::vector<T> from, std::vector<T>* to) {
-  std::ranges::move(from, std::back_inserter(*to));
-}
-
-// Writes all changes without a conflict in one transaction that has no branch for single keys, so
-// the server checks only the complete result. Returns nothing if they do not fit.
-std::optional<WriteReport> WriteTogether(const Kv& kv, std::vector<Change> changes,
-                                         const WriteOptions& options) {
-  if (changes.size() > kComparedKeysMax) return std::nullopt;
-  std::vector<Change> conflicts;
-  while (true) {
-    if (options.on_progress && !options.on_progress(0)) {
-      return WriteReport{.status = Cancelled("interrupted")};
-    }
-    // Without a revision, the compare of a whole range fails: only compares of each key can hold.
-    WriteReport report = WriteAtOnce(kv, changes, {});
-    if (report.conflicts.empty()) {
-      const bool is_refused = IsTooLarge(report.status) || report.status.code() == Code::kAborted;
-      if (is_refused && report.unknown.empty()) return std::nullopt;
-      std::erase_if(conflicts, [](const Change& change) { return change.IsEmpty(); });
-      report.conflicts = std::move(conflicts);
-      return report;
-    }
-    std::erase_if(changes, [&](const Change& one) { return HasKey(report.conflicts, one.key); });
-    MoveToEnd(std::move(report.conflicts), &conflicts);
-  }
-}
-
 // A unique index would refuse an old row while a newer one in a later transaction has its value.
 // Changes that surely fit into one transaction keep the order of their keys.
 std::vector<Change> OrderDeletesFirst(std::vector<Change> changes) {
@@ -86,46 +53,6 @@ std::vector<Change> OrderDeletesFirst(std::vector<Change> changes) {
     return !change.after.has_value() ? 0 : change.before.has_value() ? 1 : 2;
   });
   return changes;
-}
-
-// A schema that goes or is replaced must not judge the old keys, so it is written before them. A
-// missing schema must not see half of a tree, so it is written after them.
-WriteReport WriteAroundSchemas(const Kv& kv, const std::string& view_prefix,
-                               const std::vector<Change>& changes, const WriteOptions& options) {
-  const auto is_schema = [&](const Change& change) {
-    return (view_prefix + change.key).starts_with(kSchemaPrefix);
-  };
-  if (std::ranges::none_of(changes, is_schema))
-    return WriteChanges(kv, OrderDeletesFirst(changes), options);
-  std::array<std::vector<Change>, 3> stages;
-  const bool has_guards = options.on_conflict != WriteOptions::OnConflict::kOverwrite;
-  for (const Change& change : changes) {
-    stages[!is_schema(change) ? 1 : change.before.has_value() ? 0 : 2].push_back(change);
-  }
-  stages[1] = OrderDeletesFirst(std::move(stages[1]));
-  if (!has_guards) {
-    // Only guards need a transaction for each stage: they look as if a schema might stay.
-    MoveToEnd(std::exchange(stages[1], {}), &stages.front());
-    MoveToEnd(std::exchange(stages[2], {}), &stages.front());
-  } else if (std::optional<WriteReport> report = WriteTogether(kv, changes, options)) {
-    return *std::move(report);
-  }
-  WriteReport report;
-  size_t finished = 0;
-  const WriteOptions counting{.on_conflict = options.on_conflict, .on_progress = [&](size_t more) {
-                                return !options.on_progress || options.on_progress(finished + more);
-                              }};
-  for (const std::vector<Change>& stage : stages) {
-    WriteReport part = WriteChanges(kv, stage, counting);
-    report.status = std::move(part.status);
-    report.unknown = std::move(part.unknown);
-    MoveToEnd(std::move(part.written), &report.written);
-    MoveToEnd(std::move(part.conflicts), &report.conflicts);
-    MoveToEnd(std::move(part.revisions), &report.revisions);
-    if (!report.status.ok()) break;
-    finished += stage.size();
-  }
-  return report;
 }
 
 }  // namespace
@@ -218,7 +145,7 @@ WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_p
                        .on_progress = std::move(on_progress)};
   const auto creates = [](const Change& change) { return !change.before.has_value(); };
   if (plan.force || std::ranges::none_of(plan.changes, creates)) {
-    return WriteAroundSchemas(MakeKv(), options_.view.prefix, plan.changes, options);
+    return WriteChanges(MakeKv(), OrderDeletesFirst(plan.changes), options);
   }
   // A transaction cannot see that a missing key was created and deleted again. The history can.
   std::map<std::string, bool> is_deleted;
@@ -238,7 +165,7 @@ WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_p
   for (const Change& change : plan.changes) {
     (creates(change) && is_deleted[change.key] ? conflicts : changes).push_back(change);
   }
-  WriteReport report = WriteAroundSchemas(MakeKv(), options_.view.prefix, changes, options);
+  WriteReport report = WriteChanges(MakeKv(), OrderDeletesFirst(std::move(changes)), options);
   report.conflicts.insert(report.conflicts.end(), conflicts.begin(), conflicts.end());
   std::ranges::sort(report.conflicts, {}, &Change::key);
   return report;

@@ -1,6 +1,6 @@
 #include "jepsen/chaos/attach.h"
 
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

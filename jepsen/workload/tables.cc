@@ -17,7 +17,7 @@
 
 #include "api/keel/kv.pb.h"
 #include "api/keel/tables.pb.h"
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "jepsen/judge/judges.h"
 #include "jepsen/workload/workload.h"
 

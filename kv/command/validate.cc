@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "kv/command/counter.h"
 #include "kv/command/range.h"
 #include "kv/command/txn.h"

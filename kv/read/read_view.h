@@ -40,7 +40,6 @@ class ReadView final : public KeySource {
     std::shared_ptr<const TimeJumps> time_jumps;
     Revision revision;
     Revision compacted;
-    Revision schemas_changed;
     Index keep_rules_changed;
     bool is_loading = false;  // the store is a standby with half of its first copy
     Fence fence = Fence::kNone;
@@ -75,8 +74,6 @@ class ReadView final : public KeySource {
     return options_.archive;
   }
   [[nodiscard]] const Settings& settings() const { return *options_.settings; }
-  // No key under kSchemaPrefix has changed after this revision.
-  [[nodiscard]] Revision schemas_changed() const { return options_.schemas_changed; }
   // Differs from that of an earlier view of the store if the rules for kept history do.
   [[nodiscard]] Index keep_rules_changed() const { return options_.keep_rules_changed; }
   // Returns the users and permissions of this view. The caller must check them before it reads from

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "kv/auth/authorise.h"
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"

@@ -8,7 +8,6 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "base/mutant.h"
-#include "base/schema_prefix.h"
 #include "kv/auth/authorise.h"
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"
@@ -142,7 +141,6 @@ ReadView Store::MakeView() const {
        .time_jumps = time_jumps_,
        .revision = state_.revision,
        .compacted = state_.compacted,
-       .schemas_changed = schemas_changed_,
        .keep_rules_changed = keep_rules_changed_,
        .is_loading = standby().has_value() && standby()->is_loading,
        .fence = switchover_.fence(),
@@ -198,12 +196,6 @@ Status Store::Flush() {
   const std::span<const EventView> events = pending_.events();
   const std::optional<EventSummary>& summary = pending_.summary();
   KEEL_RETURN_IF_ERROR(key_map_.SaveIfDue(state_));
-  if (summary.has_value() && KeySet(summary->keys).Overlaps(PrefixRange(kSchemaPrefix))) {
-    schemas_changed_ = summary->last;
-  }
-  for (const EventView& event : events) {
-    if (event.kv.key.starts_with(kSchemaPrefix)) schemas_changed_ = event.kv.mod;
-  }
   Publish();
   if (options_.on_events && !events.empty()) options_.on_events(events);
   if (options_.on_many_events && summary.has_value()) options_.on_many_events(*summary);

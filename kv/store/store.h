@@ -178,7 +178,6 @@ class Store {
   Alarms alarms_;
   std::string membership_;
   uint64_t awaited_bytes_ = 0;  // the replies of the running Apply for which clients wait
-  Revision schemas_changed_ = state_.revision;  // see ReadView
   Index keep_rules_changed_;
   PendingWrites pending_;
   Standby standby_;

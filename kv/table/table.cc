@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/numbers.h"
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "kv/command/table_codec.h"
 #include "kv/index/layout.h"
 #include "kv/table/sortable_time.h"

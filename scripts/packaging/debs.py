@@ -10,19 +10,8 @@ import tempfile
 import time
 
 from scripts.packaging.common import ROOT, Deb, dependency_names, project_version, run, source_time_s
-from scripts.packaging.programs import (
-    HEADERS,
-    PACKAGE_OF,
-    Program,
-    describe_sources,
-    find_owners,
-    installed_libraries,
-    native_architecture,
-)
+from scripts.packaging.programs import HEADERS, PACKAGE_OF, Program, describe_sources, native_architecture
 from scripts.packaging.sbom import write_sbom
-
-# Debian 12 and 13 have incompatible versions of these libraries, so a package brings its own copy.
-PRIVATE_LIBRARIES = ("libre2.so",)
 
 
 def write_changelog(debian, time_s):
@@ -34,17 +23,11 @@ def write_changelog(debian, time_s):
                                       f"  * CHANGELOG.md lists the changes.\n\n -- {maintainer}  {date}\n")
 
 
-def add_private_libraries(source, program):
-    """Puts the libraries and their licenses into private/PACKAGE, and lists all foreign code of the package."""
-    package = PACKAGE_OF[program.name]
-    libraries = [path for path in installed_libraries(program.path) if path.name.startswith(PRIVATE_LIBRARIES)]
-    usr = source / "private" / package / "usr"
-    for library in libraries:
-        [owner] = find_owners(library)
-        run("install", "-D", "--mode=644", library, usr / "lib" / package / library.name)
-        run("install", "-D", "--mode=644", f"/usr/share/doc/{owner}/copyright", usr / "share/doc" / package / f"copyright.{owner}")
-    with open(source / "sources.substvars", "a", encoding="utf-8") as variables:
-        print(f"sources:{package}={describe_sources(*program.embedded_files, *libraries)}", file=variables)
+def write_sources(source):
+    """Lists the foreign code that each package contains."""
+    files = {"libkeel-dev": HEADERS}
+    files.update((package, Program(name, native_architecture()).embedded_files) for name, package in PACKAGE_OF.items())
+    (source / "sources.substvars").write_text("".join(f"sources:{package}={describe_sources(*files[package])}\n" for package in files))
 
 
 def build_packages(scratch):
@@ -52,9 +35,7 @@ def build_packages(scratch):
     shutil.copytree(ROOT / "deploy" / "debian", source / "debian")
     (source / "tree").symlink_to(ROOT)
     write_changelog(source / "debian", source_time_s())
-    (source / "sources.substvars").write_text(f"sources:libkeel-dev={describe_sources(*HEADERS)}\n")
-    for name in PACKAGE_OF:
-        add_private_libraries(source, Program(name, native_architecture()))
+    write_sources(source)
     # The caller's locale, umask and options for dpkg must not change the output.
     environment = {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8"}
     run("dpkg-buildpackage", "--build=binary", "--no-sign", cwd=source, env=environment, umask=0o022)

@@ -47,7 +47,7 @@ nav:
       - Back up and restore: docs/guides/backup.md
       - Test with partitions: docs/guides/partitions.md
       - Config:
-          - History, undo and schemas: docs/guides/config.md
+          - History and undo: docs/guides/config.md
           - Live config: docs/guides/live_config.md
           - Staged releases: docs/guides/releases.md
           - The console: docs/guides/console.md

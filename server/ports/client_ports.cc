@@ -119,7 +119,6 @@ void ClientPorts::AddServices(size_t thread) {
           .scans = threads->ScanExecutors(thread),
           .logins = threads->logins.executor(),
           .renewals = threads->renewals.executor(),
-          .schema_checks = threads->schemas.executor(),
           .bulk = threads->bulk.executor(),
           .client_threads = ports_.size(),
           .log =

@@ -38,8 +38,6 @@ server_api::MemoryMonitor::Options MemoryMonitorOptionsOf(node::Node* node,
                       [node] { node->view()->value_cache().Clear(); }},
                      {"watch_history", [node] { return node->hub().history().size_bytes(); },
                       [node] { node->hub().history().Clear(); }},
-                     {"schemas", [services] { return services->compiled_schemas_bytes(); },
-                      [services] { services->DropCompiledSchemas(); }},
                      {"key_cache", [node] { return node->view()->key_cache().enlarged_bytes(); },
                       [node] { node->view()->key_cache().Shrink(); }}},
           .on_short = on_short};

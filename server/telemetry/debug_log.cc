@@ -49,7 +49,7 @@ void LogConnections(net::ServerOptions* options) {
   };
 }
 
-// The message of the error stays out, because it may quote a value that a schema has refused.
+// The message of the error stays out, because it may quote a key or a value.
 void LogFailedCalls(const net::MethodTable* methods, net::CallCounts* calls) {
   calls->OnFailure([methods](const net::MethodTable::Method* method, Code code, uint64_t took_us) {
     KEEL_LOG(kDebug, "request_failed")

@@ -54,7 +54,6 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       reads("keel-reads", clock),
       logins("keel-logins", clock),
       renewals("keel-renewals", clock),
-      schemas("keel-schemas", clock),
       metrics("keel-metrics", clock),
       memory("keel-memory", clock),
       archive_trial("keel-arch-trial", clock),
@@ -91,8 +90,8 @@ void RoleThreads::Stop() {
   memory.Stop();
   for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();
-  for (RoleThread* thread : {&reads, &logins, &renewals, &schemas, &metrics, &bulk, &transfer,
-                             &pool, &apply, &wal, &core}) {
+  for (RoleThread* thread :
+       {&reads, &logins, &renewals, &metrics, &bulk, &transfer, &pool, &apply, &wal, &core}) {
     thread->Stop();
   }
 }

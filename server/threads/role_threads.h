@@ -4,9 +4,9 @@
 // health checks; each connection stays on one. wal: the log. apply: the state. pool: blocking work
 // of the node. transfer: snapshots and old log entries for members that catch up. reads: short
 // blocking reads of clients. scans: long ranges and hashes, with low priority. logins: the hashing
-// of passwords. renewals: the permissions of lease renewals. schemas: the checks of writes.
-// metrics: the text of /metrics, and the reads of probes. bulk: snapshots for clients, large JSON
-// replies and the scrubber, with low priority. The member owns the threads; they start at once.
+// of passwords. renewals: the permissions of lease renewals. metrics: the text of /metrics, and the
+// reads of probes. bulk: snapshots for clients, large JSON replies and the scrubber, with low
+// priority. The member owns the threads; they start at once.
 //
 // Each role has its own thread and its own Asio loop, so a role that blocks delays no other.
 #pragma once
@@ -100,7 +100,6 @@ struct RoleThreads {
   RoleThread reads;
   RoleThread logins;
   RoleThread renewals;
-  RoleThread schemas;
   RoleThread metrics;
   RoleThread memory;
   RoleThread archive_trial;

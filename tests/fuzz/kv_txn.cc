@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "kv/read/table_report.h"
 #include "kv/store/store.h"
 #include "tests/support/kv/memory_engine.h"

@@ -1,4 +1,4 @@
-// One write, on its way from a handler through the Proposer, the SchemaGate and the WriteQueue.
+// One write, on its way from a handler through the Proposer and the WriteQueue.
 //
 // The steps share it, because each may have to send it again. It belongs to the client thread, so
 // the node gets only the encoded command and its conditions (server/node/messages/proposal.h).
@@ -15,7 +15,6 @@
 #include "kv/command/command.h"
 #include "server/api/call/reply.h"
 #include "server/node/messages/outcome.h"
-#include "server/node/messages/write_fence.h"
 
 namespace keel::server_api {
 
@@ -28,9 +27,8 @@ struct Proposal {
   // a write that waits for its turn is dropped if its client has left.
   std::optional<Reply> reply = std::nullopt;
 
-  // Handlers leave these two to the later steps.
+  // Handlers leave this to the Proposer.
   Payload encoded = {};
-  node::WriteCheck check = {};
 
   void Encode() { encoded = Payload::Of(kv::EncodeCommand(command)); }
   // A transaction takes far more memory than its encoding. So the operation is freed while the node

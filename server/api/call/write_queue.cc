@@ -50,8 +50,7 @@ void WriteQueue::Enqueue(const Proposal& proposal, ProposeDone done) {
   if (batch_.proposals.empty()) context_->client_thread().Post([this] { Submit(); });
   batch_.proposals.push_back({.command = proposal.encoded,
                               .essential = proposal.essential,
-                              .done = std::move(on_outcome),
-                              .check = proposal.check});
+                              .done = std::move(on_outcome)});
 }
 
 void WriteQueue::Submit() { context_->node().Submit(std::exchange(batch_, {})); }

@@ -93,11 +93,6 @@ void FairTurn::Leave(const std::string& user, uint64_t used_us) {
   std::move(on_turn)();
 }
 
-bool FairTurn::HasWaiters() const {
-  const MutexLock lock(&mutex_);
-  return !queue_.empty();
-}
-
 void FairTurn::Clear() {
   FairQueue dropped;
   const MutexLock lock(&mutex_);

@@ -81,7 +81,6 @@ class FairTurn {
   // Returns true if the turn was free. Otherwise a later Leave passes it on by calling `on_turn`.
   [[nodiscard]] bool TakeOrWait(const std::string& user, Task on_turn);
   void Leave(const std::string& user, uint64_t used_us);
-  [[nodiscard]] bool HasWaiters() const;
   // Drops all waiting tasks, at shutdown.
   void Clear();
 

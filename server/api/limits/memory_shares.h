@@ -45,7 +45,6 @@ struct MemoryShares {
   uint64_t key_cache_bytes = limit_bytes / 8;
   uint64_t watch_history_bytes = std::min(limit_bytes / 32, 64 * kMebibyte);
   uint64_t recent_events_bytes = watch_history_bytes / 4;
-  uint64_t schemas_bytes = std::min(limit_bytes / 8, 512 * kMebibyte);
 
   // ---- the store and the log ----
   uint64_t block_cache_bytes = limit_bytes / 128;

@@ -59,8 +59,7 @@ Result<ConfigValues> MergeValues(const ConfigState& state, const StepRequest& re
 
 // ---- transactions ----
 
-// No revision is below zero, so its condition never holds. The check of schemas does not foresee
-// the result of a condition on a range, so it judges the writes.
+// No revision is below zero, so its condition never holds.
 kv::TxnOp MakeTrial(const ConfigState& state, const ConfigChanges& changes) {
   StepTxn trial(state.revision);
   trial.RequireNoPutSince(kv::PrefixRange(state.prefix), Revision());

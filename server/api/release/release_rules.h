@@ -21,7 +21,7 @@ namespace keel::server_api {
 [[nodiscard]] api::DescribeReleaseResponse DescribeRelease(const ConfigState& state);
 
 struct ReleasePlan {
-  // Writes nothing, but fails if the schemas or the permissions would refuse the promotion.
+  // Writes nothing, but fails if the permissions or the limits on size would refuse the promotion.
   std::optional<kv::TxnOp> trial;
   std::optional<kv::TxnOp> txn;  // also for a dry run
   std::string note;

@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "kv/auth/authorise.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "server/api/limits/write_budget.h"
@@ -18,6 +19,17 @@ namespace {
 // After a write with the full budget, its user's turn stays taken for as long again, up to this
 // time.
 constexpr uint64_t kCostlyWritePauseUsMax = kUsPerSecond;
+// A larger command is authorised before it is proposed: if it is going to be denied, it must not
+// fill the log of every member.
+constexpr size_t kUnauthorisedCommandBytesMax = size_t{3} << 10;
+
+Status AuthoriseIfLarge(const ApiContext& context, const Proposal& proposal) {
+  if (proposal.encoded.size() <= kUnauthorisedCommandBytesMax) return {};
+  const ViewPtr view = context.view();
+  KEEL_ASSIGN_OR_RETURN(const kv::KvError refused,
+                        kv::AuthoriseCommand(proposal.command, {.auth = &view->auth()}));
+  return StatusOf(refused);
+}
 
 // Returns the alternative of kv::OutcomeValue that the handler of the operation expects.
 size_t AnswerKindOf(const kv::Operation& operation) {
@@ -55,21 +67,38 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   }
   if (!command.origin.session.IsNone())
     done = RefuseOtherAnswers(command.operation, std::move(done));
-  if (!kv::CountsFromNow(command.operation)) return Send(shared, std::move(done));
-  // A leader whose machine was suspended has a slow time, and only the clocks of others show that.
-  // A linearizable read makes it hear a majority (docs/design/time.md).
+  if (!kv::CountsFromNow(command.operation) && AuthoriseIfLarge(*context_, *shared).ok())
+    return Send(shared, std::move(done));
+  // A linearizable read comes before a refusal, because this member may not know the newest
+  // permissions. It also comes before a TTL: a leader whose machine was suspended has a slow time,
+  // and notices that only when it hears a majority (docs/design/time.md).
   reads_->Add([this, shared, done = std::move(done)](const Result<ViewPtr>& view) mutable {
-    view.ok() ? Send(shared, std::move(done)) : std::move(done)(view.status());
+    if (!view.ok()) return std::move(done)(view.status());
+    const Status why = AuthoriseIfLarge(*context_, *shared);
+    why.ok() ? Send(shared, std::move(done)) : Refuse(*shared, why, std::move(done));
+  });
+}
+
+// In a session, an earlier attempt may have been executed when it was still permitted. An invalid
+// command under the same sequence number gets the reply of that attempt, or else prevents it.
+void Proposer::Refuse(const Proposal& proposal, const Status& why, ProposeDone done) {
+  const kv::Origin& origin = proposal.command.origin;
+  if (origin.session.IsNone()) return std::move(done)(why);
+  Proposal invalid{.command = {origin, kv::SessionOpenOp()}, .reply = proposal.reply};
+  invalid.Encode();
+  writes_->Add(invalid, [why, done = std::move(done)](Result<node::Applied> applied) mutable {
+    if (applied.status() == StatusOf(kv::KvError::kBadCommand)) return std::move(done)(why);
+    std::move(done)(std::move(applied));
   });
 }
 
 void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {
   if (NeedsFirstTurn(proposal->command)) return AwaitTurn(proposal, std::move(done));
-  if (!proposal->command.is_trial) return gate_->Add(proposal, std::move(done));
-  gate_->Add(proposal,
-             [this, proposal, done = std::move(done)](Result<node::Applied> applied) mutable {
-               FinishOrRepeat(proposal, std::move(applied), std::move(done));
-             });
+  if (!proposal->command.is_trial) return Enqueue(proposal.get(), std::move(done));
+  Enqueue(proposal.get(),
+          [this, proposal, done = std::move(done)](Result<node::Applied> applied) mutable {
+            FinishOrRepeat(proposal, std::move(applied), std::move(done));
+          });
 }
 
 void Proposer::AwaitTurn(const ProposalPtr& proposal, ProposeDone done) {
@@ -86,8 +115,8 @@ void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& tur
     turns_->Leave(turn);
     return std::move(done)(Cancelled("the client left before its turn"));
   }
-  gate_->Add(proposal, [this, proposal, turn, began_us = context_->clock().MonotonicUs(),
-                        done = std::move(done)](Result<node::Applied> applied) mutable {
+  Enqueue(proposal.get(), [this, proposal, turn, began_us = context_->clock().MonotonicUs(),
+                           done = std::move(done)](Result<node::Applied> applied) mutable {
     if (proposal->command.is_trial) {
       turns_->Leave(turn);
     } else {
@@ -97,6 +126,11 @@ void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& tur
     }
     FinishOrRepeat(proposal, std::move(applied), std::move(done));
   });
+}
+
+void Proposer::Enqueue(Proposal* proposal, ProposeDone done) {
+  proposal->FreeOperation();
+  writes_->Add(*proposal, std::move(done));
 }
 
 void Proposer::FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied,

@@ -10,29 +10,31 @@
 #include "server/api/call/context.h"
 #include "server/api/call/proposal.h"
 #include "server/api/call/read_queue.h"
+#include "server/api/call/write_queue.h"
 #include "server/api/limits/serial_tasks.h"
-#include "server/api/schema/schema_gate.h"
 
 namespace keel::server_api {
 
 class Proposer {
  public:
   // All client threads share `turns`.
-  Proposer(ContextPtr context, ReadQueue* reads, SchemaGate* gate, SerialTasks* turns)
-      : context_(std::move(context)), reads_(reads), gate_(gate), turns_(turns) {}
+  Proposer(ContextPtr context, ReadQueue* reads, WriteQueue* writes, SerialTasks* turns)
+      : context_(std::move(context)), reads_(reads), writes_(writes), turns_(turns) {}
 
   // Calls `done` once, on the client thread, now or later.
   void Propose(Proposal&& proposal, ProposeDone done);
 
  private:
+  void Refuse(const Proposal& proposal, const Status& why, ProposeDone done);
   void Send(const ProposalPtr& proposal, ProposeDone done);
   void AwaitTurn(const ProposalPtr& proposal, ProposeDone done);
   void ProposeInTurn(const ProposalPtr& proposal, const std::string& turn, ProposeDone done);
+  void Enqueue(Proposal* proposal, ProposeDone done);
   void FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied, ProposeDone done);
 
   const ContextPtr context_;
   ReadQueue* const reads_;
-  SchemaGate* const gate_;
+  WriteQueue* const writes_;
   SerialTasks* const turns_;
 };
 

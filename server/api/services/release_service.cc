@@ -151,7 +151,7 @@ void TakeStep(const PartsPtr& parts, api::ReleaseStepRequest& message, const Cal
     };
     if (Status why = authorise(plan->txn); !why.ok()) return reply.Fail(std::move(why));
     if (request->dry_run()) plan->txn.reset();
-    // Only a user who may write the keys can try them against the schemas.
+    // Only a user who may write the keys can make the trial.
     if (request->step() == api::ReleaseStepRequest::PROPOSE && !authorise(plan->trial).ok())
       plan->trial.reset();
     const auto step = std::make_shared<RunningStep>(

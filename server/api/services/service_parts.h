@@ -15,7 +15,6 @@
 #include "server/api/call/stream_registry.h"
 #include "server/api/call/write_queue.h"
 #include "server/api/scan/scan_queue.h"
-#include "server/api/schema/schema_gate.h"
 #include "server/api/services/proposer.h"
 #include "server/api/services/services.h"
 #include "server/api/services/shared_state.h"
@@ -38,7 +37,6 @@ struct ServiceParts {
   ReadQueue reads;
   WriteQueue writes;
   CallGate calls;
-  SchemaGate schemas;
   Proposer proposer;
   // These two hold parts of the node's state, so they are null after Close.
   std::unique_ptr<ScanQueue> scans;

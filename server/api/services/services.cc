@@ -62,12 +62,7 @@ ServiceParts::ServiceParts(const ServiceOptions& options, const Services::Enviro
              .reads = &reads,
              .streams = streams.get(),
              .shared = &shared->calls}),
-      schemas({.context = context,
-               .reads = &reads,
-               .writes = &writes,
-               .checks = OrPool(environment.schema_checks, environment),
-               .shared = &shared->schemas}),
-      proposer(context, &reads, &schemas, &shared->user_turns),
+      proposer(context, &reads, &writes, &shared->user_turns),
       scans(std::make_unique<ScanQueue>(context, &reads, environment.scans, &shared->scans)),
       watches(std::make_shared<WatchDispatcher>(context, shared->watch_pulls)) {}
 
@@ -80,7 +75,6 @@ void ServiceParts::Close() {
                              shared->watch_pulls.get()}) {
     tasks->Clear();
   }
-  shared->schemas.tree_turn.Clear();
   shared->scans.privilege.Clear();
   shared->workers->Close();
   scans.reset();
@@ -141,15 +135,6 @@ std::deque<SlowRequestRecord> Services::recent_slow_requests() const {
 const ServiceOptions& Services::options() const { return parts_->context->options(); }
 
 std::shared_ptr<MemoryBudget> Services::memory_budget() const { return parts_->shared->memory; }
-
-size_t Services::compiled_schemas_bytes() const {
-  const auto index = parts_->shared->schemas.newest_index();
-  return index == nullptr ? 0 : index->compiled_bytes();
-}
-
-void Services::DropCompiledSchemas() const {
-  if (const auto index = parts_->shared->schemas.newest_index()) index->DropCompiled();
-}
 
 bool Services::holds_state() const { return parts_->context->node().holds_state(); }
 

@@ -50,8 +50,6 @@ class Services {
     Executor* logins = nullptr;
     // Checks the permissions for renewals of leases; null: use the pool.
     Executor* renewals = nullptr;
-    // Checks writes against their schemas. Null: the pool.
-    Executor* schema_checks = nullptr;
     // For long work with low priority, such as snapshots; null: use the pool.
     Executor* bulk = nullptr;
     // How many client threads the member has. They divide the memory for unsent replies.
@@ -92,8 +90,6 @@ class Services {
   // ---- any thread; these include the siblings ----
   [[nodiscard]] const ServiceOptions& options() const;
   [[nodiscard]] std::shared_ptr<MemoryBudget> memory_budget() const;
-  [[nodiscard]] size_t compiled_schemas_bytes() const;
-  void DropCompiledSchemas() const;
   // Number of unary calls that took ServiceOptions::slow_request_ms or longer.
   [[nodiscard]] uint64_t slow_requests() const;
   [[nodiscard]] std::deque<SlowRequestRecord> recent_slow_requests() const;

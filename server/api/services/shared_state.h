@@ -13,7 +13,6 @@
 #include "server/api/limits/rate_limits.h"
 #include "server/api/limits/serial_tasks.h"
 #include "server/api/scan/long_scans.h"
-#include "server/api/schema/schema_gate.h"
 #include "server/api/services/services.h"
 #include "server/auth/login_limiter.h"
 #include "server/auth/password_hasher.h"
@@ -32,7 +31,6 @@ struct SharedState {
   const std::shared_ptr<SerialTasks> watch_pulls = std::make_shared<SerialTasks>();
 
   CallGate::Shared calls;
-  SchemaGate::Shared schemas;
   LongScans::Shared scans;
   SerialTasks user_turns;  // for costly writes (proposer.h) and searches (key_search.h)
 

@@ -44,8 +44,6 @@ ApiError ErrorOf(node::DropReason reason) {
       return ApiError::kRequestTooLarge;
     case node::DropReason::kSuperseded:
       return ApiError::kLeaderChanged;
-    case node::DropReason::kOutOfDate:
-      return ApiError::kCheckOutOfDate;
     case node::DropReason::kNeedsUpgrade:
       return ApiError::kNeedsUpgrade;
     case node::DropReason::kTimeUnknown:

@@ -55,7 +55,6 @@ namespace keel::server_api {
   X(kWrongDowngradeVersion, kInvalidArgument, "wrong downgrade target version format")          \
   X(kInvalidDowngradeTarget, kInvalidArgument, "invalid downgrade target version")              \
   X(kNoInflightDowngrade, kFailedPrecondition, "no inflight downgrade job")                     \
-  X(kCheckOutOfDate, kAborted, "the schemas may have changed since the write was checked")      \
   X(kNeedsUpgrade, kFailedPrecondition,                                                         \
     "the cluster version is too old for this request: install the new release on all members, " \
     "then run keelctl cluster upgrade")                                                         \

@@ -57,17 +57,13 @@ const EXPLANATIONS = [
 // Returns a message of the server in the page's words and language.
 export const explain = (message) => EXPLANATIONS.find(([words]) => message.includes(words))?.[1] ?? message.replace('etcdserver: ', '');
 
-function toError({ message = '', code }) {
-  const [, reason] = /^etcdserver: (?:schema violation|invalid schema):? (.*)/s.exec(message) ?? [];
-  if (reason) return Object.assign(new Error(t('The schema check fails: {reason}', { reason })), { code, isSchemaError: true });
-  return Object.assign(new Error(explain(message)), { code });
-}
+const toError = ({ message = '', code }) => Object.assign(new Error(explain(message)), { code });
 
 const noReply = (path, signal) => (error) => {
   throw signal?.aborted ? error : new Error(READS.test(path) ? t('The member does not answer.') : UNKNOWN_OUTCOME);
 };
 
-// Other errors may quote these words from a key or a schema.
+// Other errors may quote these words from a key.
 const needsLogin = ({ message = '' }) => /^[^"]*(invalid auth token|user name is empty|auth store is old)/.test(message);
 
 // Returns the successful response. A request that was refused for lack of a login had no effect,
@@ -135,8 +131,6 @@ export function rangeOfPrefix(prefix) {
 
 export const rangeOfKey = (key) => ({ from: key, to: `${key}\0` });
 
-export const overlap = (a, b) => a.from < b.to && b.from < a.to;
-
 export function encodeRange({ from, to }) {
   return to === `${from}\0` ? { key: btoa(from) } : { key: btoa(from), range_end: btoa(to === NO_END ? '\0' : to) };
 }
@@ -154,7 +148,7 @@ const FLAT_OPERATIONS_MAX = 128; // the default of --max-txn-ops
 export const deleteOperation = (range) => ({ request_delete_range: encodeRange(range) });
 
 // The value null deletes the key. `lifetime` has the lease, ttl_ms or expires_at_ms of a put.
-export const writeOperation = ({ key, value, lifetime }) =>
+const writeOperation = ({ key, value, lifetime }) =>
   (value === null ? deleteOperation(rangeOfKey(key)) : { request_put: { key: btoa(key), value: btoa(value), ...lifetime } });
 
 // A key that does not exist has the revision 0.
@@ -174,9 +168,6 @@ export async function transact(compare, operations, note = '') {
   const success = operations.length <= FLAT_OPERATIONS_MAX ? operations : Array.from({ length: side }, toRow);
   return (await call('keel/txn', { compare, success }, undefined, note)).succeeded === true;
 }
-
-// Throws if the cluster would refuse the operations. No revision is below 0, so nothing is written.
-export const checkWrites = (range, operations) => transact([isOlder(range, 0)], operations);
 
 // Makes the writes only if each key still has its `revision`, and returns whether it did.
 export const writeIfUnchanged = (writes, note) =>

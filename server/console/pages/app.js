@@ -11,7 +11,6 @@ import { keysPage } from './keys.js';
 import { leasesPage } from './leases.js';
 import { overviewPage } from './overview.js';
 import { releasesPage } from './releases.js';
-import { schemasPage } from './schemas.js';
 import { servicesPage } from './services.js';
 import { slowPage } from './slow.js';
 import { tablesPage } from './tables.js';
@@ -25,7 +24,6 @@ const PAGES = [
   { name: 'tables', title: t('Tables and queues'), symbol: 'table', open: tablesPage },
   { name: 'releases', title: t('Releases'), symbol: 'release', open: releasesPage },
   { name: 'services', title: t('Services'), symbol: 'service', open: servicesPage },
-  { name: 'schemas', title: t('Schemas'), symbol: 'schema', open: schemasPage },
   { name: 'watch', title: t('Watch'), symbol: 'watch', open: watchPage },
   { name: 'leases', title: t('Leases'), symbol: 'lease', open: leasesPage },
   { name: 'access', title: t('Users and roles'), symbol: 'user', open: accessPage },

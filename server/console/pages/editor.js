@@ -1,8 +1,7 @@
 // Creates, edits and deletes keys, and adds to counters. No write overwrites a change that the user has not seen.
-import { call, rangeOfKey, writeIfUnchanged, writeOperation, writeOrFail } from './api.js';
+import { call, writeIfUnchanged, writeOrFail } from './api.js';
 import { loadEditor, valueEditor } from './code.js';
 import { findRelease } from './rollout.js';
-import { schemaVerdict } from './schemas.js';
 import { escapeBytes, formatTime, fromBase64, t, unescapeBytes } from './text.js';
 import { confirmDanger, dialog, field, fill, h, input, note, noteField, toast, whenIdle } from './ui.js';
 import { diff, isJson, textOf } from './value.js';
@@ -28,14 +27,13 @@ function ttlField(kv) {
 export async function editKey(name, kv) {
   const [released] = await Promise.all([findRelease(name).catch(() => null), loadEditor()]);
   const original = fromBase64(kv?.value);
-  const [verdict, changes, conflict] = [h('div', { role: 'status' }), h('div', h('small', t('Nothing has changed.'))), h('div')];
+  const [changes, conflict] = [h('div', h('small', t('Nothing has changed.'))), h('div')];
   let seen = { key: name, kv }; // the state of the key that the user knows
   let brokenJson = null;
   const typedKey = () => (kv ? name : unescapeBytes(keyInput.value));
-  const review = whenIdle(verdict, async () => {
+  const review = whenIdle(changes, async () => {
     const [key, bytes] = [typedKey(), await value.read()];
-    fill(changes, diff(key === seen.key && seen.kv ? { bytes: fromBase64(seen.kv.value) } : null, { bytes }));
-    return key && schemaVerdict(rangeOfKey(key), [writeOperation({ key, value: bytes })]);
+    return diff(key === seen.key && seen.kv ? { bytes: fromBase64(seen.kv.value) } : null, { bytes });
   });
   const value = valueEditor(name, original, review);
   const keyInput = !kv && input({ value: escapeBytes(name), required: true, oninput: review });
@@ -61,7 +59,7 @@ export async function editKey(name, kv) {
     released && note('warn',
       t('{name} has a release. Its instances will not get this change, so abort it first.', { name: escapeBytes(released) })),
     keyInput && field(t('Key'), keyInput),
-    h('div.sides', value.element, h('div', h('h3', t('Changes')), verdict, changes)),
+    h('div.sides', value.element, h('div', h('h3', t('Changes')), changes)),
     h('div.sides', noteField(), ttlField(kv)),
     conflict,
   ];

@@ -1,12 +1,10 @@
-// Describes a folder: whether its history is kept, and its schemas. Deletes it after a preview.
-import { call, deleteOperation, encodeRange, isUnchanged, overlap, rangeOfPrefix, transact } from './api.js';
+// Describes a folder: whether its history is kept. Deletes the folder after a preview.
+import { call, deleteOperation, encodeRange, isUnchanged, rangeOfPrefix, transact } from './api.js';
 import { cluster, mayReadAll, mayWriteAll } from './cluster.js';
-import { listSchemas, schemaLink } from './schemas.js';
 import { escapeBytes, formatCount, formatSeconds, fromBase64, number, t } from './text.js';
 import { button, checkbox, confirmDanger, dialog, facts, field, h, input, link, note, noteField, toast } from './ui.js';
 
 const NAMES_SHOWN_MAX = 200;
-const SCHEMAS_SHOWN_MAX = 3;
 const DAY_MS = 86_400_000;
 
 async function deleteFolder(folder) {
@@ -56,19 +54,14 @@ function describeKept(kept, folder) {
 export async function describeFolder(folder, onChange, signal) {
   const range = rangeOfPrefix(folder);
   // The list needs a quorum, and the rest of the card does not.
-  const [list, allSchemas] = await Promise.all([cluster.leader && call('history/kept', {}, signal).catch(() => null), listSchemas(signal)]);
+  const list = cluster.leader && await call('history/kept', {}, signal).catch(() => null);
   const kept = list?.prefixes?.find(({ prefix }) => folder.startsWith(fromBase64(prefix)));
-  const schemas = allSchemas.filter(({ prefix }) => overlap(rangeOfPrefix(prefix), range));
   const mayKeep = cluster.is_root && list && (!kept || fromBase64(kept.prefix) === folder);
-  const hidden = schemas.length - SCHEMAS_SHOWN_MAX;
   return h('section.card.key.folder',
     h('header', h('h2.mono', escapeBytes(folder)), h('div.actions',
       h('a.button.quiet', { href: link('releases', { name: escapeBytes(folder) }) }, t('Releases')),
       mayKeep && button(t('Keep the history'), () => keepHistory(folder, kept).then(onChange)),
       button(t('Delete the folder'), () => deleteFolder(folder).then(onChange),
         { kind: 'caution', disabled: !mayReadAll(range) || !mayWriteAll(range) }))),
-    facts(
-      [t('History'), list && (kept || mayReadAll(range)) ? describeKept(kept, folder) : '–'],
-      schemas.length > 0 && [t('Schemas'), [schemas.slice(0, SCHEMAS_SHOWN_MAX).map((schema) => h('div', schemaLink(schema))),
-        hidden > 0 && h('small', t('and {count} more', { count: formatCount(hidden) }))]]));
+    facts([t('History'), list && (kept || mayReadAll(range)) ? describeKept(kept, folder) : '–']));
 }

@@ -38,7 +38,7 @@ export function follow(problem, load, draw, signal) {
 }
 
 // Fills `root` with a list and the item that the parameter `name` chooses, or else the first one.
-// `list` resolves to [{ name, label, extra }], and `open(parent, name, signal)` shows an item.
+// `list` resolves to [{ name, extra }], and `open(parent, name, signal)` shows an item.
 // `offer` may turn the text of the search into one more item. Returns the page's update function.
 export function listPage(root, parameters, signal, { page, symbol, header, searchLabel, list, open, nothing, offer }) {
   const [rows, problem, detail] = [h('div.rows'), h('div.stack'), h('div.detail.stack')];
@@ -54,7 +54,7 @@ export function listPage(root, parameters, signal, { page, symbol, header, searc
     const offered = text && offer?.(text);
     if (offered && !items.some((item) => item.name === offered.name)) found.push(offered);
     const toLink = (item) => h('a', { href: link(page, { name: escapeBytes(item.name) }), 'aria-current': item.name === name && 'true' },
-      icon(symbol), h('span.mono', escapeBytes(item.label ?? item.name)), item.extra);
+      icon(symbol), h('span.mono', escapeBytes(item.name)), item.extra);
     patch(rows, found.slice(0, ITEMS_SHOWN_MAX).map(toLink), found.length === 0 && h('p.cut', t('none')),
       found.length > ITEMS_SHOWN_MAX && h('p.cut', t('and {count} more', { count: formatCount(found.length - ITEMS_SHOWN_MAX) })));
     if (name === opened) return;

@@ -1,11 +1,8 @@
 // The dialogs for the steps of a release. Each asks the server anew, shows what it will do, and
 // fails if the keys change before the user agrees.
-import { rangeOfPrefix, writeOperation } from './api.js';
-import { mayWriteAll } from './cluster.js';
 import { loadEditor, valueEditor } from './code.js';
 import { kindOf } from './history.js';
 import { changesBetween, describe, readValues, takeStep } from './rollout.js';
-import { schemaVerdict } from './schemas.js';
 import { escapeBytes, formatCount, printable, t, unescapeBytes } from './text.js';
 import { button, checkbox, confirmDanger, dialog, field, fill, h, input, note, noteField, whenIdle } from './ui.js';
 import { diff } from './value.js';
@@ -41,21 +38,16 @@ export async function askToPropose(prefix) {
   const continues = draft && !draft.problem;
   const values = new Map(promoted);
   for (const { name, after } of continues ? draft.changes : []) after === undefined ? values.delete(name) : values.set(name, after);
-  const [slot, verdict, changes] = [h('div'), h('div', { role: 'status' }), h('div')];
+  const [slot, changes] = [h('div'), h('div')];
   let edited = null; // { name, editor }
   const store = async () => {
     const { name, editor } = edited ?? {};
     const bytes = await editor?.read();
     if (values.has(name)) values.set(name, bytes);
   };
-  const review = whenIdle(verdict, async () => {
+  const review = whenIdle(changes, async () => {
     await store();
-    const found = changesBetween(promoted, values);
-    fillWithDiff(changes, found);
-    const operations = found.map(({ name, after }) => writeOperation({ key: prefix + name, value: after ?? null }));
-    if (operations.length === 0) return null;
-    if (mayWriteAll(rangeOfPrefix(prefix))) return schemaVerdict(rangeOfPrefix(prefix), operations);
-    return note('neutral', t('Your roles cannot try this against a schema. It is checked when the release starts.'));
+    return fillWithDiff(h('div'), changesBetween(promoted, values));
   });
   const open = (name = [...values.keys()].sort()[0]) => {
     edited = name && { name, editor: valueEditor(name, values.get(name), review) };
@@ -84,7 +76,7 @@ export async function askToPropose(prefix) {
     h('div.sides',
       h('div', h('div.row', names, button(t('Remove'), () => values.delete(edited?.name) && open(), { kind: 'caution' })),
         h('div.row', newName, addButton), slot),
-      h('div', h('h3', t('Changes')), verdict, changes)),
+      h('div', h('h3', t('Changes')), changes)),
     noteField(continues && draft.note),
   ];
   open();

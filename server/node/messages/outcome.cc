@@ -16,8 +16,6 @@ std::string_view ToString(DropReason reason) {
       return "shutting down";
     case DropReason::kConfigRefused:
       return "config refused";
-    case DropReason::kOutOfDate:
-      return "out of date";
     case DropReason::kNeedsUpgrade:
       return "needs a later cluster version";
     case DropReason::kMalformed:

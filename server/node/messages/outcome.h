@@ -11,7 +11,6 @@
 
 #include "base/ids.h"
 #include "base/once_callback.h"
-#include "base/payload.h"
 #include "kv/command/outcome.h"
 #include "raft/io.h"
 
@@ -39,7 +38,6 @@ enum class DropReason : uint8_t {
   kSuperseded,     // an entry of another leader replaced it in the log
   kShuttingDown,   // this node is shutting down and had not submitted it
   kConfigRefused,  // the membership change is not allowed; Dropped::config gives the reason
-  kOutOfDate,      // the leader's WriteFence has refused it
   kNeedsUpgrade,   // the command belongs to a later cluster version
   kMalformed,      // the command cannot be decoded
   kTimeUnknown,    // the command has a TTL, and the cluster's time is not confirmed
@@ -53,21 +51,19 @@ enum class DropReason : uint8_t {
 // members; the names are those of DropReason.
 enum class Rejection : uint8_t {
   kNone = 0,
-  kOutOfDate = 1,
-  kNeedsUpgrade = 2,
-  kMalformed = 3,
-  kTimeUnknown = 4,
-  kOneDisk = 5,
-  kNoSpace = 6,
-  kShortOfSpace = 7,
-  kAwaitsSpace = 8,  // the proposer tries again, and ends with kShortOfSpace
+  kNeedsUpgrade = 1,
+  kMalformed = 2,
+  kTimeUnknown = 3,
+  kOneDisk = 4,
+  kNoSpace = 5,
+  kShortOfSpace = 6,
+  kAwaitsSpace = 7,  // the proposer tries again, and ends with kShortOfSpace
 };
 
 struct Dropped {
   DropReason reason = DropReason::kNoLeader;
   raft::ConfigRefusal config = raft::ConfigRefusal::kNone;
   ProposalTimes times;
-  Payload command;  // for kOutOfDate, so that the proposer need not keep a copy
 };
 
 enum class UnknownReason : uint8_t {

@@ -16,7 +16,6 @@
 #include "raft/message.h"
 #include "server/node/messages/disk_report.h"
 #include "server/node/messages/outcome.h"
-#include "server/node/messages/write_fence.h"
 
 namespace keel::node {
 
@@ -52,7 +51,6 @@ struct Forward {
   struct Item {
     uint64_t sequence = 0;
     Payload command;
-    WriteCheck check;
 
     friend bool operator==(const Item&, const Item&) = default;
   };

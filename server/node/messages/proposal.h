@@ -7,7 +7,6 @@
 #include "base/ids.h"
 #include "base/payload.h"
 #include "server/node/messages/outcome.h"
-#include "server/node/messages/write_fence.h"
 
 namespace keel::node {
 
@@ -18,7 +17,6 @@ struct Proposal {
   bool essential = false;
   Term leader_term;   // if set, the proposal is dropped unless this node leads in this term
   ProposalDone done;  // called exactly once, on the node role
-  WriteCheck check;
 };
 
 }  // namespace keel::node

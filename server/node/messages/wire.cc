@@ -134,8 +134,6 @@ void Write(const Forward& m, peer::Frame* frame) {
     peer::Forward::Item* added = to->add_items();
     added->set_sequence(item.sequence);
     added->set_command(item.command.view().data(), item.command.size());
-    added->set_check_kind(static_cast<uint32_t>(item.check.kind));
-    added->set_check_applied(item.check.applied.value());
   }
 }
 

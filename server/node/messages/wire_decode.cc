@@ -175,12 +175,7 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
 std::optional<PeerMessage> Message(peer::Forward* from) {
   Forward to{.boot = raft::BootId(from->boot()), .term = Term(from->term())};
   for (peer::Forward::Item& item : *from->mutable_items()) {
-    // A kind of a later version counts as the strictest one.
-    const auto kind = std::min(item.check_kind(), static_cast<uint32_t>(WriteCheck::Kind::kSchema));
-    to.items.push_back(
-        {.sequence = item.sequence(),
-         .command = Take(item.mutable_command()),
-         .check = {static_cast<WriteCheck::Kind>(kind), Index(item.check_applied())}});
+    to.items.push_back({.sequence = item.sequence(), .command = Take(item.mutable_command())});
   }
   return to;
 }

@@ -85,7 +85,7 @@ std::vector<Forward::Item> PendingProposals::Take(const Leader& leader, size_t s
     entry->submitted_ms = now_ms;
     entry->why = UnknownReason::kTimedOut;
     SetDeadline(entry, now_ms + options_.proposal_timeout_ms);
-    taken.push_back({first_held_, entry->proposal.command, entry->proposal.check});
+    taken.push_back({first_held_, entry->proposal.command});
   }
   return taken;
 }
@@ -134,11 +134,7 @@ void PendingProposals::OnRejected(uint64_t sequence, Rejection rejection) {
   }
   if (rejection == Rejection::kOneDisk) return Finish(sequence, Dropped{DropReason::kOneDisk});
   if (rejection == Rejection::kNoSpace) return Finish(sequence, Dropped{DropReason::kNoSpace});
-  if (rejection == Rejection::kShortOfSpace) {
-    return Finish(sequence, Dropped{DropReason::kShortOfSpace});
-  }
-  --failed_count_;  // the proposer tries again, so no client sees a failure
-  Finish(sequence, Dropped{.reason = DropReason::kOutOfDate, .command = entry->proposal.command});
+  Finish(sequence, Dropped{DropReason::kShortOfSpace});
 }
 
 void PendingProposals::AwaitSpace(uint64_t sequence, uint64_t now_ms) {

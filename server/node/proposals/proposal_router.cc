@@ -111,11 +111,8 @@ Rejection ProposalRouter::Check(const Forward::Item& item) {
   if (!options_.is_time_confirmed() && kv::CountsFromNow(decode().operation))
     return Rejection::kTimeUnknown;
   if (options_.awaits_second_voter() && MustSurvive(decode())) return Rejection::kOneDisk;
-  if (!space_.TakeCredit(item.command.size(), gate_.rewritten_bytes())) {
-    const Rejection lack = space_.TakeReserve(decode(), item.command.size());
-    if (lack != Rejection::kNone) return lack;
-  }
-  return fence_.Admit(item.check) ? Rejection::kNone : Rejection::kOutOfDate;
+  if (space_.TakeCredit(item.command.size(), gate_.rewritten_bytes())) return Rejection::kNone;
+  return space_.TakeReserve(decode(), item.command.size());
 }
 
 void ProposalRouter::RefuseForward(NodeId from, const Forward& forward) {
@@ -137,11 +134,7 @@ void ProposalRouter::LowerOrphanedAlarm(uint64_t now_ms) {
                now_ms);
 }
 
-void ProposalRouter::OnStep() {
-  const raft::Raft& core = *options_.core;
-  space_.OnStep(core.log().last().index);
-  fence_.OnStep(core.log().last().index, core.role() == raft::Role::kLeader);
-}
+void ProposalRouter::OnStep() { space_.OnStep(options_.core->log().last().index); }
 
 void ProposalRouter::OnResult(const raft::ProposalResult& result, uint64_t now_ms) {
   const auto found = batches_.find(result.batch);

@@ -2,8 +2,8 @@
 //
 // Before each step, the node calls Submit(). On the leader, all proposals that wait then become one
 // batch for the core. A follower forwards them to the leader instead. The leader treats its
-// own proposals and forwarded ones alike: it checks them (CommandGate, SpaceAdmission, WriteFence),
-// puts them into envelopes, and tells the proposer their indexes or why it has refused them.
+// own proposals and forwarded ones alike: it checks them (CommandGate, SpaceAdmission), puts them
+// into envelopes, and tells the proposer their indexes or why it has refused them.
 // PendingProposals decides their outcomes.
 //
 // The node owns the router, and it belongs to the node role.
@@ -22,7 +22,6 @@
 #include "raft/raft.h"
 #include "server/node/messages/proposal.h"
 #include "server/node/messages/transport.h"
-#include "server/node/messages/write_fence.h"
 #include "server/node/proposals/command_gate.h"
 #include "server/node/proposals/pending_proposals.h"
 #include "server/node/proposals/space_admission.h"
@@ -100,7 +99,6 @@ class ProposalRouter {
   PendingProposals pending_;
   CommandGate gate_;
   SpaceAdmission space_;
-  WriteFence fence_;
   std::map<uint64_t, Batch> batches_;  // the core has not returned their results yet
   uint64_t next_batch_ = 1;
   std::map<NodeId, LastForward> last_forwards_;

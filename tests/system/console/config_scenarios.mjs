@@ -1,4 +1,4 @@
-// Uses the editor, folders, schemas, services and releases as people do. console_test.py runs it:
+// Uses the editor, folders, services and releases as people do. console_test.py runs it:
 //   node config_scenarios.mjs CHROMIUM URL GROUP [WORD]
 // The instances are only their keys, by the rules of docs/design/config_and_services.md.
 import assert from 'node:assert/strict';
@@ -49,11 +49,9 @@ async function refused(page, action, error) {
 }
 
 const config = {
-  async 'the editor highlights, checks the schema, and shows the difference before it saves with a note'() {
+  async 'the editor highlights, and shows the difference before it saves with a note'() {
     await other.put('app/limits', '{"id":12345678901234567890,"rate":5}');
     await other.put('docs/retry', 'attempts: 3\n');
-    await other.put('__keel/schemas/values/app/', '{"properties":{"rate":{"maximum":100}}}');
-    await other.put('__keel/schemas/yaml/docs/', '{"properties":{"attempts":{"type":"integer"}}}');
     const page = await open('keys?folder=app/&key=app/limits');
     await page.see('rate', page.locator('.value'));
     assert.equal(await page.evaluate(() => typeof CodeMirror), 'undefined', 'the editor was loaded before it was needed');
@@ -61,14 +59,9 @@ const config = {
     await page.click('Format');
     await page.see('12345678901234567890', page.locator('.cm-number'));
     await page.locator('.CodeMirror-gutters').waitFor();
-    await page.see('The schema accepts this.');
-    await page.edit('{"rate":500}');
-    await page.see('must be at most 100', page.dialog.getByRole('status'));
-    await page.see('"rate": 500', page.dialog.locator('ins'));
-    await refused(page, 'Save', 'must be at most 100');
     await page.edit('{"rate":50}');
-    await page.see('The schema accepts this.');
-    assert.equal((await other.read('app/limits')).version, '1', 'a check has written the key');
+    await page.see('"rate": 50', page.dialog.locator('ins'));
+    assert.equal((await other.read('app/limits')).version, '1', 'the preview has written the key');
     await page.type('Note', '长'.repeat(342));
     await refused(page, 'Save', 'A note has at most 1,024 bytes.');
     await page.type('Note', '提高 100% + <b>');
@@ -81,14 +74,8 @@ const config = {
     await page.click('Edit');
     await page.see('attempts', page.locator('.yaml .cm-atom'));
     await page.edit('attempts: many\n');
-    await page.see('The schema check fails', page.dialog.getByRole('status'));
     await page.keyboard.press('Tab');
     assert.equal(await page.evaluate(() => document.activeElement.type), 'checkbox', 'the keyboard cannot leave the editor');
-    await page.go('keys?folder=docs/');
-    await page.follow('docs/ · YAML');
-    await page.see('"integer"', page.locator('.schemas .value'));
-    await page.follow('app/ JSON');
-    await page.see('"maximum"', page.locator('.schemas .value'));
   },
 
   async 'a folder is deleted after a preview, and that is undone beyond a compaction'() {
@@ -222,10 +209,9 @@ const config = {
     assert.deepEqual([changed.note, changed.revision, ended.after], ['use the pooler (proposed by ann, released by bob)', ended.revision, undefined]);
   },
 
-  async 'a release refuses forged drafts, broken schemas, overlaps and changes behind its back'() {
+  async 'a release refuses forged drafts, overlaps and changes behind its back'() {
     const before = { port: '80', spare: 'x' };
     await putConfig('web/eu/', before);
-    await other.put('__keel/schemas/tree/web/eu/', '{"properties":{"port":{"maximum":65535}}}');
     await putDraft('web/eu/', { port: ATTACK }, { version: 'forged', note: ATTACK, proposer: 'boss' });
     const page = await openAs('root', 'releases?name=web/eu/');
     await page.see('The keys of the draft were changed by hand.');
@@ -238,7 +224,6 @@ const config = {
     await putDraft('web/eu/', { port: '99999' }, { proposer: 'boss' });
     await page.click('Start the release');
     await page.see('root has proposed');
-    await refused(page, 'Start', 'must be at most 65535');
     await page.confirm('Cancel');
 
     // A click is lost if the page draws an earlier draft at that moment, so wait until it shows each one.
@@ -316,7 +301,7 @@ const config = {
     const page = await open('', { ...PHONE, locale: 'zh-CN' });
     await page.logIn('root', 'root');
     await page.locator('main').waitFor();
-    const contents = { 'releases?name=web/eu/': '.rejections', services: '.instances code', schemas: '.value', 'keys?folder=web/eu/': '.folder' };
+    const contents = { 'releases?name=web/eu/': '.rejections', services: '.instances code', 'keys?folder=web/eu/': '.folder' };
     for (const [route, content] of Object.entries(contents)) {
       await page.go(route);
       await page.locator(content).first().waitFor();

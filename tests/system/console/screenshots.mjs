@@ -14,7 +14,6 @@ const names = (start, count) => Array.from({ length: count }, (_, at) => start +
 for (const [name, permissions] of Object.entries(ROLES)) await other.addRole(name, permissions);
 for (const [name, role] of Object.entries(USERS)) await other.addUser(name, role);
 await other.call('history/keep', { prefix: base64('config/'), for_ms: 365 * 86_400_000 });
-await other.put('__keel/schemas/values/config/checkout/limits', '{"properties":{"orders_per_minute":{"type":"integer","maximum":1000}}}');
 await other.putAll([...names('carts/', 12000), ...names('orders/', 3481)], () => '{"items":["teapot"],"total_cents":3200}');
 for (const [at, service] of ['checkout', 'checkout', 'checkout', 'checkout', 'payment', 'search', 'search'].entries()) {
   const { ID } = await other.call('lease/grant', { TTL: 900 + 30 * at });
@@ -75,7 +74,7 @@ async function take(options, pictures) {
 
 if (takesAll) {
   await ask('stall');
-  const routes = ['overview', 'keys', 'services', 'schemas', 'watch', 'leases', 'access', 'alarms', 'backups', 'slow'];
+  const routes = ['overview', 'keys', 'services', 'watch', 'leases', 'access', 'alarms', 'backups', 'slow'];
   const [FOLDER, DRAFT] = ['keys?folder=config/', 'releases?name=config/payment/'];
   const all = {
     ...Object.fromEntries(routes.map((route) => [route, [route]])), key: [KEY], folder: [FOLDER], release: [RELEASE], draft: [DRAFT],

@@ -35,10 +35,9 @@ def expect_contents(sample, expected):
 
 
 def expect_writes(sample, **flags):
-    """Checks that the old users, schema, counter, table, setting and release still work, and that old and new data survive a crash."""
+    """Checks that the old users, counter, table, setting and release still work, and that old and new data survive a crash."""
     ann = f"ann:{PASSWORD}"
     sample.keelctl("put", "config/shop", '{"limit": 4}', user=ann)
-    assert "limit" in sample.run("put", "config/shop", "{}", user=ann).stderr
     assert "permission denied" in sample.run("put", "stock/1", "0", user=ann).stderr
     assert sample.keelctl("add", "stock/1", 1).strip() == "6"
     assert sample.keelctl("table", "insert", "users", '{"mail": "a"}').strip() == "3"

@@ -23,7 +23,6 @@ from tests.system.formats.samples import FOLDER, KINDS, PASSWORD, Sample, printe
 
 # No lease and no key of a sample may expire while later releases read it.
 CENTURY_S = 100 * 365 * 86_400
-SCHEMA = '{"type": "object", "required": ["limit"], "properties": {"limit": {"type": "integer"}}}'
 ORDER = """value("stock/1") = "7"
 
 add stock/1 -2
@@ -66,7 +65,6 @@ def write_old_part(sample):
     """Writes data that end up in LevelDB's tables, and partly before the compaction."""
     add_users(sample)
     sample.keelctl("history", "keep", "config/", "--for=36500d", "--versions=100")
-    sample.keelctl("schema", "set", "config/", "-", stdin=SCHEMA)
     for limit in (1, 2):
         sample.keelctl("put", "config/shop", f'{{"limit": {limit}}}', f"--note=limit {limit}", user=f"ann:{PASSWORD}")
     for key in ("plain/changed", "plain/changed", "plain/deleted", "plain/ключ", "once"):

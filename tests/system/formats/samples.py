@@ -141,7 +141,6 @@ class Sample:
             "roles": [[role, self.json("role", "get", role).get("perm")] for role in self.json("role", "list")["roles"]],
             "kept prefixes": self.json("history", "keep"),
             "kept history": [json.loads(line) for line in self.keelctl("history", "config/", "-w", "json").splitlines()],
-            "schema": json.loads(self.keelctl("schema", "show", "config/")),
         }
 
     def describe_members(self):

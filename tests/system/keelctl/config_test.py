@@ -1,4 +1,4 @@
-"""Tests keelctl apply, get --tree, schema and render with real members, and schemas with etcdctl."""
+"""Tests keelctl apply, get --tree and render with real members."""
 
 import concurrent.futures
 import contextlib
@@ -15,16 +15,13 @@ import yaml
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import ENVIRONMENT, field
 from tests.support.steady_cluster import SteadyAuthCluster, SteadyCluster
-from tests.support.tls_cluster import PASSWORD, USER, client_flags
+from tests.support.tls_cluster import PASSWORD, USER
 from tests.system.keelctl.calls import ETCD, KEELCTL, keelctl, run
 
 pytestmark = [pytest.mark.cluster(make=SteadyCluster),
               pytest.mark.usefixtures("three_client_threads")]
 CONFIG = {"db": {"host": "db.example", "port": 5432}, "motd": "two\nlines\n", "none": None, "on": "no", "名字": "é",
           "servers": [{"name": "a", "tags": ["1", 2]}], "empty": {}}
-SCHEMA = {"type": "object", "required": ["db"], "properties": {"db": {
-    "required": ["host", "port"], "additionalProperties": False,
-    "properties": {"host": {"type": "string"}, "port": {"type": "integer", "maximum": 65535}}}}}
 # It logs its start with two variables and each HUP with its file, and exits with 7 at TERM.
 PROGRAM = """
 import os, signal, sys
@@ -191,156 +188,29 @@ def test_apply_is_atomic_beside_other_writers_or_says_that_it_cannot_be(cluster)
     assert tree(cluster, "large/") == large
 
 
-def test_schemas_refuse_broken_writes_of_etcdctl_at_every_member(cluster):
-    schema = write(cluster, "schema.yaml", yaml.safe_dump(SCHEMA))
-    run(cluster, "put", "each/old", "{}")
-    fails(keelctl(cluster, "schema", "set", "each/", schema), '"each/old" at /db is required', "not set")
-    assert run(cluster, "schema", "list") == "no schemas\n"
-    assert "violations: 1" in run(cluster, "schema", "set", "each/", schema, "--force")
-    assert json.loads(run(cluster, "schema", "show", "each/")) == SCHEMA
-    good, bad = json.dumps(CONFIG), json.dumps({"db": {"host": "h", "port": 70000}})
-    for member in cluster.members:
-        fails(cluster.etcdctl("put", "each/a", bad, endpoints=[member]), '"each/a" at /db/port must be at most 65535', "/port/maximum")
-        fails(cluster.etcdctl("txn", stdin='mod("x") > "0"\n\n\nput other 1\nput each/a junk\n\n', endpoints=[member]), "must be JSON")
-        assert cluster.etcdctl("put", "each/a", good, endpoints=[member]).stdout == "OK\n"
-    fails(cluster.etcdctl("put", "__keel/schemas/values/x/", '{"$ref":"http://127.0.0.1:1/"}'), "invalid schema")
-    fails(cluster.etcdctl("put", "each/a", stdin="[" * 1_000_000), "nesting")
-    assert run(cluster, "get", "other") == ""
-    run(cluster, "schema", "remove", "each/")
-    assert cluster.etcdctl("put", "each/a", bad).stdout == "OK\n"
-    fails(keelctl(cluster, "schema", "remove", "each/"), "has no schema")
-
-
 @pytest.mark.cluster(nodes=1)
-def test_yaml_values_are_checked_and_useless_schemas_get_a_warning(cluster):
-    schema = write(cluster, "schema.json", SCHEMA)
-    run(cluster, "put", "docs/a", yaml.safe_dump(CONFIG))
-    fails(keelctl(cluster, "schema", "set", "docs/", schema), "add --yaml")
-    assert keelctl(cluster, "schema", "set", "docs/", schema, "--yaml").stderr == ""
-    assert "yaml" in run(cluster, "schema", "list")
-    fails(cluster.etcdctl("put", "docs/a", "db:\n  host: h\n  port: 70000"), '"docs/a" at /db/port must be at most 65535')
-    fails(cluster.etcdctl("put", "docs/a", "db: ["), "must be YAML")
-    run(cluster, "put", "docs/a", "db:\n  host: h\n  port: 1")
-    run(cluster, "schema", "remove", "docs/")
-    run(cluster, "put", "docs/a", "db: [")
-    misspelled = write(cluster, "misspelled.json", {"properties": {"port": {"maximun": 1}}})
-    assert '"maximun" at #/properties/port is not a keyword' in keelctl(cluster, "schema", "set", "x/", misspelled).stderr
-    assert 'did you mean "maximum"?' in keelctl(cluster, "schema", "set", "x/", misspelled).stderr
-    assert "has no rule" in keelctl(cluster, "schema", "set", "x/", write(cluster, "config.json", CONFIG)).stderr
-
-
-@pytest.mark.cluster(nodes=1)
-def test_an_export_with_schemas_can_be_imported(cluster):
-    config = {f"k{key}": key for key in range(250)}
-    assert apply(cluster, "app/", config).returncode == 0
-    run(cluster, "schema", "set", "app/", write(cluster, "all.json", {"required": list(config)}), "--tree")
-    run(cluster, "put", "a/old", "junk")
-    run(cluster, "schema", "set", "a/", write(cluster, "any.json", {}), "--force")
-    saved = write(cluster, "export.jsonl", run(cluster, "export"))
-    assert cluster.etcdctl("del", "", "--from-key").stdout == "253\n"
-    assert "Imported 253 keys" in run(cluster, "import", saved)
-    assert tree(cluster, "app/") == config
-    fails(keelctl(cluster, "del", "app/k7"), "is required")
-    fails(keelctl(cluster, "put", "a/new", "junk"), "must be JSON")
-
-
-def test_a_tree_stays_valid_through_apply_etcdctl_and_undo(cluster):
-    schema = write(cluster, "schema.json", SCHEMA)
+def test_undo_takes_back_a_broken_apply_and_a_dry_undo_writes_nothing(cluster):
     assert apply(cluster, "app/", CONFIG).returncode == 0
-    fails(keelctl(cluster, "schema", "set", "app/", schema), "add --tree")
-    run(cluster, "schema", "set", "app", schema, "--tree")
-    assert "tree" in run(cluster, "schema", "list")
-    before = revision(cluster)
-    lease = run(cluster, "lease", "grant", "600").split()[1]
-    fails(cluster.etcdctl("put", "app/db/port", "http"), '"app/db/port" must be of type')
-    fails(cluster.etcdctl("put", "app/db/prot", "1"), '"app/db/prot" is not allowed')
-    fails(cluster.etcdctl("del", "app/db/host"), '"app/db/host" is required')
-    fails(cluster.etcdctl("put", "app/db/host", "h", f"--lease={lease}"), "no lease")
-    for more in (["--dry-run"], []):
-        fails(apply(cluster, "app/", {"db": {"port": 1}}, "--prune", *more), "is required")
-    assert revision(cluster) == before
-    # The required keys come last, so a part of this change would be refused.
-    assert cluster.etcdctl("del", "app/", "--prefix").returncode == 0
-    assert apply(cluster, "app/", {**CONFIG, "a": {str(key): "v" * 1024 for key in range(300)}}).returncode == 0
-    with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        assert all(pool.map(lambda n: cluster.members[n % 3].put("app/db/port", str(n), 30), range(60)))
-    run(cluster, "undo", "--prefix", "app/", f"--to-revision={before}", "--yes")
+    good = revision(cluster)
+    assert apply(cluster, "app/", {"db": {"port": 70000}}, "--prune").returncode == 0
+    undo = ("undo", "--prefix=app/", f"--to-revision={good}")
+    assert "+ 5432" in run(cluster, *undo, "--dry-run")
+    assert revision(cluster) == good + 1
+    run(cluster, *undo, "--yes")
     assert tree(cluster, "app/") == CONFIG
-
-
-@pytest.mark.cluster(nodes=1)
-def test_a_large_undo_restores_a_missing_schema_last(cluster):
-    shop = {"db": CONFIG["db"]}
-    # With the schema or without it, the first 2,000 changes end inside the tree.
-    for count, more in ((1998, []), (1999, []), (1998, ["--force"])):
-        assert apply(cluster, "data/", {f"k{key}": 1 for key in range(count)}, "--prune").returncode == 0
-        assert apply(cluster, "shop/", shop).returncode == 0
-        run(cluster, "schema", "set", "shop/", write(cluster, "schema.json", SCHEMA), "--tree")
-        undo = ("undo", "--prefix=", f"--to-revision={revision(cluster)}", *more)
-        run(cluster, "del", "--prefix", "")
-        assert "no schema was checked" in keelctl(cluster, *undo, "--dry-run").stderr
-        assert f"Restored {count + 3} keys" in run(cluster, *undo, "-y")
-        assert tree(cluster, "shop/") == shop
-        fails(keelctl(cluster, "del", "shop/db/host"), "is required")
-
-
-@pytest.mark.cluster(nodes=1)
-def test_an_undo_is_not_refused_by_the_schemas_that_it_takes_back(cluster, start_proxy):
-    schema = "__keel/schemas/tree/w/"
-    run(cluster, "put", "w/port", "1")
-    run(cluster, "put", schema, '{"required":["port"]}')
-    run(cluster, "put", "v/a", "junk")
-    undo = ("undo", "--prefix=", f"--to-revision={revision(cluster)}")
-    def migrate():
-        run(cluster, "txn", stdin=f'\nput {schema} {json.dumps(json.dumps({"required": ["listen"]}))}\ndel w/port\nput w/listen 2\n\n\n')
-        run(cluster, "put", "v/a", "1")
-        run(cluster, "put", "__keel/schemas/values/v/", "{}")
-    for count, more, result in ((1, [], "as revision"), (1, ["--force"], "as revision"), (300, [], "in 2 transactions")):
-        migrate()
-        assert apply(cluster, "data/", {f"k{key}": 1 for key in range(count)}).returncode == 0
-        run(cluster, *undo, "--dry-run")
-        assert f"Restored {count + 5} keys {result}" in run(cluster, *undo, "-y", *more)
-        assert "no changes" in run(cluster, *undo)
-    # Another client writes after the preview. If the rest is valid it is restored, and otherwise none of it.
-    for key, said, restored in (("v/a", "v/a is left alone", {"port": 1}), (schema, "schema violation", {"listen": 2})):
-        migrate()
-        def overtake(data, key=key, pending=[True]):
-            if b"junk" in data and pending and pending.pop():
-                run(cluster, "put", key, '{"required": ["listen"]}')
-        fails(keelctl(cluster, *undo, "-y", endpoints=[start_proxy(cluster, overtake)]), said)
-        assert (tree(cluster, "w/"), tree(cluster, "")["v"]["a"] == "junk") == (restored, False)
-
-
-@pytest.mark.cluster(nodes=1)
-def test_a_dry_undo_is_checked_by_the_schemas(cluster):
-    assert apply(cluster, "app/", {"db": {"host": "h", "port": 70000}}).returncode == 0
-    bad = revision(cluster)
-    run(cluster, "put", "app/db/port", "1")
-    run(cluster, "schema", "set", "app/", write(cluster, "schema.json", SCHEMA), "--tree")
-    run(cluster, "put", "app/db/port", "2")
-    fails(keelctl(cluster, "undo", "--prefix=app/", f"--to-revision={bad}", "--dry-run"), "+ 70000", "must be at most 65535")
-    assert "1 changed" in run(cluster, "undo", "--prefix=app/", f"--to-revision={bad + 1}", "--dry-run")
-    assert revision(cluster) == bad + 3
 
 
 @pytest.mark.cluster(make=SteadyAuthCluster, nodes=1)
 def test_all_commands_keep_to_a_role(cluster):
-    root, user = client_flags(cluster, client="root"), [f"--user={USER}:{PASSWORD}"]
-    schema = write(cluster, "schema.json", SCHEMA)
-    fails(keelctl(cluster, *user, "schema", "set", "app/", schema), "permission denied")
-    for prefix in ("app/", "secret/"):
-        run(cluster, *root, "schema", "set", prefix, schema, "--tree")
+    user = [f"--user={USER}:{PASSWORD}"]
     assert apply(cluster, "app/", CONFIG, *user).returncode == 0
-    fails(keelctl(cluster, *user, "put", "app/db/port", "x"), "schema violation")
     assert keelctl(cluster, *user, "put", "secret/a", "x").stderr.splitlines()[0] == (
         f'Error: etcdserver: permission denied: user "{USER}" may not write the key "secret/a"')
-    cluster.run_as_root("role", "grant-permission", "app", "readwrite", "secret/a")
-    fails(keelctl(cluster, *user, "put", "secret/a", "x"), "permission to read all")
     # Without a prefix, apply reads neither the whole store nor the keys that only begin with a name.
     cluster.run_as_root("role", "grant-permission", "app", "readwrite", "zone")
     for expected in ("2 created", "no changes"):
         assert expected in apply(cluster, "", {"app": {**CONFIG, "new": 1}, "zone": 1}, *user).stdout
-    for words in (["schema", "remove", "app/"], ["schema", "list"], ["get", "--tree", ""], ["render", "--env=secret/", "--exec=env"]):
+    for words in (["get", "--tree", ""], ["render", "--env=secret/", "--exec=env"]):
         fails(keelctl(cluster, *user, *words), "permission denied")
     with rendering(cluster, *user, write(cluster, "a.tmpl", 'port={{ key "app/db/port" }}') + ":-") as (_, shows):
         shows("port=5432")
@@ -350,13 +220,11 @@ def test_all_commands_keep_to_a_role(cluster):
 
 @pytest.mark.cluster(nodes=1)
 @pytest.mark.parametrize("keeld", [ETCD], ids=["etcd"])
-def test_etcd_takes_apply_and_render_but_no_schema(cluster):
+def test_etcd_takes_apply_and_render(cluster):
     large = {f"k{key}": key for key in range(500)}
     assert apply(cluster, "app/", large).returncode == 0
     assert (tree(cluster, "app/"), revision(cluster)) == (large, 2)
     assert run(cluster, "render", "--env=app/", "--exec=echo $K7") == "7\n"
-    fails(keelctl(cluster, "schema", "set", "app/", write(cluster, "schema.json", {})), "need Keel")
-    assert revision(cluster) == 2
 
 
 @pytest.mark.cluster(nodes=1)

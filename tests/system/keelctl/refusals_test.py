@@ -66,7 +66,6 @@ COMMANDS = {
     "console": ("surplus", ()),  # it would run until Ctrl-C; tests/system/console tests its refusals
     "demo": ("surplus", ()),  # demo_test.py runs it without an argument
     "apply": ("-f {folder}/keys.jsonl --format=json", ()), "render": ("--env=app/ --exec=true", ()),
-    "schema set": ("app/ {folder}/schema.json", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),
     "history keep": ("app/ --for=1d", ()), "instances": ("", ()), "services": ("", ()), "services list": ("", ()),
     "services register": ("orders", ()),  # with an address, it waits for the cluster
     "rollout status": ("", ()), "rollout widen": ("--prefix=app/ --percent=50", ()),
@@ -132,8 +131,6 @@ def judge(endpoint, works, extra=()):
     with tempfile.TemporaryDirectory() as folder, concurrent.futures.ThreadPoolExecutor(AT_ONCE) as pool:
         with open(os.path.join(folder, "keys.jsonl"), "w", encoding="utf-8") as keys:
             keys.write('{"key":"a2V5","value":"dmFsdWU="}\n')
-        with open(os.path.join(folder, "schema.json"), "w", encoding="utf-8") as schema:
-            schema.write('{"type":"object"}\n')
         failures = [failure for failure in pool.map(failure_of, COMMANDS) if failure]
     assert failures == [], "\n".join(failures)
 

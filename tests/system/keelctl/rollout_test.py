@@ -294,10 +294,8 @@ def test_a_change_while_the_promotion_waits_is_noticed(cluster):
         run(cluster, "rollout", "abort", "shop/")
 
 
-def test_a_start_is_refused_for_a_broken_schema_an_overlap_or_a_lease(cluster):
+def test_a_start_is_refused_for_an_overlap_or_a_lease(cluster):
     prepare(cluster)
-    run(cluster, "schema", "set", "shop/", "--tree", file_of(cluster, {"properties": {"limit": {"maximum": 9}}}))
-    fails(cluster, "must be at most 9", *start_arguments(cluster, {"limit": 10}, "--percent=10"))
     for wrong in ([], ["--percent=0"], ["--percent=101"], ["--label=zone"]):
         fails(cluster, "--percent" if "--label=zone" not in wrong else "NAME=VALUE", *start_arguments(cluster, NEW, *wrong))
     assert contents(cluster, "__keel/releases/") == {}

@@ -161,15 +161,6 @@ def test_a_large_undo_takes_back_a_unique_value_from_a_newer_row(cluster):
     assert verify(member) == (3000, 3000, [])
 
 
-def test_under_a_schema_puts_meet_both_rules_and_inserts_are_refused(cluster):
-    member = cluster.members[0]
-    create(member, "user")
-    assert member.put("__keel/schemas/values/orders/", '{"required": ["total"]}')
-    assert [member.put("orders/a", value) for value in ('{"user": 1}', '{"user": 1.5, "total": 1}', '{"user": 1, "total": 1}')] == [False, False, True]
-    assert "which its schema could not check" in txn(member, insert(user=1))["error"]
-    assert count_rows(member, user=1) == 1
-
-
 def test_a_misspelled_definition_is_refused(cluster):
     member = cluster.leader()
     assert "uniqe" in post(member, "tables/create", name="orders", indexes=[{"fields": ["mail"], "uniqe": True}])["error"]

@@ -222,16 +222,6 @@ def test_a_lock_has_one_holder_and_any_connection_renews_its_lease(clients):
     assert clients[0].get("counter") == str(15 * CLIENTS)
 
 
-def test_writes_to_a_tree_with_a_schema_take_turns(clients):
-    clients[0].put("__keel/schemas/tree/tree/", json.dumps({"maxProperties": 40}))
-
-    def fill(number, client):
-        return [code_of(client.kv.Put, rpc.PutRequest(key=f"tree/k{number}-{step}".encode(), value=b"1")) for step in range(10)]
-    codes = sum(in_parallel(fill, clients), [])
-    assert (codes.count(Code.OK), codes.count(Code.INVALID_ARGUMENT)) == (40, 10 * CLIENTS - 40)
-    assert len(clients[1].keys("tree/")) == 40
-
-
 @pytest.mark.cluster(extra=["--metrics=extensive"])
 def test_metrics_are_the_sums_of_all_threads(member, clients):
     def work(number, client):

@@ -168,7 +168,6 @@ def check_rewrites(keel):
     keelctl(keel, "apply -f - --prefix app/", stdin="a: 4")
     assert "not pruned: 1" in keelctl(keel, "apply -f - --prefix app/ --prune", stdin="b: 1")
     assert "left out: 1" in keelctl(keel, "get --tree app/")
-    assert "no TTL" in keelctl(keel, "schema set --tree app/ -", stdin="{}", code=1)
     assert read(keel, "app/a") == ("4", deadline)
     keelctl(keel, f"export app/ --output {keel.directory}/keys.jsonl")
     keelctl(keel, "put app/a 1")

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "kv/read/read_txn.h"
 #include "kv/read/table_report.h"
 #include "tests/support/kv/store_world.h"

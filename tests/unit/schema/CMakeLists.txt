@@ -1,1 +1,1 @@
-keel_test(schema_test SOURCES schema_test.cc DEPS schema)
+keel_test(schema_test SOURCES readers_test.cc DEPS schema)

@@ -77,7 +77,7 @@ struct WriteReport {
 struct AtOnceOptions {
   // The revision at which the `before` sides were read.
   Revision read_at;
-  // The server checks the size, the permissions and the schemas, but writes nothing.
+  // The server checks the size and the permissions, but writes nothing.
   bool only_checks = false;
   // Keys that already have the wanted contents, as they were read, sorted by key. They are not
   // written, but a change of one is a conflict that the report does not list.

@@ -8,8 +8,6 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/session.pb.h"
-#include "server/api/schema/schema_index.h"
-#include "server/api/translate/translate.h"
 #include "tests/unit/server/api/auth_fixture.h"
 #include "tests/unit/server/api/keel_txn.h"
 
@@ -110,60 +108,6 @@ TEST(KeelTxn, TheRemainingTimeCanBeReadAndAWatcherOfEtcdSeesTheExpiry) {
   EXPECT_NEAR(static_cast<double>(login.expires_at_ms() - read.time_ms()), 1'000, 100);
   ASSERT_TRUE(watch.Next(&seen, 1'500'000));
   EXPECT_EQ(seen.events(0).type(), mvccpb::Event::DELETE);
-}
-
-TEST(KeelTxn, ACounterMustNotChangeAKeyUnderASchema) {
-  const std::string draw = AddText("next", "delta: 1 placeholder: '#'");
-  for (const std::string scope : {"values", "tree"}) {
-    ApiCluster cluster;
-    const std::string schema = PutText("__keel/schemas/" + scope + "/app7/", "value: '{}'");
-    const auto expect_refused = [&](const std::string& text) {
-      EXPECT_THAT(CallTxn(&cluster, text).status.ToString(), testing::HasSubstr("its schema"))
-          << scope << ": " << text;
-    };
-    expect_refused(schema + AddText("app7/n", ""));
-    expect_refused(schema + draw + PutText("app#/n", "value: '1'"));
-    expect_refused(AddText("__keel/schemas/values/other/", ""));
-    ASSERT_EQ(CallTxn(&cluster, schema).status, Status());
-    expect_refused(AddText("app7/n", ""));
-    expect_refused("failure { request_txn { " + AddText("app7/n", "") + "} }");
-    expect_refused(draw + PutText("app7/#", "value: '1'"));
-    expect_refused(draw + PutText("app#/n", "value: '1'"));
-    expect_refused(draw + PutText("app7/n", "value: '\"#\"'"));
-    expect_refused(draw + "success { request_delete_range { key: 'a#' range_end: 'b' } }");
-    const auto beside =
-        CallTxn(&cluster, draw + PutText("app/#") + PutText("app7/n", "value: '1'"));
-    ASSERT_EQ(beside.status, Status());
-    EXPECT_EQ(beside.response.responses(0).response_add().value(), 1);
-    const Status expiring = CallTxn(&cluster, PutText("app7/t", "value: '1' ttl_ms: 5")).status;
-    EXPECT_EQ(expiring.ok(), scope == "values") << expiring;
-  }
-}
-
-TEST(KeelTxn, APlaceholderMayOccurInTheKeyOfASchema) {
-  ApiCluster cluster;
-  ASSERT_EQ(cluster.Put("__keel/schemas/values/app/", "{}").status, Status());
-  const std::string text = AddText("next", "delta: 1 placeholder: '__'") + PutText("order/__") +
-                           PutText("app/n", "value: '1'");
-  EXPECT_EQ(CallTxn(&cluster, text).status, Status());
-}
-
-// The permissions for numbered keys are checked only at apply, so any writer can name such keys.
-TEST(KeelTxn, ANumberedKeyGetsNoTurnAmongTheWritesToTreesAndSchemas) {
-  using Kind = node::WriteCheck::Kind;
-  ApiCluster cluster;
-  ASSERT_EQ(cluster.Put("__keel/schemas/tree/shop/", "{}").status, Status());
-  const auto index =
-      server_api::SchemaIndex::Load(*cluster.sim().at(0).node().view(), SIZE_MAX).value();
-  const auto classify = [&](const std::string& text) {
-    api::TxnRequest request = ParseTxn(AddText("next", "placeholder: 'h'") + text);
-    return index->Classify(server_api::ToTxn(&request).value());
-  };
-  for (const std::string key : {"shop/a", "__keel/schemas/a"}) {
-    EXPECT_EQ(classify(PutText(key)), Kind::kPlain) << key;
-    const std::string empty_range = "key: '" + key + "' range_end: 'A'";
-    EXPECT_EQ(classify("success { request_delete_range { " + empty_range + " } }"), Kind::kPlain);
-  }
 }
 
 TEST(KeelTxn, IsServedAsJson) {

@@ -90,8 +90,6 @@ TEST_P(FailingReadsTest, ARequestFailsOrGetsItsUsualReply) {
   for (const char* key : {"a", "b", "b", "e/1", "e/2", "tree/a", "tree/b"}) {
     ASSERT_EQ(cluster_.Put(key, "1", {.lease = 1}).status, Status::Ok());
   }
-  ASSERT_EQ(cluster_.Put("__keel/schemas/tree/tree/", R"({"maxProperties":2})").status,
-            Status::Ok());
   struct Request {
     std::string path;
     std::string body;
@@ -100,8 +98,7 @@ TEST_P(FailingReadsTest, ARequestFailsOrGetsItsUsualReply) {
   };
   const std::string keys = R"("key":"YQ==","range_end":"eg==")";  // from "a" to "z"
   for (const Request& request : {
-           Request{"kv/put", R"({"key":"dHJlZS9j","value":"MQ=="})", "schema violation"},  // tree/c
-           {"kv/range", R"({"key":"Yg==","revision":3})", R"("count":"1")"},
+           Request{"kv/range", R"({"key":"Yg==","revision":3})", R"("count":"1")"},
            {"kv/range", "{" + keys + "}", R"("count":"6")"},
            {"kv/range", "{" + keys + R"(,"sort_target":"MOD"})", R"("count":"6")"},
            {"kv/range", "{" + keys + R"(,"limit":1})", R"("count":"6")"},
@@ -129,10 +126,7 @@ TEST_P(FailingReadsTest, ARequestFailsOrGetsItsUsualReply) {
       std::string reply = Fetch(request.path, request.body, headers);
       // The remaining time of a lease changes.
       if (const size_t at = reply.find(R"("TTL")"); at != std::string::npos) reply.erase(at, 12);
-      // The fields of an error have no fixed order.
-      const bool is_error = reply.starts_with(R"({"code")") || reply.starts_with(R"({"message")") ||
-                            reply.starts_with(R"({"error":")");
-      return is_error && reply.find(request.shows) != std::string::npos ? request.shows : reply;
+      return reply;
     });
     EXPECT_THAT(replies, testing::ElementsAre(testing::HasSubstr(request.shows)));
   }

@@ -70,12 +70,6 @@ TEST_F(FairQueueTest, AStreamOfNewUsersStarvesNobodyAndIsForgotten) {
 
 class Fairness : public AuthTest {
  protected:
-  void SetSchemas(const std::string& scope) {
-    for (const char* prefix : {"/a/", "/r/"}) {
-      ASSERT_EQ(cluster_.Put("__keel/schemas/" + scope + prefix, "{}", {.metadata = root_}).status,
-                Status());
-    }
-  }
   void StartAsAnn(const std::string& method, const google::protobuf::Message& request, int count) {
     while (count-- > 0) {
       calls_.push_back(std::make_unique<Stream>(&cluster_, "/etcdserverpb.KV/" + method, 0, ann_));
@@ -83,17 +77,6 @@ class Fairness : public AuthTest {
       calls_.back()->CloseWrites();
     }
     cluster_.RunFor(100'000);
-  }
-  void StartPutsAsAnn(const std::string& key, int count) {
-    etcdserverpb::PutRequest put;
-    put.set_key(key);
-    put.set_value("1");
-    StartAsAnn("Put", put, count);
-  }
-  int64_t PutAsRoot(const std::string& key) {
-    const auto put = cluster_.Put(key, "1", {.metadata = root_});
-    EXPECT_EQ(put.status, Status());
-    return put.response.header().revision();
   }
   // Returns how many of ann's calls have ended so far, and then waits for the others.
   int64_t CountEndedCalls() {
@@ -108,39 +91,6 @@ class Fairness : public AuthTest {
   const net::Metadata root_ = As("root");
   std::vector<std::unique_ptr<Stream>> calls_;
 };
-
-TEST_F(Fairness, ACheckOvertakesThoseOfABusyUser) {
-  SetSchemas("values");
-  cluster_.server(0).pool().SetPace(kSlow);
-  StartPutsAsAnn("a/k", 30);
-  PutAsRoot("r/k");
-  EXPECT_LT(CountEndedCalls(), 10);
-}
-
-TEST_F(Fairness, ATreeWaitsNeitherForTheTreesNorForTheValuesOfABusyUser) {
-  SetSchemas("tree");
-  ASSERT_EQ(cluster_.Put("__keel/schemas/values/av", "{}", {.metadata = root_}).status, Status());
-  cluster_.server(0).pool().SetPace(kSlow);
-  StartPutsAsAnn("av", 30);
-  StartPutsAsAnn("a/k", 30);
-  PutAsRoot("r/k");
-  EXPECT_LT(CountEndedCalls(), 15);
-}
-
-TEST_F(Fairness, AWriteWhoseClientHasLeftIsNotChecked) {
-  for (const char* scope : {"values", "tree"}) {
-    SetSchemas(scope);
-    const int64_t before = PutAsRoot("r/k");
-    cluster_.server(0).pool().SetStalled(true);
-    StartPutsAsAnn("a/k", 5);
-    for (const auto& call : calls_) call->Cancel();
-    calls_.clear();
-    cluster_.RunFor(100'000);
-    cluster_.server(0).pool().SetStalled(false);
-    cluster_.RunFor(1'000'000);
-    EXPECT_EQ(PutAsRoot("r/k"), before + 1) << scope;
-  }
-}
 
 TEST_F(Fairness, ManyLongScansOfOneUserShareOneTurn) {
   for (int i = 0; i < 40; ++i) {

@@ -8,6 +8,7 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "api/keel/session.pb.h"
 #include "api/v3electionpb/v3election.pb.h"
 #include "tests/unit/server/api/auth_fixture.h"
 
@@ -82,6 +83,28 @@ TEST_F(UserTurns, ALargeWriteThatIsDeniedDoesNotEnterTheLog) {
   const uint64_t before = last_index();
   EXPECT_EQ(cluster_.Put("z", std::string(10'000, 'v'), {.metadata = ann_}).status, kDenied);
   EXPECT_EQ(last_index(), before + 1);
+}
+
+TEST_F(UserTurns, ARetryOfALargeWriteGetsItsFirstReplyDespiteALostPermission) {
+  const auto open =
+      cluster_.Call<api::OpenResponse>("/keel.api.Session/Open", api::OpenRequest(), 0, ann_);
+  ASSERT_EQ(open.status, Status());
+  const auto put = [&](const char* sequence) {
+    net::Metadata metadata = As("ann");
+    metadata.Add({"keel-session", std::to_string(open.response.session())});
+    metadata.Add({"keel-sequence", sequence});
+    metadata.Add({"keel-nonce", "7"});
+    return cluster_.Put("a", std::string(10'000, 'v'), {.metadata = metadata});
+  };
+  const auto first = put("1");
+  ASSERT_EQ(first.status, Status());
+  pb::AuthUserRevokeRoleRequest revoke;
+  revoke.set_name("ann");
+  revoke.set_role("a");
+  Do<pb::AuthUserRevokeRoleResponse>("UserRevokeRole", revoke, "root");
+  EXPECT_EQ(put("1").response.header().revision(), first.response.header().revision());
+  EXPECT_EQ(put("2").status, kDenied);
+  EXPECT_EQ(put("2").status, kDenied);
 }
 
 TEST_F(UserTurns, TheNamesOfElectionsCountForTheUsersMemory) {

@@ -1,5 +1,4 @@
-// Fuzzes the schema checker. An input is a schema, a line with "===", and a text. The text is
-// checked as JSON, as YAML, and as a tree with one KEY=VALUE in each line.
+// Reads an input as JSON, as YAML, and as a tree with one KEY=VALUE in each line.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -7,7 +6,7 @@
 #include <string_view>
 
 #include "base/check.h"
-#include "schema/prefix_schema.h"
+#include "schema/tree.h"
 #include "schema/yaml.h"
 
 namespace keel::schema {
@@ -20,13 +19,6 @@ std::string_view TakeUntil(std::string_view* rest, std::string_view separator) {
   return taken;
 }
 
-// A small budget keeps the runs short, and ends in more places.
-Budget MakeSmallBudget() {
-  Budget budget;
-  budget.Spend(9'800'000);
-  return budget;
-}
-
 size_t CountValues(const Value& value) {
   size_t count = 1;
   for (const Value& item : value.items) count += CountValues(item);
@@ -36,7 +28,6 @@ size_t CountValues(const Value& value) {
 
 void CheckParsers(std::string_view text) {
   if (const Result<Value> json = ParseJson(text); json.ok()) {
-    KEEL_CHECK(CountValues(*json) <= EstimateJsonValues(text));
     KEEL_CHECK(ToJson(ParseJson(ToJson(*json)).value()) == ToJson(*json));
   }
   if (const auto documents = ParseYaml(text, {}); documents.ok()) {
@@ -45,7 +36,6 @@ void CheckParsers(std::string_view text) {
 }
 
 void Run(std::string_view text) {
-  const std::string_view json = TakeUntil(&text, "\n===\n");
   CheckParsers(text);
   Keys keys;
   for (std::string_view rest = text; !rest.empty();) {
@@ -53,21 +43,7 @@ void Run(std::string_view text) {
     const std::string_view key = TakeUntil(&line, "=");
     keys.emplace(key, line);
   }
-  (void)BuildTree(keys, Parse::kReversible);
-  Budget budget = MakeSmallBudget();
-  const Result<Schema> schema = Schema::Compile(json, &budget);
-  if (!schema.ok()) return;
-  KEEL_CHECK(!budget.is_used_up());
-  (void)schema->FindUnknownKeywords();
-  using Scope = SchemaTarget::Scope;
-  for (const Scope scope : {Scope::kValues, Scope::kYaml, Scope::kTree}) {
-    const PrefixSchema checked{.target = {scope, "app/"}, .schema = *schema};
-    budget = MakeSmallBudget();
-    const Status status = scope == Scope::kTree ? checked.CheckTree(keys, &budget)
-                                                : checked.CheckValue({"app/key", text}, &budget);
-    // A check that was cut short must not pass.
-    KEEL_CHECK(status.ok() ? !budget.is_used_up() : status.code() == Code::kInvalidArgument);
-  }
+  (void)BuildTree(keys);
 }
 
 }  // namespace

@@ -9,7 +9,6 @@
 
 #include "base/text.h"
 #include "base/timestamp.h"
-#include "server/bootstrap/discovery.h"
 #include "server/observe/log.h"
 #include "server/start/start_check.h"
 
@@ -67,8 +66,7 @@ Status FirstStart::JoinOrFound(node::MemberFiles* files) {
     KEEL_ASSIGN_OR_RETURN(const Identity identity, FindIdentity());
     return JoinAs(identity, files);
   }
-  KEEL_ASSIGN_OR_RETURN(const std::vector<node::MemberInfo> members,
-                        FindInitialMembers(files->record().member));
+  const std::vector<node::MemberInfo>& members = config_.initial_members;
   witnesses_ = members;
   const bool is_new = files->record().phase == node::MemberPhase::kNew;
   Status agreed = is_new && members.size() == 1 ? CheckNobodyCalls() : Status();
@@ -101,17 +99,6 @@ Status FirstStart::CheckNobodyCalls() {
         "Otherwise stop the other member");
   }
   return {};
-}
-
-Result<std::vector<node::MemberInfo>> FirstStart::FindInitialMembers(NodeId self) {
-  if (config_.discovery_addresses.empty()) return config_.initial_members;
-  environment_.on_needs_others();
-  KEEL_ASSIGN_OR_RETURN(const std::string members,
-                        DiscoverCluster(config_, self, environment_.inbox));
-  KEEL_LOG(kInfo, "discovery_done").Text("members", members);
-  Config discovered = config_;
-  KEEL_RETURN_IF_ERROR(FillMembers(members, &discovered).WithContext("discovery"));
-  return discovered.initial_members;
 }
 
 // The static bootstrap: all members agree on their ids before any of them votes.

@@ -67,7 +67,6 @@ class FirstStart {
       const std::vector<node::MemberInfo>& initial);
   [[nodiscard]] Status CheckNobodyCalls();
   [[nodiscard]] Status RunBootstrap(node::Bootstrap::Options options);
-  [[nodiscard]] Result<std::vector<node::MemberInfo>> FindInitialMembers(NodeId self);
   [[nodiscard]] Status Agree(const std::vector<node::MemberInfo>& members,
                              node::MemberFiles* files);
   [[nodiscard]] Status Restore(const std::vector<node::MemberInfo>& members,

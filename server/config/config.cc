@@ -88,22 +88,6 @@ std::vector<std::string> NormalizeUrls(const std::vector<std::string>& urls) {
   return addresses;
 }
 
-Status CheckDiscovery(std::string_view initial_cluster, const Config& config) {
-  if (config.discovery_addresses.empty()) return {};
-  if (!initial_cluster.empty() || config.joins) {
-    return InvalidArgument(
-        "--discovery-endpoints only starts a new cluster, and replaces --initial-cluster: set one "
-        "of them");
-  }
-  for (const net::Address& address : config.discovery_addresses) {
-    if (address.tls != net::Address::Tls::kOff || IsLoopback(address) || config.insecure) continue;
-    return InvalidArgument("--discovery-endpoints: " + address.ToString() +
-                           " is beyond loopback and has no TLS, so others could choose the "
-                           "members: use https://, or add --insecure");
-  }
-  return {};
-}
-
 std::vector<std::string> HostsOf(const std::vector<std::string>& urls) {
   std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
   for (const std::string& url : urls) {
@@ -175,8 +159,7 @@ void NoteSharedCa(Config* config) {
       "or set --peer-cert-allowed-cn or --peer-cert-allowed-hostname");
 }
 
-}  // namespace
-
+// Takes the members from `initial_cluster`, which must contain this member.
 Status FillMembers(std::string_view initial_cluster, Config* config) {
   const std::vector<std::string>& own_urls = config->initial_advertise_peer_urls;
   if (initial_cluster.empty() && config->joins) {
@@ -206,6 +189,8 @@ Status FillMembers(std::string_view initial_cluster, Config* config) {
   return InvalidArgument("--initial-cluster does not name this member, \"" + config->name +
                          "\": correct --name or --initial-cluster");
 }
+
+}  // namespace
 
 bool HasPublicPeerPort(const Config& config) {
   return !std::ranges::all_of(config.peer_addresses, IsLoopback);
@@ -284,7 +269,7 @@ Status CompleteConfig(std::string_view initial_cluster, Config* config) {
   config->client_tls.issued_hosts = HostsOf(config->advertise_client_urls);
   config->peer_tls.issued_hosts = HostsOf(config->initial_advertise_peer_urls);
   config->initial_cluster_status = FillMembers(initial_cluster, config);
-  return CheckDiscovery(initial_cluster, *config);
+  return {};
 }
 
 }  // namespace keel::server

@@ -72,9 +72,6 @@ struct Config {
   uint32_t leader_priority = 1;
   bool strict_reconfig = false;
   uint64_t learners_max = 0;
-  std::vector<net::Address> discovery_addresses;  // empty: --initial-cluster names the members
-  std::string discovery_token;
-  net::tls::Options discovery_tls;
 
   // ---- TLS ----
   net::tls::Options client_tls;  // a self-signed certificate, or none, if it names no file
@@ -165,10 +162,6 @@ struct Config {
 // Returns INVALID_ARGUMENT, with the flag's name, if a URL is invalid or may
 // not be used.
 [[nodiscard]] Status CompleteConfig(std::string_view initial_cluster, Config* config);
-
-// Takes the members from `initial_cluster`, which must contain this member. CompleteConfig calls
-// it.
-[[nodiscard]] Status FillMembers(std::string_view initial_cluster, Config* config);
 
 // Returns whether members on other machines can reach this one.
 [[nodiscard]] bool HasPublicPeerPort(const Config& config);

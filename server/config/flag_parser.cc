@@ -35,9 +35,9 @@ using Notes = std::vector<std::string>;
 constexpr const char* kSubjects[] = {"Member",  "Cluster",  "TLS",     "Security", "Storage",
                                      "Archive", "Requests", "Tracing", "Process"};
 
-// Flags of etcd that keeld accepts and ignores, so that an etcd configuration keeps working. The
-// flags from discovery-fallback on appear in etcd's sample file. They matter only with v2 discovery
-// or a proxy, and keeld refuses both.
+// Flags of etcd that keeld accepts and ignores, so that an etcd configuration keeps working. Those
+// for discovery and proxies have defaults, which etcd's files often spell out. They matter only
+// together with a flag that keeld refuses.
 constexpr const char* kIgnored = R"(
   snapshot-count snapshot-catchup-entries max-snapshots max-wals logger
   backend-bbolt-freelist-type backend-batch-interval backend-batch-limit compaction-batch-limit
@@ -52,6 +52,7 @@ constexpr const char* kIgnoredSwitches = R"(
   compact-hash-check-enabled enable-lease-checkpoint enable-lease-checkpoint-persist
   enable-log-rotation memory-mlock set-member-localaddr stop-grpc-service-on-defrag
   txn-mode-write-with-shared-buffer socket-reuse-port socket-reuse-address
+  discovery-insecure-transport discovery-insecure-skip-tls-verify
 )";
 
 // Flags of etcd that keeld must not ignore: a regular expression for the name, and the reason or
@@ -62,8 +63,9 @@ constexpr std::pair<const char*, const char*> kRefused[] = {
     {"^debug$", "replaced by --log-level debug"},
     {"^proxy$", "not supported, since clients connect to all members themselves: leave it out"},
     {"v2v3$", "the API before etcd 3 is not supported: leave it out"},
-    {"^discovery_(user|password)$", "not supported: log in with --discovery-cert"},
-    {"^discovery", "not supported: use --initial-cluster or --discovery-endpoints"}};
+    {"^discovery",
+     "etcd's discovery service is not supported: add hosts with `keelctl cluster join`, or name "
+     "the members in --initial-cluster"}};
 // The refused flags that are Boolean. keeld accepts them if they are false.
 constexpr const char* kRefusedSwitches = "fsync$|^debug$|^proxy$|_auth$|auto_tls$";
 
@@ -81,8 +83,7 @@ std::vector<Flag> Flags() {
   std::erase_if(flags, [](const Flag& flag) {
     return !flag.filename.ends_with("server/config/flags.cc") &&
            !flag.filename.ends_with("server/config/tls_flags.cc") &&
-           !flag.filename.ends_with("server/config/tracing_flags.cc") &&
-           !flag.filename.ends_with("server/config/discovery_flags.cc");
+           !flag.filename.ends_with("server/config/tracing_flags.cc");
   });
   for (const auto& [names, type] :
        {std::pair(kIgnored, "string"), std::pair(kIgnoredSwitches, "bool")}) {
@@ -316,6 +317,7 @@ Status ReadYaml(const schema::Value& map, const std::string& path, const std::st
       KEEL_RETURN_IF_ERROR(ReadYaml(node, path, key.starts_with("peer") ? "peer-" : "", notes));
       continue;
     }
+    if (is_map && key == "discovery-config") return RefuseFlag(key, "").WithContext(origin);
     if (is_map || !std::ranges::all_of(node.items, &schema::Value::is_scalar))
       return InvalidArgument(origin + ": want a value or a list of values");
     std::string value = node.is_scalar() ? TextOf(node) : "";

@@ -473,7 +473,6 @@ Result<Config> MakeConfig() {
       .extensive_metrics = FLAGS_metrics == "extensive",
   };
   KEEL_RETURN_IF_ERROR(SetTls(&config));
-  KEEL_RETURN_IF_ERROR(SetDiscovery(&config));
   KEEL_RETURN_IF_ERROR(SetTracing(&config));
   KEEL_RETURN_IF_ERROR(CheckElectionTimeout());
   KEEL_RETURN_IF_ERROR(FillTokens(&config));

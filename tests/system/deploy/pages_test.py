@@ -16,7 +16,7 @@ pytestmark = pytest.mark.xdist_group("metrics_page")
 NOT_OURS = {"up", "by", "on", "and", "sum", "min", "max", "rate", "increase", "group_right",
             "histogram_quantile", "job", "instance", "le", "alarm", "queue", "for", "time"}
 # The reference names these flags of etcd, because keeld ignores or refuses them.
-FLAGS_OF_ETCD = {"--snapshot-count", "--discovery-srv", "--unsafe-no-fsync", "--wal-dir"}
+FLAGS_OF_ETCD = {"--snapshot-count", "--discovery-endpoints", "--unsafe-no-fsync", "--wal-dir"}
 
 
 def test_the_help_describes_every_flag(keeld):

@@ -26,22 +26,6 @@ def wait_ready(member):
     wait_for(f"{member.name} is ready", lambda: READY in member.log(), pause_s=0.002)
 
 
-def start_registry(cluster, size):
-    """Starts the first member as a discovery cluster. Returns it, and the flags for the others."""
-    registry = cluster.members[0]
-    registry.start(initial_cluster=None)
-    wait_ready(registry)
-    if size is not None:
-        assert registry.put("/_etcd/registry/t/_config/size", size), "the size is stored"
-    return registry, {"initial_cluster": None, "discovery_endpoints": registry.client_url, "discovery_token": "t"}
-
-
-def check_refused(member, words, **flags):
-    member.start(**flags)
-    assert member.process.wait(timeout=60) != 0, "keeld exits with an error"
-    assert words in member.log(), f"the log contains {words!r}"
-
-
 def join(cluster, is_learner):
     """Adds the second member to the first. Returns its id as soon as it reports that it is ready."""
     first, second = cluster.members
@@ -76,39 +60,6 @@ def test_silent_clients_do_not_use_up_the_files_of_a_founder(cluster):
             clients.enter_context(socket.create_connection(tuple(member.endpoint.split(":"))))
         assert member.fetch("/health")[0] == 503, "the member has accepted all of them, and still answers"
         assert len(os.listdir(f"/proc/{member.process.pid}/fd")) < 250, "most of their connections are closed"
-
-
-@pytest.mark.cluster(nodes=4, starts=False)
-def test_members_find_each_other_by_discovery(cluster):
-    registry, flags = start_registry(cluster, "2")
-    first, second, late = cluster.members[1:]
-    first.start(**flags)
-    wait_for("the first member has registered", lambda: "event=discovery_waits" in first.log())
-    assert first.stop() == 0, "a member that waits can be stopped"
-    for member in (first, second):
-        member.start(**flags)
-    cluster.wait_healthy([first, second])
-    wait_for("a put", lambda: first.put("a", "x"))
-    second.await_values({"a": "x"})
-    check_refused(late, "already has its 2 members", **flags)
-    registry.kill()
-    first.kill()
-    first.start(**flags)
-    wait_for("a member restarts without the discovery cluster", lambda: first.has("a", "x"))
-
-
-@pytest.mark.cluster(nodes=3, starts=False)
-def test_discovery_refuses_a_name_that_is_used_twice(cluster):
-    _, flags = start_registry(cluster, "2")
-    cluster.members[1].start(name="twin", **flags)
-    wait_for("the first twin has registered", lambda: "event=discovery_waits" in cluster.members[1].log())
-    check_refused(cluster.members[2], "twin is registered twice", name="twin", **flags)
-
-
-@pytest.mark.cluster(nodes=2, starts=False)
-def test_discovery_needs_the_size_of_the_cluster(cluster):
-    _, flags = start_registry(cluster, None)
-    check_refused(cluster.members[1], "/_etcd/registry/t/_config/size", **flags)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)

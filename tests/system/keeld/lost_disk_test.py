@@ -180,22 +180,3 @@ def test_the_printed_command_listens_on_addresses_if_the_url_has_a_name(cluster)
     _, said = run(cluster, f"keelctl member replace {lost.name} http://new.invalid:2380 --wait=100ms {endpoints(cluster)}")
     assert "--listen-peer-urls=http://0.0.0.0:2380 --initial-advertise-peer-urls=http://new.invalid:2380" in said
     assert "--listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://new.invalid:2379" in said
-
-
-@pytest.mark.cluster(starts=False)
-def test_a_member_that_was_found_by_discovery_joins_again_with_its_usual_flags(cluster):
-    with Cluster(cluster.program, nodes=1) as registry:
-        wait_for("a put", lambda: registry.members[0].put("/_etcd/registry/shop/_config/size", "3"))
-        for member in cluster.members:
-            member.joined = {"initial-cluster": None, "discovery-token": "shop", "discovery-endpoints": registry.members[0].client_url}
-        cluster.start()
-        lost = lose_a_disk(cluster)
-        with running(cluster, refused_start(lost)[0]) as (process, said):
-            wait_for("it waits", lambda: "waiting until it starts" in said())
-
-            def has_joined():
-                if not lost.is_running():
-                    lost.start()
-                return lost.is_healthy()
-            wait_for("the member joins", has_joined)
-            assert wait_for_end(process, 60) == 0

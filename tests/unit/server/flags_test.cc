@@ -237,11 +237,6 @@ TEST(Flags, EveryErrorSaysWhatToDo) {
       {{"--log-format=xml"}, "or json"},
       {{"--log-outputs="}, "stderr, stdout or files"},
       {{"--metrics=all"}, "basic, or extensive"},
-      {{"--discovery-srv=x"}, "--initial-cluster"},
-      {{"--discovery-token=t"}, "go together"},
-      {{"--discovery-token=t", "--discovery-endpoints=10.0.0.1:1"}, "--insecure"},
-      {{"--discovery-token=t", "--discovery-endpoints=localhost:1", "--initial-cluster=x"},
-       "set one of them"},
       {{"--unsafe-no-fsync"}, "lose acknowledged writes"},
       {{"--wal-dir=off"}, "--data-dir"},
       {{"--listen-metrics-urls=x"}, "http://HOST:PORT"},
@@ -266,6 +261,41 @@ TEST(Flags, EveryErrorSaysWhatToDo) {
     const std::string said = ErrorOf(arguments);
     EXPECT_NE(said.find(words), std::string::npos) << arguments[0] << ": " << said;
   }
+}
+
+TEST(Flags, RefusesEtcdsDiscoveryAndNamesWhatReplacesIt) {
+  const auto expect_refused = [](const Result<Config>& config, const std::string& origin) {
+    const std::string said(config.status().message());
+    for (const char* words : {origin.c_str(), "keelctl cluster join", "--initial-cluster"})
+      EXPECT_NE(said.find(words), std::string::npos) << origin << ": " << said;
+  };
+  for (const std::string name :
+       {"discovery", "discovery-endpoints", "discovery-token", "discovery-cacert", "discovery-cert",
+        "discovery-key", "discovery-user", "discovery-password", "discovery-srv"}) {
+    expect_refused(Parse({"--" + name + "=x"}), "--" + name);
+    expect_refused(Parse({"--" + name, "x"}), "--" + name);
+    const ConfigFile file(name + ": x\n");
+    expect_refused(Parse({"--config-file", file.path()}), "line 1: " + name);
+  }
+  expect_refused(Parse({}, {{"ETCD_DISCOVERY_TOKEN", "x"}}), "ETCD_DISCOVERY_TOKEN");
+  const ConfigFile section("discovery-config:\n  discovery-token: x\n");
+  expect_refused(Parse({"--config-file", section.path()}), "discovery-config");
+}
+
+TEST(Flags, AcceptsEtcdsDefaultsForDiscovery) {
+  const ConfigFile file(
+      "discovery:\n"
+      "discovery-fallback: 'proxy'\n"
+      "discovery-proxy:\n"
+      "discovery-srv:\n"
+      "discovery-token: ''\n"
+      "discovery-endpoints: []\n"
+      "discovery-dial-timeout: 2s\n"
+      "discovery-insecure-transport: true\n"
+      "discovery-insecure-skip-tls-verify: false\n");
+  EXPECT_EQ(Parse({"--config-file", file.path()}).status(), Status());
+  EXPECT_EQ(Parse({}, {{"ETCD_DISCOVERY", ""}, {"ETCD_DISCOVERY_FALLBACK", "proxy"}}).status(),
+            Status());
 }
 
 TEST(Flags, ChecksMembershipChangesByDefault) {

@@ -1,7 +1,6 @@
 package keel
 
 import (
-	"crypto/rand"
 	"fmt"
 	"strings"
 	"time"
@@ -100,7 +99,7 @@ func (r Range) after(key string, isDescending bool) (Range, bool) {
 	return r, r.start < r.end
 }
 
-// Pad returns a number as it appears in a numbered key: with zeros up to 20 digits, so that the
+// Pad returns a number as it appears in the key of a row: with zeros up to 20 digits, so that the
 // keys sort by it.
 func Pad(number int64) string {
 	digits, isNegative := strings.CutPrefix(fmt.Sprint(number), "-")
@@ -109,18 +108,4 @@ func Pad(number int64) string {
 		return "-" + padded
 	}
 	return padded
-}
-
-// NewPlaceholder returns a random text for the option [Placeholder], which the data of your users
-// will not contain.
-func NewPlaceholder() string {
-	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	text := make([]byte, numberDigits)
-	if _, err := rand.Read(text); err != nil {
-		panic("keel: the operating system provides no random numbers: " + err.Error())
-	}
-	for i, random := range text {
-		text[i] = letters[int(random)%len(letters)]
-	}
-	return string(text)
 }

@@ -109,10 +109,7 @@ func roundUp(duration, unit time.Duration) int64 { return int64((duration-1)/uni
 // An AddOption changes an addition to a counter.
 type AddOption func(*addSettings)
 
-type addSettings struct {
-	min, max    int64
-	placeholder string
-}
+type addSettings struct{ min, max int64 }
 
 var unbounded = addSettings{min: math.MinInt64, max: math.MaxInt64}
 
@@ -121,10 +118,6 @@ func Min(limit int64) AddOption { return func(s *addSettings) { s.min = limit } 
 
 // Max makes the addition fail with [ErrOutOfRange] if the new value would be above the limit.
 func Max(limit int64) AddOption { return func(s *addSettings) { s.max = limit } }
-
-// Placeholder makes the cluster replace a text from [NewPlaceholder] by the counter's new value, in
-// the keys and values of the operations after this [OpAdd]. A [Tx] does not take it.
-func Placeholder(text string) AddOption { return func(s *addSettings) { s.placeholder = text } }
 
 // A ListOption changes a listing.
 type ListOption func(*listSettings)

@@ -169,9 +169,6 @@ func (tx *Tx) Delete(key string) {
 // possible again if the function also puts or deletes the counter, or reads it.
 func (tx *Tx) Add(key string, delta int64, options ...AddOption) *Number {
 	add := &addition{delta, apply(unbounded, options)}
-	if add.placeholder != "" {
-		tx.fail(errorf(ErrInvalidArgument, "Tx.Add takes no Placeholder: insert into a Table to number rows"))
-	}
 	number := &Number{tx: tx, name: key}
 	tx.record(&write{key: key, add: add, number: number})
 	return number

@@ -114,9 +114,6 @@ func opAdd(key string, delta int64, settings addSettings) Op {
 	if settings.max != unbounded.max {
 		add = add.withInt(fieldAddMax, settings.max)
 	}
-	if settings.placeholder != "" {
-		add = add.withBytes(fieldAddPlaceholder, []byte(settings.placeholder))
-	}
 	return keelOp(fieldRequestAdd, add, nil)
 }
 

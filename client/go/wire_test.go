@@ -32,7 +32,6 @@ func TestTheFieldsAreThoseOfTheProtoFiles(t *testing.T) {
 		{"keel/kv.proto", "AddRequest", "int64 delta", fieldAddDelta},
 		{"keel/kv.proto", "AddRequest", "optional int64 min", fieldAddMin},
 		{"keel/kv.proto", "AddRequest", "optional int64 max", fieldAddMax},
-		{"keel/kv.proto", "AddRequest", "bytes placeholder", fieldAddPlaceholder},
 		{"keel/kv.proto", "AddResponse", "int64 value", fieldAddValue},
 		{"keel/kv.proto", "TxnResponse", "int64 time_ms", fieldTxnTime},
 		{"keel/kv.proto", "Compare", "int64 count", fieldCompareCount},

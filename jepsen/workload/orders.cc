@@ -5,8 +5,11 @@
 // A shop has these keys below /orders/SHOP/:
 //   stock          the items that are left
 //   last           the last order number
-//   order/NUMBER   the id that the client gave the order
-//   index/ID       the number of that order
+//   order/ID       the id that the client gave the order
+//   index/ID       its index entry, which must have the same revision
+//
+// A read numbers the orders by their revisions, which must give the numbers that they have drawn.
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -29,15 +32,13 @@ std::string PrefixOfShop(int64_t shop) { return PrefixOf("orders") + std::to_str
 keel::api::TxnRequest MakeOrder(const Call& call) {
   const std::string prefix = PrefixOfShop(call.key->integer);
   const std::string id = std::to_string(call.value.items[0].integer);
-  const std::string placeholder = "######";
   keel::api::TxnRequest txn;
   // The number comes first, so that a refused order has something to take back.
   keel::api::AddRequest* number = txn.add_success()->mutable_request_add();
   number->set_key(prefix + "last");
   number->set_delta(1);
-  number->set_placeholder(placeholder);
   keel::api::PutRequest* order = txn.add_success()->mutable_request_put();
-  order->set_key(prefix + "order/" + placeholder);
+  order->set_key(prefix + "order/" + id);
   order->set_value(id);
   keel::api::AddRequest* take = txn.add_success()->mutable_request_add();
   take->set_key(prefix + "stock");
@@ -45,15 +46,15 @@ keel::api::TxnRequest MakeOrder(const Call& call) {
   take->set_min(0);
   keel::api::PutRequest* entry = txn.add_success()->mutable_request_put();
   entry->set_key(prefix + "index/" + id);
-  entry->set_value(placeholder);
+  entry->set_value(id);
   return txn;
 }
 
 Value ShopIn(const etcdserverpb::RangeResponse& range, const std::string& prefix) {
   Value stock = Value::Integer(0);
   Value last = Value::Integer(0);
-  std::vector<std::pair<Value, Value>> orders;
-  std::vector<std::pair<Value, Value>> index;
+  std::multimap<int64_t, Value> order_ids;  // both by revision
+  std::multimap<int64_t, Value> entry_ids;
   for (const auto& kv : range.kvs()) {
     const std::string name = kv.key().substr(prefix.size());
     if (name == "stock") {
@@ -61,10 +62,19 @@ Value ShopIn(const etcdserverpb::RangeResponse& range, const std::string& prefix
     } else if (name == "last") {
       last = NumberOf(kv.value());
     } else {
-      (name.starts_with("index/") ? index : orders)
-          .emplace_back(NumberOf(name.substr(name.find('/') + 1)), NumberOf(kv.value()));
+      (name.starts_with("index/") ? entry_ids : order_ids)
+          .emplace(kv.mod_revision(), NumberOf(kv.value()));
     }
   }
+  std::vector<std::pair<Value, Value>> orders;
+  std::map<int64_t, int64_t> numbers;  // by revision
+  for (const auto& [revision, id] : order_ids) {
+    numbers[revision] = static_cast<int64_t>(orders.size()) + 1;
+    orders.emplace_back(Value::Integer(numbers[revision]), id);
+  }
+  std::vector<std::pair<Value, Value>> index;
+  for (const auto& [revision, id] : entry_ids)
+    index.emplace_back(id, Value::Integer(numbers[revision]));
   return Value::Map({{Value::Keyword("stock"), stock},
                      {Value::Keyword("last"), last},
                      {Value::Keyword("orders"), Value::Map(std::move(orders))},

@@ -413,18 +413,6 @@ bool AuthState::Permits(std::string_view user, const KeyRange& keys, Access acce
   return KeySet(ranges).Covers(keys);
 }
 
-bool AuthState::PermitsAny(std::string_view user, const KeyRange& keys, Access access) const {
-  const auto found = users_.find(user);
-  if (found == users_.end()) return false;
-  for (const std::string& name : found->second.roles) {
-    const auto role = roles_.find(name);
-    if (role == roles_.end()) continue;
-    const KeySet& allowed = access == Access::kRead ? role->second.readable : role->second.writable;
-    if (allowed.Overlaps(keys)) return true;
-  }
-  return IsRoot(user);
-}
-
 std::optional<KeyRange> AuthState::FindPermitted(std::string_view user, std::string_view key,
                                                  Access access) const {
   const auto found = users_.find(user);

@@ -97,8 +97,6 @@ class AuthState {
 
   [[nodiscard]] bool IsRoot(std::string_view user) const;
   [[nodiscard]] bool Permits(std::string_view user, const KeyRange& keys, Access access) const;
-  // Returns whether the user has this access to at least one key of the range.
-  [[nodiscard]] bool PermitsAny(std::string_view user, const KeyRange& keys, Access access) const;
   // Returns a range that begins at `key` and that the user's roles permit, or nothing if they do
   // not permit that key. It ignores the special rights of root.
   [[nodiscard]] std::optional<KeyRange> FindPermitted(std::string_view user, std::string_view key,

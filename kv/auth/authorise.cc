@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "base/mutant.h"
-#include "kv/command/counter.h"
 #include "kv/command/txn.h"
 #include "kv/index/layout.h"
 
@@ -30,10 +29,10 @@ Result<bool> MayWriteAttached(const AuthScope& scope, const std::string& user, L
 }
 
 // Checks the keys of a user's operations, and collects the leases whose keys the user must be
-// allowed to write. Keys with a placeholder pass; they are checked again with their numbers.
+// allowed to write.
 struct KeyCheck {
   [[nodiscard]] bool Permits(const KeyRange& keys, Access access) const {
-    return placeholders.OccurIn(keys) || auth.Permits(user, keys, access);
+    return auth.Permits(user, keys, access);
   }
   [[nodiscard]] bool MayChange(const KeyRange& keys, bool also_reads) const {
     return Permits(keys, Access::kWrite) && (!also_reads || Permits(keys, Access::kRead));
@@ -56,7 +55,7 @@ struct KeyCheck {
   }
   [[nodiscard]] bool MayRun(const TxnOp& txn) {
     const auto may_read = [this](const Compare& compare) {
-      return auth.Permits(user, compare.keys, Access::kRead);
+      return Permits(compare.keys, Access::kRead);
     };
     const auto may_run = [this](const RequestOp& op) { return MayRun(op); };
     return std::ranges::all_of(txn.compares, may_read) &&
@@ -65,7 +64,6 @@ struct KeyCheck {
 
   const AuthState& auth;
   const std::string& user;
-  Placeholders placeholders = {};
   std::set<LeaseId> leases = {};
 };
 
@@ -122,10 +120,7 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
   if (const auto* remove = std::get_if<DeleteRangeOp>(&operation)) {
     may = check.MayChange(remove->keys, remove->prev_kv);
   }
-  if (const auto* txn = std::get_if<TxnOp>(&operation)) {
-    check.placeholders = Placeholders(*txn);
-    may = check.MayRun(*txn);
-  }
+  if (const auto* txn = std::get_if<TxnOp>(&operation)) may = check.MayRun(*txn);
   if (const auto* op = std::get_if<TableOp>(&operation))
     may = check.MayChange(RowsOf(op->name), true);
   // Revoking a lease deletes its keys.

@@ -28,8 +28,7 @@ struct AuthScope {
 // changes of all earlier commands must be in the engine first.
 [[nodiscard]] bool ReadsAttachedKeys(const Command& command);
 
-// Authorises all keys of a transaction, but not those of its leases. This is for a transaction that
-// only reads, and for one whose placeholders have been replaced.
+// Authorises all keys of a transaction, but not those of its leases.
 [[nodiscard]] KvError AuthoriseKeys(const AuthState& auth, const Origin& origin, const TxnOp& txn);
 
 }  // namespace keel::kv

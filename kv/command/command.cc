@@ -70,7 +70,6 @@ void Visit(Codec& a, Is<AddOp> auto& v) {
   a(v.delta);
   a(v.min);
   a(v.max);
-  a(v.placeholder);
 }
 
 template <class Codec>

@@ -50,7 +50,6 @@ struct AddOp {
   // The bounds of the new value, both included.
   int64_t min = INT64_MIN;
   int64_t max = INT64_MAX;
-  std::string placeholder;  // may be empty
 
   friend bool operator==(const AddOp&, const AddOp&) = default;
 };

@@ -64,13 +64,6 @@ namespace keel::kv {
   X(kNotANumber, 60, kFailedPrecondition, "the value is not a decimal 64-bit number")             \
   X(kOutOfBounds, 61, kOutOfRange, "the counter would be outside its bounds")                     \
   X(kOverflow, 62, kOutOfRange, "the counter would overflow 64 bits")                             \
-  X(kNumberDoesNotFit, 63, kOutOfRange,                                                           \
-    "the counter would be negative, or have more digits than its placeholder has bytes")          \
-  X(kBadPlaceholder, 64, kInvalidArgument,                                                        \
-    "invalid placeholder: use at most 8, each with at most 32 bytes, without digits and not "     \
-    "part of another; use each only in the operations that follow its Add, and neither in a "     \
-    "condition nor in the key of an Add that has a placeholder itself; with tables, use "         \
-    "references instead")                                                                         \
   X(kBadTtl, 65, kInvalidArgument,                                                                \
     "invalid TTL: a put takes only one of lease, ignore_lease, ttl_ms and expires_at_ms, and "    \
     "ttl_ms must be between 1 and 9000000000000, and expires_at_ms between 1 and twice that")     \

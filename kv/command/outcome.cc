@@ -44,7 +44,6 @@ void Visit(Codec& a, Is<DeleteRangeResult> auto& v) {
 template <class Codec>
 void Visit(Codec& a, Is<AddResult> auto& v) {
   a(v.value);
-  a(v.placeholder);
 }
 
 template <class Codec>

@@ -27,7 +27,6 @@ struct DeleteRangeResult {
 
 struct AddResult {
   int64_t value = 0;
-  std::string placeholder;  // of the AddOp
   friend bool operator==(const AddResult&, const AddResult&) = default;
 };
 

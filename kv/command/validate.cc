@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "base/schema_prefix.h"
-#include "kv/command/counter.h"
 #include "kv/command/range.h"
 #include "kv/command/txn.h"
 
@@ -85,7 +84,7 @@ struct Touched {
   }
 };
 
-std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops, RepeatedAdds adds);
+std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops);
 
 void AddTouched(const Touched& more, Touched* all) {
   all->puts.insert(more.puts.begin(), more.puts.end());
@@ -94,9 +93,9 @@ void AddTouched(const Touched& more, Touched* all) {
 }
 
 // Combines the two branches of a transaction. Only one of them runs, so they cannot conflict.
-std::optional<Touched> CollectBranches(const TxnOp& txn, RepeatedAdds adds) {
-  auto both = CollectTouched(txn.success, adds);
-  const auto failure = CollectTouched(txn.failure, adds);
+std::optional<Touched> CollectBranches(const TxnOp& txn) {
+  auto both = CollectTouched(txn.success);
+  const auto failure = CollectTouched(txn.failure);
   if (!both.has_value() || !failure.has_value()) return std::nullopt;
   AddTouched(*failure, &*both);
   return both;
@@ -114,18 +113,17 @@ bool Join(const Touched& more, Touched* all) {
   return true;
 }
 
-std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops, RepeatedAdds adds) {
+std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
   Touched all;
   for (const RequestOp& op : ops) {
     Touched one;
     if (const std::string* key = WrittenKey(op)) {
       one.puts.insert(*key);
-      if (adds == RepeatedAdds::kRefused || std::holds_alternative<PutOp>(op))
-        one.plain_puts.insert(*key);
+      if (std::holds_alternative<PutOp>(op)) one.plain_puts.insert(*key);
     }
     if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) one.deletes.push_back(&remove->keys);
     if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-      auto branches = CollectBranches(nested->txn.front(), adds);
+      auto branches = CollectBranches(nested->txn.front());
       if (!branches.has_value()) return std::nullopt;
       one = std::move(*branches);
     }
@@ -167,16 +165,10 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
 
 }  // namespace
 
-KvError CheckDuplicateKeys(const TxnOp& txn, RepeatedAdds adds) {
-  if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
-  return CollectBranches(txn, adds).has_value() ? KvError::kNone : KvError::kDuplicateKey;
-}
-
 KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
   if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
-  const Placeholders placeholders(txn);
-  if (placeholders.empty()) return CheckDuplicateKeys(txn, RepeatedAdds::kAllowed);
-  return HasValidPlaceholders(txn, placeholders) ? KvError::kNone : KvError::kBadPlaceholder;
+  if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
+  return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;
 }
 
 KvError ValidateCommand(const Command& command, const CommandLimits& limits) {

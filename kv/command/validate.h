@@ -17,14 +17,9 @@ struct CommandLimits {
 
 [[nodiscard]] KvError ValidateCommand(const Command& command, const CommandLimits& limits);
 [[nodiscard]] KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits);
-// Placeholders get their numbers before any Add runs, so each counter can then change only once.
-enum class RepeatedAdds : uint8_t { kAllowed, kRefused };
-// ValidateTxn does this unless the transaction has placeholders. Those must be replaced first.
-[[nodiscard]] KvError CheckDuplicateKeys(const TxnOp& txn, RepeatedAdds adds);
 
-// Returns the length of the longest key that a put or an Add in any branch names. Replacing the
-// placeholders does not change it. The name of a new user or role is a key in the store too. The
-// keys that a standby copies do not count.
+// Returns the length of the longest key that a put or an Add in any branch names. The name of a new
+// user or role is a key in the store too. The keys that a standby copies do not count.
 [[nodiscard]] size_t LongestWrittenKeyBytes(const Operation& operation);
 
 }  // namespace keel::kv

@@ -8,10 +8,8 @@
 
 #include "base/check.h"
 #include "base/schema_prefix.h"
-#include "kv/auth/authorise.h"
 #include "kv/command/counter.h"
 #include "kv/command/txn.h"
-#include "kv/command/validate.h"
 #include "kv/read/range_reader.h"
 #include "kv/read/read_txn.h"
 
@@ -65,21 +63,6 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   Path path;
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
   if (plan_.HasFailed()) return Commit({});
-  return Placeholders(op).empty() ? Run(op, path) : RunNumbered(op, path);
-}
-
-Result<Outcome> OperationApplier::RunNumbered(const TxnOp& op, const Path& path) {
-  TxnOp filled;
-  size_t at = 0;
-  KEEL_RETURN_IF_ERROR(FillInNumbers(op, path, &at, &filled));
-  if (plan_.HasFailed()) return Commit({});
-  KvError refused = AuthoriseKeys(*parts_.auth, *parts_.origin, filled);
-  if (refused == KvError::kNone) refused = CheckDuplicateKeys(filled, RepeatedAdds::kRefused);
-  if (refused != KvError::kNone) return Outcome{.error = refused};
-  return Run(filled, path);
-}
-
-Result<Outcome> OperationApplier::Run(const TxnOp& op, const Path& path) {
   size_t at = 0;
   KEEL_ASSIGN_OR_RETURN(const KvError refused, Check(op, path, &at));
   if (refused != KvError::kNone) return Outcome{.error = refused};
@@ -131,7 +114,7 @@ Result<AddResult> OperationApplier::Sum(const AddOp& op) {
     KEEL_ASSIGN_OR_RETURN(value, parts_.pending->ValueAt(op.key, head->mod));
   }
   const std::optional<int64_t> old = ParseCounter(value);
-  AddResult sum{.placeholder = op.placeholder};
+  AddResult sum;
   KvError refused = KvError::kNone;
   std::string details;
   if (!old.has_value()) {
@@ -142,32 +125,9 @@ Result<AddResult> OperationApplier::Sum(const AddOp& op) {
     refused = KvError::kOutOfBounds;
     details =
         DescribeCrossedBound({.value = *old, .delta = op.delta, .min = op.min, .max = op.max});
-  } else if (!op.placeholder.empty() && !FitsPlaceholder(sum)) {
-    refused = KvError::kNumberDoesNotFit;
   }
   if (refused != KvError::kNone) plan_.Refuse(RefuseForKey(refused, op.key, details));
   return sum;
-}
-
-Status OperationApplier::FillInNumbers(const TxnOp& op, const Path& path, size_t* at,
-                                       TxnOp* filled) {
-  const bool success = path[(*at)++];
-  std::vector<RequestOp>& copies = success ? filled->success : filled->failure;
-  copies.reserve(Branch(op, success).size());
-  for (const RequestOp& request : Branch(op, success)) {
-    if (plan_.refusal().has_value()) break;
-    if (const auto* nested = std::get_if<NestedTxn>(&request)) {
-      TxnOp& inner = std::get<NestedTxn>(copies.emplace_back(NestedTxn())).txn.emplace_back();
-      KEEL_RETURN_IF_ERROR(FillInNumbers(nested->txn.front(), path, at, &inner));
-      continue;
-    }
-    FillIn(numbers_, &copies.emplace_back(request));
-    const auto* add = std::get_if<AddOp>(&request);
-    if (add == nullptr || add->placeholder.empty()) continue;
-    KEEL_ASSIGN_OR_RETURN(AddResult number, Sum(*add));
-    numbers_.push_back(std::move(number));
-  }
-  return Status::Ok();
 }
 
 // ---- checks ----

@@ -1,9 +1,9 @@
 // Applies the operations on keys to one batch: puts, delete ranges and transactions, with etcd's
 // order of checks.
 //
-// A command first evaluates all its compares, including nested ones. Then it replaces its
-// placeholders, checks its operations, plans them and reads its reply, and only then does it change
-// keys. So a refused command has no effect.
+// A command first evaluates all its compares, including nested ones. Then it checks its
+// operations, plans them and reads its reply, and only then does it change keys. So a refused
+// command has no effect.
 //
 // Every member applies the command, so its reads are limited by its budget (command.h). The cost
 // depends only on the live keys, never on deleted ones, on caches or on how much of the reply a
@@ -16,7 +16,6 @@
 #include <vector>
 
 #include "base/result.h"
-#include "kv/auth/auth_state.h"
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
 #include "kv/lease/lease_table.h"
@@ -41,9 +40,6 @@ class OperationApplier {
     // If the reply has more keys and values than this, the outcome is partial.
     uint64_t kept_bytes_max = UINT64_MAX;
     uint64_t now_ms = 0;  // the time in the entry, from which a TTL counts
-    // For the permissions of numbered keys. The caller has checked all others.
-    const AuthState* auth = nullptr;
-    const Origin* origin = nullptr;
   };
   explicit OperationApplier(const Parts& parts)
       : parts_(parts),
@@ -67,10 +63,6 @@ class OperationApplier {
 
   // Returns the counter's new value, unless it refuses the command.
   [[nodiscard]] Result<AddResult> Sum(const AddOp& op);
-  // Copies the chosen branches to `filled`, with numbers in the place of their placeholders.
-  Status FillInNumbers(const TxnOp& op, const Path& path, size_t* at, TxnOp* filled);
-  [[nodiscard]] Result<Outcome> RunNumbered(const TxnOp& op, const Path& path);
-  [[nodiscard]] Result<Outcome> Run(const TxnOp& op, const Path& path);
 
   [[nodiscard]] Result<KvError> Check(const TxnOp& op, const Path& path, size_t* at);
   [[nodiscard]] Result<KvError> CheckPut(const PutOp& op);
@@ -96,8 +88,7 @@ class OperationApplier {
   const Parts parts_;
   WritePlan plan_;
   RowApplier rows_;
-  KeySet read_earlier_;             // the ranges that were read at a named revision
-  std::vector<AddResult> numbers_;  // of the placeholders so far
+  KeySet read_earlier_;  // the ranges that were read at a named revision
   uint64_t ranges_ = 0;
   uint64_t reply_bytes_ = 0;
 };

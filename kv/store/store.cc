@@ -10,7 +10,6 @@
 #include "base/mutant.h"
 #include "base/schema_prefix.h"
 #include "kv/auth/authorise.h"
-#include "kv/command/counter.h"
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "kv/index/kept_history.h"
@@ -272,7 +271,13 @@ Result<Outcome> Store::ApplyCommand(const LogEntry& entry, const Command& comman
   if (command.is_trial && outcome.error == KvError::kOverBudget) return outcome;
   if (KEEL_MUTANT(kAddRepeated132)) {
     const auto* txn = std::get_if<TxnOp>(&command.operation);
-    if (txn != nullptr && !FindComputedWrites(*txn).empty()) return outcome;
+    bool computes = false;
+    const auto note = [&](const RequestOp& op) {
+      computes |=
+          std::holds_alternative<AddOp>(op) || FindRowAccess(op).value_or(RowAccess()).writes;
+    };
+    if (txn != nullptr) ForEachOperation(*txn, note);
+    if (computes) return outcome;
   }
   outcome.revision = state_.revision;
   // The few bytes of a delete must not store a large reply on a full disk.
@@ -414,9 +419,7 @@ Result<Outcome> Store::ApplyKeyOperation(const LogEntry& entry, const Command& c
                             .budget_bytes = command.budget_bytes,
                             .is_trial = command.is_trial,
                             .kept_bytes_max = kept_bytes_max,
-                            .now_ms = entry.stamped_ms,
-                            .auth = auth_.get(),
-                            .origin = &command.origin});
+                            .now_ms = entry.stamped_ms});
   const auto* const put = std::get_if<PutOp>(&command.operation);
   const auto* const remove = std::get_if<DeleteRangeOp>(&command.operation);
   Result<Outcome> outcome = put != nullptr      ? applier.Put(*put)

@@ -191,7 +191,6 @@ struct StepEncoder {
     message->set_delta(add.delta);
     if (add.min.has_value()) message->set_min(*add.min);
     if (add.max.has_value()) message->set_max(*add.max);
-    message->set_placeholder(add.placeholder);
   }
   void operator()(const DeleteRequest& remove) const {
     *to->mutable_request_delete_range() = Encode(prefix, remove);

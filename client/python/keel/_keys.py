@@ -46,7 +46,7 @@ def check_integer(number: int, name: str, lowest: int = INT64_MIN) -> int:
 
 
 def pad(number: int) -> str:
-    """Returns the number as it appears in a numbered key: with 20 digits, so that keys sort."""
+    """Returns the number as it appears in the key of a row: with 20 digits, so that keys sort."""
     return str(check_integer(number, "number for a key", 0)).zfill(NUMBER_DIGITS)
 
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import math
-import secrets
-import string
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, Union
@@ -15,7 +13,7 @@ from ._conditions import Condition
 from ._core.methods import ETCD_TXN, KEEL_TXN, Method
 from ._entries import Entry
 from ._errors import InvalidArgumentError
-from ._keys import NUMBER_DIGITS, Key, Range, check_integer, encode_key, to_bounds
+from ._keys import Key, Range, check_integer, encode_key, to_bounds
 from ._settings import Duration, to_seconds
 
 _TTL_S_MAX = 9e9
@@ -126,16 +124,6 @@ class Add(Operation):
         self, key: Key, delta: int = 1, *, min: int | None = None, max: int | None = None
     ) -> None:
         self._request = pb.RequestOp(request_add=make_add(key, delta, min, max))
-
-    @property
-    def placeholder(self) -> str:
-        """A text for later operations, which the cluster replaces by the number with 20 digits."""
-        add = self._request.request_add
-        if not add.placeholder:
-            # It is random, so that no text from the application's users can contain it.
-            letters = string.ascii_letters.encode()
-            add.placeholder = bytes(secrets.choice(letters) for _ in range(NUMBER_DIGITS))
-        return add.placeholder.decode()
 
     def _read_result(self, response: pb.ResponseOp) -> object:
         return response.response_add.value

@@ -156,7 +156,6 @@ class AddRequest(Message):
     delta: int
     min: int
     max: int
-    placeholder: bytes
 
 class AddResponse(Message):
     value: int

@@ -22,9 +22,6 @@ class Accounting {
   // Counts the request, or returns an error if one of its limits is used up.
   [[nodiscard]] Status CountRequest(size_t size_bytes);
   void CountReply(size_t size_bytes);
-  void NoteNumbers(const kv::TxnResult& result) {
-    if (summary_ != nullptr) summary_->FillInNumbers(result);
-  }
   // Writes the line of the audit log, if a rule asks for it, and ends the span. Only the first call
   // counts.
   void Audit(const Status& result);

@@ -302,10 +302,6 @@ void Reply::Fail(Status status) const {
 
 bool Reply::IsWanted() const { return call_->IsWanted(); }
 
-void Reply::NoteNumbers(const kv::TxnResult& result) const {
-  call_->accounting_.NoteNumbers(result);
-}
-
 const net::ServerCall& Reply::call() const { return call_->call_; }
 
 net::WriteResult Reply::Write(const Payload& piece) const {

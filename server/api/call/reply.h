@@ -46,8 +46,6 @@ class Reply {
 
   // ---- only on the client thread ---- Returns false if the client no longer waits for the reply.
   [[nodiscard]] bool IsWanted() const;
-  // Lets the audit log name the numbered keys of a transaction that has been applied.
-  void NoteNumbers(const kv::TxnResult& result) const;
   // Gives access to flow control. The call must be written to and ended through this Reply.
   [[nodiscard]] const net::ServerCall& call() const;
   // Sends one of several messages, or a part of the one message. Finish follows the last piece.

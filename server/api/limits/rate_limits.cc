@@ -46,11 +46,7 @@ bool RateLimiter::Applies(const RateLimit& limit, const RequestSummary& request,
       const auto needed =
           access.writes ? kv::AuthState::Access::kWrite : kv::AuthState::Access::kRead;
       if (!access.Touches(limit.name)) return false;
-      // A numbered key needs no permission for its whole range, and can become any key in it.
-      return !auth.enabled() ||
-             (access.numbered.has_value()
-                  ? auth.PermitsAny(request.user, kv::PrefixRange(limit.name), needed)
-                  : auth.Permits(request.user, access.keys, needed));
+      return !auth.enabled() || auth.Permits(request.user, access.keys, needed);
     });
   }
   if (limit.name != "*") return limit.name == request.user;

@@ -3,7 +3,6 @@
 #include <google/protobuf/reflection.h>
 
 #include <algorithm>
-#include <variant>
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/kv.pb.h"
@@ -91,16 +90,6 @@ RequestClass ClassOfTxn(const api::TxnRequest& txn) {
     }
   }
   return found;
-}
-
-void CollectNumbers(const kv::TxnResult& result, std::vector<kv::AddResult>* numbers) {
-  for (const kv::OpResult& one : result.results) {
-    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&one)) {
-      CollectNumbers(nested->txn.front(), numbers);
-    }
-    const auto* number = std::get_if<kv::AddResult>(&one);
-    if (number != nullptr && !number->placeholder.empty()) numbers->push_back(*number);
-  }
 }
 
 // A lock, an election, a table and a queue keep their keys below their names.
@@ -242,8 +231,6 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       if (end != nullptr) access.keys.end = read.GetString(request, end);
     } else if (NamesPrefix(*field)) {
       if (!std::exchange(has_key, true)) access.keys = FindNamedKeys(request, *field);
-    } else if (name == "placeholder") {
-      placeholders.Add(read.GetString(request, field));
     } else if (name == "new_value") {
       // A wrong address of an archive may contain credentials.
       const std::string text = read.GetString(request, field);
@@ -256,21 +243,7 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       arguments.emplace_back(name, ArgumentText(request, field));
     }
   }
-  if (!has_key) return;
-  if (placeholders.OccurIn(access.keys)) {
-    access.numbered = std::exchange(access.keys, placeholders.Cover(access.keys));
-  }
-  keys.push_back(std::move(access));
-}
-
-void RequestSummary::FillInNumbers(const kv::TxnResult& result) {
-  std::vector<kv::AddResult> numbers;
-  CollectNumbers(result, &numbers);
-  for (KeyAccess& access : keys) {
-    if (!access.numbered.has_value()) continue;
-    kv::FillIn(numbers, &*access.numbered);
-    access.keys = placeholders.Cover(*access.numbered);
-  }
+  if (has_key) keys.push_back(std::move(access));
 }
 
 }  // namespace keel::server_api

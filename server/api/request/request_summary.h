@@ -6,14 +6,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "kv/command/counter.h"
-#include "kv/command/outcome.h"
 #include "kv/command/types.h"
 
 namespace google::protobuf {
@@ -50,9 +47,6 @@ struct KeyAccess {
   kv::KeyRange keys;
   bool reads = false;
   bool writes = false;
-  // The keys with their placeholders, if they have any. Until the numbers are known, `keys` covers
-  // all possible results.
-  std::optional<kv::KeyRange> numbered = std::nullopt;
 
   // Returns whether the range contains a key that begins with `prefix`.
   [[nodiscard]] bool Touches(std::string_view prefix) const;
@@ -66,11 +60,9 @@ struct RequestSummary {
   std::vector<KeyAccess> keys;  // of a transaction: those of both branches
   // The users, roles, members, leases and revisions that the request names, by field.
   std::vector<std::pair<std::string_view, std::string>> arguments;
-  kv::Placeholders placeholders = {};
 
-  // Fills `keys`, `arguments` and `placeholders`.
+  // Fills `keys` and `arguments`.
   void Read(const google::protobuf::Message& request);
-  void FillInNumbers(const kv::TxnResult& result);
 };
 
 }  // namespace keel::server_api

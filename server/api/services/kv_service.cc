@@ -202,7 +202,6 @@ void ProposeTxn(const PartsPtr& parts, TxnService service, kv::TxnOp&& txn, cons
       {.command = {caller.origin, std::move(txn)}, .reply = reply},
       [reply, service](Result<node::Applied> applied) {
         if (!applied.ok()) return reply.Fail(applied.status());
-        reply.NoteNumbers(std::get<kv::TxnResult>(applied->outcome.answer));
         reply.Send(EncodeTxn(reply.context(), service, std::move(applied->outcome)));
       });
 }

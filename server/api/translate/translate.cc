@@ -46,9 +46,7 @@ kv::PutOp ToPutWithTtl(api::PutRequest* from) {
 }
 
 kv::AddOp ToAdd(api::AddRequest* from) {
-  kv::AddOp to{.key = std::move(*from->mutable_key()),
-               .delta = from->delta(),
-               .placeholder = from->placeholder()};
+  kv::AddOp to{.key = std::move(*from->mutable_key()), .delta = from->delta()};
   if (from->has_min()) to.min = from->min();
   if (from->has_max()) to.max = from->max();
   return to;

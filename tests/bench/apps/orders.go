@@ -3,6 +3,7 @@
 package main
 
 import (
+	"encoding/base64"
 	"fmt"
 	"log"
 	"strconv"
@@ -17,20 +18,22 @@ import (
 )
 
 const (
-	firstStock  = 1_000_000_000
-	placeholder = "##########"
+	firstStock   = 1_000_000_000
+	numberDigits = 20 // as in the ids of a table
 )
 
 var (
 	// Each run has its own keys, because the books must begin empty.
-	shopPrefix = fmt.Sprint("app/shop/", time.Now().UnixNano(), "/")
-	stockKey   = shopPrefix + "stock"
-	counterKey = shopPrefix + "last-number"
-	ordersKey  = shopPrefix + "orders/"
-	indexKey   = shopPrefix + "by-buyer/"
+	shopPrefix  = fmt.Sprint("app/shop/", time.Now().UnixNano(), "/")
+	stockKey    = shopPrefix + "stock"
+	counterKey  = shopPrefix + "last-number"
+	ordersTable = shopPrefix + "orders"
+	ordersKey   = ordersTable + "/"
+	indexKey    = shopPrefix + "by-buyer/"
 
 	buyers   atomic.Int64
 	attempts atomic.Int64
+	hasTable atomic.Bool
 )
 
 func createStock(client *clientv3.Client, _ *Latencies) {
@@ -40,7 +43,7 @@ func createStock(client *clientv3.Client, _ *Latencies) {
 
 func newBuyer() string { return fmt.Sprintf("%05d/", buyers.Add(1)) }
 
-func formatNumber(number int) string { return fmt.Sprintf("%0*d", len(placeholder), number) }
+func formatNumber(number int) string { return fmt.Sprintf("%0*d", numberDigits, number) }
 
 func parseNumber(text []byte) int {
 	number, err := strconv.Atoi(string(text))
@@ -79,7 +82,7 @@ func orderInLoop(client *clientv3.Client) func() {
 	}
 }
 
-// A Message is encoded by hand, with the field numbers of api/keel/kv.proto, so that this program
+// A Message is encoded by hand, with the field numbers of api/keel/, so that this program
 // needs no generated code.
 type Message []byte
 
@@ -99,32 +102,45 @@ func keyAndDelta(key string, delta int64) Message {
 	return Message{}.Bytes(1, []byte(key)).Number(2, delta)
 }
 
-// commitInKeel runs the operations as one transaction, over the connections and with the login of etcd's client.
-func commitInKeel(client *clientv3.Client, operations ...Message) error {
-	const successField = 2
-	var txn Message
-	for _, operation := range operations {
-		txn = txn.Bytes(successField, operation)
+// Field returns the last field with this number, as it is encoded, or nil.
+func (m Message) Field(wanted protowire.Number) (encoded []byte) {
+	for len(m) > 0 {
+		field, kind, tagBytes := protowire.ConsumeTag(m)
+		end := tagBytes + protowire.ConsumeFieldValue(field, kind, m[tagBytes:])
+		if field == wanted {
+			encoded = m[tagBytes:end]
+		}
+		m = m[end:]
 	}
-	request := &emptypb.Empty{}
-	request.ProtoReflect().SetUnknown([]byte(txn))
-	return client.ActiveConnection().Invoke(background, "/keel.api.KV/Txn", request, &emptypb.Empty{})
+	return encoded
 }
 
-// orderInOneCall uses counters and numbered keys. If the server does not have them, it uses the loop.
+// callKeel calls a method of Keel's own, over the connections and with the login of etcd's client.
+func callKeel(client *clientv3.Client, method string, message Message) (Message, error) {
+	request, reply := &emptypb.Empty{}, &emptypb.Empty{}
+	request.ProtoReflect().SetUnknown([]byte(message))
+	err := client.ActiveConnection().Invoke(background, "/keel.api."+method, request, reply)
+	return Message(reply.ProtoReflect().GetUnknown()), err
+}
+
+// orderInOneCall uses a counter and a table. If the server does not have them, it uses the loop.
 func orderInOneCall(client *clientv3.Client) func() {
-	const putField, addField, minField, placeholderField = 2, 1000, 3, 5
-	if status.Code(commitInKeel(client)) == codes.Unimplemented {
+	const successField, addField, insertField, minField = 2, 1000, 1001, 3
+	byBuyer := Message{}.Bytes(1, []byte("buyer"))
+	_, err := callKeel(client, "Tables/Create", Message{}.Bytes(1, []byte(ordersTable)).Bytes(2, byBuyer))
+	if status.Code(err) == codes.Unimplemented {
 		return orderInLoop(client)
 	}
-	buyer := newBuyer()
+	check(err)
+	hasTable.Store(true)
+	start, end := `{"buyer":"`+newBuyer()+`","text":"`, `"}`
 	return func() {
 		attempts.Add(1)
-		check(commitInKeel(client,
-			Message{}.Bytes(addField, keyAndDelta(stockKey, -1).Number(minField, 0)),
-			Message{}.Bytes(addField, keyAndDelta(counterKey, 1).Bytes(placeholderField, []byte(placeholder))),
-			Message{}.Bytes(putField, keyAndValue(ordersKey+placeholder, newOrder(buyer, placeholder))),
-			Message{}.Bytes(putField, keyAndValue(indexKey+buyer+placeholder, placeholder))))
+		text := base64.StdEncoding.EncodeToString([]byte(randomValue(valueBytes)))[:valueBytes-len(start)-len(end)]
+		take := Message{}.Bytes(addField, keyAndDelta(stockKey, -1).Number(minField, 0))
+		insert := Message{}.Bytes(insertField, keyAndValue(ordersTable, start+text+end))
+		_, err := callKeel(client, "KV/Txn", Message{}.Bytes(successField, take).Bytes(successField, insert))
+		check(err)
 	}
 }
 
@@ -135,19 +151,32 @@ func checkBooks(client *clientv3.Client, sold int) {
 			log.Fatalf("the books are wrong after %d orders: %s", sold, fmt.Sprintf(format, values...))
 		}
 	}
-	left, last := parseNumber(get(client, stockKey).Kvs[0].Value), parseNumber(get(client, counterKey).Kvs[0].Value)
+	left := parseNumber(get(client, stockKey).Kvs[0].Value)
 	require(sold+left == firstStock, "%d of %d items are left", left, firstStock)
-	require(last == sold, "the last order number is %d", last)
+	orders := get(client, ordersKey, clientv3.WithPrefix()).Kvs
+	require(len(orders) == sold, "there are %d orders", len(orders))
+	for position, order := range orders {
+		require(string(order.Key) == ordersKey+formatNumber(position+1), "the order %d is missing", position+1)
+	}
+	if hasTable.Load() {
+		const entriesField, problemsField = 3, 4
+		verified, err := callKeel(client, "Tables/Verify", Message{}.Bytes(1, []byte(ordersTable)))
+		check(err)
+		entries, _ := protowire.ConsumeVarint(verified.Field(entriesField))
+		problem, _ := protowire.ConsumeBytes(verified.Field(problemsField))
+		require(int(entries) == sold && problem == nil, "there are %d index entries. %s", entries, problem)
+		return
+	}
 
-	orders, index := get(client, ordersKey, clientv3.WithPrefix()).Kvs, map[string]string{}
+	last, index := parseNumber(get(client, counterKey).Kvs[0].Value), map[string]string{}
+	require(last == sold, "the last order number is %d", last)
 	for _, entry := range get(client, indexKey, clientv3.WithPrefix()).Kvs {
 		index[string(entry.Key)] = string(entry.Value)
 	}
-	require(len(orders) == sold && len(index) == sold, "there are %d orders and %d index entries", len(orders), len(index))
-	buyerAndNumberBytes := len(newBuyer()) + len(placeholder)
+	require(len(index) == sold, "there are %d index entries", len(index))
+	buyerAndNumberBytes := len(newBuyer()) + numberDigits
 	for position, order := range orders {
 		number := formatNumber(position + 1)
-		require(string(order.Key) == ordersKey+number, "the order %s is missing", number)
 		require(index[indexKey+string(order.Value[:buyerAndNumberBytes])] == number, "the order %s is not in its buyer's index", number)
 	}
 }

@@ -2,7 +2,6 @@
 
 #include <cstdlib>
 #include <iterator>
-#include <string_view>
 #include <utility>
 
 namespace keel::nodesim {
@@ -11,7 +10,6 @@ namespace {
 
 // The first product sells out.
 constexpr int64_t kFirstStock[] = {20, 1'000'000};
-constexpr char kOrderNumber[] = "######";
 constexpr uint64_t kLogins = 13;
 constexpr int64_t kDeadlineErrorMsMax = 1'000;
 
@@ -20,11 +18,6 @@ std::string OrdersOfProduct(size_t product) { return "shop/sold/" + std::to_stri
 std::string LoginKey(uint64_t login) { return "shop/login/" + std::to_string(login); }
 std::string LoginIndexKey(uint64_t login) { return "shop/by-user/" + std::to_string(login); }
 uint64_t LoginTtlMs(OpNumber op) { return 200 + op * 131 % 2'800; }
-
-std::string Padded(int64_t number) {
-  const std::string digits = std::to_string(number);
-  return std::string(std::string_view(kOrderNumber).size() - digits.size(), '0') + digits;
-}
 
 using ShopKeys = std::map<std::string, kv::KeyValue>;
 
@@ -41,13 +34,12 @@ int64_t CountBelow(const ShopKeys& keys, const std::string& prefix) {
 kv::TxnOp Orders::MakeOrder(OpNumber op) const {
   const size_t product = op % std::size(kFirstStock);
   const std::string stock = StockKey(product);
+  const std::string id = std::to_string(op);
   kv::TxnOp txn{
       .compares = {{.keys = {.begin = stock}, .target = kv::CompareTarget::kCount, .number = 1}},
-      .success = {kv::AddOp{.key = "shop/next", .delta = 1, .placeholder = kOrderNumber},
-                  kv::PutOp{.key = std::string("shop/order/") + kOrderNumber,
-                            .value = ValueOf(op, kOrderNumber)},
-                  kv::PutOp{.key = OrdersOfProduct(product) + kOrderNumber,
-                            .value = ValueOf(op, kOrderNumber)},
+      .success = {kv::AddOp{.key = "shop/orders", .delta = 1},
+                  kv::PutOp{.key = "shop/order/" + id, .value = ValueOf(op, "")},
+                  kv::PutOp{.key = OrdersOfProduct(product) + id, .value = ValueOf(op, "")},
                   kv::AddOp{.key = stock, .delta = -1, .min = 0}},
       .failure = {kv::AddOp{.key = stock, .delta = kFirstStock[product]}}};
   if (!options_.uses_ttls) return txn;
@@ -67,16 +59,10 @@ std::string Orders::WhyNotExpired() const {
   return "";
 }
 
-// Each revision adds at most one order, so it is enough to look at the newest one.
 std::string Orders::CheckSums(const Keys& keys) {
-  const int64_t orders = CounterIn(keys, "shop/next", 0);
-  if (CountBelow(keys, "shop/order/") != orders) return "the order numbers have a gap or a double";
-  const auto newest = keys.find("shop/order/" + Padded(orders));
-  if (orders > 0 && (newest == keys.end() || TextOfValue(newest->second.value) != Padded(orders))) {
-    return "the newest order does not have the newest number";
-  }
+  const int64_t orders = CounterIn(keys, "shop/orders", 0);
+  if (CountBelow(keys, "shop/order/") != orders) return "the counter does not match the orders";
   int64_t indexed = 0;
-  bool has_newest = orders == 0;
   for (size_t product = 0; product < std::size(kFirstStock); ++product) {
     const int64_t left = CounterIn(keys, StockKey(product), kFirstStock[product]);
     const int64_t sold = CountBelow(keys, OrdersOfProduct(product));
@@ -84,10 +70,15 @@ std::string Orders::CheckSums(const Keys& keys) {
       return std::to_string(sold) + " are sold and " + std::to_string(left) + " are left";
     }
     indexed += sold;
-    const auto entry = keys.find(OrdersOfProduct(product) + Padded(orders));
-    has_newest = has_newest || (entry != keys.end() && entry->second.value == newest->second.value);
   }
-  return indexed == orders && has_newest ? "" : "the index does not match the orders";
+  for (auto order = keys.lower_bound("shop/order/");
+       order != keys.end() && order->first.starts_with("shop/order/"); ++order) {
+    const OpNumber op = OpOfValue(order->second.value);
+    const auto entry = keys.find(OrdersOfProduct(op % std::size(kFirstStock)) + std::to_string(op));
+    if (entry == keys.end() || entry->second.value != order->second.value)
+      return order->first + " is not in the index";
+  }
+  return indexed == orders ? "" : "the index does not match the orders";
 }
 
 std::string Orders::CheckLogins(const Keys& keys) {

@@ -1,4 +1,4 @@
-// Makes the transactions of a shop, with counters, numbered keys and keys that expire, and checks
+// Makes the transactions of a shop, with counters and keys that expire, and checks
 // every revision of its keys. The clients of Sessions send them. One thread.
 #pragma once
 

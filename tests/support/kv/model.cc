@@ -98,21 +98,6 @@ counter_model::Sum SumIn(const Model::Keys& keys, const AddOp& add) {
   return counter_model::AddTo(keys.contains(add.key) ? keys.at(add.key).value : "0", add);
 }
 
-// Replaces the placeholders of a pruned transaction.
-void DrawNumbers(const Model::Keys& keys, TxnOp* txn, std::optional<Outcome>* refusal) {
-  std::vector<RequestOp>& ops = txn->success.empty() ? txn->failure : txn->success;
-  for (size_t i = 0; i < ops.size(); ++i) {
-    if (auto* nested = std::get_if<NestedTxn>(&ops[i])) DrawNumbers(keys, &nested->txn[0], refusal);
-    const auto* add = std::get_if<AddOp>(&ops[i]);
-    if (add == nullptr || add->placeholder.empty()) continue;
-    const counter_model::Sum sum = SumIn(keys, *add);
-    RefuseOnce(sum.error, add->key, refusal, sum.details);
-    for (size_t j = i + 1; j < ops.size(); ++j) {
-      counter_model::Substitute(add->placeholder, sum.value, &ops[j]);
-    }
-  }
-}
-
 // An operation that changes keys, and the branches (transaction, success) that lead to it.
 struct Change {
   std::vector<std::pair<const TxnOp*, bool>> branches;
@@ -148,13 +133,13 @@ bool Exclude(const Change& a, const Change& b) {
   return false;
 }
 
-bool ChangesAKeyTwice(const TxnOp& txn, bool may_repeat_adds) {
+bool ChangesAKeyTwice(const TxnOp& txn) {
   std::vector<Change> changes;
   ListChanges(txn, {}, &changes);
   for (size_t i = 0; i < changes.size(); ++i) {
     for (size_t j = 0; j < changes.size(); ++j) {
       if (i == j || changes[i].key == nullptr || Exclude(changes[i], changes[j])) continue;
-      if (may_repeat_adds && changes[i].is_add && changes[j].is_add) continue;
+      if (changes[i].is_add && changes[j].is_add) continue;
       const std::string& key = *changes[i].key;
       if (changes[j].key != nullptr && *changes[j].key == key) return true;
       if (changes[j].remove != nullptr && In(changes[j].remove->keys, key)) return true;
@@ -329,7 +314,7 @@ AddResult Model::Add(const AddOp& add, Draft* draft) {
   } else {
     earlier->kv.value = draft->keys[add.key].value = std::to_string(sum.value);
   }
-  return {sum.value, add.placeholder};
+  return {sum.value};
 }
 
 DeleteRangeResult Model::Expire(Draft* draft) {
@@ -364,15 +349,10 @@ DeleteRangeResult Model::Delete(const DeleteRangeOp& op, Draft* draft) {
 
 Outcome Model::RunTxn(TxnOp txn, Draft* draft) {
   if (const KvError bad = Malformed(txn); bad != KvError::kNone) return {.error = bad};
-  if (counter_model::MisusesPlaceholders(txn)) return {.error = KvError::kBadPlaceholder};
-  // With placeholders, only the keys that result count as duplicates.
-  const bool is_plain = counter_model::ListPlaceholders(txn).empty();
-  if (is_plain && ChangesAKeyTwice(txn, true)) return {.error = KvError::kDuplicateKey};
+  if (ChangesAKeyTwice(txn)) return {.error = KvError::kDuplicateKey};
   Prune(now(), &txn, &draft->refusal);
-  DrawNumbers(now(), &txn, &draft->refusal);
   if (draft->refusal.has_value()) return *draft->refusal;
-  const KvError bad =
-      ChangesAKeyTwice(txn, is_plain) ? KvError::kDuplicateKey : RefusesTxn(txn, now(), 0);
+  const KvError bad = RefusesTxn(txn, now(), 0);
   if (bad != KvError::kNone) return {.error = bad};
   const Outcome done{.answer = Run(txn, now(), draft)};
   return draft->refusal.value_or(done);

@@ -1,17 +1,9 @@
 #include "tests/support/kv/random_commands.h"
 
-#include <iterator>
 #include <string_view>
 #include <utility>
 
 namespace keel::kv {
-
-namespace {
-
-// The last one overlaps the two before it, if these follow each other.
-constexpr const char* kRandomPlaceholders[] = {"#", "&&&&", "@@", "%%%%%%%%%%%%%%%%%%%%", "@%"};
-
-}  // namespace
 
 std::string RandomCommands::Key() {
   if (prng_.OneIn(200)) return {};
@@ -52,34 +44,17 @@ Revision RandomCommands::NextRevision(const Hints& hints) {
   return Revision(prng_.Between(low, hints.revision.value() + 1));
 }
 
-void RandomCommands::Number(std::string* text) {
-  while (!placeholders_.empty() && prng_.OneIn(2)) {
-    *text += placeholders_[prng_.Below(placeholders_.size())];
-  }
-  if (prng_.OneIn(100)) *text += kRandomPlaceholders[prng_.Below(std::size(kRandomPlaceholders))];
-}
-
 AddOp RandomCommands::Add() {
   AddOp add{.key = prng_.OneIn(3) ? Key() : "n" + std::to_string(prng_.Below(6)),
             .delta = static_cast<int64_t>(prng_.Below(8)) - 2};
   if (prng_.OneIn(30)) add.delta = prng_.OneIn(2) ? INT64_MAX : INT64_MIN;
   if (prng_.OneIn(4)) add.min = 0;
   if (prng_.OneIn(8)) add.max = static_cast<int64_t>(prng_.Below(10));
-  if (prng_.OneIn(3)) {
-    Number(&add.key);
-    return add;
-  }
-  add.placeholder = kRandomPlaceholders[next_placeholder_++ % std::size(kRandomPlaceholders)];
-  if (prng_.OneIn(50)) add.placeholder += prng_.OneIn(2) ? "7" : "?????????????";
-  if (prng_.OneIn(20)) Number(&add.key);
-  placeholders_.push_back(add.placeholder);
   return add;
 }
 
 PutOp RandomCommands::Put(const Hints& hints) {
   PutOp put{.key = Key(), .value = Value(), .lease = {}, .prev_kv = prng_.OneIn(4)};
-  Number(&put.key);
-  Number(&put.value);
   if (prng_.OneIn(4)) put.lease = AnyLease();
   if (prng_.OneIn(12)) {
     put.ignore_value = true;
@@ -103,8 +78,6 @@ PutOp RandomCommands::Put(const Hints& hints) {
 
 DeleteRangeOp RandomCommands::Delete() {
   DeleteRangeOp remove{.keys = NextKeys(), .prev_kv = prng_.OneIn(3)};
-  Number(&remove.keys.begin);
-  Number(&remove.keys.end);
   // Half of the deletes affect a single key, so that the store does not stay empty.
   if (prng_.OneIn(2)) remove.keys.end.clear();
   return remove;
@@ -112,7 +85,6 @@ DeleteRangeOp RandomCommands::Delete() {
 
 RangeRequest RandomCommands::NextRange(const Hints& hints) {
   RangeRequest range{.keys = NextKeys()};
-  Number(&range.keys.begin);
   if (prng_.OneIn(2)) range.revision = NextRevision(hints);
   if (prng_.OneIn(3)) range.limit = prng_.Below(6);
   range.sort_order = static_cast<SortOrder>(prng_.Below(3));
@@ -137,7 +109,6 @@ Compare RandomCommands::NextCompare(const Hints& hints) {
     compare.keys = {.begin = "n" + std::to_string(prng_.Below(6))};
     compare.number = prng_.Below(8) - 2;
   }
-  if (prng_.OneIn(10)) Number(prng_.OneIn(2) ? &compare.value : &compare.keys.begin);
   return compare;
 }
 
@@ -145,7 +116,6 @@ TxnOp RandomCommands::Txn(const Hints& hints, int depth, Ops ops) {
   TxnOp txn;
   for (uint64_t i = prng_.Below(3); i > 0; --i) txn.compares.push_back(NextCompare(hints));
   for (auto* branch : {&txn.success, &txn.failure}) {
-    const size_t outer_placeholders = placeholders_.size();
     while (ops == Ops::kAll && prng_.OneIn(4)) branch->emplace_back(Add());
     for (uint64_t i = prng_.Below(4); i > 0; --i) {
       if (ops == Ops::kAll && prng_.OneIn(12)) branch->emplace_back(Add());
@@ -163,7 +133,6 @@ TxnOp RandomCommands::Txn(const Hints& hints, int depth, Ops ops) {
       }
     }
     if (prng_.OneIn(300)) branch->emplace_back();
-    placeholders_.resize(outer_placeholders);
   }
   return txn;
 }

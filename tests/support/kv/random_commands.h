@@ -37,16 +37,12 @@ class RandomCommands {
   [[nodiscard]] LeaseId AnyLease() { return LeaseId(1 + prng_.Below(6)); }
   [[nodiscard]] PutOp Put(const Hints& hints);
   [[nodiscard]] AddOp Add();
-  // Sometimes appends placeholders, which are nearly always valid at this place.
-  void Number(std::string* text);
   [[nodiscard]] DeleteRangeOp Delete();
   [[nodiscard]] Compare NextCompare(const Hints& hints);
   enum class Ops : uint8_t { kAll, kReads };
   [[nodiscard]] TxnOp Txn(const Hints& hints, int depth, Ops ops = Ops::kAll);
 
   Prng prng_;
-  std::vector<std::string> placeholders_;  // those that the next operation may use
-  size_t next_placeholder_ = 0;
 };
 
 }  // namespace keel::kv

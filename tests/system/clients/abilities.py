@@ -337,9 +337,9 @@ def counters_stay_within_their_bounds(client, at, _):
 
 
 @scenario(KEEL_ONLY)
-def keys_are_numbered_in_one_call(client, at, _):
-    reply = client.txn(then=[step("add", at + "n", delta=42, numbered=True), step("put", at + "orders/{n}", "order {n}")])
-    assert (values_of(reply)[0], client.read(f"{at}orders/{42:020}")) == (42, f"order {42:020}")
+def a_transaction_adds_and_puts_in_one_call(client, at, _):
+    reply = client.txn(then=[step("add", at + "n", delta=42), step("put", at + "order", "tea")])
+    assert (values_of(reply)[0], client.read(at + "order")) == (42, "tea")
     client.put(key=at + "once", value="first", create_only=True)
     with fails("already_exists"):
         client.put(key=at + "once", value="second", create_only=True)

@@ -116,7 +116,7 @@ class Workload:
 
     def order(self, client, process, _):
         value = f"{process} {next(self.numbers['order'])}"
-        reply = client.txn(then=[step("add", "last-order", delta=1, numbered=True), step("put", "orders/{n}", value)])
+        reply = client.txn(then=[step("add", "last-order", delta=1), step("put", f"orders/{value}", value)])
         number = reply["results"][0]["value"]
         assert self.orders.setdefault(number, value) == value, f"the order with the number {number}"
 
@@ -177,7 +177,8 @@ class Workload:
                 reply["value"] = {"from": self.first, "to": last, "events": events}
             assert self.leases[name].is_alive(), f"the lease of {name} is alive"
         reader = self.clients[self.complete[0].name]
-        stored = {int(kv["key"].partition("/")[2]): kv["value"] for kv in reader.list(prefix="orders/")["kvs"]}
+        in_order = sorted(reader.list(prefix="orders/")["kvs"], key=lambda kv: kv["mod_revision"])
+        stored = {number: kv["value"] for number, kv in enumerate(in_order, 1)}
         assert sorted(stored.items() ^ self.orders.items()) == [], "orders that are stored and not acknowledged, or the reverse"
         for kv in reader.list(prefix="lists/")["kvs"]:
             with self.histories["append"].record("last", "txn", [[":r", kv["key"], None]]) as reply:

@@ -134,10 +134,10 @@ class Fuzzer:
                 if name == "request_insert" and self.random.random() < 0.7:
                     operation.ClearField("id")
             return request
-        # Few random requests have valid placeholders and TTLs.
+        # Few random requests have valid counters and TTLs.
         key, value = (self.random.choice(TEXTS).encode() for _ in range(2))
-        request.success.add(request_add={"key": b"next", "delta": self.random.choice((1, 1, -1, 99)), "placeholder": b"@@@@"})
-        request.success.add(request_put={"key": key + b"@@@@", "value": value + b"@@@@", "ttl_ms": self.random.choice((1, 500, 10**7)),
+        request.success.add(request_add={"key": b"next", "delta": self.random.choice((1, 1, -1, 99))})
+        request.success.add(request_put={"key": key + b"%d" % self.random.randrange(10_000), "value": value, "ttl_ms": self.random.choice((1, 500, 10**7)),
                                          "create_only": len(key) % 2 == 0})
         if self.random.random() < 0.5:
             self.fill(request.success.add(), 1)

@@ -56,16 +56,12 @@ def txn(*operations, **fields):
 
 
 # etcd's messages keep Keel's fields as unknown ones. Field 1000 has the tag c0 3e as a number.
-def add(key, placeholder=b""):
-    return rpc.RequestOp.FromString(long_field(1000, field(1, key) + field(5, placeholder)))
+def add(key):
+    return rpc.RequestOp.FromString(long_field(1000, field(1, key)))
 
 
 def put_for_a_moment(key):
     return rpc.PutRequest.FromString(field(1, key) + b"\xc0\x3e\x01")
-
-
-def with_placeholders(placeholders, *puts):
-    return txn(*(add(b"data/n%d" % number, each) for number, each in enumerate(placeholders)), *puts)
 
 
 def nest(operations, width=26):
@@ -118,7 +114,6 @@ MANY, GONE, LARGE = prefix(b"many"), prefix(b"gone"), prefix(b"large")
 GET_LARGE = rpc.RangeRequest(key=b"data/large/0")
 PUT = rpc.PutRequest(key=b"data/written")
 BY_VALUE = rpc.RangeRequest(**MANY, sort_target=rpc.RangeRequest.VALUE, sort_order=rpc.RangeRequest.DESCEND)
-NEAR_MISSES = [b"x" * 30 + bytes([letter]) + b"x" for letter in b"ABCDEFGH"]
 PUTS_OF_LONG_KEYS = [rpc.PutRequest(key=LONG_KEY + b"%d" % number) for number in range(88)]
 COUNT_MANY = rpc.Compare(**MANY, target=1001, result=rpc.Compare.NOT_EQUAL).SerializeToString() + b"\xc8\x3e\xff\xff\x7f"
 LEASE_ID = b"\x08\x01"
@@ -212,8 +207,7 @@ TABLE = {
     "/keel.api.KV/Txn": [Attack("many counters", nest([add(b"data/c%d" % number) for number in range(8_000)]), 1),
                          Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
                          Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result=TOO_MUCH),
-                         Attack("placeholders that almost match", with_placeholders(NEAR_MISSES, *PUTS_OF_LONG_KEYS), 1, leaves_long_key=True),
-                         Attack("a placeholder at every byte", with_placeholders([b"x"], rpc.PutRequest(key=b"data/all", value=LONG)), 3),
+                         Attack("a counter and many long keys", txn(add(b"data/n"), *PUTS_OF_LONG_KEYS), 1, leaves_long_key=True),
                          *TABLE_TXNS],
     "/keel.api.Releases/Describe": [Attack("a config of many keys", field(1, MANY["key"]), 5),
                                     Attack("many reports", field(1, b"data/config/"), 5),

@@ -80,7 +80,7 @@ void PrintKeyCommands() {
                                .min_create = Revision(7),
                                .max_create = Revision(8),
                                .bytes_max = 9};
-  const kv::AddOp add{.key = "k", .delta = -1, .min = 2, .max = 3, .placeholder = "#"};
+  const kv::AddOp add{.key = "k", .delta = -1, .min = 2, .max = 3};
   const kv::Compare compare{.keys = {"a", "b"},
                             .result = kv::CompareResult::kLess,
                             .target = kv::CompareTarget::kCount,
@@ -165,8 +165,7 @@ void PrintOutcomes() {
   const kv::TxnResult txn{
       .succeeded = true,
       .results = {kv::RangeResult{.kvs = {SampleKey()}, .count = 2, .more = true},
-                  kv::AddResult{.value = -1, .placeholder = "#"},
-                  kv::NestedTxnResult{{kv::TxnResult()}}}};
+                  kv::AddResult{.value = -1}, kv::NestedTxnResult{{kv::TxnResult()}}}};
   const std::vector<kv::OutcomeValue> answers = {
       kv::PutResult{.previous = SampleKey()},
       kv::DeleteRangeResult{.deleted = 2, .previous = {SampleKey()}}, txn,

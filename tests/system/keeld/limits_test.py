@@ -87,11 +87,8 @@ def writes_of(key):
         return base64.b64encode(data).decode()
     plain, name = {"key": encode(key)}, {"name": encode(key[:-len("/1")]), "lease": 1}
     row = {"table": "t", "id": encode(key[len("t/"):]), "value": "{}"}
-    numbered = [{"request_add": {"key": encode(b"n"), "delta": 1, "placeholder": encode(b"###")}},
-                {"request_put": {"key": encode(key[:-3] + b"###")}}]
     return [("election/proclaim", {"leader": {"key": encode(key.upper()), "lease": 1}}),
             ("keel/txn", {"success": [{"request_add": {**plain, "delta": 1}}]}),
-            ("keel/txn", {"success": numbered}),
             ("kv/put", plain),
             ("keel/txn", {"success": [{"request_insert": row}]}),
             ("keel/txn", {"success": [{"request_update": {"table": "t", "id": row["id"]}}]}),

@@ -96,9 +96,9 @@ def check_counters(keel):
     assert "not supported" in keelctl(keel, "add n 1 -w table", code=4)
     assert "127.0.0.1:1" in keelctl(keel, "add n 1", at="127.0.0.1:1", code=2)
     assert json.loads(keelctl(keel, "add n 2 -w json"))["value"] == 2
-    order = "\nadd n -1 --min 0\nadd last 1 --placeholder ###\nput orders/### is-### --ttl 1h\n\n\n"
+    order = "\nadd n -1 --min 0\nadd last 1\nput order tea --ttl 1h\n\n\n"
     assert keelctl(keel, "txn", stdin=order).split() == ["SUCCESS", "1", "1", "OK"]
-    assert (read(keel, "orders/001")[0], read(keel, "orders/001")[1] > 0) == ("is-001", True)
+    assert (read(keel, "order")[0], read(keel, "order")[1] > 0) == ("tea", True)
 
     add = {"request_add": {"key": encode("n"), "delta": -1, "min": 0}}
     assert post(keel, "keel/txn", {"success": [add]})["responses"] == [{"response_add": {}}]
@@ -195,7 +195,7 @@ def test_commands_set_show_and_keep_counters_and_deadlines(keel):
     check_rewrites(keel)
     assert [member.metric("keel_expiring_keys"), member.metric("keel_keys_expired_total")] == [5, 1]
     line = wait_for("the order is audited", lambda: [each for each in audit.read_text().splitlines() if "orders/" in each and "/keel.api.KV/Txn" in each])[0]
-    assert {each["key"] for each in json.loads(line)["keys"]} == {"n", "last", "orders/001"}
+    assert {each["key"] for each in json.loads(line)["keys"]} == {"n", "last", "order"}
 
 
 @pytest.mark.cluster(nodes=1)

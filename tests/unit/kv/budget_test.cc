@@ -102,9 +102,6 @@ TEST_F(BudgetTest, CountersAndTheirConditionsCountToo) {
   TxnOp adds;
   for (int i = 0; i < 300; ++i) adds.success.emplace_back(AddOp{.key = "n" + std::to_string(i)});
   ExpectRefused(adds);
-  TxnOp numbered = Repeat(RangeRequest{.keys = {.begin = "k#"}}, 30);
-  numbered.success.front() = AddOp{.key = "n", .delta = 1, .placeholder = "#"};
-  ExpectRefused(numbered);
   // The size of a value shows that it is no number.
   EXPECT_EQ(Apply(Repeat(AddOp{.key = "k1"}, 1), 500).error, KvError::kNotANumber);
 }

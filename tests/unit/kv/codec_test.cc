@@ -82,7 +82,7 @@ TEST(Outcome, DecodesItsEncoding) {
   nested.txn.push_back(inner);
   TxnResult txn;
   txn.results.emplace_back(std::move(nested));
-  txn.results.emplace_back(AddResult{.value = -5, .placeholder = "##"});
+  txn.results.emplace_back(AddResult{.value = -5});
   txn.results.emplace_back(RangeResult{.kvs = {KeyValue{.key = "a", .value = "b"}}, .count = 3});
   Outcome outcome;
   outcome.revision = Revision(9);

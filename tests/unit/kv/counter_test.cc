@@ -1,4 +1,4 @@
-// Tests of counters and numbered keys in the store. The model test covers their combinations.
+// Tests of counters in the store. The model test covers their combinations.
 #include "kv/command/counter.h"
 
 #include <gtest/gtest.h>
@@ -27,9 +27,7 @@ class CounterTest : public testing::Test {
     EXPECT_TRUE(outcome.error == KvError::kNone || outcome.revision == before);
     return outcome;
   }
-  static AddOp Draw(const std::string& placeholder, int64_t delta = 1) {
-    return {.key = "next", .delta = delta, .placeholder = placeholder};
-  }
+  static AddOp Draw(int64_t delta = 1) { return {.key = "next", .delta = delta}; }
   static NestedTxn Nest(TxnOp txn) { return {{std::move(txn)}}; }
   KeyValue Stored(const std::string& key) {
     return world_.store().view()->Get(key, world_.store().state().revision)->value();
@@ -51,15 +49,15 @@ TEST_F(CounterTest, AMissingKeyCountsAsZeroAndBothBoundsAreIncluded) {
   EXPECT_EQ(world_.Get("order"), "(none)");
 }
 
-TEST_F(CounterTest, ANumberedPutThatOnlyCreatesReplacesNothing) {
-  const std::vector<RequestOp> append{AddOp{.key = "n", .delta = 1, .placeholder = "##"},
-                                      PutOp{.key = "row/##", .value = "new", .create_only = true}};
-  world_.Put("row/02", "old");
+TEST_F(CounterTest, APutThatOnlyCreatesReplacesNothingAndTakesTheAddBack) {
+  const std::vector<RequestOp> append{AddOp{.key = "n", .delta = 1},
+                                      PutOp{.key = "row", .value = "new", .create_only = true}};
   EXPECT_EQ(Send(append).error, KvError::kNone);
+  world_.Put("row", "old");
   const Outcome refused = Send(append);
   EXPECT_EQ(refused.error, KvError::kKeyExists);
-  EXPECT_EQ(std::get<RefusedKey>(refused.answer).key, "row/02");
-  EXPECT_EQ(world_.Get("row/02"), "old");
+  EXPECT_EQ(std::get<RefusedKey>(refused.answer).key, "row");
+  EXPECT_EQ(world_.Get("row"), "old");
   EXPECT_EQ(world_.Get("n"), "1");
 }
 
@@ -100,75 +98,32 @@ TEST_F(CounterTest, KeepsTheLeaseOrTheDeadline) {
 
 TEST_F(CounterTest, ConditionsSeeTheOldNumberAndRangesTheNewOne) {
   const Compare is_zero{.keys = {.begin = "next"}, .target = CompareTarget::kNumber};
-  const Outcome outcome = Send({Draw(""), RangeRequest{.keys = {.begin = "next"}},
+  const Outcome outcome = Send({Draw(), RangeRequest{.keys = {.begin = "next"}},
                                 Nest({.compares = {is_zero}, .success = {PutOp{.key = "old"}}})});
   const auto& results = std::get<TxnResult>(outcome.answer).results;
   EXPECT_EQ(std::get<RangeResult>(results.at(1)).kvs.at(0).value, "1");
   EXPECT_EQ(world_.Get("old"), "");
 }
 
-TEST_F(CounterTest, ANumberIsPaddedAndReplacesEveryOccurrence) {
-  const std::string wide(kPlaceholderBytesMax, '@');
-  Send({Draw("####", 42), AddOp{.key = "other", .delta = INT64_MAX, .placeholder = wide},
-        Nest({.success = {PutOp{.key = "order/####", .value = "####-#####-" + wide}}}),
-        AddOp{.key = "lines/####", .delta = 3}});
-  EXPECT_EQ(world_.Get("order/0042"), "0042-0042#-00000000000009223372036854775807");
-  EXPECT_EQ(world_.Get("lines/0042"), "3");
-  EXPECT_EQ(Send({Draw("##", 58)}).error, KvError::kNumberDoesNotFit);
-  EXPECT_EQ(Send({Draw("##", -43)}).error, KvError::kNumberDoesNotFit);
-  EXPECT_EQ(Send({Draw("##", 57)}).error, KvError::kNone);
-}
-
-TEST_F(CounterTest, APlaceholderIsValidOnlyFromItsAddToTheEndOfItsList) {
-  const PutOp use{.key = "order/##"};
-  const Compare compare{.keys = {.begin = "##"}};
-  const auto other = [](const std::string& placeholder) {
-    return AddOp{.key = "other" + std::to_string(placeholder[0]), .placeholder = placeholder};
-  };
-  Ops many;
-  for (const char letter : std::string("ABCDEFGH")) many.emplace_back(other({letter}));
-  EXPECT_EQ(Send(many).error, KvError::kNone);
-  many.emplace_back(other("I"));
-  const std::vector<Ops> invalid = {many,
-                                    {use, Draw("##")},
-                                    {Nest({.success = {Draw("##")}}), use},
-                                    {Nest({.success = {Draw("##")}, .failure = {use}})},
-                                    {Draw("##"), Nest({.compares = {compare}})},
-                                    {Draw("##"), AddOp{.key = "##", .placeholder = "@"}},
-                                    {Draw("##"), other("##")},
-                                    {Draw("##"), other("<##>")},
-                                    {Draw("ex")},
-                                    {Draw("#1")},
-                                    {Draw(std::string(kPlaceholderBytesMax + 1, '#'))}};
-  for (size_t i = 0; i < invalid.size(); ++i) {
-    EXPECT_EQ(Send(invalid[i]).error, KvError::kBadPlaceholder) << i;
-  }
-}
-
-TEST_F(CounterTest, DuplicatesAreFoundAmongTheResultingKeys) {
-  const PutOp numbered{.key = "k#"};
-  const std::vector<Ops> duplicates = {
-      {Draw("#"), Draw("")},
-      {Draw("#"), Draw("@")},
-      {Draw("#"), PutOp{.key = "next"}},
-      {DeleteRangeOp{{"next"}}, Draw("#")},
-      {PutOp{.key = "k1"}, Draw("#"), numbered},
-      {Draw("#"), numbered, Nest({.success = {DeleteRangeOp{{"k0", "k2"}}}})}};
+TEST_F(CounterTest, ATransactionCannotAlsoPutOrDeleteACounter) {
+  const std::vector<Ops> duplicates = {{Draw(), PutOp{.key = "next"}},
+                                       {DeleteRangeOp{{"next"}}, Draw()},
+                                       {Draw(), Nest({.success = {DeleteRangeOp{{"n", "o"}}}})}};
   for (size_t i = 0; i < duplicates.size(); ++i) {
     EXPECT_EQ(Send(duplicates[i]).error, KvError::kDuplicateKey) << i;
   }
-  EXPECT_EQ(Send({Draw("#"), numbered, DeleteRangeOp{{"k", "k1"}}}).error, KvError::kNone);
+  EXPECT_EQ(Send({Draw(), DeleteRangeOp{{"n", "next"}}}).error, KvError::kNone);
 }
 
 TEST_F(CounterTest, RepeatedAddsMakeOneVersionAndEachHasItsBounds) {
   const AddOp take{.key = "next", .delta = -2, .min = 0};
-  EXPECT_EQ(Send({Draw("", 3), take, take, Draw("", 9)}).error, KvError::kOutOfBounds);
-  EXPECT_EQ(Send({Draw("", 5), take, Nest({.success = {take}})}).error, KvError::kNone);
+  EXPECT_EQ(Send({Draw(3), take, take, Draw(9)}).error, KvError::kOutOfBounds);
+  EXPECT_EQ(Send({Draw(5), take, Nest({.success = {take}})}).error, KvError::kNone);
   EXPECT_EQ(std::pair(Stored("next").value, Stored("next").version),
             std::pair(std::string("1"), 1ul));
 }
 
-TEST_F(CounterTest, PermissionsAreCheckedOnTheResultingKeys) {
+TEST_F(CounterTest, AnAddNeedsThePermissionToReadAndToWrite) {
   const auto grant = [](PermissionKind kind, const KeyRange& keys) {
     return AuthOp{
         .action = AuthAction::kRoleGrantPermission, .role = "r", .permission = {kind, keys}};
@@ -179,8 +134,6 @@ TEST_F(CounterTest, PermissionsAreCheckedOnTheResultingKeys) {
                            {.action = AuthAction::kUserAdd, .user = "ann"},
                            {.action = AuthAction::kRoleAdd, .role = "r"},
                            grant(PermissionKind::kReadWrite, {"next"}),
-                           grant(PermissionKind::kReadWrite, {"k#"}),
-                           grant(PermissionKind::kReadWrite, {"k1"}),
                            grant(PermissionKind::kRead, {"readable"}),
                            grant(PermissionKind::kWrite, {"writable"}),
                            {.action = AuthAction::kUserGrantRole, .user = "ann", .role = "r"},
@@ -190,26 +143,20 @@ TEST_F(CounterTest, PermissionsAreCheckedOnTheResultingKeys) {
   const Origin ann{.user = "ann", .auth_revision = world_.store().auth().revision()};
   for (const char* key : {"readable", "writable"}) {
     // The bounds are broken too, but that must tell the user nothing.
-    const AddOp add{.key = key, .min = 1, .placeholder = "#"};
+    const AddOp add{.key = key, .min = 1};
     EXPECT_EQ(Send({add}, ann).error, KvError::kPermissionDenied) << key;
   }
-  for (const RequestOp& op :
-       Ops{PutOp{.key = "k#"}, AddOp{.key = "k#"}, RangeRequest{.keys = {"k#"}},
-           DeleteRangeOp{{"k#"}}, Nest({.success = {PutOp{.key = "k#"}}})}) {
-    EXPECT_EQ(Send({Draw("#", 2), op}, ann).error, KvError::kPermissionDenied);
-    EXPECT_EQ(Send({Draw("#", 1), op}, ann).error, KvError::kNone);
-    world_.Apply(DeleteRangeOp{PrefixRange("")}, Origin::OfCluster());
-  }
+  EXPECT_EQ(Send({Draw()}, ann).error, KvError::kNone);
 }
 
 TEST_F(CounterTest, AFullStoreRefusesAnAdd) {
   world_.Apply(AlarmOp{.raise = true, .kind = AlarmKind::kNoSpace});
-  EXPECT_EQ(Send({Draw("")}).error, KvError::kNoSpace);
+  EXPECT_EQ(Send({Draw()}).error, KvError::kNoSpace);
 }
 
 TEST_F(CounterTest, ARetryGetsItsFirstNumberOrRefusalEvenAfterARestart) {
   world_.Apply(SessionOpenOp{SessionId(1)});
-  const TxnOp txn{.success = {AddOp{.key = "n", .delta = 1, .max = 1, .placeholder = "#"}}};
+  const TxnOp txn{.success = {AddOp{.key = "n", .delta = 1, .max = 1}}};
   const Outcome added = world_.Apply(txn, {.session = SessionId(1), .sequence = 1});
   const Outcome refused = world_.Apply(txn, {.session = SessionId(1), .sequence = 2});
   EXPECT_EQ(refused.error, KvError::kOutOfBounds);
@@ -218,17 +165,6 @@ TEST_F(CounterTest, ARetryGetsItsFirstNumberOrRefusalEvenAfterARestart) {
   EXPECT_EQ(world_.Apply(txn, {.session = SessionId(1), .sequence = 1}), added);
   EXPECT_EQ(world_.Apply(txn, {.session = SessionId(1), .sequence = 2}), refused);
   EXPECT_EQ(world_.Get("n"), "0");
-}
-
-TEST(Placeholders, CoverAllKeysThatANumberCanGive) {
-  Placeholders placeholders;
-  placeholders.Add("#");
-  placeholders.Add("@@");
-  EXPECT_EQ(placeholders.Cover({"plain"}), (KeyRange{"plain"}));
-  EXPECT_EQ(placeholders.Cover({"a/@@/#"}), PrefixRange("a/"));
-  EXPECT_EQ(placeholders.Cover({"#"}), PrefixRange(""));
-  EXPECT_EQ(placeholders.Cover({"a#", "c"}), (KeyRange{"a", "c"}));
-  EXPECT_EQ(placeholders.Cover({"a", "c#"}), (KeyRange{"a", "d"}));
 }
 
 TEST(KeySetOverlap, NeedsOneCommonKey) {

@@ -163,14 +163,14 @@ TEST_P(FailingEngineTest, AFailedReadNeitherResetsACounterNorSparesADueKey) {
   const TxnOp order{
       .compares = {{.keys = {.begin = "stock"}, .target = CompareTarget::kNumber, .number = 5},
                    {.keys = PrefixRange(""), .target = CompareTarget::kCount, .number = 2}},
-      .success = {AddOp{.key = "stock", .delta = -1},
-                  AddOp{.key = "next", .delta = 1, .placeholder = "##"},
-                  PutOp{.key = "a/##", .value = "v", .ttl_ms = 1},
-                  PutOp{.key = "b/##", .value = "v", .ttl_ms = 1}}};
+      .success = {AddOp{.key = "stock", .delta = -1}, AddOp{.key = "next", .delta = 1},
+                  PutOp{.key = "a/order", .value = "v", .ttl_ms = 1},
+                  PutOp{.key = "b/order", .value = "v", .ttl_ms = 1}}};
   EXPECT_EQ(SweepCommand({.operation = order}), KvError::kNone);
-  EXPECT_EQ(world_.Get("b/42"), "v");
+  EXPECT_EQ(world_.Get("next"), "42");
+  EXPECT_EQ(world_.Get("b/order"), "v");
   EXPECT_EQ(SweepCommand({.operation = ExpireKeysOp()}), KvError::kNone);
-  EXPECT_EQ(world_.Get("b/42"), "(none)");
+  EXPECT_EQ(world_.Get("b/order"), "(none)");
 }
 
 TEST_P(FailingEngineTest, AFailedReadOfALeasesKeysGrantsNoPermission) {

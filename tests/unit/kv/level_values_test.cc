@@ -46,21 +46,19 @@ TEST_F(ValuesTest, FilesStayOpenUpToTheLimit) {
   }
 }
 
-TEST_F(ValuesTest, ALargeValueKeepsItsNumberAndItsDeadlineWhenItMoves) {
+TEST_F(ValuesTest, ALargeValueKeepsItsDeadlineWhenItMoves) {
   const std::string text(kValueBytes, 'v');
-  Apply(TxnOp{.success = {AddOp{.key = "next", .delta = 7, .placeholder = "###"},
-                          PutOp{.key = "numbered", .value = text + "###", .ttl_ms = 5},
-                          PutOp{.key = "plain/###", .value = text, .ttl_ms = 5}}});
+  Apply(TxnOp{.success = {PutOp{.key = "expiring", .value = text, .ttl_ms = 5}}});
   LoadAndDeleteHalf();
   Collect(ValueCollector::Effort::kThorough);
   Open();
-  const KeyValue numbered = store_->view()->Get("numbered", store_->state().revision)->value();
-  EXPECT_EQ(numbered.value, text + "007");
-  EXPECT_EQ(numbered.expires_at_ms, memory_.now_ms + 5);
+  const KeyValue expiring = store_->view()->Get("expiring", store_->state().revision)->value();
+  EXPECT_EQ(expiring.value, text);
+  EXPECT_EQ(expiring.expires_at_ms, memory_.now_ms + 5);
   ExpectSameKeys();
   memory_.now_ms += 5;
   Apply(ExpireKeysOp());
-  EXPECT_EQ(memory_.Get("plain/007"), "(none)");
+  EXPECT_EQ(memory_.Get("expiring"), "(none)");
   ExpectSameKeys();
 }
 

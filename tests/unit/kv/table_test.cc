@@ -387,9 +387,10 @@ TEST_F(TableTest, NoTaskIsAcceptedThatAClaimWouldBreak) {
       "ok");
 }
 
-TEST_F(TableTest, APlaceholderCannotEndUpInARow) {
-  EXPECT_THAT(Run({AddOp{.key = "n", .delta = 1, .placeholder = "##"}, Insert(R"({"no":"##"})")}),
-              Has("invalid placeholder"));
+TEST_F(TableTest, ACounterAndAnInsertShareATransaction) {
+  const AddOp take{.key = "stock", .delta = -1, .min = -1};
+  EXPECT_EQ(Run({take, Insert("{}")}), "ok");
+  EXPECT_THAT(Run({Insert("{}"), take}), Has("outside its bounds"));
 }
 
 TEST_F(TableTest, LargeRowsCountInTheBudgetsOfMergesAndExpiries) {

@@ -70,9 +70,6 @@ struct AddRequest {
   // error for which IsOutOfBounds() is true.
   std::optional<int64_t> min;
   std::optional<int64_t> max;
-  // The new value replaces this text in the keys and values of the later steps of a Txn, padded
-  // with zeros to the same length. Take it from NewPlaceholder().
-  std::string placeholder;
 };
 struct AddResult {
   Header header;
@@ -81,10 +78,7 @@ struct AddResult {
 
 // Every 64-bit number fits into this many digits.
 inline constexpr size_t kNumberDigits = 20;
-// Returns kNumberDigits random letters, which no text from your users can contain. Use each
-// placeholder for one transaction only.
-[[nodiscard]] std::string NewPlaceholder();
-// Returns the text that takes the place of such a placeholder: "00000000000000000042".
+// Pads a number with zeros, so that keys sort by it: "00000000000000000042".
 [[nodiscard]] std::string PadNumber(uint64_t number);
 
 // Gives a key a new deadline, and keeps its value.

@@ -6,13 +6,10 @@
 //        .Then(PutRequest{.key = "stock", .value = "41"}, PutRequest{.key = "order/7", ...})
 //        .Else(GetRequest{.range = KeyRange::One("stock")});
 //
-// Counters need no condition, and later steps can use their new values
-// (docs/reference/counters.md):
+// Counters need no condition (docs/reference/counters.md):
 //
-//   const std::string number = NewPlaceholder();
 //   Txn().Then(AddRequest{.key = "stock", .delta = -1, .min = 0},
-//              AddRequest{.key = "last-order", .placeholder = number},
-//              PutRequest{.key = "order/" + number, .value = "a teapot"});
+//              PutRequest{.key = "cart/ann", .value = "a teapot"});
 //
 // A Txn is a plain value; nothing runs until Kv::Commit(). A Txn can be an operation of another
 // Txn.

@@ -17,27 +17,14 @@ struct User {
 };
 KEEL_JSON(User, name, age, tags)
 
-PutRequest NumberedPutOf(const Json& step, const std::string& number) {
-  PutRequest put = PutOf(step);
-  for (std::string* const text : {&put.key, &put.value}) {
-    const size_t at = text->find("{n}");
-    if (at != std::string::npos && !number.empty()) text->replace(at, 3, number);
-  }
-  return put;
-}
-
 std::vector<Txn::Step> StepsOf(const Json& steps) {
   std::vector<Txn::Step> all;
-  std::string number;
   for (const Json& step : steps) {
     const auto op = step.at("op").get<std::string>();
     if (op == "get") all.emplace_back(GetRequest{.range = RangeOf(step)});
-    if (op == "put") all.emplace_back(NumberedPutOf(step, number));
+    if (op == "put") all.emplace_back(PutOf(step));
     if (op == "delete") all.emplace_back(DeleteRequest{.range = RangeOf(step)});
-    if (op != "add") continue;
-    AddRequest add = AddOf(step);
-    if (step.value("numbered", false)) add.placeholder = number = NewPlaceholder();
-    all.emplace_back(std::move(add));
+    if (op == "add") all.emplace_back(AddOf(step));
   }
   return all;
 }

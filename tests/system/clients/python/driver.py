@@ -106,15 +106,6 @@ def read_keys(request):
     return read(request["key"]) if "key" in request else keel.prefix(read(request["prefix"]))
 
 
-def read_put(step, placeholder):
-    """Returns the key and the value of a put, with the placeholder in place of {n}."""
-    texts = read(step["key"]), read(step["value"])
-    return [
-        text.replace("{n}", placeholder) if placeholder and isinstance(text, str) else text
-        for text in texts
-    ]
-
-
 def open_stream(name):
     """Returns a function that prints a message, unless the stream was closed or replaced."""
     token = streams[name] = object()
@@ -228,14 +219,11 @@ def read_condition(condition):
 
 
 def read_operations(steps):
-    placeholder = None
     for step in steps:
         if step["op"] == "put":
-            yield keel.Put(*read_put(step, placeholder), ttl=seconds(step, "ttl_ms"))
+            yield keel.Put(read(step["key"]), read(step["value"]), ttl=seconds(step, "ttl_ms"))
         elif step["op"] == "add":
-            add = keel.Add(read(step["key"]), step["delta"], **choose(step, "min", "max"))
-            placeholder = add.placeholder if step.get("numbered") else placeholder
-            yield add
+            yield keel.Add(read(step["key"]), step["delta"], **choose(step, "min", "max"))
         else:
             yield {"get": keel.Get, "delete": keel.Delete}[step["op"]](read(step["key"]))
 

@@ -94,12 +94,10 @@ TEST_F(AuditTest, FindsEveryWayToReadAPrefix) {
   EXPECT_THAT(LinesOf("/etcdserverpb.KV/Put", put), HasSubstr("readwrite"));
 }
 
-TEST_F(AuditTest, NamesNumberedKeysOrElseTheirFixedBeginning) {
-  const std::string order = AddText("a/n", "delta: 7 max: 7 placeholder: '##'") + PutText("a/w/##");
-  EXPECT_THAT(
-      LinesOf(kKeelTxn, ParseTxn(order)),
-      HasSubstr(R"([{"key":"a/n","access":"readwrite"},{"key":"a/w/07","access":"write"})"));
-  EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(order)), HasSubstr(R"({"key":"a/w/","range_end":"a/w0")"));
+TEST_F(AuditTest, AnAddReadsAndWritesItsKey) {
+  const std::string order = AddText("a/n", "delta: 7") + PutText("a/w/7");
+  EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(order)),
+              HasSubstr(R"([{"key":"a/n","access":"readwrite"},{"key":"a/w/7","access":"write"})"));
   EXPECT_THAT(LinesOf(kKeelTxn, ParseTxn(AddText("a/secret/n", ""))), HasSubstr("readwrite"));
 }
 
@@ -178,21 +176,6 @@ TEST_F(RateLimitTest, OnlyUsersWithPermissionShareTheLimitOfAPrefix) {
   EXPECT_EQ(Passing("a/slow/2", 10, ann_), 3);
   EXPECT_EQ(Put("a/slow/3", ann_).code(), Code::kResourceExhausted);
   EXPECT_EQ(Put("a/fast", ann_), Status());
-}
-
-TEST_F(RateLimitTest, ANumberedKeyCannotEvadeTheLimitOfItsPrefix) {
-  etcdserverpb::AuthRoleGrantPermissionRequest grant;
-  grant.set_name("a");
-  grant.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
-  grant.mutable_perm()->set_key("b7/");
-  grant.mutable_perm()->set_range_end("b70");
-  const std::string seven = AddText("a/seven", "placeholder: '#'") + PutText("b#/x");
-  ASSERT_EQ(cluster_.Put("a/seven", "7", {.metadata = ann_}).status, Status());
-  for (int i = 0; i < 5; ++i) EXPECT_EQ(CallTxn(&cluster_, seven, ann_).status, kDenied);
-  Do<etcdserverpb::AuthRoleGrantPermissionResponse>("RoleGrantPermission", grant, "root");
-  EXPECT_EQ(CallTxn(&cluster_, seven, ann_).status, Status());
-  (void)CallTxn(&cluster_, seven, ann_);
-  EXPECT_EQ(CallTxn(&cluster_, seven, ann_).status.code(), Code::kResourceExhausted);
 }
 
 TEST_F(RateLimitTest, LargeRequestsAndRepliesLeaveADebt) {

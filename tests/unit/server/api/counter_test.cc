@@ -1,4 +1,4 @@
-// Tests of keel.api.KV through a client: counters, numbered keys and keys that expire.
+// Tests of keel.api.KV through a client: counters and keys that expire.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -8,8 +8,6 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/watch.pb.h"
 #include "api/keel/session.pb.h"
-#include "server/api/schema/schema_index.h"
-#include "server/api/translate/translate.h"
 #include "tests/unit/server/api/auth_fixture.h"
 #include "tests/unit/server/api/keel_txn.h"
 
@@ -17,8 +15,7 @@ namespace keel::api_test {
 namespace {
 
 const std::string kOrderText = AddText("a/stock", "delta: -1 min: 0") +
-                               AddText("a/next", "delta: 1 placeholder: '####'") +
-                               PutText("a/order/####", "value: 'number ####'");
+                               AddText("a/next", "delta: 1") + PutText("a/order", "value: 'tea'");
 
 std::string StoredValue(ApiCluster* cluster, const std::string& key) {
   etcdserverpb::RangeRequest get;
@@ -48,7 +45,7 @@ TEST(KeelTxn, AnOrderTakesEffectOnceAtWhicheverMemberItIsRepeated) {
         refused.ToString(),
         testing::HasSubstr("outside its bounds (value 0, delta -1, min 0): key \"a/stock\""));
   }
-  EXPECT_EQ(StoredValue(&cluster, "a/order/0001"), "number 0001");
+  EXPECT_EQ(StoredValue(&cluster, "a/order"), "tea");
   EXPECT_EQ(StoredValue(&cluster, "a/next"), "1");
 }
 
@@ -76,10 +73,9 @@ TEST(KeelTxn, ConditionsCompareNumbersAndCounts) {
 
 TEST(KeelTxn, RefusesWhatItDoesNotUnderstand) {
   ApiCluster cluster;
-  for (const std::string& text :
-       {PutText("a", "ttl_ms: -1"), PutText("a", "expires_at_ms: -1"),
-        PutText("a", "ttl_ms: 5 lease: 1"), AddText("", ""), AddText("a", "placeholder: '1'"),
-        PutText("a") + "compare { key: 'a' target: 1999 }"}) {
+  for (const std::string& text : {PutText("a", "ttl_ms: -1"), PutText("a", "expires_at_ms: -1"),
+                                  PutText("a", "ttl_ms: 5 lease: 1"), AddText("", ""),
+                                  PutText("a") + "compare { key: 'a' target: 1999 }"}) {
     EXPECT_EQ(CallTxn(&cluster, text).status.code(), Code::kInvalidArgument) << text;
   }
   // An operation of a later release must not be skipped.
@@ -112,60 +108,6 @@ TEST(KeelTxn, TheRemainingTimeCanBeReadAndAWatcherOfEtcdSeesTheExpiry) {
   EXPECT_EQ(seen.events(0).type(), mvccpb::Event::DELETE);
 }
 
-TEST(KeelTxn, ACounterMustNotChangeAKeyUnderASchema) {
-  const std::string draw = AddText("next", "delta: 1 placeholder: '#'");
-  for (const std::string scope : {"values", "tree"}) {
-    ApiCluster cluster;
-    const std::string schema = PutText("__keel/schemas/" + scope + "/app7/", "value: '{}'");
-    const auto expect_refused = [&](const std::string& text) {
-      EXPECT_THAT(CallTxn(&cluster, text).status.ToString(), testing::HasSubstr("its schema"))
-          << scope << ": " << text;
-    };
-    expect_refused(schema + AddText("app7/n", ""));
-    expect_refused(schema + draw + PutText("app#/n", "value: '1'"));
-    expect_refused(AddText("__keel/schemas/values/other/", ""));
-    ASSERT_EQ(CallTxn(&cluster, schema).status, Status());
-    expect_refused(AddText("app7/n", ""));
-    expect_refused("failure { request_txn { " + AddText("app7/n", "") + "} }");
-    expect_refused(draw + PutText("app7/#", "value: '1'"));
-    expect_refused(draw + PutText("app#/n", "value: '1'"));
-    expect_refused(draw + PutText("app7/n", "value: '\"#\"'"));
-    expect_refused(draw + "success { request_delete_range { key: 'a#' range_end: 'b' } }");
-    const auto beside =
-        CallTxn(&cluster, draw + PutText("app/#") + PutText("app7/n", "value: '1'"));
-    ASSERT_EQ(beside.status, Status());
-    EXPECT_EQ(beside.response.responses(0).response_add().value(), 1);
-    const Status expiring = CallTxn(&cluster, PutText("app7/t", "value: '1' ttl_ms: 5")).status;
-    EXPECT_EQ(expiring.ok(), scope == "values") << expiring;
-  }
-}
-
-TEST(KeelTxn, APlaceholderMayOccurInTheKeyOfASchema) {
-  ApiCluster cluster;
-  ASSERT_EQ(cluster.Put("__keel/schemas/values/app/", "{}").status, Status());
-  const std::string text = AddText("next", "delta: 1 placeholder: '__'") + PutText("order/__") +
-                           PutText("app/n", "value: '1'");
-  EXPECT_EQ(CallTxn(&cluster, text).status, Status());
-}
-
-// The permissions for numbered keys are checked only at apply, so any writer can name such keys.
-TEST(KeelTxn, ANumberedKeyGetsNoTurnAmongTheWritesToTreesAndSchemas) {
-  using Kind = node::WriteCheck::Kind;
-  ApiCluster cluster;
-  ASSERT_EQ(cluster.Put("__keel/schemas/tree/shop/", "{}").status, Status());
-  const auto index =
-      server_api::SchemaIndex::Load(*cluster.sim().at(0).node().view(), SIZE_MAX).value();
-  const auto classify = [&](const std::string& text) {
-    api::TxnRequest request = ParseTxn(AddText("next", "placeholder: 'h'") + text);
-    return index->Classify(server_api::ToTxn(&request).value());
-  };
-  for (const std::string key : {"shop/a", "__keel/schemas/a"}) {
-    EXPECT_EQ(classify(PutText(key)), Kind::kPlain) << key;
-    const std::string empty_range = "key: '" + key + "' range_end: 'A'";
-    EXPECT_EQ(classify("success { request_delete_range { " + empty_range + " } }"), Kind::kPlain);
-  }
-}
-
 TEST(KeelTxn, IsServedAsJson) {
   ApiCluster cluster;
   Gateway gateway = cluster.server(0).MakeGateway();
@@ -176,13 +118,13 @@ TEST(KeelTxn, IsServedAsJson) {
   EXPECT_THAT(sink.body, testing::HasSubstr(R"("response_add":{"value":"5"})"));
 }
 
-TEST_F(AuthTest, ANumberedKeyNeedsThePermissionForItsResult) {
+TEST_F(AuthTest, CountersAndTheirConditionsNeedPermissions) {
   const net::Metadata ann = As("ann");
-  const std::string draw = AddText("a/next", "delta: 1 placeholder: '#'");
-  EXPECT_EQ(CallTxn(&cluster_, draw + PutText("b/#"), ann).status, kDenied);
+  const std::string draw = AddText("a/next", "delta: 1");
+  EXPECT_EQ(CallTxn(&cluster_, draw + PutText("b/1"), ann).status, kDenied);
   EXPECT_EQ(CallTxn(&cluster_, AddText("b", ""), ann).status, kDenied);
   EXPECT_EQ(CallTxn(&cluster_, "compare { key: 'b' target: COUNT }", ann).status, kDenied);
-  const auto allowed = CallTxn(&cluster_, draw + PutText("a/#"), ann);
+  const auto allowed = CallTxn(&cluster_, draw + PutText("a/1"), ann);
   ASSERT_EQ(allowed.status, Status());
   EXPECT_EQ(allowed.response.responses(0).response_add().value(), 1);
 }

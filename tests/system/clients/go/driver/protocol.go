@@ -37,7 +37,6 @@ type request struct {
 
 	Delta    int64
 	Min, Max *int64
-	Numbered bool
 
 	If                []condition
 	Then, Else, Steps []*request

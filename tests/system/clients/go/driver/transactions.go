@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"strings"
 
 	keel "keel/client"
 )
@@ -27,33 +26,17 @@ func (c condition) forKeel() keel.Condition {
 	return compare(property(string(c.Key)), c.Is, parse[int64](c.To))
 }
 
-// A numbering has the placeholder of the last numbered add.
-type numbering struct{ placeholder string }
-
-func (n numbering) fill(text string) string {
-	if n.placeholder == "" {
-		return text
-	}
-	return strings.ReplaceAll(text, "{n}", n.placeholder)
-}
-
 func opsOf(steps []*request) (ops []keel.Op) {
-	var n numbering
 	for _, step := range steps {
 		switch step.Op {
 		case "get":
 			ops = append(ops, keel.OpGet(keel.Key(step.key())))
 		case "put":
-			ops = append(ops, keel.OpPut(n.fill(step.key()), n.fill(step.value()), step.putOptions()...))
+			ops = append(ops, keel.OpPut(step.key(), step.value(), step.putOptions()...))
 		case "delete":
 			ops = append(ops, keel.OpDelete(keel.Key(step.key())))
 		case "add":
-			options := step.addOptions()
-			if step.Numbered {
-				n.placeholder = keel.NewPlaceholder()
-				options = append(options, keel.Placeholder(n.placeholder))
-			}
-			ops = append(ops, keel.OpAdd(step.key(), step.Delta, options...))
+			ops = append(ops, keel.OpAdd(step.key(), step.Delta, step.addOptions()...))
 		}
 	}
 	return ops

@@ -1,6 +1,5 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -8,7 +7,6 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import keel.client.Condition;
 import keel.client.KeelClient;
-import keel.client.Key;
 import keel.client.Lock;
 import keel.client.Op;
 import keel.client.PendingNumber;
@@ -16,10 +14,8 @@ import keel.client.Transaction;
 import keel.client.Txn;
 import keel.client.TxnResult;
 
-/** Runs the requests `txn` and `transact`. An instance builds one list of a `txn`. */
+/** Runs the requests `txn` and `transact`. */
 final class Transactions {
-  private String placeholder = "{n}";
-
   static ObjectNode txn(KeelClient client, JsonNode request, Function<String, Lock> locks) {
     List<Condition> conditions = new ArrayList<>();
     for (JsonNode each : request.path("if")) {
@@ -29,8 +25,8 @@ final class Transactions {
     TxnResult result =
         client.commit(
             Txn.when(conditions.toArray(Condition[]::new))
-                .then(new Transactions().toOperations(request.path("then")))
-                .otherwise(new Transactions().toOperations(request.path("else"))));
+                .then(toOperations(request.path("then")))
+                .otherwise(toOperations(request.path("else"))));
     List<ObjectNode> results = new ArrayList<>();
     for (JsonNode step : request.path(result.succeeded() ? "then" : "else")) {
       results.add(
@@ -86,26 +82,19 @@ final class Transactions {
     };
   }
 
-  private Op[] toOperations(JsonNode steps) {
+  private static Op[] toOperations(JsonNode steps) {
     List<Op> operations = new ArrayList<>();
     steps.forEach(step -> operations.add(toOperation(step)));
     return operations.toArray(Op[]::new);
   }
 
-  private Op toOperation(JsonNode step) {
-    Key key = Key.of(fill(step.get("key")));
+  private static Op toOperation(JsonNode step) {
+    CharSequence key = Wire.key(step.get("key"));
     return switch (step.get("op").asText()) {
       case "get" -> Op.get(key);
-      case "put" -> Op.put(key, fill(step.get("value")), Wire.expiry(step));
+      case "put" -> Op.put(key, Wire.bytes(step.get("value")), Wire.expiry(step));
       case "delete" -> Op.delete(key);
-      case "add" -> {
-        long delta = step.get("delta").asLong();
-        if (!step.path("numbered").asBoolean()) {
-          yield Op.add(key, delta, Wire.bounds(step));
-        }
-        placeholder = Op.newPlaceholder();
-        yield Op.add(key, delta, Wire.bounds(step), placeholder);
-      }
+      case "add" -> Op.add(key, step.get("delta").asLong(), Wire.bounds(step));
       default -> throw new IllegalArgumentException("unknown step " + step);
     };
   }
@@ -144,11 +133,5 @@ final class Transactions {
       default -> throw new IllegalArgumentException("unknown step " + step);
     }
     return () -> result;
-  }
-
-  private byte[] fill(JsonNode node) {
-    return node.isTextual()
-        ? node.asText().replace("{n}", placeholder).getBytes(StandardCharsets.UTF_8)
-        : Wire.bytes(node);
   }
 }

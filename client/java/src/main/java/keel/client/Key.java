@@ -22,7 +22,7 @@ public final class Key implements CharSequence {
     return new Key(ByteString.copyFrom(bytes));
   }
 
-  /** Pads a number to 20 digits, as in numbered keys, so that keys sort by it. */
+  /** Pads a number to 20 digits, as in the keys of rows, so that keys sort by it. */
   public static String pad(long number) {
     if (number < 0) {
       throw new KeelException.InvalidArgument("a number in a key cannot be negative: " + number);

@@ -1,7 +1,6 @@
 package keel.client;
 
 import com.google.protobuf.ByteString;
-import java.security.SecureRandom;
 import java.util.function.Function;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.AddRequest;
@@ -11,9 +10,6 @@ import keel.client.internal.etcdserverpb.RangeRequest;
 
 /** One operation of a {@link Txn}. It does the same as the client's method of the same name. */
 public final class Op {
-  private static final String LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-  private static final SecureRandom RANDOM = new SecureRandom();
-
   private final Function<Values, RequestOp.Builder> encode;
 
   Op(Function<Values, RequestOp.Builder> encode) {
@@ -40,10 +36,7 @@ public final class Op {
     return write(Key.encode(key), value, expiry, false);
   }
 
-  /**
-   * Writes a key, or fails the whole transaction with {@link KeelException.AlreadyExists}. Unlike a
-   * condition, this works for numbered keys, and it needs Keel.
-   */
+  /** Writes a key, or fails the whole transaction with {@link KeelException.AlreadyExists}. */
   public static Op create(CharSequence key, Object value, Expiry expiry) {
     return write(Key.encode(key), value, expiry, true);
   }
@@ -66,36 +59,14 @@ public final class Op {
 
   /** Adds to a counter, or fails the whole transaction with {@link KeelException.OutOfRange}. */
   public static Op add(CharSequence key, long delta, Bounds bounds) {
-    return add(key, delta, bounds, "");
-  }
-
-  /**
-   * Adds to a counter. In the keys and values of later operations, the cluster replaces the
-   * placeholder by the new value, padded with zeros.
-   *
-   * @see #newPlaceholder
-   */
-  public static Op add(CharSequence key, long delta, Bounds bounds, String placeholder) {
     AddRequest request =
         AddRequest.newBuilder()
             .setKey(Key.encode(key))
             .setDelta(delta)
             .setMin(bounds.min())
             .setMax(bounds.max())
-            .setPlaceholder(ByteString.copyFromUtf8(placeholder))
             .build();
     return new Op(values -> RequestOp.newBuilder().setRequestAdd(request));
-  }
-
-  /** Returns a placeholder of 20 random letters, which no text of a user will contain. */
-  public static String newPlaceholder() {
-    byte[] random = new byte[Key.NUMBER_DIGITS];
-    RANDOM.nextBytes(random);
-    var text = new StringBuilder();
-    for (byte each : random) {
-      text.append(LETTERS.charAt(Byte.toUnsignedInt(each) % LETTERS.length()));
-    }
-    return text.toString();
   }
 
   static Op read(RangeRequest request) {

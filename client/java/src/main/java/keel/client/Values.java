@@ -15,7 +15,7 @@ import keel.client.errors.KeelException;
 
 /** Encodes and decodes values by the rules that {@link Codec} describes. */
 final class Values {
-  // Numbers from a placeholder have leading zeros, which JSON would refuse.
+  // Padded numbers have leading zeros, which JSON would refuse.
   private static final Pattern INTEGER = Pattern.compile("-?[0-9]+");
   private static final Map<Class<?>, Function<String, Object>> INTEGER_PARSERS =
       Map.of(

@@ -29,11 +29,6 @@ bool HasLabel(const Instance& instance, const Labels::value_type& label) {
 }  // namespace
 
 std::string ConfigVersion(const ConfigValues& values) {
-  return ConfigFingerprint(values).substr(0, kVersionDigits);
-}
-
-std::string ConfigFingerprint(const ConfigValues& values) {
-  constexpr size_t kFingerprintBytes = 16;
   std::string hashed;
   for (const auto& [name, value] : values) {
     if (name.empty()) continue;
@@ -41,7 +36,7 @@ std::string ConfigFingerprint(const ConfigValues& values) {
     hashed.append(std::to_string(value.size())).append(":").append(value);
   }
   const auto digest = Sha256Of(hashed);
-  return Hex({reinterpret_cast<const char*>(digest.data()), kFingerprintBytes});
+  return Hex({reinterpret_cast<const char*>(digest.data()), kVersionDigits / 2});
 }
 
 Status CheckConfigPrefix(std::string_view prefix) {
@@ -85,7 +80,6 @@ std::string CutText(std::string_view text, size_t bytes_max) {
   return cut;
 }
 
-std::string DraftKey(std::string_view prefix) { return kDraftsPrefix + std::string(prefix); }
 std::string ReleaseKey(std::string_view prefix) { return kReleasesPrefix + std::string(prefix); }
 std::string CandidatePrefix(std::string_view prefix) {
   return kCandidatesPrefix + std::string(prefix);
@@ -112,19 +106,6 @@ int Instance::Bucket(std::string_view prefix) const {
   return static_cast<int>(number % 100);
 }
 
-std::optional<Draft> Draft::Parse(std::string_view json) {
-  return ReadJsonObject(json, [](const JsonObject& draft) {
-    return Draft{.version = draft.Text("version"),
-                 .base = draft.Text("base"),
-                 .note = draft.Text("note"),
-                 .proposer = draft.Text("proposer")};
-  });
-}
-
-std::string Draft::Encode() const {
-  return WriteJson({{"version", version}, {"base", base}, {"note", note}, {"proposer", proposer}});
-}
-
 bool Release::Chooses(std::string_view prefix, const Instance& instance) const {
   const int bucket = instance.Bucket(prefix);
   return std::any_of(targets.begin(), targets.end(), [&](const Target& target) {
@@ -141,7 +122,6 @@ std::optional<Release> Release::Parse(std::string_view json) {
                     .base = object.Text("base"),
                     .base_revision = Revision(std::max<int64_t>(object.Number("base_revision"), 0)),
                     .note = object.Text("note"),
-                    .proposer = object.Text("proposer"),
                     .releaser = object.Text("releaser"),
                     .chosen = static_cast<uint64_t>(std::max<int64_t>(object.Number("chosen"), 0))};
     for (const JsonObject& target : object.Objects("targets")) {
@@ -163,7 +143,6 @@ std::string Release::Encode() const {
                     {"base_revision", base_revision.value()},
                     {"targets", list},
                     {"note", note},
-                    {"proposer", proposer},
                     {"releaser", releaser},
                     {"chosen", chosen}});
 }

@@ -1,4 +1,4 @@
-// The keys and values with which config is released in stages: drafts, releases, and the reports of
+// The keys and values with which config is released in stages: releases, and the reports of
 // instances. docs/design/config_and_services.md has the rules, which all languages share.
 //
 // Applications use keel/live_config.h instead. This header has plain values and pure functions,
@@ -26,8 +26,6 @@ inline constexpr size_t kVersionDigits = 12;
 // Returns the 12 hexadecimal digits that name these contents. A value with the empty name belongs
 // to the key that equals the prefix, and does not count.
 [[nodiscard]] std::string ConfigVersion(const ConfigValues& values);
-// Returns 32 digits of the same hash. Unlike a version, nobody can make two configs share them.
-[[nodiscard]] std::string ConfigFingerprint(const ConfigValues& values);
 
 // Returns OK, or INVALID_ARGUMENT if `prefix` cannot have a config.
 [[nodiscard]] Status CheckConfigPrefix(std::string_view prefix);
@@ -42,15 +40,12 @@ inline constexpr size_t kVersionDigits = 12;
 
 // ---- keys ----
 
-// Each of these is followed by the prefix of a config. For drafts and releases, that is the key of
-// the Draft or Release. The values of a draft or candidate are under it.
-inline constexpr char kDraftsPrefix[] = "__keel/drafts/";
+// Each of these is followed by the prefix of a config. For a release, that is the key of the
+// Release. The values of a candidate are under it.
 inline constexpr char kReleasesPrefix[] = "__keel/releases/";
 inline constexpr char kCandidatesPrefix[] = "__keel/candidates/";
 inline constexpr char kInstancesPrefix[] = "__keel/instances/";
 
-// The key of the Draft, and also the prefix of its values.
-[[nodiscard]] std::string DraftKey(std::string_view prefix);
 [[nodiscard]] std::string ReleaseKey(std::string_view prefix);
 [[nodiscard]] std::string CandidatePrefix(std::string_view prefix);
 // The keys of all reports on this config begin so. A longer prefix could have such keys too, so
@@ -74,18 +69,6 @@ struct Instance {
   friend bool operator==(const Instance&, const Instance&) = default;
 };
 
-struct Draft {
-  std::string version;
-  // The version that was promoted when the draft was made.
-  std::string base;
-  std::string note;
-  std::string proposer;
-
-  [[nodiscard]] static std::optional<Draft> Parse(std::string_view json);
-  [[nodiscard]] std::string Encode() const;
-  friend bool operator==(const Draft&, const Draft&) = default;
-};
-
 struct Release {
   // Chooses the instances that have all these labels, and whose bucket is below `percent`. The
   // label "instance" is the name of the instance.
@@ -102,7 +85,6 @@ struct Release {
   Revision base_revision;
   std::vector<Target> targets;
   std::string note;
-  std::string proposer;
   std::string releaser;
   // The number of running instances that the targets chose at the last step.
   uint64_t chosen = 0;

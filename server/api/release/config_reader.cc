@@ -1,10 +1,10 @@
 #include "server/api/release/config_reader.h"
 
 #include <algorithm>
+#include <cstring>
 #include <utility>
 
 #include "base/bytes.h"
-#include "kv/read/key_history.h"
 #include "server/api/translate/errors.h"
 
 namespace keel::server_api {
@@ -12,8 +12,6 @@ namespace keel::server_api {
 namespace {
 
 constexpr size_t kConfigKeyOverheadBytes = 128;
-// The note of a promotion cuts longer names, and would lose the mark.
-constexpr size_t kClaimedNameBytesMax = 100;
 
 kv::KeyValue CopyEntry(const kv::RangeReader::Entry& entry, std::string_view value) {
   return {.key = std::string(entry.key),
@@ -25,21 +23,6 @@ kv::KeyValue CopyEntry(const kv::RangeReader::Entry& entry, std::string_view val
 template <class Record>
 std::optional<Record> ParseRecord(std::string_view value) {
   return value.size() <= kReleaseRecordBytesMax ? Record::Parse(value) : std::nullopt;
-}
-
-// Returns nothing if the history no longer has this write.
-Result<std::optional<std::string>> FindAuthor(const kv::ReadView& view, const kv::KeyValue& kv) {
-  const kv::KeyRange key{.begin = kv.key};
-  KEEL_ASSIGN_OR_RETURN(const kv::HistoryExtent extent, kv::HistoryExtent::Of(view, key));
-  kv::ChangePageReader reader(view, {.keys = key,
-                                     .start = {.revision = kv.mod},
-                                     .after = std::max(kv.mod.Prev(), extent.start.revision),
-                                     .extent = extent,
-                                     .changes_max = 1,
-                                     .value_bytes_max = 0});
-  while (!reader.done()) KEEL_RETURN_IF_ERROR(reader.Step().status());
-  if (reader.changes().empty()) return std::optional<std::string>();
-  return std::optional(reader.changes().front().origin.user);
 }
 
 }  // namespace
@@ -70,26 +53,21 @@ ConfigReader::ConfigReader(const kv::ReadView& view, Options options)
          for (const auto& target : state_.release->targets) widened_.targets.push_back(target);
          return Status();
        }});
-  if (parts.overlapping_releases != Need::kNo) {
-    for (const kv::KeyRange& keys : ListOverlappingReleases(prefix)) {
-      AddSearch(parts.overlapping_releases, keys, releases::kReleasesPrefix,
-                &state_.overlapping_release);
-    }
+  for (const kv::KeyRange& keys : ListOverlappingReleases(prefix)) {
+    Add({parts.overlapping_releases,
+         {.keys = keys, .limit = 1, .keys_only = true},
+         [this](const Entry& entry, std::string_view /*value*/) {
+           state_.overlapping_release = entry.key.substr(std::strlen(releases::kReleasesPrefix));
+           return Status();
+         }});
   }
-  for (const std::string& outer : releases::ListOuterPrefixes(prefix)) {
-    AddSearch(parts.outer_drafts, {.begin = releases::DraftKey(outer)}, releases::kDraftsPrefix,
-              &state_.outer_draft);
-  }
-  AddConfig(parts.promoted, kv::PrefixRange(prefix), &state_.promoted);
-  AddConfig(parts.draft, kv::PrefixRange(releases::DraftKey(prefix)), &state_.draft);
-  AddConfig(parts.draft_record, {.begin = releases::DraftKey(prefix)}, &state_.draft);
-  AddConfig(parts.candidate, kv::PrefixRange(releases::CandidatePrefix(prefix)), &state_.candidate);
+  AddConfig(parts.promoted, prefix, &state_.promoted);
+  AddConfig(parts.candidate, releases::CandidatePrefix(prefix), &state_.candidate);
   Add({parts.reports,
        {.keys = kv::PrefixRange(releases::ReportsPrefix(prefix))},
        std::bind_front(&ConfigReader::CountReport, this),
        [this] {
          if (uptake_.has_value()) state_.uptake = uptake_->Finish();
-         return Status();
        }});
 }
 
@@ -98,17 +76,11 @@ void ConfigReader::Add(Range range) {
   if (range.need != Need::kNo) ranges_.push_back(std::move(range));
 }
 
-void ConfigReader::AddConfig(Need need, const kv::KeyRange& keys, StoredConfig* config) {
-  config->prefix = keys.begin;
+void ConfigReader::AddConfig(Need need, const std::string& prefix, StoredConfig* config) {
+  config->prefix = prefix;
   const auto on_key = [this, config](const Entry& entry, std::string_view value) {
     config->size_bytes += kConfigKeyOverheadBytes + entry.key.size() + value.size();
-    config->is_too_large = config->size_bytes > options_.config_bytes_max;
-    // A proposer must not be able to hide the state of a running release.
-    if (config->is_too_large && config == &state_.draft) {
-      skips_rest_ = true;
-      return Status();
-    }
-    if (config->is_too_large) {
+    if (config->size_bytes > options_.config_bytes_max) {
       return FailedPrecondition("the keys under " + QuoteValue(config->prefix) +
                                 " are too large for a release: choose a longer prefix, or delete "
                                 "some of them");
@@ -116,43 +88,16 @@ void ConfigReader::AddConfig(Need need, const kv::KeyRange& keys, StoredConfig* 
     config->newest_put = std::max(config->newest_put, entry.mod);
     if (!entry.lease.IsNone() || entry.expires_at_ms != 0) config->temporary_key = entry.key;
     if (entry.key == config->prefix) {
-      config->head = CopyEntry(entry, value);
+      config->has_head = true;
     } else {
       config->values.emplace_hint(config->values.end(), entry.key.substr(config->prefix.size()),
                                   value);
     }
     return Status();
   };
-  Add({need, {.keys = keys}, on_key, [this, config] {
-         config->id = releases::ConfigFingerprint(config->values);
-         config->version = config->id.substr(0, releases::kVersionDigits);
-         return config == &state_.draft ? ParseDraft() : Status();
+  Add({need, {.keys = kv::PrefixRange(prefix)}, on_key, [config] {
+         config->version = releases::ConfigVersion(config->values);
        }});
-}
-
-void ConfigReader::AddSearch(Need need, const kv::KeyRange& keys, std::string_view family,
-                             std::string* found) {
-  Add({need,
-       {.keys = keys, .limit = 1, .keys_only = true},
-       [family, found](const Entry& entry, std::string_view /*value*/) {
-         *found = entry.key.substr(family.size());
-         return Status();
-       }});
-}
-
-// A proposer can write any name into a draft.
-Status ConfigReader::ParseDraft() {
-  if (!state_.draft.head.has_value()) return {};
-  state_.draft_record = ParseRecord<releases::Draft>(state_.draft.head->value);
-  const auto author = FindAuthor(view_, *state_.draft.head);
-  if (!author.ok()) return ReadFailure(author.status());
-  if (author->has_value()) {
-    state_.draft_author = releases::CutText(**author, kClaimedNameBytesMax);
-  } else if (state_.draft_record.has_value() && !state_.draft_record->proposer.empty()) {
-    state_.draft_author =
-        releases::CutText(state_.draft_record->proposer, kClaimedNameBytesMax) + " (unverified)";
-  }
-  return {};
 }
 
 Status ConfigReader::CountReport(const Entry& entry, std::string_view value) {
@@ -190,8 +135,7 @@ Result<size_t> ConfigReader::Step() {
     KEEL_RETURN_IF_ERROR(StatusOf(refused));
     reader_.emplace(view_, range.request, 0);
   }
-  const auto step =
-      std::exchange(skips_rest_, false) ? kv::RangeReader::Step::kEnd : reader_->Next();
+  const auto step = reader_->Next();
   if (step == kv::RangeReader::Step::kWorking) return size_t{0};
   if (step == kv::RangeReader::Step::kKey) {
     const Result<std::string_view> value =
@@ -202,14 +146,14 @@ Result<size_t> ConfigReader::Step() {
   }
   if (!reader_->status().ok()) return ReadFailure(reader_->status());
   KEEL_RETURN_IF_ERROR(StatusOf(reader_->error()));
-  if (range.on_end) KEEL_RETURN_IF_ERROR(range.on_end());
+  if (range.on_end) range.on_end();
   reader_.reset();
   ranges_.pop_front();
   return held_bytes();
 }
 
 size_t ConfigReader::held_bytes() const {
-  return state_.promoted.size_bytes + state_.draft.size_bytes + state_.candidate.size_bytes;
+  return state_.promoted.size_bytes + state_.candidate.size_bytes;
 }
 
 }  // namespace keel::server_api

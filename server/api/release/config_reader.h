@@ -22,17 +22,15 @@ namespace keel::server_api {
 // Larger records and reports count as invalid, because parsing them would take too long.
 inline constexpr size_t kReleaseRecordBytesMax = size_t{64} << 10;
 
-// The keys under one prefix: those of a promoted config, a draft or a candidate.
+// The keys under one prefix: those of a promoted config or a candidate.
 struct StoredConfig {
   std::string prefix;
   releases::ConfigValues values;
   std::string version;
-  std::string id;
-  std::optional<kv::KeyValue> head;  // the key that equals the prefix; it is no value
+  bool has_head = false;  // a key that equals the prefix; it is no value
   Revision newest_put;
   std::string temporary_key;  // one with a lease or a TTL, if there is any
   size_t size_bytes = 0;
-  bool is_too_large = false;  // only for a draft, whose further values are then missing
 };
 
 // The parts that were not read are empty.
@@ -40,12 +38,6 @@ struct ConfigState {
   std::string prefix;
   Revision revision;
   StoredConfig promoted;
-
-  StoredConfig draft;
-  std::optional<releases::Draft> draft_record;  // nothing also if it is invalid
-  // The user who wrote the draft, or else the name that it claims, with a mark.
-  std::string draft_author;
-  std::string outer_draft;  // a prefix around this one that has a draft
 
   std::optional<kv::KeyValue> release_key;
   std::optional<releases::Release> release;  // nothing also if it is invalid
@@ -65,9 +57,6 @@ class ConfigReader {
   enum class Need : uint8_t { kNo, kIfPermitted, kYes };
   struct Parts {
     Need promoted = Need::kNo;
-    Need draft = Need::kNo;
-    Need draft_record = Need::kNo;  // without the values
-    Need outer_drafts = Need::kNo;
     Need release = Need::kNo;
     Need candidate = Need::kNo;
     Need overlapping_releases = Need::kNo;
@@ -79,7 +68,7 @@ class ConfigReader {
     Parts parts;
     std::optional<releases::Release::Target> target;
     uint64_t now_ms = 0;          // the cluster's time
-    size_t config_bytes_max = 0;  // for each of the three configs
+    size_t config_bytes_max = 0;  // for each of the two configs
   };
   ConfigReader(const kv::ReadView& view, Options options);
 
@@ -96,13 +85,11 @@ class ConfigReader {
     Need need = Need::kNo;
     kv::RangeRequest request;
     std::function<Status(const Entry&, std::string_view value)> on_key;
-    std::function<Status()> on_end = nullptr;
+    std::function<void()> on_end = nullptr;
   };
 
   void Add(Range range);
-  void AddConfig(Need need, const kv::KeyRange& keys, StoredConfig* config);
-  void AddSearch(Need need, const kv::KeyRange& keys, std::string_view family, std::string* found);
-  [[nodiscard]] Status ParseDraft();
+  void AddConfig(Need need, const std::string& prefix, StoredConfig* config);
   [[nodiscard]] Status CountReport(const Entry& entry, std::string_view value);
   [[nodiscard]] Result<bool> IsSettled(Revision created) const;
 
@@ -111,7 +98,6 @@ class ConfigReader {
   ConfigState state_;
   std::deque<Range> ranges_;
   std::optional<kv::RangeReader> reader_;  // of the first range
-  bool skips_rest_ = false;                // of that range
   std::optional<UptakeCounter> uptake_;
   releases::Release widened_;  // has the release's targets, and that of the options
 };

@@ -2,10 +2,8 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "base/bytes.h"
-#include "base/text.h"
 #include "server/api/release/step_txn.h"
 #include "server/api/request/caller.h"
 
@@ -79,12 +77,8 @@ Status PutRecord(const std::string& key, const Record& record, StepTxn* txn) {
 
 std::string MakePromotionNote(const releases::Release& release, const std::string& note) {
   constexpr size_t kNameBytesMax = 200;
-  std::vector<std::string> people;
-  if (!release.proposer.empty())
-    people.push_back("proposed by " + releases::CutText(release.proposer, kNameBytesMax));
-  if (!release.releaser.empty())
-    people.push_back("released by " + releases::CutText(release.releaser, kNameBytesMax));
-  const std::string end = people.empty() ? "" : " (" + Join(people, ", ") + ")";
+  const std::string name = releases::CutText(release.releaser, kNameBytesMax);
+  const std::string end = name.empty() ? "" : " (released by " + name + ")";
   std::string text = note.empty() ? release.note : note;
   if (text.empty()) text = "release of version " + release.version;
   return releases::CutText(text, kNoteBytesMax - end.size()) + end;
@@ -98,27 +92,9 @@ Status CheckSeen(const StepRequest& request, Revision written) {
   return seen != 0 && written.value() > seen ? ChangedMeanwhile() : Status();
 }
 
-Status CheckHasDraft(const ConfigState& state) {
-  if (state.draft.head.has_value()) return {};
-  return FailedPrecondition(QuoteValue(state.prefix) + " has no draft: propose one first");
-}
-
 Status CheckHasRelease(const ConfigState& state) {
   if (state.release_key.has_value()) return {};
   return FailedPrecondition(QuoteValue(state.prefix) + " has no release in progress");
-}
-
-Status CheckDraft(const ConfigState& state) {
-  KEEL_RETURN_IF_ERROR(CheckHasDraft(state));
-  const StoredConfig& draft = state.draft;
-  if (!state.draft_record.has_value() || state.draft_record->version != draft.version ||
-      draft.values.empty() || draft.is_too_large || draft.newest_put > draft.head->mod) {
-    return FailedPrecondition("the keys of the draft were changed by hand: propose it again");
-  }
-  if (state.draft_record->base == state.promoted.version) return {};
-  return FailedPrecondition(
-      "the promoted keys were changed after the draft was made, and it would undo that change: "
-      "propose it again");
 }
 
 Status CheckRelease(const ConfigState& state) {
@@ -176,10 +152,6 @@ class StepPlanner {
  private:
   Status AddStep() {
     switch (request_.step()) {
-      case StepRequest::PROPOSE:
-        return Propose();
-      case StepRequest::WITHDRAW:
-        return Withdraw();
       case StepRequest::START:
         return Start();
       case StepRequest::WIDEN:
@@ -189,46 +161,6 @@ class StepPlanner {
       default:
         return Abort();
     }
-  }
-
-  Status Propose() {
-    KEEL_RETURN_IF_ERROR(CheckSeen(request_, state_.draft.newest_put));
-    if (state_.draft.is_too_large) {
-      return FailedPrecondition("the keys under " + QuoteValue(state_.draft.prefix) +
-                                " are too large for a draft: delete them first");
-    }
-    if (!state_.outer_draft.empty()) {
-      return FailedPrecondition(
-          QuoteValue(state_.outer_draft) +
-          " has a draft, which covers these keys: start or withdraw it first");
-    }
-    KEEL_ASSIGN_OR_RETURN(const ConfigValues values, MergeValues(state_, request_));
-    KEEL_ASSIGN_OR_RETURN(const bool has_changes, Offer(values));
-    if (!has_changes) return {};
-    const std::optional<releases::Draft>& old = state_.draft_record;
-    const bool is_own =
-        old.has_value() ? old->proposer == origin_.user : state_.draft.values.empty();
-    if (!is_own && !request_.replaces_other_draft()) {
-      return FailedPrecondition("a draft" +
-                                (old.has_value() ? " by " + QuoteValue(state_.draft_author) : "") +
-                                " exists: review it, and then withdraw or replace it");
-    }
-    const releases::Draft draft{.version = plan_.response.version(),
-                                .base = state_.promoted.version,
-                                .note = origin_.note,
-                                .proposer = origin_.user};
-    txn_.RequireUnchanged(state_.draft);
-    txn_.Change(state_.draft.prefix, DiffConfigs(state_.draft.values, values));
-    return PutRecord(state_.draft.prefix, draft, &txn_);
-  }
-
-  Status Withdraw() {
-    KEEL_RETURN_IF_ERROR(CheckHasDraft(state_));
-    KEEL_RETURN_IF_ERROR(CheckSeen(request_, state_.draft.head->mod));
-    plan_.response.set_version(state_.draft_record.value_or(releases::Draft()).version);
-    txn_.RequireUnchanged(*state_.draft.head);
-    txn_.Delete(kv::PrefixRange(state_.draft.prefix));
-    return {};
   }
 
   Status Start() {
@@ -241,26 +173,25 @@ class StepPlanner {
           QuoteValue(state_.promoted.temporary_key) +
           " has a lease or a TTL, which a release cannot keep: move such keys out of the config");
     }
-    releases::Release release{.base = state_.promoted.version,
-                              .base_revision = state_.revision,
-                              .releaser = origin_.user};
-    KEEL_ASSIGN_OR_RETURN(const ConfigValues values, request_.draft_id().empty()
-                                                         ? MergeValues(state_, request_)
-                                                         : ReadDraft(&release));
-    KEEL_ASSIGN_OR_RETURN(const bool has_changes, Offer(values));
-    if (!has_changes) return {};
-    release.version = plan_.response.version();
-    release.note = plan_.note;
+    KEEL_ASSIGN_OR_RETURN(const ConfigValues values, MergeValues(state_, request_));
+    api::ReleaseStepResponse& response = plan_.response;
+    response.set_version(releases::ConfigVersion(values));
+    *response.mutable_changes() = DiffConfigs(state_.promoted.values, values);
+    if (response.changes().empty()) return {};
+    // Versions are short enough for two configs to share one, and instances would not switch.
+    if (response.version() == state_.promoted.version)
+      return FailedPrecondition("the values have the version of the promoted keys: change any one");
+    plan_.trial = MakeTrial(state_, response.changes());
     for (const kv::KeyRange& keys : ListOverlappingReleases(state_.prefix))
       txn_.RequireCount(keys, 0);
     txn_.RequireUnchanged(state_.promoted);
     txn_.RequireUnchanged(state_.candidate);
     txn_.Change(state_.candidate.prefix, DiffConfigs(state_.candidate.values, values));
-    if (!request_.draft_id().empty()) {
-      txn_.RequireUnchanged(state_.draft);
-      txn_.Delete(kv::PrefixRange(state_.draft.prefix));
-    }
-    return AddTarget(std::move(release));
+    return AddTarget({.version = response.version(),
+                      .base = state_.promoted.version,
+                      .base_revision = state_.revision,
+                      .note = origin_.note,
+                      .releaser = origin_.user});
   }
 
   Status Widen() {
@@ -297,33 +228,6 @@ class StepPlanner {
                   .number = key.create.value()});
     txn_.EndRelease(state_.prefix);
     return {};
-  }
-
-  // The releaser names the draft by its id, so a proposer cannot replace it after the review.
-  Result<ConfigValues> ReadDraft(releases::Release* release) {
-    KEEL_RETURN_IF_ERROR(CheckDraft(state_));
-    if (request_.draft_id() != state_.draft.id) {
-      return FailedPrecondition(
-          "the draft has another id, so it may have been replaced: review its changes again");
-    }
-    release->proposer = state_.draft_author;
-    if (plan_.note.empty())
-      plan_.note = releases::CutText(state_.draft_record->note, kNoteBytesMax);
-    return state_.draft.values;
-  }
-
-  // Describes new values in the response, and returns whether they differ from the promoted ones.
-  Result<bool> Offer(const ConfigValues& values) {
-    api::ReleaseStepResponse& response = plan_.response;
-    response.set_draft_id(releases::ConfigFingerprint(values));
-    response.set_version(response.draft_id().substr(0, releases::kVersionDigits));
-    *response.mutable_changes() = DiffConfigs(state_.promoted.values, values);
-    if (response.changes().empty()) return false;
-    // Versions are short enough for a proposer to make two alike, and instances would not switch.
-    if (response.version() == state_.promoted.version)
-      return FailedPrecondition("the values have the version of the promoted keys: change any one");
-    plan_.trial = MakeTrial(state_, response.changes());
-    return true;
   }
 
   Status AddTarget(releases::Release release) {
@@ -368,7 +272,6 @@ Result<ConfigReader::Options> PlanRead(const api::DescribeReleaseRequest& reques
   KEEL_RETURN_IF_ERROR(releases::CheckReleasePrefix(request.prefix()));
   ConfigReader::Options options{.prefix = request.prefix(),
                                 .parts = {.promoted = Need::kYes,
-                                          .draft = Need::kIfPermitted,
                                           .release = Need::kYes,
                                           .candidate = Need::kYes,
                                           .reports = Need::kIfPermitted}};
@@ -382,22 +285,14 @@ Result<ConfigReader::Options> PlanRead(const StepRequest& request) {
   KEEL_RETURN_IF_ERROR(releases::CheckReleasePrefix(request.prefix()));
   const StepRequest::Step step = request.step();
   if (step == StepRequest::NONE || !StepRequest::Step_IsValid(step))
-    return InvalidArgument("want the step PROPOSE, WITHDRAW, START, WIDEN, PROMOTE or ABORT");
-  const bool takes_draft = step == StepRequest::START && !request.draft_id().empty();
-  if (takes_draft && !request.values().empty())
-    return InvalidArgument("a release starts from a draft or from values, not from both");
+    return InvalidArgument("want the step START, WIDEN, PROMOTE or ABORT");
   const bool has_target = step == StepRequest::START || step == StepRequest::WIDEN;
   const bool has_candidate = has_target || step == StepRequest::PROMOTE;
-  const bool proposes = step == StepRequest::PROPOSE;
   const auto need = [](bool is_needed) { return is_needed ? Need::kYes : Need::kNo; };
-  // WITHDRAW and ABORT read no values, so they work whatever has become of those. A user who may
-  // not read an outer draft can spoil it, but nobody can start it then.
+  // ABORT reads no values, so it works whatever has become of those.
   ConfigReader::Options options{
       .prefix = request.prefix(),
-      .parts = {.promoted = need(has_candidate || proposes),
-                .draft = need(takes_draft || proposes),
-                .draft_record = need(step == StepRequest::WITHDRAW),
-                .outer_drafts = proposes ? Need::kIfPermitted : Need::kNo,
+      .parts = {.promoted = need(has_candidate),
                 .release = need(has_candidate || step == StepRequest::ABORT),
                 .candidate = need(has_candidate),
                 .overlapping_releases = need(step == StepRequest::START),
@@ -414,21 +309,12 @@ api::DescribeReleaseResponse DescribeRelease(const ConfigState& state) {
   response.set_keys(static_cast<int64_t>(state.promoted.values.size()));
   response.set_instances(static_cast<int64_t>(state.instances));
   response.set_chosen_with_target(static_cast<int64_t>(state.chosen_with_target));
-  if (state.draft.head.has_value()) {
-    api::DescribeReleaseResponse::Draft* const draft = response.mutable_draft();
-    draft->set_id(state.draft.id);
-    draft->set_note(state.draft_record.value_or(releases::Draft()).note);
-    draft->set_proposer(state.draft_author);
-    *draft->mutable_changes() = DiffConfigs(state.promoted.values, state.draft.values);
-    draft->set_problem(std::string(CheckDraft(state).message()));
-  }
   if (!state.release_key.has_value()) return response;
   const releases::Release record = state.release.value_or(releases::Release());
   api::DescribeReleaseResponse::Release* const release = response.mutable_release();
   release->set_version(record.version);
   WriteTargets(record, release->mutable_targets());
   release->set_note(record.note);
-  release->set_proposer(record.proposer);
   release->set_releaser(record.releaser);
   *release->mutable_changes() = DiffConfigs(state.promoted.values, state.candidate.values);
   release->set_problem(std::string(CheckRelease(state).message()));

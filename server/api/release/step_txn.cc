@@ -38,8 +38,7 @@ void StepTxn::RequireNoPutSince(const kv::KeyRange& keys, Revision first) {
 
 void StepTxn::RequireUnchanged(const StoredConfig& config) {
   RequireNoPutSince(kv::PrefixRange(config.prefix), read_at_.Next());
-  RequireCount(kv::PrefixRange(config.prefix),
-               config.values.size() + (config.head.has_value() ? 1 : 0));
+  RequireCount(kv::PrefixRange(config.prefix), config.values.size() + (config.has_head ? 1 : 0));
 }
 
 void StepTxn::RequireUnchanged(const kv::KeyValue& kv) {

@@ -149,16 +149,11 @@ void ReadReleaseStep(const api::ReleaseStepRequest& request, RequestSummary* sum
     summary->keys.push_back({.keys = std::move(keys), .reads = true, .writes = writes});
   };
   const Step::Step step = request.step();
-  if (step == Step::PROPOSE || step == Step::WITHDRAW || !request.draft_id().empty())
-    add(kv::PrefixRange(releases::DraftKey(prefix)), true);
-  if (step != Step::PROPOSE && step != Step::WITHDRAW) {
-    add({.begin = releases::ReleaseKey(prefix)}, true);
-    add(kv::PrefixRange(releases::CandidatePrefix(prefix)), step != Step::WIDEN);
-  }
-  if (step != Step::WITHDRAW && step != Step::ABORT)
-    add(kv::PrefixRange(prefix), step == Step::PROMOTE);
-  if (step == Step::START || step == Step::WIDEN || step == Step::PROMOTE)
-    add(kv::PrefixRange(releases::ReportsPrefix(prefix)), false);
+  add({.begin = releases::ReleaseKey(prefix)}, true);
+  add(kv::PrefixRange(releases::CandidatePrefix(prefix)), step != Step::WIDEN);
+  if (step == Step::ABORT) return;
+  add(kv::PrefixRange(prefix), step == Step::PROMOTE);
+  add(kv::PrefixRange(releases::ReportsPrefix(prefix)), false);
   if (step != Step::START) return;
   add(kv::PrefixRange(releases::ReleaseKey(prefix)), false);
   for (const std::string& outer : releases::ListOuterPrefixes(prefix))
@@ -172,9 +167,9 @@ void ReadReleaseDescription(const api::DescribeReleaseRequest& request, RequestS
   for (const std::string& part : {prefix, releases::CandidatePrefix(prefix)})
     summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
   summary->keys.push_back({.keys = {.begin = releases::ReleaseKey(prefix)}, .reads = true});
-  // These two need no permission, so they come last, where no denial blames them.
-  for (const std::string& part : {releases::DraftKey(prefix), releases::ReportsPrefix(prefix)})
-    summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
+  // The reports need no permission, so they come last, where no denial blames them.
+  summary->keys.push_back(
+      {.keys = kv::PrefixRange(releases::ReportsPrefix(prefix)), .reads = true});
 }
 
 }  // namespace

@@ -146,14 +146,11 @@ void TakeStep(const PartsPtr& parts, api::ReleaseStepRequest& message, const Cal
     *plan->response.mutable_header() = reply.Header(state.revision);
     origin.note = plan->note;
     const ViewPtr now = parts->context->view();
-    const auto authorise = [&](const std::optional<kv::TxnOp>& txn) {
-      return txn.has_value() ? StatusOf(kv::AuthoriseKeys(now->auth(), origin, *txn)) : Status();
-    };
-    if (Status why = authorise(plan->txn); !why.ok()) return reply.Fail(std::move(why));
+    if (plan->txn.has_value()) {
+      const kv::KvError refused = kv::AuthoriseKeys(now->auth(), origin, *plan->txn);
+      if (refused != kv::KvError::kNone) return reply.Fail(StatusOf(refused));
+    }
     if (request->dry_run()) plan->txn.reset();
-    // Only a user who may write the keys can try them against the schemas.
-    if (request->step() == api::ReleaseStepRequest::PROPOSE && !authorise(plan->trial).ok())
-      plan->trial.reset();
     const auto step = std::make_shared<RunningStep>(
         RunningStep{parts, reply, origin, *std::move(plan), std::move(memory)});
     parts->context->client_thread().Post([step] { ContinueStep(step); });

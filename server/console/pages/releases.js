@@ -1,7 +1,7 @@
-// Shows for a prefix its release, its draft, and which instances run or reject which version.
+// Shows for a prefix its release, and which instances run or reject which version.
 import { follow, instanceTable, labelChips, listPage } from './live.js';
 import { listPrefixes, mayTake, readState } from './rollout.js';
-import { askToAbort, askToPromote, askToPropose, askToStart, askToWiden, askToWithdraw, configDiff } from './steps.js';
+import { askToAbort, askToPromote, askToStart, askToWiden, configDiff } from './steps.js';
 import { escapeBytes, formatCount, printable, t } from './text.js';
 import { badge, button, card, empty, facts, fill, h, heading, link, meter, note, patch, table } from './ui.js';
 
@@ -34,9 +34,9 @@ function summaryCard(state, act) {
   return h('section.card.key.summary',
     h('header', h('h2.mono', escapeBytes(prefix)), h('div.actions',
       h('a.button.quiet', { href: link('keys', { folder: escapeBytes(prefix) }) }, t('Keys and history')),
-      act('propose', t('Propose a change'), askToPropose))),
+      act('start', t('Start a release'), askToStart, { isBlocked: config?.release }))),
     state.isPartial &&
-      note('neutral', t('Your roles may not read all of the keys, the draft, the release and the reports, so something may be missing.')),
+      note('neutral', t('Your roles may not read all of the keys, the release and the reports, so something may be missing.')),
     facts(
       [t('Promoted version'), versionText(config?.keys ? config.version : '')],
       [t('Keys'), config ? formatCount(config.keys) : '–'],
@@ -58,9 +58,6 @@ function rejectionsCard(state) {
       ({ rejected }) => Number(rejected === state.config?.release?.version))));
 }
 
-const person = (label, name) => name && [label, printable(name)];
-const noteFact = (text) => text && [t('Note'), printable(text, 1024)];
-
 function releaseCard({ release, objections }, act, showChanges) {
   const { problem: obstacle, uptake, targets = [] } = release;
   const actions = [
@@ -78,20 +75,9 @@ function releaseCard({ release, objections }, act, showChanges) {
       [t('Targets'), [targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(targets.length - GROUPS_SHOWN_MAX)]],
       uptake && [t('Chosen instances that run it'),
         t('{left} of {all}', { left: formatCount(uptake.running), all: formatCount(uptake.chosen) })],
-      person(t('Proposed by'), release.proposer), person(t('Started by'), release.releaser), noteFact(release.note)),
+      release.releaser && [t('Started by'), printable(release.releaser)],
+      release.note && [t('Note'), printable(release.note, 1024)]),
     showChanges(release.changes))));
-}
-
-function draftCard({ draft, release }, act, showChanges) {
-  const obstacle = draft.problem || (release && t('Promote or abort the current release first.'));
-  const actions = [
-    act('withdraw', t('Withdraw'), askToWithdraw, { kind: 'caution' }),
-    act('start', t('Start the release'), askToStart, { kind: 'primary', isBlocked: obstacle }),
-  ];
-  return h('div.draft', card(t('Draft'), actions, h('div.body',
-    obstacle && note('warn', obstacle),
-    facts([t('ID'), h('span.mono', draft.id)], person(t('Proposed by'), draft.proposer), noteFact(draft.note)),
-    showChanges(draft.changes))));
 }
 
 function showPrefix(parent, prefix, signal) {
@@ -115,8 +101,7 @@ function showPrefix(parent, prefix, signal) {
     clearTimeout(timer);
     if (config?.objections.some((each) => each.is_temporary)) timer = setTimeout(() => signal.aborted || reload(), OBJECTION_POLL_MS);
     // Each card keeps its element, so that a focused button does not turn into another one.
-    const all = [summaryCard(state, act), rejectionsCard(state), config?.release && releaseCard(config, act, showChanges),
-      config?.draft && draftCard(config, act, showChanges)];
+    const all = [summaryCard(state, act), rejectionsCard(state), config?.release && releaseCard(config, act, showChanges)];
     patch(cards, all.map((each) => each || h('div', { hidden: true })));
     list.show(state.reports ?? [], ({ name, version, rejected, restart, labels }) => [
       h('span.mono', printable(name)),
@@ -129,15 +114,14 @@ function showPrefix(parent, prefix, signal) {
   const reload = follow(problem, (known) => readState(prefix, known, signal), draw, signal);
 }
 
-const toItem = ([name, { hasDraft, hasRelease }]) =>
-  ({ name, extra: hasRelease ? badge(t('Candidate'), 'accent') : hasDraft && badge(t('Draft')) });
+const toItem = ([name, hasRelease]) => ({ name, extra: hasRelease && badge(t('Candidate'), 'accent') });
 
 export const releasesPage = (root, parameters, signal) => listPage(root, parameters, signal, {
   page: 'releases',
   symbol: 'release',
   header: heading(t('Releases'), t('See who runs which version of a config, and release a change in stages.')),
   searchLabel: t('Find or type a prefix'),
-  nothing: [t('No releases, drafts or instances'), t('Type a prefix, such as shop/, to propose a change to it.')],
+  nothing: [t('No releases or instances'), t('Type a prefix, such as shop/, to release a change to it.')],
   offer: (text) => ({ name: text.replace(/\/?$/, '/'), extra: h('small', t('Open')) }),
   list: async () => [...(await listPrefixes(signal))].map(toItem),
   open: showPrefix,

@@ -5,14 +5,12 @@ import { labelTexts } from './live.js';
 import { asLabels, asObject, asText, expect, memoize, parseRecord, readAll, readNames } from './records.js';
 import { encodeUtf8, formatCount, fromBase64, number, t } from './text.js';
 
-const DRAFTS = '__keel/drafts/';
 const CANDIDATES = '__keel/candidates/';
 const RELEASES = '__keel/releases/';
 const INSTANCES = '__keel/instances/';
 
 const rangesOf = (prefix) => ({
   promoted: rangeOfPrefix(prefix),
-  draft: rangeOfPrefix(DRAFTS + prefix),
   release: rangeOfKey(RELEASES + prefix),
   candidate: rangeOfPrefix(CANDIDATES + prefix),
   reports: rangeOfPrefix(`${INSTANCES}${prefix}@`),
@@ -20,9 +18,7 @@ const rangesOf = (prefix) => ({
 
 // The parts that each step writes. This only disables buttons.
 const STEP_WRITES = {
-  propose: ['draft'],
-  withdraw: ['draft'],
-  start: ['promoted', 'draft', 'release', 'candidate'],
+  start: ['promoted', 'release', 'candidate'],
   widen: ['release'],
   promote: ['promoted', 'release', 'candidate'],
   abort: ['release', 'candidate'],
@@ -31,13 +27,13 @@ const STEP_WRITES = {
 const mayDescribe = (prefix) => ['promoted', 'release', 'candidate'].every((part) => mayReadAll(rangesOf(prefix)[part]));
 export const mayTake = (step, prefix) => mayDescribe(prefix) && STEP_WRITES[step].every((part) => mayWriteAll(rangesOf(prefix)[part]));
 
-// Returns a map from each prefix that has reports, a draft or a release to { hasDraft, hasRelease }.
+// Returns a map from each prefix that has reports or a release to whether it has a release.
 export async function listPrefixes(signal) {
   const prefixes = new Map();
-  for (const [folder, flags] of [[INSTANCES, {}], [DRAFTS, { hasDraft: true }], [RELEASES, { hasRelease: true }]]) {
+  for (const folder of [INSTANCES, RELEASES]) {
     for await (const page of readNames(readableRanges(folder), 500, signal)) {
       const found = page.keys.map((key) => (folder === INSTANCES ? /^(.*\/)@[^/]*$/s : /^(.*\/)$/s).exec(key.slice(folder.length))?.[1]);
-      for (const prefix of found.filter(Boolean)) prefixes.set(prefix, { ...prefixes.get(prefix), ...flags });
+      for (const prefix of found.filter(Boolean)) prefixes.set(prefix, folder === RELEASES);
       // The further reports of the last prefix say nothing new.
       if (folder === INSTANCES && page.isFull && found.at(-1)) page.next = rangesOf(found.at(-1)).reports.to;
     }
@@ -64,7 +60,8 @@ const reportsOf = memoize((kvs, prefix) =>
   [...kvs.values()].map((kv) => reportOf(kv, prefix)).filter(Boolean).sort((a, b) => compareNames(a.name, b.name)));
 
 const toChange = ({ name, before, after }) => ({ name: fromBase64(name), before: before && atob(before), after: after && atob(after) });
-const toPart = (json) => json && { ...json, changes: (json.changes ?? []).map(toChange), problem: json.problem && explain(json.problem) };
+const toRelease = (json) =>
+  json && { ...json, changes: (json.changes ?? []).map(toChange), problem: json.problem && explain(json.problem) };
 
 const OBJECTIONS = {
   REJECTED: (count) => t('Instances that have rejected the candidate: {count}', { count }),
@@ -74,13 +71,12 @@ const OBJECTIONS = {
   STARTING: (count) => t('Chosen instances that have started in the last 30 seconds: {count}', { count }),
 };
 
-// Returns the server's description of a config. A draft or release is missing if there is none.
+// Returns the server's description of a config. Its release is missing if there is none.
 export async function describe(prefix, target, signal) {
   const reply = await call('keel/releases/describe', { prefix: btoa(prefix), target }, signal);
   const objections = (reply.release?.uptake?.objections ?? [])
     .map((each) => ({ ...each, text: OBJECTIONS[each.kind]?.(formatCount(each.count)) ?? each.text }));
-  const [draft, release] = [reply.draft, reply.release].map(toPart);
-  return { ...reply, prefix, revision: number(reply.header.revision), draft, release, objections };
+  return { ...reply, prefix, revision: number(reply.header.revision), release: toRelease(reply.release), objections };
 }
 
 // Returns { prefix, config, reports, isPartial }, without the parts that the user may not read.
@@ -102,6 +98,6 @@ export async function readValues({ prefix, revision }) {
 export const changesBetween = (before, after) => [...new Set([...before.keys(), ...after.keys()])].sort()
   .map((name) => ({ name, before: before.get(name), after: after.get(name) })).filter((change) => change.before !== change.after);
 
-// Takes a step, which fails if the draft or release is no longer that of the described config.
+// Takes a step, which fails if the release is no longer that of the described config.
 export const takeStep = ({ prefix, revision }, step, fields = {}, note = '') =>
   call('keel/releases/step', { prefix: btoa(prefix), step, seen_revision: revision, ...fields }, undefined, note);

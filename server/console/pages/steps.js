@@ -1,12 +1,9 @@
 // The dialogs for the steps of a release. Each asks the server anew, shows what it will do, and
 // fails if the keys change before the user agrees.
-import { rangeOfPrefix, writeOperation } from './api.js';
-import { mayWriteAll } from './cluster.js';
 import { loadEditor, valueEditor } from './code.js';
 import { kindOf } from './history.js';
 import { changesBetween, describe, readValues, takeStep } from './rollout.js';
-import { schemaVerdict } from './schemas.js';
-import { escapeBytes, formatCount, printable, t, unescapeBytes } from './text.js';
+import { escapeBytes, formatCount, t, unescapeBytes } from './text.js';
 import { button, checkbox, confirmDanger, dialog, field, fill, h, input, note, noteField, whenIdle } from './ui.js';
 import { diff } from './value.js';
 
@@ -34,28 +31,40 @@ function refuse(reason) {
   if (reason) throw new Error(reason);
 }
 
-export async function askToPropose(prefix) {
+// Returns the fields for a target, and a function that reads it.
+function targetFields(prefix, suggested) {
+  const read = () => {
+    const pairs = labels.value.split(',').map((each) => each.trim()).filter(Boolean).map((each) => LABEL.exec(each)?.slice(1));
+    refuse((pairs.includes(undefined) || new Map(pairs).size < pairs.length) && t('Write the labels as zone=a, tier=web, each name once.'));
+    return { percent: Number(percent.value), labels: pairs.map(([name, value]) => ({ name, value })) };
+  };
+  const reach = h('div', { role: 'status' });
+  const count = whenIdle(reach, async () => {
+    if (!percent.validity.valid) return null;
+    const config = await describe(prefix, read());
+    const counts = { count: formatCount(config.chosen_with_target), all: formatCount(config.instances) };
+    return h('p', t('Then {count} of {all} instances get the candidate.', counts));
+  });
+  const percent = input({ type: 'number', min: 1, max: 100, value: suggested, required: true, oninput: count });
+  const labels = input({ placeholder: 'zone=a, tier=web', oninput: count });
+  count();
+  return { read, fields: [h('div.row', field(t('Percent'), percent), field(t('Only with these labels'), labels)), reach] };
+}
+
+export async function askToStart(prefix) {
   const [config] = await Promise.all([describe(prefix), loadEditor()]);
-  const [promoted, draft] = [await readValues(config), config.draft];
-  // An outdated draft would take back the changes since its base.
-  const continues = draft && !draft.problem;
+  const promoted = await readValues(config);
   const values = new Map(promoted);
-  for (const { name, after } of continues ? draft.changes : []) after === undefined ? values.delete(name) : values.set(name, after);
-  const [slot, verdict, changes] = [h('div'), h('div', { role: 'status' }), h('div')];
+  const [slot, changes, target] = [h('div'), h('div'), targetFields(prefix, 10)];
   let edited = null; // { name, editor }
   const store = async () => {
     const { name, editor } = edited ?? {};
     const bytes = await editor?.read();
     if (values.has(name)) values.set(name, bytes);
   };
-  const review = whenIdle(verdict, async () => {
+  const review = whenIdle(changes, async () => {
     await store();
-    const found = changesBetween(promoted, values);
-    fillWithDiff(changes, found);
-    const operations = found.map(({ name, after }) => writeOperation({ key: prefix + name, value: after ?? null }));
-    if (operations.length === 0) return null;
-    if (mayWriteAll(rangeOfPrefix(prefix))) return schemaVerdict(rangeOfPrefix(prefix), operations);
-    return note('neutral', t('Your roles cannot try this against a schema. It is checked when the release starts.'));
+    return fillWithDiff(h('div'), changesBetween(promoted, values));
   });
   const open = (name = [...values.keys()].sort()[0]) => {
     edited = name && { name, editor: valueEditor(name, values.get(name), review) };
@@ -80,71 +89,23 @@ export async function askToPropose(prefix) {
   };
   const newName = input({ placeholder: t('Name of a new key'), 'aria-label': t('Name of a new key'), onkeydown });
   const content = [
-    h('p', t('No instance reads a draft. A releaser starts its release.'), draft && [' ', t('This replaces the current draft.')]),
     h('div.sides',
       h('div', h('div.row', names, button(t('Remove'), () => values.delete(edited?.name) && open(), { kind: 'caution' })),
         h('div.row', newName, addButton), slot),
-      h('div', h('h3', t('Changes')), verdict, changes)),
-    noteField(continues && draft.note),
+      h('div', h('h3', t('Changes')), changes)),
+    target.fields,
+    noteField(),
   ];
   open();
   const submit = async (form) => {
     await store();
     const list = [...values].map(([name, value]) => ({ name: btoa(name), value: btoa(value) }));
-    const fields = { values: list, prune: true, base: config.version, replaces_other_draft: true };
-    const step = await takeStep(config, 'PROPOSE', fields, form.note);
+    const fields = { values: list, prune: true, base: config.version, target: target.read() };
+    const step = await takeStep(config, 'START', fields, form.note);
     refuse(!step.is_written && t('Nothing has changed.'));
   };
-  const title = t('Propose a change to {name}', { name: escapeBytes(prefix) });
-  return dialog({ title, content, action: t('Propose'), submit, style: 'huge' });
-}
-
-async function describeDraft(prefix) {
-  const config = await describe(prefix);
-  refuse(!config.draft && t('There is no draft.'));
-  return config;
-}
-
-export async function askToWithdraw(prefix) {
-  const config = await describeDraft(prefix);
-  const title = t('Withdraw the draft for {name}?', { name: escapeBytes(prefix) });
-  return confirmDanger(title, [fillWithDiff(h('div'), config.draft.changes)], t('Withdraw'), () => takeStep(config, 'WITHDRAW'));
-}
-
-// Returns the fields for a target, and a function that reads it.
-function targetFields(prefix, suggested) {
-  const read = () => {
-    const pairs = labels.value.split(',').map((each) => each.trim()).filter(Boolean).map((each) => LABEL.exec(each)?.slice(1));
-    refuse((pairs.includes(undefined) || new Map(pairs).size < pairs.length) && t('Write the labels as zone=a, tier=web, each name once.'));
-    return { percent: Number(percent.value), labels: pairs.map(([name, value]) => ({ name, value })) };
-  };
-  const reach = h('div', { role: 'status' });
-  const count = whenIdle(reach, async () => {
-    if (!percent.validity.valid) return null;
-    const config = await describe(prefix, read());
-    const counts = { count: formatCount(config.chosen_with_target), all: formatCount(config.instances) };
-    return h('p', t('Then {count} of {all} instances get the candidate.', counts));
-  });
-  const percent = input({ type: 'number', min: 1, max: 100, value: suggested, required: true, oninput: count });
-  const labels = input({ placeholder: 'zone=a, tier=web', oninput: count });
-  count();
-  return { read, fields: [h('div.row', field(t('Percent'), percent), field(t('Only with these labels'), labels)), reach] };
-}
-
-export async function askToStart(prefix) {
-  const config = await describeDraft(prefix);
-  const { draft } = config;
-  refuse(draft.problem);
-  const target = targetFields(prefix, 10);
-  const content = [
-    target.fields,
-    draft.proposer && h('p', t('{name} has proposed these changes:', { name: printable(draft.proposer) })),
-    fillWithDiff(h('div'), draft.changes),
-    noteField(draft.note),
-  ];
-  const submit = (form) => takeStep(config, 'START', { draft_id: draft.id, target: target.read() }, form.note);
   const title = t('Start the release of {name}', { name: escapeBytes(prefix) });
-  return dialog({ title, content, action: t('Start'), submit, style: 'wide' });
+  return dialog({ title, content, action: t('Start'), submit, style: 'huge' });
 }
 
 async function describeRelease(prefix) {

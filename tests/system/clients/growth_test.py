@@ -44,7 +44,7 @@ TASK = '{"body":{"order":1000000},"due_ms":1}'
 # The number of rows in the small store, which fills every page, and their value.
 TABLES = {"users/": (50, "{}"), "logins/": (50, "ann"), "stock/": (50, "1"), "shipping/": (100, TASK), "orders/": (250, ORDER)}
 # The console shows all of these keys, so their number does not grow.
-SETTINGS = {"shop/mode": "1", "__keel/drafts/shop/": "{}", "__keel/instances/shop/@a": "{}", "__keel/schemas/values/app/": "{}",
+SETTINGS = {"shop/mode": "1", "__keel/releases/shop/": "{}", "__keel/instances/shop/@a": "{}", "__keel/schemas/values/app/": "{}",
             "services/web/a": '{"Addr":"10.0.0.1:80"}'}
 # Keys under these prefixes have random names, such as the ids of leases.
 SHORT_LIVED = ("__keel/locks/report/", "mutex/", "lock/", "election/", "services/web/", "__keel/instances/shop/@", "shop/")

@@ -23,10 +23,9 @@ async function readConfig(folder) {
   return Object.fromEntries(kvs.map(({ key, value }) => [text(key).slice(folder.length), text(value)]).filter(([name]) => name));
 }
 
-async function putDraft(prefix, config, fields = {}) {
-  await other.call('kv/deleterange', prefixOf(`__keel/drafts/${prefix}`));
-  const head = { version: versionOf(config), base: versionOf(await readConfig(prefix)), ...fields };
-  await putConfig(`__keel/drafts/${prefix}`, { ...config, '': JSON.stringify(head) });
+function startRelease(prefix, config, percent) {
+  const values = Object.entries(config).map(([name, value]) => ({ name: base64(name), value: base64(value) }));
+  return other.call('keel/releases/step', { prefix: base64(prefix), step: 'START', values, prune: true, target: { percent } });
 }
 
 // The instance number 7 is web-7.
@@ -150,14 +149,17 @@ const config = {
     await register('10.0.0.1:80', { Labels: { zone: 'a'.repeat(500) } });
   },
 
-  async 'one user proposes, and another starts, widens and promotes among 10,000 instances'() {
+  async 'a user with the permissions starts, widens and promotes among 10,000 instances'() {
     const [before, after] = [{ 'db/port': '5432', mode: 'fast' }, { 'db/port': '6432', pool: '8' }];
     await putConfig('shop/', before);
     await report('shop/', range(10_000), { version: '992e9552af6b' });
     await report('secret/', [0], { version: 'x' });
-    await ask('keelctl', 'rollout', 'roles', '--prefix', 'shop/');
+    const permit = (access) =>
+      ({ 'shop/': access, '__keel/releases/shop/': access, '__keel/candidates/shop/': access, '__keel/instances/shop/': 'READ' });
+    await other.addRole('shop-reader', permit('READ'));
+    await other.addRole('shop-releaser', permit('READWRITE'));
     await other.addUser('root', 'root');
-    await other.addUser('ann', 'shop-proposer');
+    await other.addUser('ann', 'shop-reader');
     await other.addUser('bob', 'shop-releaser');
     await other.call('auth/enable');
     await other.logIn('root', 'root');
@@ -168,32 +170,28 @@ const config = {
     assert.ok(await ann.getByRole('row').count() < 50);
     await ann.type('Find an instance or a label', 'web-9876 zone=a');
     await ann.see('web-9876');
-    await ann.click('Propose a change');
-    await ann.edit('6432');
-    await ann.getByLabel('Key', { exact: true }).selectOption({ label: 'mode' });
-    await ann.see('fast', ann.locator('.editor'));
-    await ann.click('Remove');
-    await ann.type('Name of a new key', 'pool');
-    await ann.click('Add');
-    await ann.see('pool', ann.dialog.locator('.subject'));
-    await ann.edit('8');
-    await ann.type('Note', 'use the pooler');
-    await ann.confirm('Propose');
-    await ann.see('6432', ann.locator('.draft ins'));
-    assert.ok(await ann.button('Start the release').isDisabled());
-    const head = { version: versionOf(after), base: '992e9552af6b', note: 'use the pooler', proposer: 'ann' };
-    assert.deepEqual([await record('__keel/drafts/shop/'), await readConfig('__keel/drafts/shop/')], [head, after]);
+    assert.ok(await ann.button('Start a release').isDisabled());
     await ann.close();
 
     const bob = await openAs('bob', 'releases?name=shop/');
     const first = range(10_000).filter((at) => bucketOf('shop/', `web-${at}`) < 10);
-    await bob.click('Start the release');
+    await bob.click('Start a release');
+    await bob.edit('6432');
+    await bob.getByLabel('Key', { exact: true }).selectOption({ label: 'mode' });
+    await bob.see('fast', bob.locator('.editor'));
+    await bob.click('Remove');
+    await bob.type('Name of a new key', 'pool');
+    await bob.click('Add');
+    await bob.see('pool', bob.dialog.locator('.subject'));
+    await bob.edit('8');
+    await bob.type('Note', 'use the pooler');
     await bob.see(`Then ${first.length.toLocaleString('en')} of 10,000 instances get the candidate.`);
     await bob.confirm('Start');
+    const head = { version: versionOf(after), base: '992e9552af6b', note: 'use the pooler' };
     const { base_revision, ...release } = await record('__keel/releases/shop/');
     assert.deepEqual(release, { ...head, releaser: 'bob', targets: [{ percent: 10, labels: {} }], chosen: first.length });
     assert.equal(base_revision + 1, Number((await other.read('__keel/releases/shop/')).mod_revision));
-    assert.deepEqual(await Promise.all(['shop/', '__keel/candidates/shop/', '__keel/drafts/shop/'].map(readConfig)), [before, after, {}]);
+    assert.deepEqual(await Promise.all(['shop/', '__keel/candidates/shop/'].map(readConfig)), [before, after]);
 
     await bob.click('Widen');
     await bob.type('Percent', '2');
@@ -219,44 +217,23 @@ const config = {
     await bob.confirm('Promote');
     assert.deepEqual(await Promise.all(['shop/', '__keel/candidates/shop/'].map(readConfig)), [after, {}]);
     const [changed, ended] = await Promise.all(['shop/mode', '__keel/releases/shop/'].map(newestChange));
-    assert.deepEqual([changed.note, changed.revision, ended.after], ['use the pooler (proposed by ann, released by bob)', ended.revision, undefined]);
+    assert.deepEqual([changed.note, changed.revision, ended.after], ['use the pooler (released by bob)', ended.revision, undefined]);
   },
 
-  async 'a release refuses forged drafts, broken schemas, overlaps and changes behind its back'() {
+  async 'a release shows hostile texts safely, and refuses overlaps and changes behind its back'() {
     const before = { port: '80', spare: 'x' };
     await putConfig('web/eu/', before);
-    await other.put('__keel/schemas/tree/web/eu/', '{"properties":{"port":{"maximum":65535}}}');
-    await putDraft('web/eu/', { port: ATTACK }, { version: 'forged', note: ATTACK, proposer: 'boss' });
     const page = await openAs('root', 'releases?name=web/eu/');
-    await page.see('The keys of the draft were changed by hand.');
-    for (const part of ['.draft .facts', '.draft ins']) await page.see(ATTACK_SHOWN, page.locator(part));
-    await putDraft('web/eu/', { port: '81' }, { base: 'older' });
-    await page.see('The promoted keys have changed since this draft was proposed.');
-    await page.click('Withdraw');
-    await page.confirm('Withdraw');
-    assert.deepEqual(await readConfig('__keel/drafts/web/eu/'), {});
-    await putDraft('web/eu/', { port: '99999' }, { proposer: 'boss' });
-    await page.click('Start the release');
-    await page.see('root has proposed');
-    await refused(page, 'Start', 'must be at most 65535');
-    await page.confirm('Cancel');
-
-    // A click is lost if the page draws an earlier draft at that moment, so wait until it shows each one.
-    await putDraft('web/eu/', { port: '81' });
-    await page.see('81', page.locator('.draft ins'));
-    await page.click('Start the release');
-    await page.dialog.waitFor();
+    await page.click('Start a release');
+    await page.edit('81');
     for (const prefix of ['web/', 'web/eu/west/']) {
       await other.put(`__keel/releases/${prefix}`, '{}');
       await refused(page, 'Start', 'or of one around or within it, is in progress');
       await other.delete(`__keel/releases/${prefix}`);
     }
-    await other.put('__keel/drafts/web/eu/port', '666');
-    await refused(page, 'Start', 'The keys of the draft were changed by hand.');
-    await page.confirm('Cancel');
-    await page.see('The keys of the draft were changed by hand.');
-    await putDraft('web/eu/', { port: '81' });
-    await page.click('Start the release');
+    await other.put('web/eu/spare', 'y');
+    await refused(page, 'Start', 'Somebody has changed these keys meanwhile.');
+    await other.put('web/eu/spare', 'x');
     await page.confirm('Start');
 
     await page.click('Promote');
@@ -269,31 +246,36 @@ const config = {
     await page.confirm('Abort');
     const left = [await other.get('__keel/releases/web/eu/'), await readConfig('__keel/candidates/web/eu/'), await readConfig('web/eu/')];
     assert.deepEqual(left, [null, {}, { port: '80' }]);
+
+    await startRelease('web/eu/', { port: ATTACK }, 10);
+    await other.put('__keel/releases/web/eu/', JSON.stringify({ ...(await record('__keel/releases/web/eu/')), note: ATTACK }));
+    for (const part of ['.release .facts', '.release ins']) await page.see(ATTACK_SHOWN, page.locator(part));
   },
 
   async 'keelctl and the console continue each other, with 1,000 keys in one transaction'() {
     const flags = (value) => Object.fromEntries(range(1000).map((at) => [`flag-${at}`, value]));
     const rollout = (...words) => ask('keelctl', '--user=root:root', 'rollout', ...words, '--prefix', 'big/');
-    await putDraft('big/', flags('on'));
+    await startRelease('big/', flags('on'), 5);
     const page = await openAs('root', 'releases?name=big/');
-    await rollout('start', '--percent', '5', '--draft', await page.locator('.draft dd').first().textContent());
+    await rollout('widen', '--percent', '20');
+    await page.see('20%', page.locator('.release'));
     await page.click('Promote');
     await page.see('and 980 more', page.dialog);
     await page.confirm('Promote');
     assert.deepEqual(await readConfig('big/'), flags('on'));
-    await putDraft('big/', flags('off'));
-    await page.click('Start the release');
+    await page.click('Start a release');
+    await page.edit('off');
     await page.confirm('Start');
     await rollout('promote');
-    assert.deepEqual(await readConfig('big/'), flags('off'));
+    assert.deepEqual(await readConfig('big/'), { ...flags('on'), 'flag-0': 'off' });
   },
 
   async 'an instance that needs a restart, or has just restarted, holds a release back'() {
     await putConfig('db/', { url: 'old' });
-    await putDraft('db/', { url: 'new' });
     await report('db/', [0], { version: versionOf({ url: 'old' }) });
     const page = await openAs('root', 'releases?name=db/');
-    await page.click('Start the release');
+    await page.click('Start a release');
+    await page.edit('new');
     await page.type('Percent', '100');
     await page.confirm('Start');
     await report('db/', [0], { version: versionOf({ url: 'new' }), needs_restart: ['spring.datasource.url'] });
@@ -311,7 +293,7 @@ const config = {
   },
 
   async 'the pages for config and services fit a phone, in Chinese'() {
-    await putDraft('web/eu/', { port: '82' }, { note: 'x'.repeat(5000) });
+    await other.put('__keel/releases/web/eu/', JSON.stringify({ version: 'v', note: 'x'.repeat(5000) }));
     await report('web/eu/', [1], { instance: 'y'.repeat(5000), version: 'z'.repeat(500), rejected: { version: 'v', reason: 'r'.repeat(5000) } });
     const page = await open('', { ...PHONE, locale: 'zh-CN' });
     await page.logIn('root', 'root');

@@ -30,17 +30,11 @@ await other.put('config/checkout/limits', JSON.stringify(limits));
 await other.logIn('oncall', 'oncall');
 await ask('keelctl', 'oncall', 'put', 'config/checkout/limits', JSON.stringify({ ...limits, orders_per_minute: 6 }), '-m', 'Slow down while the payment provider fails');
 
-// A release at 10%, which one of its instances rejects, and a draft for another prefix.
-async function propose(prefix, note, ...pairs) {
-  await ask('write', 'draft.json', JSON.stringify(Object.fromEntries(pairs)));
-  await ask('keelctl', 'deploy', 'rollout', 'propose', '-f', 'draft.json', '--prefix', prefix, '-m', note);
-}
+// A release at 10%, which one of its instances rejects.
 await other.putAll(['config/search/index/host', 'config/search/timeout_ms'], (key) => (key.endsWith('host') ? 'index-1.example' : '500'));
-await propose('config/search/', 'Move to the new index', ['index/host', 'index-2.example'], ['timeout_ms', 200]);
-const id = createHash('sha256').update('10:index/host15:index-2.example10:timeout_ms3:200').digest('hex').slice(0, 32);
-await ask('keelctl', 'oncall', 'rollout', 'start', '--prefix', 'config/search/', '--draft', id, '--percent', '10');
+await ask('write', 'search.json', JSON.stringify({ 'index/host': 'index-2.example', timeout_ms: 200 }));
+await ask('keelctl', 'oncall', 'rollout', 'start', '-f', 'search.json', '--prefix', 'config/search/', '--percent', '10', '-m', 'Move to the new index');
 await other.put('config/payment/retry.yaml', '# Calls of the provider\nattempts: 3\nbackoff:\n  first: 100ms\n  jitter: true\n');
-await propose('config/payment/', 'Try more often', ['retry.yaml', '# Calls of the provider\nattempts: 5\nbackoff:\n  first: 100ms\n  jitter: true\n']);
 const { version, base } = JSON.parse(await other.get('__keel/releases/config/search/'));
 let rejections = 0;
 await other.putAll(names('__keel/instances/config/search/@', 120), (key) => {
@@ -76,11 +70,11 @@ async function take(options, pictures) {
 if (takesAll) {
   await ask('stall');
   const routes = ['overview', 'keys', 'services', 'schemas', 'watch', 'leases', 'access', 'alarms', 'backups', 'slow'];
-  const [FOLDER, DRAFT] = ['keys?folder=config/', 'releases?name=config/payment/'];
+  const [FOLDER, PAYMENT] = ['keys?folder=config/', 'releases?name=config/payment/'];
   const all = {
-    ...Object.fromEntries(routes.map((route) => [route, [route]])), key: [KEY], folder: [FOLDER], release: [RELEASE], draft: [DRAFT],
+    ...Object.fromEntries(routes.map((route) => [route, [route]])), key: [KEY], folder: [FOLDER], release: [RELEASE],
     edit: EDIT, undo: [KEY, 'Undo'], delete: [FOLDER, 'Delete the folder'], keep: [FOLDER, 'Keep the history'],
-    propose: [DRAFT, 'Propose a change'], start: [DRAFT, 'Start the release'], widen: [RELEASE, 'Widen'], promote: [RELEASE, 'Promote'],
+    start: [PAYMENT, 'Start a release'], widen: [RELEASE, 'Widen'], promote: [RELEASE, 'Promote'],
     abort: [RELEASE, 'Abort'], add: ['overview', 'Add a member'], member: ['overview', 'Details'],
   };
   const chinese = { locale: 'zh-CN', colorScheme: 'dark' };

@@ -70,9 +70,8 @@ COMMANDS = {
     "history keep": ("app/ --for=1d", ()), "instances": ("", ()), "services": ("", ()), "services list": ("", ()),
     "services register": ("orders", ()),  # with an address, it waits for the cluster
     "rollout status": ("", ()), "rollout widen": ("--prefix=app/ --percent=50", ()),
-    **{f"rollout {step}": ("--prefix=app/ -f {folder}/keys.jsonl --format=json" + more, ())
-       for step, more in (("propose", ""), ("start", " --percent=10"))},
-    **{f"rollout {step}": ("--prefix=app/", ()) for step in ("promote", "abort", "withdraw", "roles")},
+    "rollout start": ("--prefix=app/ -f {folder}/keys.jsonl --format=json --percent=10", ()),
+    **{f"rollout {step}": ("--prefix=app/", ()) for step in ("promote", "abort")},
     "version": ("", (OFFLINE, ALONE)), "completion": ("bash", (OFFLINE, ALONE)), "man": ("", (OFFLINE, ALONE)),
 }
 

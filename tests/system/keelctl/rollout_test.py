@@ -254,17 +254,6 @@ def test_doctor_names_the_instances_that_reject_their_config(cluster):
         assert ("rejected their config: a of shop/" in keelctl(cluster, "doctor", "--watch-for=1ms").stdout) == bool(rejects)
 
 
-def test_a_long_name_in_a_draft_stays_marked_as_unverified(cluster):
-    prepare(cluster)
-    draft = as_json(cluster, "rollout", "propose", "shop/", "-f", file_of(cluster, NEW))["id"]
-    head = json.loads(contents(cluster, "__keel/drafts/shop/")[""])
-    run(cluster, "put", "__keel/drafts/shop/", json.dumps({**head, "proposer": "the boss" + " " * 200}))
-    run(cluster, "compaction", "now")
-    run(cluster, "rollout", "start", "shop/", "--draft", draft, "--percent=10")
-    run(cluster, "rollout", "promote", "shop/")
-    assert "(unverified)" in run(cluster, "history", "shop/", "--limit=1")
-
-
 def test_a_promotion_fails_after_any_change_of_the_prefix(cluster):
     for change in (["put", "shop/mode", "slow"], ["del", "shop/mode"], ["put", "shop/new", "x"]):
         prepare(cluster, "--prune")
@@ -304,8 +293,6 @@ def test_a_start_is_refused_for_a_broken_schema_an_overlap_or_a_lease(cluster):
     for first, second in (("a/", "a/"), ("b/", "b/c/"), ("c/d/", "c/")):
         run(cluster, "rollout", "start", first, "--percent=1", "-f", file_of(cluster, NEW))
         fails(cluster, f'"{first}" has a release already', "rollout", "start", second, "--percent=1", "-f", file_of(cluster, NEW))
-    run(cluster, "rollout", "propose", "e/", "-f", file_of(cluster, NEW))
-    fails(cluster, '"e/" has a draft', "rollout", "propose", "e/f/", "-f", file_of(cluster, NEW))
     run(cluster, "put", "d/lock", "x", "--ttl=1h")
     fails(cluster, "has a lease or a TTL", "rollout", "start", "d/", "--percent=1", "-f", file_of(cluster, NEW))
     fails(cluster, "has no release", "rollout", "abort", "d/")
@@ -320,46 +307,38 @@ def test_a_config_of_4000_keys_is_released_at_once(cluster):
 
 
 @pytest.mark.cluster(make=SteadyAuthCluster, nodes=1)
-def test_a_proposer_writes_only_drafts_and_the_history_names_both_people(cluster):
+def test_each_step_needs_the_permissions_for_its_keys_and_the_history_names_the_releaser(cluster):
     root = client_flags(cluster, client="root")
-    ann, bob, web = ([f"--user={name}:secret"] for name in ("annie", "bob", "web"))
+    bob, web = ([f"--user={name}:secret"] for name in ("bob", "web"))
+    written, reports = ("shop/", "__keel/releases/shop/", "__keel/candidates/shop/"), "__keel/instances/shop/"
+
+    def grant(role, access, *prefixes):
+        for prefix in prefixes:
+            run(cluster, "role", "grant-permission", role, access, prefix, "--prefix", *root)
+
     prepare(cluster, "--keep-history=365d", *root)
-    for _ in range(2):
-        run(cluster, "rollout", "roles", "shop/", *root)
-    for name, role in (("annie", "proposer"), ("bob", "releaser"), ("web", "instance")):
+    for name in ("bob", "web"):
         run(cluster, "user", "add", f"{name}:secret", *root)
-        run(cluster, "user", "grant-role", name, f"shop-{role}", *root)
+        run(cluster, "role", "add", name, *root)
+        run(cluster, "user", "grant-role", name, name, *root)
+        grant(name, "read", *written, reports)
+    grant("web", "readwrite", reports)
+    grant("bob", "readwrite", *written)
+    start = start_arguments(cluster, NEW, "--percent=10", "-m", "raise it")
+    fails(cluster, "permission denied", *start, *web)
+    # A candidate reaches instances, so even the start needs the permission for the promoted keys.
+    for prefix in written:
+        grant("bob", "read", prefix)
+        fails(cluster, "permission denied", *start, *bob)
+        grant("bob", "readwrite", prefix)
+    assert contents(cluster, "__keel/", *root) == {}
 
-    def propose(values):
-        return as_json(cluster, "rollout", "propose", "shop/", "-f", file_of(cluster, values), "-m", "raise it", *ann)["id"]
-
-    def start(draft, user):
-        return "rollout", "start", "shop/", "--draft", draft, "--percent=10", *user
-
-    reviewed, draft = propose({"limit": "7"}), propose(NEW)
-    fails(cluster, "may have been replaced", *start(reviewed, bob))
-    fails(cluster, 'a draft by "annie"', "rollout", "propose", "shop/", "-f", file_of(cluster, {"limit": "8"}), *bob)
-    for key in ("shop/limit", "__keel/releases/shop/", "__keel/candidates/shop/limit", "__keel/instances/shop/@1"):
-        fails(cluster, "permission denied", "put", key, "x", *ann)
-    fails(cluster, "permission denied", "get", "__keel/drafts/shop/limit", *web)
-    fails(cluster, "only a releaser", *start(draft, ann))
-    # The name in a draft is only a claim.
-    head = json.loads(contents(cluster, "__keel/drafts/shop/", *ann)[""])
-    run(cluster, "put", "__keel/drafts/shop/", json.dumps({**head, "proposer": "the boss"}), *ann)
-    run(cluster, "compaction", "--physical", str(as_json(cluster, "put", "x", "1", *root)["header"]["revision"]), *root)
-    assert as_json(cluster, "rollout", "status", "shop/", *bob)["draft"]["proposer"] == "annie"
-    run(cluster, *start(draft, bob))
-    assert contents(cluster, "__keel/drafts/", *root) == {}
-    run(cluster, "role", "revoke-permission", "shop-releaser", "__keel/instances/shop/", "--prefix", *root)
-    fails(cluster, 'may not read all keys with the prefix "__keel/instances/shop/@"', "rollout", "promote", "shop/", "--force", *bob)
-    run(cluster, "rollout", "roles", "shop/", *root)
+    run(cluster, *start, *bob)
     for command in (["widen", "--percent=50"], ["promote"], ["abort"]):
-        fails(cluster, "only a releaser", "rollout", *command, "shop/", *ann)
+        fails(cluster, "permission denied", "rollout", *command, "shop/", *web)
+    run(cluster, "role", "revoke-permission", "bob", reports, "--prefix", *root)
+    fails(cluster, 'may not read all keys with the prefix "__keel/instances/shop/@"', "rollout", "promote", "shop/", "--force", *bob)
+    grant("bob", "read", reports)
+    assert contents(cluster, "shop/", *web) == OLD
     run(cluster, "rollout", "promote", "shop/", *bob)
-    assert "by bob: raise it (proposed by annie, released by bob)" in run(cluster, "history", "shop/", *ann)
-
-    draft = propose({"limit": "7"})
-    run(cluster, "put", "shop/mode", "fast", *bob)
-    fails(cluster, "it would undo that change", *start(draft, bob))
-    run(cluster, "rollout", "withdraw", "shop/", *ann)
-    fails(cluster, "has no draft", *start(draft, bob))
+    assert "by bob: raise it (released by bob)" in run(cluster, "history", "shop/", *web)

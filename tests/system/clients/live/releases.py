@@ -96,7 +96,6 @@ def damaged_and_foreign_releases_are_ignored(client, prefix, gateway):
         check_choice(keys, instances)
         around.abort()
         Prefix(gateway, keys.prefix + "db/").start({"port": "5"}, EVERYONE)
-        gateway.put(f"__keel/drafts/{keys.prefix}limit", "5")
         check_choice(keys, instances)
         assert [each for each in live.lines("config") if each["is_candidate"]] == []
         keys.start(CANDIDATE, EVERYONE)

@@ -19,7 +19,6 @@ TEST(ConfigVersion, NamesTheContents) {
 }
 
 TEST(Releases, KeysFollowTheLayout) {
-  EXPECT_EQ(DraftKey("shop/"), "__keel/drafts/shop/");
   EXPECT_EQ(ReleaseKey("shop/"), "__keel/releases/shop/");
   EXPECT_EQ(CandidatePrefix("shop/"), "__keel/candidates/shop/");
   EXPECT_EQ(ReportKey("shop/", 0x7e4d), "__keel/instances/shop/@7e4d");
@@ -50,11 +49,8 @@ TEST(Releases, ValuesSurviveTheirEncoding) {
                         .base_revision = Revision(41),
                         .targets = {{.percent = 10, .labels = {{"zone", "a"}}}, {.percent = 50}},
                         .note = "\"更多\"\n",
-                        .proposer = "ann",
                         .releaser = "bob"};
   EXPECT_EQ(Release::Parse(release.Encode()), release);
-  const Draft draft{.version = "v", .base = "b", .note = "n", .proposer = "ann"};
-  EXPECT_EQ(Draft::Parse(draft.Encode()), draft);
   InstanceReport report{.prefix = "shop/", .instance = {.name = "web-1"}, .version = "v"};
   EXPECT_EQ(report.Encode(), R"({"instance":"web-1","labels":{},"prefix":"shop/","version":"v"})");
   EXPECT_EQ(InstanceReport::Parse(report.Encode()), report);
@@ -72,7 +68,7 @@ TEST(Releases, ReadersIgnoreUnknownFieldsAndRefuseWrongTypes) {
   }
   EXPECT_FALSE(InstanceReport::Parse(R"({"rejected": "no"})").has_value());
   const std::string deep = std::string(200'000, '[') + std::string(200'000, ']');
-  EXPECT_TRUE(Draft::Parse(R"({"deep": )" + deep + "}").has_value());
+  EXPECT_TRUE(Release::Parse(R"({"deep": )" + deep + "}").has_value());
 }
 
 TEST(Releases, AReportNamesTheSettingsThatNeedARestart) {

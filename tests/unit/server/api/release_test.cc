@@ -73,7 +73,6 @@ TEST_F(ReleaseTest, AStepFailsIfItsKeysChangeAfterItHasReadThem) {
   for (const char* key : {"shop/other", "__keel/releases/shop/", "__keel/candidates/shop/x"})
     ExpectGuarded(kStartRelease, "step: PROMOTE", key);
   ExpectGuarded(kStartRelease, "step: WIDEN target { percent: 100 }", "__keel/releases/shop/");
-  ExpectGuarded("", "step: PROPOSE values { name: 'limit' }", "__keel/drafts/shop/x");
 }
 
 TEST_F(ReleaseTest, AnInstanceThatKeepsRestartingNeverCounts) {
@@ -102,22 +101,6 @@ TEST_F(ReleaseTest, NewReportsHoldAReleaseBackWhileThatOfTheCrashedProgramLasts)
   EXPECT_THAT(Take("step: PROMOTE").ToString(), HasSubstr("1 new instance must first run"));
 }
 
-TEST_F(ReleaseTest, AHugeDraftDoesNotHideTheRelease) {
-  ASSERT_TRUE(Take(kStartRelease).ok());
-  ASSERT_TRUE(Take("step: PROPOSE values { name: 'limit' value: '7' }").ok());
-  for (int i = 0; i < 50; ++i) {
-    ASSERT_TRUE(cluster_.Put("__keel/drafts/shop/" + std::to_string(i), std::string(100'000, 'x'))
-                    .status.ok());
-  }
-  api::DescribeReleaseRequest request;
-  request.set_prefix("shop/");
-  const auto described =
-      cluster_.Call<api::DescribeReleaseResponse>("/keel.api.Releases/Describe", request);
-  EXPECT_TRUE(described.response.release().has_uptake()) << described.status;
-  EXPECT_THAT(described.response.draft().problem(), HasSubstr("changed by hand"));
-  EXPECT_EQ(Take("step: WITHDRAW"), Status());
-}
-
 TEST_F(ReleaseTest, FewerThanHalfOfTheInstancesMayStop) {
   for (const char* key : {"a", "b", "c", "d"}) Report(key);
   ASSERT_TRUE(Take(kStartRelease).ok());
@@ -131,10 +114,10 @@ TEST_F(ReleaseTest, FewerThanHalfOfTheInstancesMayStop) {
 
 TEST_F(ReleaseTest, MalformedStepsAreRefused) {
   for (const char* text :
-       {"", "step: PROPOSE", "step: PROPOSE values { value: 'x' }",
+       {"", "step: START target { percent: 1 }",
+        "step: START values { value: 'x' } target { percent: 1 }",
         "step: START values { name: 'a' }",
-        "step: PROPOSE values { name: 'a' } values { name: 'a' }",
-        "step: START draft_id: 'x' values { name: 'a' } target { percent: 1 }",
+        "step: START values { name: 'a' } values { name: 'a' } target { percent: 1 }",
         "step: WIDEN target { percent: 101 }",
         "step: WIDEN target { percent: 1 labels { name: 'a' } labels { name: 'a' } }"}) {
     EXPECT_EQ(Take(text).code(), Code::kInvalidArgument) << text;

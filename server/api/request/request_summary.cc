@@ -3,7 +3,6 @@
 #include <google/protobuf/reflection.h>
 
 #include <algorithm>
-#include <variant>
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/kv.pb.h"
@@ -93,16 +92,6 @@ RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   return found;
 }
 
-void CollectNumbers(const kv::TxnResult& result, std::vector<kv::AddResult>* numbers) {
-  for (const kv::OpResult& one : result.results) {
-    if (const auto* nested = std::get_if<kv::NestedTxnResult>(&one)) {
-      CollectNumbers(nested->txn.front(), numbers);
-    }
-    const auto* number = std::get_if<kv::AddResult>(&one);
-    if (number != nullptr && !number->placeholder.empty()) numbers->push_back(*number);
-  }
-}
-
 // A lock, an election, a table and a queue keep their keys below their names.
 bool NamesPrefix(const Field& field) {
   if (field.file() == api::Table::descriptor()->file())
@@ -160,16 +149,11 @@ void ReadReleaseStep(const api::ReleaseStepRequest& request, RequestSummary* sum
     summary->keys.push_back({.keys = std::move(keys), .reads = true, .writes = writes});
   };
   const Step::Step step = request.step();
-  if (step == Step::PROPOSE || step == Step::WITHDRAW || !request.draft_id().empty())
-    add(kv::PrefixRange(releases::DraftKey(prefix)), true);
-  if (step != Step::PROPOSE && step != Step::WITHDRAW) {
-    add({.begin = releases::ReleaseKey(prefix)}, true);
-    add(kv::PrefixRange(releases::CandidatePrefix(prefix)), step != Step::WIDEN);
-  }
-  if (step != Step::WITHDRAW && step != Step::ABORT)
-    add(kv::PrefixRange(prefix), step == Step::PROMOTE);
-  if (step == Step::START || step == Step::WIDEN || step == Step::PROMOTE)
-    add(kv::PrefixRange(releases::ReportsPrefix(prefix)), false);
+  add({.begin = releases::ReleaseKey(prefix)}, true);
+  add(kv::PrefixRange(releases::CandidatePrefix(prefix)), step != Step::WIDEN);
+  if (step == Step::ABORT) return;
+  add(kv::PrefixRange(prefix), step == Step::PROMOTE);
+  add(kv::PrefixRange(releases::ReportsPrefix(prefix)), false);
   if (step != Step::START) return;
   add(kv::PrefixRange(releases::ReleaseKey(prefix)), false);
   for (const std::string& outer : releases::ListOuterPrefixes(prefix))
@@ -183,9 +167,9 @@ void ReadReleaseDescription(const api::DescribeReleaseRequest& request, RequestS
   for (const std::string& part : {prefix, releases::CandidatePrefix(prefix)})
     summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
   summary->keys.push_back({.keys = {.begin = releases::ReleaseKey(prefix)}, .reads = true});
-  // These two need no permission, so they come last, where no denial blames them.
-  for (const std::string& part : {releases::DraftKey(prefix), releases::ReportsPrefix(prefix)})
-    summary->keys.push_back({.keys = kv::PrefixRange(part), .reads = true});
+  // The reports need no permission, so they come last, where no denial blames them.
+  summary->keys.push_back(
+      {.keys = kv::PrefixRange(releases::ReportsPrefix(prefix)), .reads = true});
 }
 
 }  // namespace
@@ -242,8 +226,6 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       if (end != nullptr) access.keys.end = read.GetString(request, end);
     } else if (NamesPrefix(*field)) {
       if (!std::exchange(has_key, true)) access.keys = FindNamedKeys(request, *field);
-    } else if (name == "placeholder") {
-      placeholders.Add(read.GetString(request, field));
     } else if (name == "new_value") {
       // A wrong address of an archive may contain credentials.
       const std::string text = read.GetString(request, field);
@@ -256,21 +238,7 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       arguments.emplace_back(name, ArgumentText(request, field));
     }
   }
-  if (!has_key) return;
-  if (placeholders.OccurIn(access.keys)) {
-    access.numbered = std::exchange(access.keys, placeholders.Cover(access.keys));
-  }
-  keys.push_back(std::move(access));
-}
-
-void RequestSummary::FillInNumbers(const kv::TxnResult& result) {
-  std::vector<kv::AddResult> numbers;
-  CollectNumbers(result, &numbers);
-  for (KeyAccess& access : keys) {
-    if (!access.numbered.has_value()) continue;
-    kv::FillIn(numbers, &*access.numbered);
-    access.keys = placeholders.Cover(*access.numbered);
-  }
+  if (has_key) keys.push_back(std::move(access));
 }
 
 }  // namespace keel::server_api

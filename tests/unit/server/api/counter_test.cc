@@ -1,4 +1,4 @@
-// Tests of keel.api.KV through a client: counters, numbered keys and keys that expire.
+// Tests of keel.api.KV through a client: counters and keys that expire.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -15,8 +15,7 @@ namespace keel::api_test {
 namespace {
 
 const std::string kOrderText = AddText("a/stock", "delta: -1 min: 0") +
-                               AddText("a/next", "delta: 1 placeholder: '####'") +
-                               PutText("a/order/####", "value: 'number ####'");
+                               AddText("a/next", "delta: 1") + PutText("a/order", "value: 'tea'");
 
 std::string StoredValue(ApiCluster* cluster, const std::string& key) {
   etcdserverpb::RangeRequest get;
@@ -46,7 +45,7 @@ TEST(KeelTxn, AnOrderTakesEffectOnceAtWhicheverMemberItIsRepeated) {
         refused.ToString(),
         testing::HasSubstr("outside its bounds (value 0, delta -1, min 0): key \"a/stock\""));
   }
-  EXPECT_EQ(StoredValue(&cluster, "a/order/0001"), "number 0001");
+  EXPECT_EQ(StoredValue(&cluster, "a/order"), "tea");
   EXPECT_EQ(StoredValue(&cluster, "a/next"), "1");
 }
 
@@ -74,10 +73,9 @@ TEST(KeelTxn, ConditionsCompareNumbersAndCounts) {
 
 TEST(KeelTxn, RefusesWhatItDoesNotUnderstand) {
   ApiCluster cluster;
-  for (const std::string& text :
-       {PutText("a", "ttl_ms: -1"), PutText("a", "expires_at_ms: -1"),
-        PutText("a", "ttl_ms: 5 lease: 1"), AddText("", ""), AddText("a", "placeholder: '1'"),
-        PutText("a") + "compare { key: 'a' target: 1999 }"}) {
+  for (const std::string& text : {PutText("a", "ttl_ms: -1"), PutText("a", "expires_at_ms: -1"),
+                                  PutText("a", "ttl_ms: 5 lease: 1"), AddText("", ""),
+                                  PutText("a") + "compare { key: 'a' target: 1999 }"}) {
     EXPECT_EQ(CallTxn(&cluster, text).status.code(), Code::kInvalidArgument) << text;
   }
   // An operation of a later release must not be skipped.
@@ -120,13 +118,13 @@ TEST(KeelTxn, IsServedAsJson) {
   EXPECT_THAT(sink.body, testing::HasSubstr(R"("response_add":{"value":"5"})"));
 }
 
-TEST_F(AuthTest, ANumberedKeyNeedsThePermissionForItsResult) {
+TEST_F(AuthTest, CountersAndTheirConditionsNeedPermissions) {
   const net::Metadata ann = As("ann");
-  const std::string draw = AddText("a/next", "delta: 1 placeholder: '#'");
-  EXPECT_EQ(CallTxn(&cluster_, draw + PutText("b/#"), ann).status, kDenied);
+  const std::string draw = AddText("a/next", "delta: 1");
+  EXPECT_EQ(CallTxn(&cluster_, draw + PutText("b/1"), ann).status, kDenied);
   EXPECT_EQ(CallTxn(&cluster_, AddText("b", ""), ann).status, kDenied);
   EXPECT_EQ(CallTxn(&cluster_, "compare { key: 'b' target: COUNT }", ann).status, kDenied);
-  const auto allowed = CallTxn(&cluster_, draw + PutText("a/#"), ann);
+  const auto allowed = CallTxn(&cluster_, draw + PutText("a/1"), ann);
   ASSERT_EQ(allowed.status, Status());
   EXPECT_EQ(allowed.response.responses(0).response_add().value(), 1);
 }

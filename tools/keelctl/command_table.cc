@@ -134,9 +134,9 @@ constexpr auto kHistoryCommands = std::to_array<Command>({
 constexpr auto kConfigCommands = std::to_array<Command>({
     {"apply", "-f <file or directory> [options]",
      "Makes keys match YAML, JSON, TOML or properties files", kApplyDetails, kApplyFlags, RunApply},
-    {"render", "[options] <template>[:<destination>]... [-- program]",
-     "Keeps files and a program's environment in step with keys", kRenderDetails, kRenderFlags,
-     RunRender},
+    {"render", "[options] [<key>:<file>]... [-- program]",
+     "Keeps files and a program's environment in step with keys and services", kRenderDetails,
+     kRenderFlags, RunRender},
     {"rollout start", "--prefix <prefix> -f <file> | --draft <id> [options]",
      "Gives a candidate for a config to some instances", kRolloutStartDetails, kRolloutStartFlags,
      RunRolloutStart},

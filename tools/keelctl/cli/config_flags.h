@@ -65,7 +65,11 @@ inline constexpr std::string_view kSchemaSetDetails =
     "of each key under the prefix must be JSON, or with --yaml YAML, that satisfies the schema.\n"
     "The members then refuse every write that breaks it, from any client.\n";
 
-inline constexpr std::array<Flag, 13> kRenderFlags = {{
+inline constexpr std::array<Flag, 15> kRenderFlags = {{
+    {"service", 0, FlagKind::kText, "",
+     "write the instances of services to a file, as NAME[,NAME]:FILE; may be repeated"},
+    {"format", 0, FlagKind::kText, "{address}",
+     "the line for each instance; give one for each --service"},
     {"exec", 0, FlagKind::kText, "", "run this program, and restart it after a change"},
     {"signal", 0, FlagKind::kText, "",
      "send this signal, such as HUP, instead of a restart when files change"},
@@ -89,21 +93,21 @@ inline constexpr std::array<Flag, 13> kRenderFlags = {{
     {"kill-timeout", 0, FlagKind::kDuration, "10s", "time between TERM and KILL at a restart"},
 }};
 inline constexpr std::string_view kRenderDetails =
-    "app.conf.tmpl is written to app.conf, unless a destination follows the colon; - is standard\n"
-    "output. All files show one revision, and each is replaced atomically. After an error the old\n"
-    "files stay. The program gets keelctl's signals, and keelctl ends with its exit code.\n"
-    "A --check that fails is repeated; a --reload is not.\n"
-    "With --prefix, a version that fails a template or --check is reported as rejected.\n"
+    "KEY:FILE writes the value of a key to a file; the file - is standard output. All keys come\n"
+    "from one revision, and each file is replaced atomically. After an error, such as a missing\n"
+    "key, the old files stay. The program gets keelctl's signals, and keelctl ends with its exit\n"
+    "code. A --check that fails is repeated; a --reload is not.\n"
+    "With --prefix, a version that lacks a key or fails --check is reported as rejected.\n"
     "A program that starts from the cache gets KEEL_FROM_CACHE=true.\n"
     "\n"
-    "Templates have Go's syntax, as in consul-template:\n"
-    "  port = {{ key \"app/port\" }}\n"
-    "  {{ range service \"orders\" }}server {{ .Address }} weight={{ .Weight }};\n"
-    "  {{ end }}\n"
+    "A line of --format that has {address}, {host}, {ip}, {port}, {weight} or {id} is written\n"
+    "once for each instance. Other lines are written once for each service, whose name is\n"
+    "{service}. Instances with the weight 0 are left out, and with {ip} those with a host name.\n"
     "\n"
     "Examples:\n"
-    "  keelctl render haproxy.cfg.tmpl:/etc/haproxy/haproxy.cfg --reload 'systemctl reload "
-    "haproxy'\n"
+    "  keelctl render app/config:/etc/app.conf --reload 'systemctl reload app'\n"
+    "  keelctl render --service orders:/etc/nginx/orders.servers --format 'server {address};' \\\n"
+    "    --reload 'nginx -s reload'\n"
     "  keelctl render --env app/ --exec ./server\n";
 
 }  // namespace keel::ctl

@@ -8,10 +8,9 @@
 namespace keel::ctl {
 namespace {
 
-// In the cache, these are followed by a key with its value, by a key that did not exist, and by a
-// prefix whose keys are all there.
+// In the cache, these are followed by a key with its value, and by a prefix whose keys are all
+// there.
 constexpr char kCachedKey[] = "key/";
-constexpr char kCachedMissingKey[] = "missing/";
 constexpr char kCachedList[] = "list/";
 // This is followed by "NAME/" to mark the list of a service, and by "NAME/ADDRESS" for an instance.
 constexpr char kCachedService[] = "service/";
@@ -24,7 +23,6 @@ Status NotInCache(const std::string& key) {
 
 Result<const client::Resolver*> ServiceLists::Find(const std::string& name,
                                                    client::Milliseconds timeout) {
-  used_.insert(name);
   // A signal cannot interrupt Resolve, so a long wait consists of several short ones.
   for (client::Milliseconds left = timeout; !resolvers_.contains(name);
        left -= client::kStartTimeout) {
@@ -44,11 +42,6 @@ Result<const client::Resolver*> ServiceLists::Find(const std::string& name,
   return &resolvers_.at(name);
 }
 
-void ServiceLists::CloseUnused() {
-  std::erase_if(resolvers_, [this](const auto& entry) { return !used_.contains(entry.first); });
-  used_.clear();
-}
-
 Status RenderInputs::NoteFailure(const Status& status) {
   if (failure_.ok()) failure_ = status;
   return status;
@@ -66,15 +59,15 @@ Result<std::optional<std::string>> RenderInputs::Get(const std::string& key) {
   }
   Result<std::optional<std::string>> value = GetOther(key);
   if (!value.ok()) return NoteFailure(value.status());
-  read_[(value->has_value() ? kCachedKey : kCachedMissingKey) + key] = value->value_or("");
+  if (value->has_value()) read_[kCachedKey + key] = **value;
   return value;
 }
 
-Result<schema::Keys> RenderInputs::List(const std::string& prefix) {
+Result<client::ConfigValues> RenderInputs::List(const std::string& prefix) {
   const client::ConfigValues& config = options_.config->values;
   if (IsInConfig(prefix))
     return client::EntriesUnder(config, prefix.substr(options_.prefix.size()));
-  Result<schema::Keys> keys = ListOthers(prefix);
+  Result<client::ConfigValues> keys = ListOthers(prefix);
   if (!keys.ok()) return NoteFailure(keys.status());
   std::erase_if(*keys, [&](const auto& entry) { return IsInConfig(prefix + entry.first); });
   read_[kCachedList + prefix] = "";
@@ -91,28 +84,22 @@ Result<std::optional<std::string>> RenderInputs::GetOther(const std::string& key
   if (options_.snapshot != nullptr) return options_.snapshot->Get(key);
   const auto found = options_.cached->find(kCachedKey + key);
   if (found != options_.cached->end()) return std::optional(found->second);
-  if (options_.cached->contains(kCachedMissingKey + key)) return std::nullopt;
   return NotInCache(key);
 }
 
-Result<schema::Keys> RenderInputs::ListOthers(const std::string& prefix) const {
+Result<client::ConfigValues> RenderInputs::ListOthers(const std::string& prefix) const {
   if (options_.snapshot != nullptr) return options_.snapshot->List(prefix);
   if (!options_.cached->contains(kCachedList + prefix)) return NotInCache(prefix);
   return client::EntriesUnder(*options_.cached, kCachedKey + prefix);
 }
 
 Result<std::vector<client::ServiceInstance>> RenderInputs::ListInstances(const std::string& name) {
-  KEEL_RETURN_IF_ERROR(client::CheckServiceName(name));
   Result<std::vector<client::ServiceInstance>> instances = FindInstances(name);
   if (!instances.ok()) return NoteFailure(instances.status());
   const std::string mark = kCachedService + name + "/";
   read_[mark] = "";
-  for (const client::ServiceInstance& instance : *instances) {
+  for (const client::ServiceInstance& instance : *instances)
     read_[mark + instance.address] = instance.Encode();
-    if (templates::IsHostAndPort(instance.address)) continue;
-    warnings_.insert("leaving out the instance " + Quote(instance.address) + " of the service " +
-                     Quote(name) + ": its address is not HOST:PORT");
-  }
   return instances;
 }
 

@@ -7,7 +7,6 @@
 #include <atomic>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -16,11 +15,10 @@
 #include "client/cpp/live/release_client.h"
 #include "client/cpp/live/snapshot.h"
 #include "keel/services.h"
-#include "tools/keelctl/render/template.h"
 
 namespace keel::ctl {
 
-// The resolvers of the services that the templates name.
+// The resolvers of the services that --service names.
 class ServiceLists {
  public:
   ServiceLists(const client::Client* client, std::string cache_directory)
@@ -29,8 +27,6 @@ class ServiceLists {
   // If the service has no resolver yet, this waits for the cluster for at most `timeout`.
   [[nodiscard]] Result<const client::Resolver*> Find(const std::string& name,
                                                      client::Milliseconds timeout);
-  // Closes the resolvers that Find has not returned since the last call.
-  void CloseUnused();
   // Returns whether a list has changed since the last call.
   [[nodiscard]] bool TakeChange() { return has_changed_.exchange(false); }
 
@@ -38,7 +34,6 @@ class ServiceLists {
   const client::Client* const client_;
   const std::string cache_directory_;
   std::atomic<bool> has_changed_ = false;  // set by the threads of the resolvers
-  std::set<std::string> used_;
   std::map<std::string, client::Resolver> resolvers_;
 };
 
@@ -61,29 +56,26 @@ class RenderInputs {
 
   explicit RenderInputs(Options options) : options_(std::move(options)) {}
 
-  // These are the functions of a templates::Source.
   [[nodiscard]] Result<std::optional<std::string>> Get(const std::string& key);
-  [[nodiscard]] Result<schema::Keys> List(const std::string& prefix);
+  // Returns the keys without the prefix.
+  [[nodiscard]] Result<client::ConfigValues> List(const std::string& prefix);
   [[nodiscard]] Result<std::vector<client::ServiceInstance>> ListInstances(const std::string& name);
 
   // OK, or the first failure to get data. The keys are not to blame for that.
   [[nodiscard]] const Status& failure() const { return failure_; }
   // The keys outside the config and the lists that were read, in the form of Options::cached.
   [[nodiscard]] const client::CacheFile::Entries& read() const { return read_; }
-  // A warning for each instance that the templates do not get.
-  [[nodiscard]] const std::set<std::string>& warnings() const { return warnings_; }
 
  private:
   [[nodiscard]] bool IsInConfig(const std::string& key) const;
   [[nodiscard]] Result<std::optional<std::string>> GetOther(const std::string& key) const;
-  [[nodiscard]] Result<schema::Keys> ListOthers(const std::string& prefix) const;
+  [[nodiscard]] Result<client::ConfigValues> ListOthers(const std::string& prefix) const;
   [[nodiscard]] Result<std::vector<client::ServiceInstance>> FindInstances(
       const std::string& name) const;
   Status NoteFailure(const Status& status);
 
   const Options options_;
   client::CacheFile::Entries read_;
-  std::set<std::string> warnings_;
   Status failure_;
 };
 

@@ -5,7 +5,7 @@
 #include <map>
 #include <utility>
 
-#include "base/fs/read_file.h"
+#include "base/text.h"
 #include "client/cpp/live/release_client.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/render/supervisor.h"
@@ -18,22 +18,30 @@ namespace {
 // Linux starts no program with a longer variable.
 constexpr size_t kVariableBytesMax = (size_t{128} << 10) - 1;
 
+// Splits at the last colon, because keys have colons more often than files do.
 Result<RenderTarget> ReadRenderTarget(const std::string& word) {
-  RenderTarget target{.source = word.substr(0, word.find(':'))};
-  KEEL_ASSIGN_OR_RETURN(const std::string text, ReadFile(target.source));
-  if (target.source != word) {
-    target.destination = word.substr(target.source.size() + 1);
-  } else if (word.ends_with(".tmpl") || word.ends_with(".tpl") || word.ends_with(".ctmpl")) {
-    target.destination = word.substr(0, word.rfind('.'));
+  const size_t colon = word.rfind(':');
+  if (colon == std::string::npos || colon == 0 || colon + 1 == word.size()) {
+    return InvalidArgument("invalid argument " + Quote(word) +
+                           ": want KEY:FILE or --service NAME:FILE; the file - is standard output");
   }
-  if (target.destination.empty() || target.destination == target.source) {
-    return InvalidArgument(target.source + " needs a destination: write " + target.source +
-                           ":FILE, or " + target.source + ":- for standard output");
+  return RenderTarget{.source = word.substr(0, colon), .destination = word.substr(colon + 1)};
+}
+
+Status ReadServiceTargets(const FlagValues& flags, RenderPlan* plan) {
+  const std::vector<std::string>& services = flags.All("service");
+  const std::vector<std::string>& formats = flags.All("format");
+  if (!formats.empty() && formats.size() != services.size())
+    return InvalidArgument("give one --format for each --service, in the same order");
+  for (size_t i = 0; i < services.size(); ++i) {
+    KEEL_ASSIGN_OR_RETURN(RenderTarget target, ReadRenderTarget(services[i]));
+    for (const std::string& name : Split(target.source, ','))
+      KEEL_RETURN_IF_ERROR(client::CheckServiceName(name));
+    KEEL_ASSIGN_OR_RETURN(
+        target.format, ServiceFormat::Parse(formats.empty() ? flags.Text("format") : formats[i]));
+    plan->targets.push_back(std::move(target));
   }
-  Result<templates::Template> parsed = templates::Template::Parse(text);
-  if (!parsed.ok()) return parsed.status().WithContext(target.source);
-  target.parsed = *std::move(parsed);
-  return target;
+  return {};
 }
 
 Status ReadRenderInstance(const FlagValues& flags, RenderPlan* plan) {
@@ -54,10 +62,10 @@ Status ReadRenderInstance(const FlagValues& flags, RenderPlan* plan) {
 // Returns NAME=VALUE for each key: db/host becomes DB_HOST. A later prefix overrides an earlier
 // one.
 Result<std::vector<std::string>> ReadVariables(const std::vector<std::string>& prefixes,
-                                               const templates::Source& source) {
+                                               RenderInputs* inputs) {
   std::map<std::string, std::string> values;
   for (const std::string& prefix : prefixes) {
-    KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, source.list(AsDirectory(prefix)));
+    KEEL_ASSIGN_OR_RETURN(const client::ConfigValues keys, inputs->List(AsDirectory(prefix)));
     std::map<std::string, std::string> key_by_name;
     for (const auto& [rest, value] : keys) {
       const std::string key = Quote(AsDirectory(prefix) + rest);
@@ -81,6 +89,21 @@ Result<std::vector<std::string>> ReadVariables(const std::vector<std::string>& p
   return variables;
 }
 
+Result<std::string> RenderFile(const RenderTarget& target, RenderInputs* inputs,
+                               std::set<std::string>* warnings) {
+  if (!target.format.has_value()) {
+    KEEL_ASSIGN_OR_RETURN(std::optional<std::string> value, inputs->Get(target.source));
+    if (!value.has_value()) return NotFound("the key " + Quote(target.source) + " does not exist");
+    return *std::move(value);
+  }
+  std::string text;
+  for (const std::string& name : Split(target.source, ',')) {
+    KEEL_ASSIGN_OR_RETURN(auto instances, inputs->ListInstances(name));
+    text += target.format->Format(name, std::move(instances), warnings);
+  }
+  return text;
+}
+
 }  // namespace
 
 Result<RenderPlan> ReadRenderPlan(const CommandContext& context) {
@@ -98,9 +121,6 @@ Result<RenderPlan> ReadRenderPlan(const CommandContext& context) {
   if (plan.program.empty() && (flags.IsSet("env") || flags.IsSet("signal"))) {
     return InvalidArgument("--env and --signal need a program: add --exec COMMAND");
   }
-  if (dashes == context.words().begin() && !flags.IsSet("env")) {
-    return InvalidArgument("render needs a template or --env; try: keelctl render --help");
-  }
   if (flags.IsSet("signal")) {
     KEEL_ASSIGN_OR_RETURN(plan.signal, ParseSignal(flags.Text("signal")));
   }
@@ -112,25 +132,26 @@ Result<RenderPlan> ReadRenderPlan(const CommandContext& context) {
   }
   for (auto word = context.words().begin(); word != dashes; ++word) {
     KEEL_ASSIGN_OR_RETURN(RenderTarget target, ReadRenderTarget(*word));
-    const auto is_same = [&](const RenderTarget& other) {
-      return other.destination == target.destination;
-    };
-    if (std::ranges::any_of(plan.targets, is_same)) {
-      return InvalidArgument("two templates have the destination " + target.destination);
-    }
     plan.targets.push_back(std::move(target));
+  }
+  KEEL_RETURN_IF_ERROR(ReadServiceTargets(flags, &plan));
+  if (plan.targets.empty() && !flags.IsSet("env")) {
+    return InvalidArgument("render needs KEY:FILE, --service or --env; try: keelctl render --help");
+  }
+  for (const RenderTarget& target : plan.targets) {
+    if (std::ranges::count(plan.targets, target.destination, &RenderTarget::destination) > 1)
+      return InvalidArgument("the file " + target.destination + " is named twice");
   }
   return plan;
 }
 
-Result<RenderOutput> RenderAll(const RenderPlan& plan, const templates::Source& source) {
+Result<RenderOutput> RenderAll(const RenderPlan& plan, RenderInputs* inputs) {
   RenderOutput output;
   for (const RenderTarget& target : plan.targets) {
-    Result<std::string> text = target.parsed.Render(source);
-    if (!text.ok()) return text.status().WithContext(target.source);
-    output.texts.push_back(*std::move(text));
+    KEEL_ASSIGN_OR_RETURN(std::string text, RenderFile(target, inputs, &output.warnings));
+    output.texts.push_back(std::move(text));
   }
-  KEEL_ASSIGN_OR_RETURN(output.variables, ReadVariables(plan.variable_prefixes, source));
+  KEEL_ASSIGN_OR_RETURN(output.variables, ReadVariables(plan.variable_prefixes, inputs));
   return output;
 }
 

@@ -1,21 +1,24 @@
-// The command line of `render`, checked and with its templates parsed. A plain value.
+// The command line of `render`, checked, and the output that it asks for. Both are plain values.
 #pragma once
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "keel/releases.h"
 #include "tools/keelctl/cli/command.h"
-#include "tools/keelctl/render/template.h"
+#include "tools/keelctl/render/inputs.h"
+#include "tools/keelctl/render/service_format.h"
 
 namespace keel::ctl {
 
+// One file. It has the value of a key, or if there is a format, the instances of services.
 struct RenderTarget {
-  std::string source;
+  std::string source;  // the key, or the names of the services with commas between them
   std::string destination;
-  templates::Template parsed;
+  std::optional<ServiceFormat> format;
 };
 
 struct RenderPlan {
@@ -30,15 +33,15 @@ struct RenderPlan {
   client::Instance instance;
 };
 
-// The texts of all templates, and the variables of the program.
+// The texts of all files, and the variables of the program.
 struct RenderOutput {
   std::vector<std::string> texts;      // one for each target
   std::vector<std::string> variables;  // NAME=VALUE
+  std::set<std::string> warnings;      // one for each instance with a bad address
 };
 
 // Returns INVALID_ARGUMENT for a mistake of the user.
 [[nodiscard]] Result<RenderPlan> ReadRenderPlan(const CommandContext& context);
-[[nodiscard]] Result<RenderOutput> RenderAll(const RenderPlan& plan,
-                                             const templates::Source& source);
+[[nodiscard]] Result<RenderOutput> RenderAll(const RenderPlan& plan, RenderInputs* inputs);
 
 }  // namespace keel::ctl

@@ -1,4 +1,4 @@
-// Tests of config files as keys, of keys as config files, and of templates.
+// Tests of config files as keys, and of keys as config files.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -7,7 +7,6 @@
 #include "base/prng.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/config/formats.h"
-#include "tools/keelctl/render/template.h"
 
 namespace keel::ctl {
 namespace {
@@ -140,86 +139,6 @@ TEST(ConfigFiles, AnyKeysSurviveTheWayThroughYamlAndJson) {
     if (is_binary) continue;
     ASSERT_EQ(KeysOfFile("a.json", ToJson(tree, schema::JsonStyle::kIndented)), keys);
   }
-}
-
-std::string RenderText(const std::string& text) {
-  const schema::Keys keys = {
-      {"port", "80"}, {"s/a", "1"}, {"s/b", "2"}, {"s/d/x", "3"}, {"j", R"({"l":[1,{"n":"x"}]})"}};
-  const templates::Source source{
-      .get =
-          [&](const std::string& key) {
-            return keys.contains(key) ? std::optional(keys.at(key)) : std::nullopt;
-          },
-      .list =
-          [&](const std::string& prefix) {
-            schema::Keys found;
-            for (const auto& [key, value] : keys) {
-              if (key.starts_with(prefix)) found[key.substr(prefix.size())] = value;
-            }
-            return found;
-          },
-      .variable = [](const std::string& name) { return name == "HOST" ? "h" : ""; },
-      .service =
-          [](const std::string& /*name*/) {
-            return std::vector<client::ServiceInstance>{
-                {.address = "10.0.0.1:80", .weight = 3, .labels = {{"zone", "a"}}},
-                {.address = "[::1]:80", .weight = 0},
-                {.address = "web-1.example:65535"},
-                {.address = "10.0.0.2:80 backup"},
-                {.address = "10.0.0.2:80\n"},
-                {.address = "a;b:80"},
-                {.address = "10.0.0.2:65536"},
-                {.address = "10.0.0.2:0"},
-                {.address = "10.0.0.2"}};
-          }};
-  const auto parsed = templates::Template::Parse(text);
-  const Result<std::string> out = parsed.ok() ? parsed->Render(source) : parsed.status();
-  return out.ok() ? *out : std::string(out.status().message());
-}
-
-TEST(Template, RendersLikeGo) {
-  const std::pair<const char*, const char*> kCases[] = {
-      {R"(a {{key "port"}} {{ getv "x" "}}" }} {{ keyOrDefault "port" 1 }} })", "a 80 }} 80 }"},
-      {"a \n{{- /* }} */ -}}\n b {{-1}}", "ab -1"},
-      {R"({{range ls "s"}}{{.Key}}={{.Value}};{{end}})", "a=1;b=2;"},
-      {R"({{range $i, $p := tree "s/"}}{{if $i}},{{end}}{{$p.Key}}{{end}})", "a,b,d/x"},
-      {R"({{range gets "s/*/x"}}{{.Key}} {{base .Key}}{{end}} {{getvs "s/*" | join "+"}} {{lsdir "s"}})",
-       R"(s/d/x x 1+2 ["d"])"},
-      {R"({{range service "s"}}{{.Address}} {{.Weight}} {{index .Labels "zone" | default "-"}};{{end}})",
-       "10.0.0.1:80 3 a;[::1]:80 0 -;web-1.example:65535 1 -;"},
-      {R"({{fromCache}} {{regexMatch "^a+" "aab"}} {{regexMatch "^b" "aab"}})", "false true false"},
-      {R"({{range ls "none"}}x{{else}}empty{{end}})", "empty"},
-      {R"({{with key "j" | parseJSON}}{{(index .l 1).n}} {{len .l}} {{index . "z" | default 5}}{{end}})",
-       "x 2 5"},
-      {R"({{range $k, $v := config "s"}}{{$k}}:{{toJSON $v}} {{end}})", R"(a:1 b:2 d:{"x":3} )"},
-      {R"({{if gt (key "port") 100}}a{{else if eq (key "port") 1 80}}b{{else}}c{{end}})", "b"},
-      {R"({{if and (exists "x") (key "x")}}a{{else}}{{or "" (env "HOST")}}{{end}})", "h"},
-      {R"({{$n := 0}}{{range getvs "s/*"}}{{$n = add $n .}}{{end}}{{$n}})", "3"},
-      {R"({{key (printf "%s/%v" "s" `a`)}} {{"a,b," | split "," | join "-" | toUpper}})", "1 A-B-"},
-      {R"({{"a\nb" | replaceAll "a" "aa" | indent 1}} {{"é" | base64Encode | base64Decode}})",
-       " aa\n b é"},
-  };
-  for (const auto& [text, want] : kCases) EXPECT_EQ(RenderText(text), want) << text;
-}
-
-TEST(Template, AnErrorNamesTheLine) {
-  const std::pair<std::string, const char*> kCases[] = {
-      {"\n\n{{key \"x\"}}", "line 3: key: \"x\" does not exist"},
-      {"\n{{kye \"x\"}}", "line 2: \"kye\" is no value and no function"},
-      {"{{key}}", "key has 0 arguments: want 1"},
-      {"{{if true}}\n", "the action in line 1 has no {{end}}"},
-      {"{{end}}", "has no if"},
-      {"{{key \"x}}", "no end"},
-      {"{{key \"port\"", "want }}"},
-      {"{{with ls \"s\"}}{{.Nope}}{{end}}", "no field \"Nope\""},
-      {"{{if true}}{{$a := 1}}{{end}}{{$a}}", "not declared"},
-      {"{{div 1 0}}", "div: "},
-      {"{{regexMatch `(` `a`}}", "invalid pattern"},
-      {"{{add 1 \"x\"}}", "argument 2 must be a whole number"},
-      {"{{printf \"%\"}}", "want %s"},
-      {"{{" + std::string(100'000, '('), "nesting"},
-  };
-  for (const auto& [text, words] : kCases) EXPECT_THAT(RenderText(text), testing::HasSubstr(words));
 }
 
 }  // namespace

@@ -66,7 +66,6 @@ class Renderer {
       if (has_judged) rejected_ = round.rejected;
       Report();
       if (is_once_) return installer_.AwaitExit();
-      if (has_judged) services_.CloseUnused();
       // A check may also fail for a reason that passes, such as a name that does not resolve.
       client::Milliseconds delay = round.has_failed_check ? check_delay : client::kRereadInterval;
       if (!has_judged) delay = kRenderRetryInterval;
@@ -82,7 +81,7 @@ class Renderer {
 
   enum class Outcome : uint8_t {
     kInstalled,
-    kRejected,  // by a template or by --check; other keys may cure that
+    kRejected,  // for a missing or unusable key, or by --check; other keys may cure that
     kNotRead,
     kNotWritten,
   };
@@ -201,18 +200,13 @@ class Renderer {
                          .service_timeout = is_live ? ReadTimeout() : client::Milliseconds(0),
                          .needs_fresh_lists = is_live && (!running_.has_value() || from_cache_),
                          .uses_cached_lists = uses_cached_lists});
-    const Result<RenderOutput> output = RenderAll(
-        plan_, {.get = [&](const std::string& key) { return inputs.Get(key); },
-                .list = [&](const std::string& prefix) { return inputs.List(prefix); },
-                .variable = [&](const std::string& name) { return context_.Variable(name); },
-                .service = [&](const std::string& name) { return inputs.ListInstances(name); },
-                .from_cache = from_cache});
+    const Result<RenderOutput> output = RenderAll(plan_, &inputs);
     if (!inputs.failure().ok()) return {Outcome::kNotRead, inputs.failure()};
     if (!output.ok()) return {Outcome::kRejected, output.status()};
-    for (const std::string& warning : inputs.warnings()) {
+    for (const std::string& warning : output->warnings) {
       if (!warnings_.contains(warning)) context_.terminal().Note(warning);
     }
-    warnings_ = inputs.warnings();
+    warnings_ = output->warnings;
     const Status status = installer_.Install(
         *output, {.revision = is_live ? snapshot->revision() : Revision(), .is_cache = from_cache});
     if (status.code() == Code::kAborted) return {Outcome::kRejected, status};
@@ -314,11 +308,7 @@ class Renderer {
 
 ExitCode RunRender(CommandContext& context) {
   Result<RenderPlan> plan = ReadRenderPlan(context);
-  if (!plan.ok()) {
-    const bool is_input = plan.status().code() == Code::kInvalidArgument;
-    return context.Fail(is_input ? ExitCode::kBadArguments : ExitCode::kIo,
-                        plan.status().message());
-  }
+  if (!plan.ok()) return context.Fail(ExitCode::kBadArguments, plan.status().message());
   return Renderer(&context, *std::move(plan)).Run();
 }
 

@@ -11,7 +11,7 @@
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/output/table.h"
-#include "tools/keelctl/render/template.h"
+#include "tools/keelctl/render/service_format.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -75,8 +75,7 @@ Result<client::ServiceInstance> ReadInstanceToRegister(const CommandContext& con
         "services register needs a name and an address, such as: orders 10.0.0.7:8080");
   }
   const std::string& address = context.words()[1];
-  if (!templates::IsHostAndPort(address) || address.starts_with("0.0.0.0:") ||
-      address.starts_with("[::]:")) {
+  if (!IsHostAndPort(address) || address.starts_with("0.0.0.0:") || address.starts_with("[::]:")) {
     return InvalidArgument(
         "invalid address " + Quote(address) +
         ": want the HOST:PORT at which callers reach the instance, such as 10.0.0.7:8080");

@@ -1,6 +1,6 @@
 // The agent runs beside the balancer, as the program of `keelctl render`. That writes the server
-// list from the templates in balancer/, and the agent makes sure that the balancer loads it. If
-// either of them or Keel is down, the balancer keeps the last list.
+// list, and the agent makes sure that the balancer loads it. If either of them or Keel is down, the
+// balancer keeps the last list.
 #include <gflags/gflags.h>
 
 #include <csignal>

@@ -88,7 +88,7 @@ class Monitoring:
             "alerting": {"alertmanagers": [{"static_configs": [{"targets": [self.receiver]}]}]},
             "scrape_configs": [{"job_name": "keel", "scrape_interval": "2s", "file_sd_configs": [{"files": ["members-*.json"]}]},
                                {"job_name": "launcher", "static_configs": [{"targets": [self.receiver]}]},
-                               {"job_name": "shop", "file_sd_configs": [{"files": ["targets.json"]}]}]})
+                               {"job_name": "shop", "file_sd_configs": [{"files": ["targets.yml"]}]}]})
         self.shop.supervisor.start("prometheus", [
             find_tool("prometheus"), f"--config.file={configuration}", f"--web.listen-address={self.prometheus}",
             f"--storage.tsdb.path={self.shop.directory}/prometheus", "--storage.tsdb.retention.time=1d"])

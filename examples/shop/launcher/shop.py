@@ -25,6 +25,24 @@ PORTS = 60
 # A service ends a request this much earlier than the balancer, so that its log says what was slow.
 TIMEOUT_MARGIN_MS = 100
 STATUS_WAIT_MS = 5000
+# The formats for keelctl render. {ip} leaves out host names, because one that does not resolve would stop all reloads.
+HAPROXY_SERVERS = """\
+backend {service} from services
+  balance %s
+  server {id} {ip}:{port} weight {weight}
+"""
+NGINX_SERVERS = """\
+upstream {service} {
+  %s
+  server {ip}:{port} weight={weight} max_fails=0;
+  server 127.0.0.1:1 down;  # nginx refuses an empty list
+  keepalive 32;
+}
+"""
+SERVERS_FORMATS = {
+    "haproxy": {"round-robin": HAPROXY_SERVERS % "roundrobin", "least-connections": HAPROXY_SERVERS % "leastconn"},
+    "nginx": {"round-robin": NGINX_SERVERS % "", "least-connections": NGINX_SERVERS % "least_conn;"}}
+TARGETS_FORMAT = '- {targets: ["{address}"], labels: {service: "{service}"}}'
 
 
 def say(text):
@@ -103,7 +121,7 @@ class Shop:
             raise ShopError(f"the shop in {self.directory} was made with --port {port_file.read_text()}: "
                             "use that port, or delete its data with --wipe")
         self.clerk_password = password_file.read_text().strip()
-        for stale in ("servers.conf", "version.conf", "balancer.pid", "targets.json"):
+        for stale in ("servers.conf", "version.conf", "balancer.pid", "targets.yml"):
             (self.directory / stale).unlink(missing_ok=True)
 
     def _start(self):
@@ -141,10 +159,11 @@ class Shop:
             f"--pid_file={self.directory}/balancer.pid"])
         self.agent = self.supervisor.start("agent", [
             self.options.programs / "keelctl", "render", *self.home.client_flags("agent"), "--command-timeout=1h",
-            f"{SHOP}/balancer/{self.options.balancer}_servers.tmpl:{self.directory}/servers.conf",
-            f"{SHOP}/balancer/targets.tmpl:{self.directory}/targets.json",
+            f"--service=user,order,payment,article,operator:{self.directory}/servers.conf",
+            f"--format={SERVERS_FORMATS[self.options.balancer][self.options.balance]}",
+            f"--service={','.join(SERVICES)},agent:{self.directory}/targets.yml", f"--format={TARGETS_FORMAT}",
             # The agent notices new files by itself. If render is killed, the agent must free its port at once.
-            "--reload=true", "--", "setpriv", "--pdeathsig", "KILL", *agent], {"SHOP_BALANCE": self.options.balance})
+            "--reload=true", "--", "setpriv", "--pdeathsig", "KILL", *agent])
 
     def add_instance(self, service, *flags):
         """Only starts the program. It registers itself, and so gets into the server list."""
@@ -204,7 +223,7 @@ class Shop:
     def is_serving(self, process):
         """Returns whether an instance is ready, and keelctl render has listed it."""
         address = self.addresses[process.name]
-        if f'"{address}"' not in (self.directory / "targets.json").read_text():
+        if f'"{address}"' not in (self.directory / "targets.yml").read_text():
             return False
         with contextlib.closing(http.client.HTTPConnection(address, timeout=10)) as connection:
             connection.request("GET", "/readyz")

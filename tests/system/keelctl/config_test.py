@@ -104,7 +104,7 @@ def test_apply_previews_writes_one_revision_and_prunes(cluster):
     saved = keelctl(cluster, "get", "--tree", "app")
     assert "keys with a lease or TTL, left out: 1" in saved.stderr
     assert "no changes; keys with a lease or TTL, not pruned: 1" in run(cluster, "apply", "-f", "-", "--prefix", "app", "--prune", stdin=saved.stdout)
-    assert run(cluster, "render", write(cluster, "a.tmpl", '{{ (config "app").alive }}') + ":-", "--once") == "1"
+    assert run(cluster, "render", "--env=app", "--once", "--exec=echo $ALIVE") == "1\n"
     assert tree(cluster, "app/db", f"--rev={before}") == {"port": 1}
     fails(keelctl(cluster, "apply", "-f", path, "--prune"), "needs --prefix")
     fails(keelctl(cluster, "apply", "-f", "-", "--prefix", "app", "--prune", stdin=""), "no keys")
@@ -342,7 +342,7 @@ def test_all_commands_keep_to_a_role(cluster):
         assert expected in apply(cluster, "", {"app": {**CONFIG, "new": 1}, "zone": 1}, *user).stdout
     for words in (["schema", "remove", "app/"], ["schema", "list"], ["get", "--tree", ""], ["render", "--env=secret/", "--exec=env"]):
         fails(keelctl(cluster, *user, *words), "permission denied")
-    with rendering(cluster, *user, write(cluster, "a.tmpl", 'port={{ key "app/db/port" }}') + ":-") as (_, shows):
+    with rendering(cluster, *user, f"app/db/port:{cluster.directory}/port", f"--reload=echo port=$(cat {cluster.directory}/port)") as (_, shows):
         shows("port=5432")
         run(cluster, *user, "put", "app/db/port", "6")
         shows("port=6")
@@ -361,36 +361,37 @@ def test_etcd_takes_apply_and_render_but_no_schema(cluster):
 
 @pytest.mark.cluster(nodes=1)
 def test_render_once_writes_files_and_passes_exit_codes_on(cluster):
-    template, out = write(cluster, "app.conf.tmpl", 'port={{ key "app/port" }}'), cluster.directory / "app.conf"
-    fails(keelctl(cluster, "render", template, "--once"), 'line 1: key: "app/port" does not exist')
+    out = cluster.directory / "app.conf"
+    target = f"app/port:{out}"
+    fails(keelctl(cluster, "render", target, "--once"), 'the key "app/port" does not exist')
     run(cluster, "put", "app/port", "1")
-    run(cluster, "render", template, "--once", "--mode=0640")
-    assert keelctl(cluster, "render", template, "--once", "--reload=exit 3").returncode == 0, "nothing has changed"
+    run(cluster, "render", target, "--once", "--mode=0640")
+    assert keelctl(cluster, "render", target, "--once", "--reload=exit 3").returncode == 0, "nothing has changed"
     run(cluster, "put", "app/port", "2")
-    fails(keelctl(cluster, "render", template, "--once", "--check=grep -q port=1 $KEEL_FILE"), "--check refused")
+    fails(keelctl(cluster, "render", target, "--once", "--check=grep -q 1 $KEEL_FILE"), "--check refused")
     with open(out, encoding="utf-8") as opened:
-        assert keelctl(cluster, "render", template, "--once", "--reload=exit 3").returncode == 3
-        assert (opened.read(), out.read_text(), out.stat().st_mode & 0o777) == ("port=1", "port=2", 0o640)
+        assert keelctl(cluster, "render", target, "--once", "--reload=exit 3").returncode == 3
+        assert (opened.read(), out.read_text(), out.stat().st_mode & 0o777) == ("1", "2", 0o640)
     assert [name for name in os.listdir(cluster.directory) if name.startswith(".")] == []
-    assert keelctl(cluster, "render", template, "--exec=exit 42").returncode == 42
+    assert keelctl(cluster, "render", target, "--exec=exit 42").returncode == 42
     assert keelctl(cluster, "render", "--env=app", "--once", "--", "sh", "-c", "kill -$PORT $$").returncode == 130
 
 
 def test_render_follows_keys_through_errors_a_failover_and_a_compaction(cluster):
-    template = write(cluster, "app.conf.tmpl", '{{ key "file/a" }}+{{ range ls "list/" }}{{ parseInt .Value }}{{ end }}')
     out = cluster.directory / "app.conf"
     program = f"{sys.executable} {write(cluster, 'program.py', PROGRAM)} {out}"
     apply(cluster, "env/", {"db": {"host": "one"}, "home": "/new"})
-    with rendering(cluster, template, "--env=env/", "--signal=HUP", "--exec", program) as (process, shows):
+    with rendering(cluster, f"file/a:{out}", '--check=! grep junk "$KEEL_FILE"', "--env=env/", "--signal=HUP",
+                   "--exec", program) as (process, shows):
         shows('"file/a" does not exist')
         run(cluster, "put", "file/a", "1")
         shows("started one /new")
-        run(cluster, "put", "list/x", "junk")
-        shows("must be a whole number")
+        run(cluster, "put", "file/a", "junk")
+        shows("--check refused")
         process.send_signal(signal.SIGUSR1)
-        shows("SIGUSR1 1+\n")
-        run(cluster, "put", "list/x", "2")
-        shows("SIGHUP 1+2\n")
+        shows("SIGUSR1 1\n")
+        run(cluster, "put", "file/a", "2")
+        shows("SIGHUP 2\n")
         # The first member has render's watches. They miss a change that is then compacted.
         process.send_signal(signal.SIGSTOP)
         run(cluster, "move-leader", next(line.split(",")[0] for line in run(cluster, "member", "list").splitlines() if " n1," in line))
@@ -399,7 +400,7 @@ def test_render_follows_keys_through_errors_a_failover_and_a_compaction(cluster)
         run(cluster, "put", "other", "1")
         run(cluster, "compaction", str(revision(cluster)))
         process.send_signal(signal.SIGCONT)
-        shows("SIGHUP 3+2\n")
+        shows("SIGHUP 3\n")
         run(cluster, "put", "env/db/host", "two")
         shows("started two /new")
         process.terminate()
@@ -408,27 +409,28 @@ def test_render_follows_keys_through_errors_a_failover_and_a_compaction(cluster)
 
 @pytest.mark.cluster(nodes=1)
 def test_render_never_shows_half_of_a_transaction(cluster):
-    template = write(cluster, "a.tmpl", "".join(f'{{{{ key "k/{key}" }}}} ' for key in range(30)) + "\n")
+    files = [f"{cluster.directory}/k{key}" for key in range(30)]
+    targets = [f"k/{key}:{file}" for key, file in enumerate(files)]
     def put_all(number):
         puts = (field(2, field(2, field(1, f"k/{key}".encode()) + field(2, str(number).encode()))) for key in range(30))
         cluster.members[0].call("/etcdserverpb.KV/Txn", b"".join(puts), 30)
     put_all(0)
-    with rendering(cluster, template + ":-") as (_, shows):
+    with rendering(cluster, *targets, f"--reload=paste -d ' ' {' '.join(files)}") as (_, shows):
         log, number = cluster.directory / "render.log", 0
         def rendered():
             return [line.split() for line in log.read_text().splitlines() if line.replace(" ", "").isdigit()]
         while len(rendered()) < 10 and number < 20_000:
             put_all(number := number + 1)
-        shows(f"{number} " * 30)
+        shows(" ".join([str(number)] * 30))
     assert {len(set(values)) for values in rendered()} == {1}
 
 
 @pytest.mark.cluster(nodes=1)
 def test_a_restart_ends_every_process_of_a_program_that_ignores_term(cluster):
     run(cluster, "put", "app/n", "1")
-    template, pids = write(cluster, "a.tmpl", '{{ key "app/n" }}'), cluster.directory / "pids"
+    target, pids = f"app/n:{cluster.directory}/a", cluster.directory / "pids"
     program = f"trap '' TERM; sleep 600 & echo $! >> {pids}; trap - TERM; echo run $(cat {cluster.directory}/a); wait"
-    with rendering(cluster, template, "--kill-timeout=100ms", "--exec", program) as (process, shows):
+    with rendering(cluster, target, "--kill-timeout=100ms", "--exec", program) as (process, shows):
         shows("run 1")
         run(cluster, "put", "app/n", "2")
         shows("run 2")
@@ -453,12 +455,13 @@ def test_a_single_program_replaces_the_shell(cluster):
 
 @pytest.mark.cluster(nodes=1)
 def test_neither_a_program_nor_a_hook_outlives_render(cluster):
-    template, pids = write(cluster, "a.tmpl", "text"), cluster.directory / "pids"
+    run(cluster, "put", "key", "text")
+    target, pids = f"key:{cluster.directory}/a", cluster.directory / "pids"
     one, several = f"echo $$ > {pids}; echo began; exec sleep 600", f"trap '' TERM; sleep 600 & echo $! > {pids}; echo began; wait"
     for flags, number, code in ((["--exec", one], signal.SIGKILL, -9), (["--check", several], signal.SIGTERM, 0),
                                 (["--reload", several], signal.SIGTERM, 0), (["--once", "--reload", several], signal.SIGINT, 5)):
         (cluster.directory / "a").unlink(missing_ok=True)
-        with rendering(cluster, template, *flags) as (process, shows):
+        with rendering(cluster, target, *flags) as (process, shows):
             shows("began")
             process.send_signal(number)
             assert process.wait(60) == code, str(flags)
@@ -468,11 +471,12 @@ def test_neither_a_program_nor_a_hook_outlives_render(cluster):
 
 @pytest.mark.cluster(nodes=1)
 def test_render_repeats_a_failed_check_and_reloads_after_a_failed_sync(cluster):
-    template, out, flag = write(cluster, "a.tmpl", "text"), cluster.directory / "out", cluster.directory / "flag"
+    run(cluster, "put", "key", "text")
+    out, flag = cluster.directory / "out", cluster.directory / "flag"
     # A directory that cannot be read takes a file, but cannot be synced. Root needs to drop its privileges for that.
     out.mkdir(0o300)
     wrapper = ["setpriv", "--inh-caps=-all", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
-    with rendering(cluster, f"{template}:{out}/a", "--check", f"test -e {flag}",
+    with rendering(cluster, f"key:{out}/a", "--check", f"test -e {flag}",
                    "--reload", f"echo reloaded $(cat {out}/a)", wrapper=wrapper) as (_, shows):
         shows("--check refused")
         flag.touch()

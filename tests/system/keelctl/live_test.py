@@ -1,4 +1,4 @@
-"""Tests keelctl services, and render with releases, a cache and services. nginx and HAProxy run the templates of the guide."""
+"""Tests keelctl services, and render with releases, a cache and services. nginx and HAProxy run as the guide shows."""
 
 import collections
 import contextlib
@@ -27,11 +27,6 @@ from tests.system.keelctl.calls import KEELCTL, keelctl, run
 pytestmark = pytest.mark.cluster(make=SteadyCluster)
 GUIDE = "docs/guides/services.md"
 WAIT_S = 90
-
-
-def write(cluster, name, text):
-    (cluster.directory / name).write_text(text)
-    return str(cluster.directory / name)
 
 
 def fails(result, part):
@@ -127,47 +122,68 @@ def test_services_lists_instances_and_register_keeps_one_there(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
+def test_render_writes_a_file_for_each_key_and_each_list_of_services(cluster):
+    run(cluster, "put", "a:b", "two\nlines")
+    put_instance(cluster, "db", "d:1", Weight=3)
+    put_instance(cluster, "db", "d:2\ninclude /etc/passwd:1")
+    put_instance(cluster, "web", "w:1")
+    assert run(cluster, "render", "--service=db,none,web:-", "--once") == "d:1\nw:1\n"
+    with start(cluster, "render", "--wait=1ms", "a:b:value", "--service", "db,web:servers", "--format", "[{service}]\n{host} {weight}",
+               "--service", "web:targets", "--format", "- {target: {address}}"):
+        for name, text in {"value": "two\nlines", "servers": "[db]\nd 3\n[web]\nw 1\n", "targets": "- {target: w:1}\n"}.items():
+            await_file(cluster, name, text)
+        run(cluster, "del", "services/web/w:1")
+        await_file(cluster, "servers", "[db]\nd 3\n[web]\n")
+        await_file(cluster, "targets", "")
+    for words, part in (([], "needs KEY:FILE"), (["key"], "want KEY:FILE"), (["key:"], "want KEY:FILE"), (["--service=db"], "NAME:FILE"),
+                        (["--service=a/b:-"], "without a slash"), (["key:-", "--service=db:-"], "named twice"),
+                        (["--service=db:-", "--format={adress}"], "unknown field {adress}"), (["key:-", "--format=x"], "for each --service")):
+        fails(keelctl(cluster, "render", *words), part)
+
+
+@pytest.mark.cluster(nodes=1)
 def test_render_takes_the_candidate_that_chooses_it_and_reports_rejections(cluster):
-    template = write(cluster, "a.tmpl", '{{ key "app/n" | parseInt }}{{ range gets "a*/*" }} {{ .Key }}{{ end }}'
-                                        '{{ range service "db" }} {{ .Address }}{{ end }}')
     common = ("render", "--wait=1ms", "--prefix=app", '--check=! grep -q ^13 "$KEEL_FILE"')
+    program = "--exec=echo run $N ${NEW+new} ${OLD+old}.; exec sleep 600"
     promoted, candidate = {"n": "1", "old": ""}, {"n": "2", "new": ""}
-    with start(cluster, *common, f"{template}:a", "--instance=a", "--label=zone=a", "--env=app/", "--exec=echo run $N; exec sleep 600") as chosen, \
-            start(cluster, *common, f"{template}:b", KEEL_INSTANCE="b", KEEL_LABELS="zone=b"):
+    with start(cluster, *common, "app/n:a", "--instance=a", "--label=zone=a", "--env=app/", program) as chosen, \
+            start(cluster, *common, "app/n:b", "--service=db:b.servers", KEEL_INSTANCE="b", KEEL_LABELS="zone=b"):
         assert "no keys" in await_report(cluster, "a", None, {})["rejected"]["reason"]
-        for name, value in {"app/old": "", "any/key": "", "app/n": "1"}.items():
+        for name, value in {"app/old": "", "app/n": "1"}.items():
             run(cluster, "put", name, value)
         assert await_report(cluster, "b", promoted)["labels"] == {"zone": "b"}
         release(cluster, candidate, percent=100, labels={"zone": "a"})
-        await_file(cluster, "a", "2 any/key app/n app/new")
-        chosen.shows("run 2")
+        await_file(cluster, "a", "2")
+        chosen.shows("run 2 new .")
         await_report(cluster, "a", candidate)
-        await_file(cluster, "b", "1 any/key app/n app/old")
-        for bad, reason in (({"n": "13"}, "--check refused"), ({"n": "x"}, "a.tmpl: line 1: parseInt")):
+        await_file(cluster, "b", "1")
+        assert run(cluster, *common, "--label=zone=a", "--env=", "--once", "--exec=echo $APP_N ${APP_NEW+new} ${APP_OLD+old}") == "2 new\n"
+        for bad, reason in (({"n": "13"}, "--check refused"), ({"m": "1"}, 'the key "app/n" does not exist')):
             release(cluster, bad, percent=100)
             for name in "ab":
                 assert reason in await_report(cluster, name, promoted, bad)["rejected"]["reason"]
-                await_file(cluster, name, "1 any/key app/n app/old")
+                await_file(cluster, name, "1")
         chosen.shows(f"rejected the version {version_of(bad)} of app/")
-        assert run(cluster, *common, f"{template}:-", "--once") == "1 any/key app/n app/old"
+        assert run(cluster, *common, "app/n:-", "--once") == "1"
         run(cluster, "del", "__keel/releases/app/")
         await_report(cluster, "a", promoted)
         # While nothing on offer is acceptable, services still reach the files.
         run(cluster, "put", "app/n", "13")
         await_report(cluster, "b", promoted, {**promoted, "n": "13"})
         put_instance(cluster, "db", "d:1")
-        await_file(cluster, "b", "1 any/key app/n app/old d:1")
+        await_file(cluster, "b.servers", "d:1\n")
+        await_file(cluster, "b", "1")
     wait_for("the reports are gone", lambda: not run(cluster, "get", "--prefix", "__keel/instances/"), WAIT_S)
-    fails(keelctl(cluster, "render", template, "--label=zone=a"), "add --prefix")
-    fails(keelctl(cluster, "render", template, "--prefix="), "invalid prefix")
+    fails(keelctl(cluster, "render", "app/n:-", "--label=zone=a"), "add --prefix")
+    fails(keelctl(cluster, "render", "app/n:-", "--prefix="), "invalid prefix")
 
 
 @pytest.mark.cluster(nodes=1)
 def test_render_starts_from_its_cache_and_keeps_its_instances_through_an_outage(cluster):
-    text = '{{ fromCache }} {{ key "app/n" }} {{ key "other" }} {{ keyOrDefault "none" "-" }}'
-    template = write(cluster, "a.tmpl", text + '{{ range split " " "db web" }}{{ range service . }} {{ .Address }}{{ end }}{{ end }}')
-    command = ("render", "--wait=1ms", template, "--prefix=app/", "--instance=a", "--env=env/", f"--cache-directory={cluster.directory}/cache",
-               "--reload=true", "--exec=echo started $SECRET $KEEL_FROM_CACHE; exec sleep 600")
+    command = ("render", "--wait=1ms", "app/n:n", "other:other", "--service=db,web:servers", "--prefix=app/", "--instance=a", "--env=env/",
+               f"--cache-directory={cluster.directory}/cache", "--reload=echo reloaded $KEEL_FROM_CACHE",
+               "--exec=echo started $SECRET $KEEL_FROM_CACHE; exec sleep 600")
+    files = {"n": "2", "other": "o", "servers": "d:1\nw:1\n"}
     for name, value in {"app/n": "1", "other": "o", "env/secret": "s"}.items():
         run(cluster, "put", name, value)
     release(cluster, {"n": "2"}, percent=100)
@@ -181,30 +197,30 @@ def test_render_starts_from_its_cache_and_keeps_its_instances_through_an_outage(
     run(cluster, "del", "services/db/d:1")
     put_instance(cluster, "db", "d:2")
     cluster.members[0].kill()
-    (cluster.directory / "a").unlink()
+    for name in files:
+        (cluster.directory / name).unlink()
     with start(cluster, *command) as second:
         second.shows("started s true")
         second.shows("starting from the cache")
-        await_file(cluster, "a", "true 2 o - d:1 w:1")
+        assert {name: (cluster.directory / name).read_text() for name in files} == files
         cluster.start()
         # An instance that has gone stays for 15 seconds, so the file has both for a while.
-        await_file(cluster, "a", "false 2 o - d:1 d:2 w:1")
+        await_file(cluster, "servers", "d:1\nd:2\nw:1\n")
         second.shows("no longer using the cache")
-        await_file(cluster, "a", "false 2 o - d:2 w:1")
+        await_file(cluster, "servers", "d:2\nw:1\n")
+        second.shows("reloaded false")
         assert second.log.read_text().count("started") == 1
 
 
 @pytest.mark.cluster(nodes=1)
 def test_render_uses_only_a_sound_cache_that_has_all_its_keys(cluster):
-    template, cache = write(cluster, "a.tmpl", '{{ key "n" | parseInt }}'), cluster.directory / "cache"
-    command = ("render", f"{template}:-", "--once", f"--cache-directory={cache}")
+    cache = cluster.directory / "cache"
+    command = ("render", "n:-", "--once", f"--cache-directory={cache}")
     run(cluster, "put", "n", "1")
     assert run(cluster, *command) == "1"
-    run(cluster, "put", "n", "junk")
+    run(cluster, "del", "n")
     assert run(cluster, *command) == "1"
-    write(cluster, "a.tmpl", '{{ key "n" | parseInt }}{{ keyOrDefault "new" 0 }}')
-    fails(keelctl(cluster, *command), 'the cache does not have "new"')
-    write(cluster, "a.tmpl", '{{ key "n" | parseInt }}')
+    fails(keelctl(cluster, *command, f"new:{cluster.directory}/new"), 'the key "n" does not exist')
     next(cache.iterdir()).chmod(0o620)
     fails(keelctl(cluster, *command), "other users may write it")
     cluster.members[0].kill()
@@ -213,8 +229,8 @@ def test_render_uses_only_a_sound_cache_that_has_all_its_keys(cluster):
 
 @pytest.mark.cluster(nodes=1)
 def test_render_returns_from_an_aborted_candidate_although_the_promoted_keys_are_bad(cluster):
-    template = write(cluster, "a.tmpl", '{{ key "app/n" | parseInt }}')
-    command = ("render", "--wait=1ms", template, "--prefix=app/", "--instance=a", f"--cache-directory={cluster.directory}/cache")
+    command = ("render", "--wait=1ms", f"app/n:{cluster.directory}/a", '--check=! grep -q junk "$KEEL_FILE"', "--prefix=app/", "--instance=a",
+               f"--cache-directory={cluster.directory}/cache")
     run(cluster, "put", "app/n", "1")
     with start(cluster, *command):
         await_report(cluster, "a", {"n": "1"})
@@ -232,44 +248,42 @@ def test_render_returns_from_an_aborted_candidate_although_the_promoted_keys_are
 
 @pytest.mark.cluster(nodes=1)
 def test_a_bad_registration_does_not_keep_render_from_starting_its_program(cluster):
-    template = write(cluster, "a.tmpl", '{{ range service "db" }}{{ .Address }} {{ end }}')
-    command = ("render", "--wait=1ms", template, '--check=! grep -q bad "$KEEL_FILE" || { seq 1000; echo unknown host >&2; exit 3; }',
+    command = ("render", "--wait=1ms", "--service=db:a", '--check=! grep -q bad "$KEEL_FILE" || { seq 1000; echo unknown host >&2; exit 3; }',
                "--exec=echo started with $(cat a).; exec sleep 600")
     cache = f"--cache-directory={cluster.directory}/cache"
     put_instance(cluster, "db", "d:1")
     put_instance(cluster, "db", "no-port")
     with start(cluster, *command, cache) as first:
-        first.shows("started with d:1 .")
+        first.shows("started with d:1.")
         first.shows('leaving out the instance "no-port"')
         put_instance(cluster, "db", "bad:1")
         first.shows("999 | 1000 | unknown host")
     (cluster.directory / "a").unlink()
     with start(cluster, *command, cache) as from_cache:
-        from_cache.shows("started with d:1 .")
+        from_cache.shows("started with d:1.")
     with start(cluster, *command) as from_files:
-        from_files.shows("started with d:1 .")
+        from_files.shows("started with d:1.")
         put_instance(cluster, "db", "d:2")
         run(cluster, "del", "services/db/bad:1")
-        from_files.shows("started with d:1 d:2 .")
+        from_files.shows("started with d:1 d:2.")
     cluster.members[0].kill()
     with start(cluster, *command, cache) as in_outage:
         in_outage.shows("the cluster is unavailable")
-        in_outage.shows("started with d:1 .")
+        in_outage.shows("started with d:1.")
 
 
 @pytest.mark.cluster(make=SteadyAuthCluster, nodes=1)
 def test_a_missing_permission_is_no_reason_for_the_cache(cluster):
     user = f"--user={USER}:{PASSWORD}"
-    template = write(cluster, "a.tmpl", 'n={{ key "app/n" }}')
-    command = ("render", f"{template}:-", "--prefix=app/", f"--cache-directory={cluster.directory}/cache")
-    run(cluster, user, "put", "app/n", "1")
+    command = ("render", "app/n:-", "--prefix=app/", f"--cache-directory={cluster.directory}/cache")
+    run(cluster, user, "put", "app/n", "n=1")
     with start(cluster, user, *command) as render:
         for text in ("n=1", "takes no part in releases", "cannot write this instance's report"):
             render.shows(text)
-        run(cluster, user, "put", "app/n", "2")
+        run(cluster, user, "put", "app/n", "n=2")
         render.shows("n=2")
     fails(keelctl(cluster, user, "services", "register", "orders", "a:1"), "permission denied")
-    fails(keelctl(cluster, user, "render", write(cluster, "b.tmpl", '{{ service "orders" }}')), "permission denied")
+    fails(keelctl(cluster, user, "render", "--service=orders:-"), "permission denied")
     fails(keelctl(cluster, f"--user={USER}:wrong", *command), "authentication failed")
 
 
@@ -296,8 +310,8 @@ def backend():
 
 def check_proxy(cluster, name):
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    template = next(block for block in pages.read(GUIDE) if block.notes.get("file", "").startswith(name))
-    write(cluster, template.notes["file"], template.text.replace("127.0.0.1:8080", address))
+    config = next(block for block in pages.read(GUIDE) if block.notes.get("file", "").startswith(name))
+    (cluster.directory / config.notes["file"]).write_text(config.text.replace("127.0.0.1:8080", address))
     (command,) = (block.script for block in pages.shell_blocks(GUIDE, __file__) if name in block.text)
     folders = (os.path.dirname(KEELCTL), pages.ROOT / "build/tools/usr/sbin", os.environ["PATH"], "/usr/sbin")
     environment = {**PATIENT_ENVIRONMENT, "PATH": ":".join(map(str, folders)), "KEELCTL_ENDPOINTS": cluster.members[0].endpoint}
@@ -319,6 +333,9 @@ def check_proxy(cluster, name):
             await_shares({"no instance": 1})
             put_instance(cluster, "orders", one)
             await_shares({one: 4})
+            run(cluster, "del", f"services/orders/{one}")
+            await_shares({"no instance": 4})
+            put_instance(cluster, "orders", one)
             put_instance(cluster, "orders", "a:1; } bad")
             with start(cluster, "services", "register", "orders", two):
                 await_shares({one: 2, two: 2})

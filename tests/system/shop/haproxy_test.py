@@ -293,7 +293,7 @@ def test_a_request_that_the_balancer_has_given_up_is_not_executed(shop):
 
 
 def test_bad_registrations_do_not_stop_the_reloads(shop):
-    weights = {"1.2.3.4:99999": 1, "1.2.3.4:80": 999, "1.2.3.4:80 backup": 1, "1.2.3.4.invalid:80": 1, "1.2.3.400:80": 1}
+    weights = {"1.2.3.4:99999": 1, "[::1]:1": 999, "1.2.3.4:80 backup": 1, "1.2.3.4.invalid:80": 1, "1.2.3.400:80": 1}
     bad = {"x": "not JSON", **{address: json.dumps({"Addr": address, "Weight": weight}) for address, weight in weights.items()}}
     for address, entry in bad.items():
         shop.home.keelctl("put", f"services/article/{address}", entry, user="article")
@@ -301,6 +301,8 @@ def test_bad_registrations_do_not_stop_the_reloads(shop):
     servers = shop.directory / "servers.conf"
     wait_for("the list has the new instance", lambda: shop.addresses[added.name] in servers.read_text())
     assert "1.2.3.4" not in servers.read_text()
+    assert "[::1]:1 weight 256" in servers.read_text()
+    shop.wait_until_complete()
     shop.clerk().expect("GET", "/api/operator/status")
     for address in bad:
         shop.home.keelctl("del", f"services/article/{address}")

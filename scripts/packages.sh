@@ -6,7 +6,7 @@
 readonly PACKAGES_BUILD="g++ cmake ninja-build ccache mold python3
   libxxhash-dev libleveldb-dev libcrypt-dev libssl-dev openssl libnghttp2-dev zlib1g-dev libzstd-dev libjemalloc-dev
   libboost1.83-dev|libboost1.88-dev|libboost1.81-dev libprotobuf-dev protobuf-compiler libgoogle-glog-dev libgflags-dev
-  prometheus-cpp-dev libedit-dev nlohmann-json3-dev libcurl4-openssl-dev libpugixml-dev libre2-dev
+  prometheus-cpp-dev nlohmann-json3-dev libcurl4-openssl-dev libpugixml-dev libre2-dev
   libyaml-dev libtomlplusplus-dev libjs-codemirror"
 # The tests in C++, and the reports of keel-jepsen.
 readonly PACKAGES_TEST_BUILD="libgtest-dev libgmock-dev json-schema-test-suite libjs-d3"

@@ -1,12 +1,11 @@
 """Puts another cluster at the address of running clients: a restored one, or the target of a switchover."""
 
 import contextlib
-import subprocess
 
 import pytest
 
-from tests.support.adaptive_timeout import wait_for, wait_for_end
-from tests.support.cluster import ENVIRONMENT, PATIENT_CLIENT, Cluster
+from tests.support.adaptive_timeout import wait_for
+from tests.support.cluster import PATIENT_CLIENT, Cluster
 from tests.support.settings import program_path
 from tests.system.clients.abilities import LONG_TTL_S
 from tests.system.clients.direct import Gateway, LossyCluster
@@ -120,29 +119,6 @@ def test_a_write_that_is_retried_across_a_restore_has_an_unknown_outcome(cluster
                 await_reply(sent[driver])
             assert gateway.read(driver.name) == b"1"
             assert clients[driver].add(key=driver.name, delta=1)["value"] == 2
-
-
-def test_a_mirror_follows_a_restore_but_not_an_empty_cluster(cluster):
-    cluster.gateway.put("app/old", "v")
-    with restored_copy(cluster, *SAME_REVISIONS) as (restored, gateway), Cluster(cluster.program, nodes=1) as destination:
-        copy = Gateway(destination.members[0].endpoint)
-        cluster.gateway.put("app/lost", "v")
-        gateway.put("app/new", "v")
-        command = [program_path("keelctl"), f"--endpoints={cluster.endpoint}", *PATIENT_CLIENT,
-                   "make-mirror", "--prefix=app/", copy.endpoint]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, env=ENVIRONMENT) as mirror:
-            try:
-                wait_for("the mirror watches", lambda: cluster.members[0].metric("etcd_debugging_mvcc_watcher_total"))
-                cluster.proxy.switch_to(restored)
-                wait_for("the copy is that of the restored cluster", lambda: list(copy.list("app/")) == [b"app/new", b"app/old"])
-                wait_for("the mirror watches again", lambda: restored.members[0].metric("etcd_debugging_mvcc_watcher_total"))
-                with Cluster(cluster.program, nodes=1) as empty:
-                    cluster.proxy.switch_to(empty)
-                    assert wait_for_end(mirror, REPLY_TIMEOUT_S), "the mirror fails"
-            finally:
-                mirror.kill()
-            assert "nothing was deleted" in mirror.stderr.read()
-        assert len(copy.list("app/")) == 2
 
 
 @pytest.mark.cluster(make=Cluster, nodes=1)

@@ -327,9 +327,29 @@ def test_check_perf_writes_its_keys(cluster):
 
 
 @pytest.mark.slow
-def test_check_perf_runs_without_errors(cluster):
+def test_check_perf_runs_without_errors_and_deletes_its_keys(cluster):
     out = cluster.etcdctl("check", "perf", "--load=s", timeout_s=120)
     # Whether the rate is high enough depends on the machine, but no request may fail.
     said = out.stderr + out.stdout
     assert " writes/s" in said
     assert "too many errors" not in said, said[-350:]
+    assert said.split()[-1] in ("PASS", "FAIL"), said[-350:]
+    assert as_json(cluster, "get", "/etcdctl-check-perf/", "--prefix", "--limit=1").get("count", 0) == 0
+
+
+def test_make_mirror_copies_keys_and_then_their_changes(cluster):
+    def copied():
+        return run(destination, "get", "", "--prefix").split()
+
+    for key in ("mirror/a", "mirror/b", "not-mirrored"):
+        run(cluster, "put", key, "1")
+    with SteadyCluster(cluster.program, nodes=1) as destination:
+        process = cluster.start_client("etcdctl", "make-mirror", "--prefix=mirror/", "--dest-prefix=copy/", destination.members[0].endpoint)
+        try:
+            wait_for("the first copy", lambda: copied() == ["copy/a", "1", "copy/b", "1"])
+            run(cluster, "del", "mirror/a")
+            run(cluster, "put", "mirror/b", "2")
+            run(cluster, "put", "mirror/c", "3")
+            wait_for("the changes in the copy", lambda: copied() == ["copy/b", "2", "copy/c", "3"])
+        finally:
+            end_client(process)

@@ -186,8 +186,8 @@ def test_failures_have_one_line_and_the_right_code(cluster):
         (("move-leader", "zz"), "arguments"), (("alarm", "list", "x"), "arguments"), (("lock",), "arguments"),
         (("elect",), "arguments"), (("elect", "x"), "arguments"), (("elect", "-l", "x", "y"), "arguments"),
         (("watch",), "arguments"), (("watch", "a", "--"), "arguments"), (("watch", "a", "b", "--prefix"), "arguments"),
-        (("snapshot", "save"), "arguments"), (("txn", "x"), "arguments"), (("make-mirror",), "arguments"),
-        (("user", "add"), "arguments"), (("role", "get"), "arguments"), (("check", "perf", "--load=x"), "feature"),
+        (("snapshot", "save"), "arguments"), (("txn", "x"), "arguments"),
+        (("user", "add"), "arguments"), (("role", "get"), "arguments"),
     )
     for arguments, code in table:
         mine = keelctl(cluster, *arguments, stdin="")

@@ -106,10 +106,10 @@ def test_services_lists_instances_and_register_keeps_one_there(cluster):
     with start(cluster, "services", "register", "orders", "a:1", "--weight=3", "--label=zone=a", "--label", "tier=web") as register:
         register.shows("registered a:1")
         instance = {"address": "a:1", "weight": 3, "labels": {"tier": "web", "zone": "a"}}
-        assert (listed("orders"), listed("list", "orders")) == ([instance], [instance])
+        assert listed("orders") == [instance]
         assert listed() == [{"name": "list", "instances": 1}, {"name": "orders", "instances": 1}]
         assert run(cluster, "services", "orders").split() == ["ADDRESS", "WEIGHT", "LABELS", "a:1", "3", "tier=web,zone=a"]
-        assert "\x1b" not in run(cluster, "services", "list", "list"), "a label cannot control the terminal"
+        assert "\x1b" not in run(cluster, "services", "list"), "a label cannot control the terminal"
         run(cluster, "lease", "revoke", run(cluster, "lease", "list").split()[-1])
         wait_for("the instance is back", lambda: listed("orders") == [instance], WAIT_S)
         assert register.stop() == 0

@@ -87,6 +87,17 @@ def test_surplus_arguments_are_refused(cluster):
         assert 'takes no arguments, but got "n2"' in call(cluster, *command.split(), "n2", code=CODES["arguments"]).stderr
 
 
+@pytest.mark.parametrize("words, pointers", [
+    ("make-mirror --prefix=app/ 127.0.0.1:1", ("`etcdctl make-mirror`", "`keelctl standby follow`")),
+    ("check perf --load=s", ("`etcdctl check perf`",)), ("check datascale", ("`etcdctl check datascale`",)),
+    ("edit key", ("`keelctl console`",)), ("stats", ("`keelctl tree`",))])
+def test_a_command_that_keelctl_lacks_names_the_one_to_use(words, pointers):
+    result = subprocess.run([KEELCTL, *words.split()], capture_output=True, text=True, env=ENVIRONMENT, check=False)
+    assert (result.returncode, result.stdout) == (CODES["error"], "")
+    (line,) = result.stderr.splitlines()
+    assert [pointer for pointer in pointers if pointer not in line] == []
+
+
 def test_only_the_documented_flags_of_etcdctl_are_missing():
     """docs/reference/keelctl.md lists them. Debian's etcdctl may be of version 3.4 or 3.5."""
     def help_of(program, *command):
@@ -96,11 +107,11 @@ def test_only_the_documented_flags_of_etcdctl_are_missing():
     assert "put" in commands, commands
     missing = set()
     for command in commands:
-        if command.split()[0] not in ("migrate", "completion", "help"):
+        if command.split()[0] not in ("migrate", "completion", "help", "make-mirror", "check"):
             flags = re.findall(r"^ +(?:-\w, )?(--[a-z-]+)", help_of(ETCDCTL, *command.split()), re.MULTILINE)
             ours = help_of(KEELCTL, *command.split())
             missing |= {f"{command} {flag}" for flag in flags if not re.search(rf"{flag}\s", ours)}
-    assert missing - {"snapshot restore --wal-dir", "make-mirror --rev", "make-mirror --max-txn-ops"} == set()
+    assert missing - {"snapshot restore --wal-dir"} == set()
 
 
 @pytest.mark.cluster(nodes=3)

@@ -35,7 +35,7 @@ SHOWS = "shows that there is no majority"
 EACH = "names each endpoint"
 COMMANDS = {
     "status": ("", (SHOWS,)), "doctor": ("--watch-for=200ms", (SHOWS,)), "top": ("--count=1 --interval=100ms", (ALONE,)), "tree": ("", (ALONE,)),
-    "stats": ("", (ALONE,)), "plan": ("", (ALONE,)), "edit": ("key", ()), "shell": ("", (OFFLINE, ALONE)), "put": ("key value", ()),
+    "plan": ("", (ALONE,)), "put": ("key value", ()),
     "get": ("key", ()), "del": ("key", ()), "txn": ("", ()), "watch": ("key", ()), "compaction": ("1", ()),
     "add": ("key -1", ()), "ttl": ("key", ()),
     "lease grant": ("60", ()), "lease revoke": ("7b", ()), "lease timetolive": ("7b", ()), "lease list": ("", ()),
@@ -47,7 +47,7 @@ COMMANDS = {
     "snapshot save": ("{folder}/saved.keel", (ALONE,)), "snapshot status": (NO_FILE, ()), "snapshot verify": (NO_FILE, ()),
     "snapshot restore": (f"{NO_FILE} --data-dir={{folder}}/restored", ()), "export": ("", ()), "import": ("{folder}/keys.jsonl", ()),
     "restore": (f"{NO_FILE} --data-dir={{folder}}/restored --name=a --initial-cluster=a=http://{NOBODY}", ()), "archive status": (NO_FILE, ()),
-    "archive verify": (NO_FILE, ()), "archive drop-fork": (f"{NO_FILE} --timeline=7b", ()), "make-mirror": (NOBODY, ()), "cert": ("--dir={folder}/certs", (OFFLINE, ALONE)), "check perf": ("--duration=1s", ()), "check datascale": ("", ()), "auth enable": ("", ()),
+    "archive verify": (NO_FILE, ()), "archive drop-fork": (f"{NO_FILE} --timeline=7b", ()), "cert": ("--dir={folder}/certs", (OFFLINE, ALONE)), "auth enable": ("", ()),
     "auth disable": ("", ()), "auth status": ("", ()), "auth revoke-tokens": ("", ()), "user add": ("name:password", ()), "user get": ("name", ()),
     "user list": ("", ()), "user delete": ("name", ()), "user passwd": ("name --interactive=false", ()), "user grant-role": ("name role", ()),
     "user revoke-role": ("name role", ()), "role add": ("role", ()), "role get": ("role", ()), "role list": ("", ()),
@@ -67,7 +67,7 @@ COMMANDS = {
     "demo": ("surplus", ()),  # demo_test.py runs it without an argument
     "apply": ("-f {folder}/keys.jsonl --format=json", ()), "render": ("--env=app/ --exec=true", ()),
     "schema set": ("app/ {folder}/schema.json", ()), "schema show": ("app/", ()), "schema list": ("", ()), "schema remove": ("app/", ()),
-    "history keep": ("app/ --for=1d", ()), "instances": ("", ()), "services": ("", ()), "services list": ("", ()),
+    "history keep": ("app/ --for=1d", ()), "instances": ("", ()), "services": ("", ()),
     "services register": ("orders", ()),  # with an address, it waits for the cluster
     "rollout status": ("", ()), "rollout widen": ("--prefix=app/ --percent=50", ()),
     **{f"rollout {step}": ("--prefix=app/ -f {folder}/keys.jsonl --format=json" + more, ())
@@ -96,7 +96,7 @@ def call(endpoint, folder, command, *more, timeout_s):
     try:
         return subprocess.run(
             [KEELCTL, f"--endpoints={endpoint}", f"--command-timeout={timeout_s}s", f"--dial-timeout={timeout_s}s", *words],
-            input="\n\n\n", text=True, capture_output=True, timeout=HANG_SECONDS, check=False, env=dict(ENVIRONMENT, EDITOR="true"))
+            input="\n\n\n", text=True, capture_output=True, timeout=HANG_SECONDS, check=False, env=ENVIRONMENT)
     except subprocess.TimeoutExpired as error:
         raise AssertionError(f"keelctl {' '.join(words)} hangs: {error.stdout!r} {error.stderr!r}") from error
 

@@ -5,7 +5,6 @@ import json
 import os
 import pathlib
 import shutil
-import signal
 
 import pytest
 
@@ -184,87 +183,3 @@ def test_an_import_respects_the_transaction_limits(cluster):
         assert refused.returncode == CODES["error"], refused.stderr
         assert '"too-large"' in refused.stderr
         assert "--max-request-bytes" in refused.stderr
-
-
-def test_a_mirror_copies_large_changes(cluster):
-    with SteadyCluster(cluster.program, nodes=1) as copy:
-        process = cluster.start_client(KEELCTL, "make-mirror", "--prefix=mirrored/", copy.members[0].endpoint)
-        for block in range(3):
-            run(cluster, "txn", stdin="\n" + "".join(f"put mirrored/{block}/{n} x\n" for n in range(100)) + "\n\n")
-        wait_for("all keys in the copy", lambda: count(copy, "mirrored/") == 300)
-        run(cluster, "del", "mirrored/", "--prefix")
-        run(cluster, "put", "mirrored/after", "x")
-        wait_for("the deletions in the copy", lambda: run(copy, "get", "mirrored/", "--prefix", "--keys-only").split() == ["mirrored/after"])
-        for number in range(3):
-            run(cluster, "put", f"mirrored/large/{number}", stdin="x" * 1_000_000)
-        end_client(process)
-        process = cluster.start_client(KEELCTL, "make-mirror", "--prefix=mirrored/", copy.members[0].endpoint)
-        wait_for("the large values in the copy", lambda: count(copy, "mirrored/large/") == 3)
-        end_client(process)
-
-
-def test_a_mirror_deletes_keys_that_were_deleted_while_it_was_stopped(cluster):
-    with SteadyCluster(cluster.program, nodes=1) as copy:
-        mirror = ("make-mirror", "--prefix=kept/", "--dest-prefix=copy/", copy.members[0].endpoint)
-        for number in range(5):
-            run(cluster, "put", f"kept/{number}", "x")
-        process = cluster.start_client(KEELCTL, *mirror)
-        wait_for("all keys in the copy", lambda: count(copy, "copy/") == 5)
-        end_client(process)
-        for key in ("kept/0", "kept/2", "kept/4"):
-            run(cluster, "del", key)
-        run(copy, "put", "other", "x")
-        process = cluster.start_client(KEELCTL, *mirror)
-        assert "--delete" in process.stdout.readline()
-        end_client(process)
-        assert count(copy, "copy/") == 5, "keys in the copy, which must not be deleted without --delete"
-        process = cluster.start_client(KEELCTL, *mirror, "--delete")
-        wait_for("the deletions in the copy", lambda: run(copy, "get", "copy/", "--prefix", "--keys-only").split() == ["copy/1", "copy/3"])
-        end_client(process)
-        assert run(copy, "get", "other") == "other\nx\n"
-        mistyped = keelctl(cluster, "make-mirror", "--prefix=kpet/", "--dest-prefix=copy/", "--delete", copy.members[0].endpoint)
-        assert mistyped.returncode == CODES["error"], mistyped.stderr
-        assert "--prefix" in mistyped.stderr
-        assert count(copy, "copy/") == 2, "keys in the copy, which an empty source must not delete"
-
-
-def test_a_mirror_waits_for_members_that_restart(cluster):
-    with SteadyCluster(cluster.program, nodes=1) as source, SteadyCluster(cluster.program, nodes=1) as copy:
-        run(source, "put", "waits/first", "x")
-        process = source.start_client(KEELCTL, "make-mirror", "--prefix=waits/", copy.members[0].endpoint)
-        wait_for("the copy", lambda: count(copy, "waits/") == 1)
-        copy.members[0].kill()
-        run(source, "put", "waits/second", "x")
-        assert "does not answer" in process.stdout.readline()
-        copy.members[0].start()
-        copy.wait_healthy()
-        wait_for("the change", lambda: count(copy, "waits/") == 2)
-        source.members[0].kill()
-        source.members[0].start()
-        source.wait_healthy()
-        run(source, "put", "waits/third", "x")
-        wait_for("the change after the source's restart", lambda: count(copy, "waits/") == 3)
-        end_client(process)
-
-
-def test_a_mirror_that_missed_compacted_changes_copies_everything_again(cluster):
-    with SteadyCluster(cluster.program, nodes=1) as source, SteadyCluster(cluster.program, nodes=1) as copy:
-        for number in range(3):
-            run(source, "put", f"behind/{number}", "x")
-        process = source.start_client(KEELCTL, "make-mirror", "--prefix=behind/", copy.members[0].endpoint)
-        wait_for("the copy", lambda: count(copy, "behind/") == 3)
-        run(copy, "put", "behind/of-somebody-else", "x")
-        process.send_signal(signal.SIGSTOP)
-        source.members[0].kill()
-        source.members[0].start()
-        source.wait_healthy()
-        run(source, "del", "behind/0")
-        run(source, "put", "behind/3", "x")
-        run(source, "compaction", str(revision_of(source)))
-        process.send_signal(signal.SIGCONT)
-        assert "copying all keys again" in process.stdout.readline()
-        want = ["behind/1", "behind/2", "behind/3", "behind/of-somebody-else"]
-        wait_for("the copy", lambda: run(copy, "get", "behind/", "--prefix", "--keys-only").split() == want)
-        run(source, "put", "behind/4", "x")
-        wait_for("the next change", lambda: count(copy, "behind/") == 5)
-        assert end_client(process).count("\n") == 1, "only the interruption is reported besides"

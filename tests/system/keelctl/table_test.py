@@ -6,10 +6,9 @@ import re
 import pytest
 
 from tests.support.adaptive_timeout import wait_for
-from tests.support.cluster import end_client
 from tests.support.steady_cluster import SteadyCluster
 from tests.system.console.calls import call
-from tests.system.keelctl.calls import CODES, KEELCTL, keelctl, run
+from tests.system.keelctl.calls import CODES, keelctl, run
 
 pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
 CREATE_ORDERS = ("table", "create", "orders", "--index", "user", "--index", "user,total", "--unique", "email")
@@ -204,54 +203,13 @@ def test_an_export_has_the_rows_and_an_import_indexes_them(cluster, destination)
     assert insert(destination, {}) == 25
 
 
-def test_a_mirror_leaves_the_tables_of_both_sides_alone(cluster, destination):
-    create_orders(cluster)
-    run(destination, "table", "create", "orders", "--index", "total")
-    run(destination, "table", "insert", "orders", '{"total": 5}', "--id", "surplus")
-    mirror = cluster.start_client(KEELCTL, "make-mirror", "--delete", destination.members[0].endpoint)
-    try:
-        wait_for("the first copy", lambda: ids(destination, "total=5") == [2, 4])
-        insert(cluster, {"user": "eve", "total": 5})
-        wait_for("the new row is copied", lambda: ids(destination, "total=5") == [2, 4, 5])
-    finally:
-        end_client(mirror)
-    assert verify(destination) == 5
-
-
-@pytest.mark.parametrize("command", ["import", "make-mirror"])
-def test_a_copy_does_not_lower_the_counter_of_a_table(cluster, destination, command):
+def test_an_import_does_not_lower_the_counter_of_a_table(cluster, destination):
     create_orders(cluster)
     run(destination, *CREATE_ORDERS)
     assert [insert(destination, {}) for _ in range(7)][-1] == 7
     run(destination, "del", "orders/", "--prefix")
-    if command == "import":
-        run(cluster, "export", f"--output={cluster.directory}/keys.jsonl")
-        run(destination, "import", f"{cluster.directory}/keys.jsonl")
-    else:
-        mirror = cluster.start_client(KEELCTL, "make-mirror", "--delete", destination.members[0].endpoint)
-        try:
-            wait_for("the first copy", lambda: ids(destination, "user=ann") == [1, 3, 4])
-            insert(cluster, {"user": "ann"})
-            run(cluster, "del", "__keel/counters/orders")
-            run(cluster, "put", "last", "copied")
-            destination.members[0].await_values({"last": "copied"})
-        finally:
-            end_client(mirror)
-    assert insert(destination, {}) == 8
-
-
-def test_a_mirror_respects_the_numbers_that_its_destination_gives_meanwhile(cluster, destination):
-    create_orders(cluster)
-    run(destination, *CREATE_ORDERS)
-    mirror = cluster.start_client(KEELCTL, "make-mirror", destination.members[0].endpoint)
-    try:
-        wait_for("the first copy", lambda: ids(destination, "user=ann") == [1, 3, 4])
-        assert [insert(destination, {}) for _ in range(3)] == [5, 6, 7]
-        run(destination, "del", "orders/", "--prefix")
-        insert(cluster, {"user": "eve"})
-        wait_for("the new row is copied", lambda: ids(destination, "user=eve") == [5])
-    finally:
-        end_client(mirror)
+    run(cluster, "export", f"--output={cluster.directory}/keys.jsonl")
+    run(destination, "import", f"{cluster.directory}/keys.jsonl")
     assert insert(destination, {}) == 8
 
 

@@ -1,5 +1,5 @@
 """Tests keelctl commands that run for some time or during failures: watches, locks, elections,
-mirrors, snapshots and Keel's own commands."""
+snapshots and Keel's own commands."""
 
 import fcntl
 import json
@@ -184,7 +184,7 @@ def test_an_interrupted_put_does_not_write_a_part_of_its_input(cluster):
 
 
 def test_a_failed_read_of_the_input_writes_nothing(cluster):
-    for words, text in ((["put", "half"], b"first half"), (["shell"], b"put half first"), (["apply", "-f", "-"], b"half: first")):
+    for words, text in ((["put", "half"], b"first half"), (["apply", "-f", "-"], b"half: first")):
         with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()) as reader:
             with listener.accept()[0] as writer:
                 writer.sendall(text)
@@ -196,17 +196,6 @@ def test_a_failed_read_of_the_input_writes_nothing(cluster):
     assert run(cluster, "get", "half") == ""
 
 
-def test_ctrl_c_ends_a_script_of_the_shell(cluster):
-    for rest in ("watch script/key\nput script/after 1\n", "put script/after 1"):
-        with cluster.start_client(KEELCTL, "shell") as process:
-            process.stdin.write("put script/key 1\n" + rest)
-            process.stdin.flush()
-            assert process.stdout.readline() == "OK\n"
-            process.send_signal(signal.SIGINT)
-            assert process.wait(60) == 5
-    assert run(cluster, "get", "script/after") == ""
-
-
 def test_an_interrupted_doctor_gives_no_diagnosis(cluster):
     with cluster.start_client(KEELCTL, "doctor", "--watch-for", "100s") as process:
         threads = pathlib.Path(f"/proc/{process.pid}/task")
@@ -215,50 +204,13 @@ def test_an_interrupted_doctor_gives_no_diagnosis(cluster):
         assert (process.stdout.read(), process.wait(60)) == ("Error: interrupted\n", 5)
 
 
-def test_a_mirror_follows_its_source(cluster):
-    for number in range(3):
-        run(cluster, "put", f"mirror/{number}", "x")
-    to = cluster.members[-1].endpoint
-    process = cluster.start_client(KEELCTL, "make-mirror", "--prefix=mirror/", "--dest-prefix=copy/", to)
-    wait_for("all keys in the copy", lambda: run(cluster, "get", "copy/", "--prefix", "--keys-only").split() == ["copy/0", "copy/1", "copy/2"])
-    run(cluster, "put", "mirror/later", "y")
-    run(cluster, "del", "mirror/0")
-    wait_for("the changes in the copy", lambda: run(cluster, "get", "copy/", "--prefix", "--keys-only").split() == ["copy/1", "copy/2", "copy/later"])
-    end_client(process)
-
-
-@pytest.mark.cluster(nodes=1, shared=False)
-def test_the_checks_pass(cluster):
-    # The test checks that there is a verdict, not that a busy machine is fast enough.
-    assert "Throughput" in keelctl(cluster, "check", "perf", "--load=s", "--duration=1s").stdout
-    assert run(cluster, "get", "/etcdctl-check-perf/", "--prefix") == ""
-    assert "PASS: Approximate system memory used : " in run(cluster, "check", "datascale", "--load=s", timeout_s=300)
-
-
-def test_a_shell_runs_lines(cluster):
-    out = run(cluster, "shell", stdin='put "shell key" "a value"\nget "shell key"\n# a comment\nexit\nget nothing\n')
-    assert out == "OK\nshell key\na value\n"
-
-
-def test_an_edit_fails_if_the_key_changed_in_the_meantime(cluster):
-    run(cluster, "put", "edited", "old")
-    environment = dict(ENVIRONMENT, EDITOR="sed -i s/old/new/", VISUAL="")
-    command = cluster.client_command(KEELCTL, "edit", "edited", endpoints=cluster.members[:1])
-    assert subprocess.run(command, env=environment, capture_output=True, check=False).returncode == 0
-    assert run(cluster, "get", "edited") == "edited\nnew\n"
-    faster = f"sh -c '{os.path.abspath(KEELCTL)} --endpoints={cluster.members[0].endpoint} put edited faster; echo mine > $0'"
-    environment["EDITOR"] = faster
-    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    assert result.returncode == CODES["error"]
-    assert "changed by another client" in result.stderr
-    assert run(cluster, "get", "edited") == "edited\nfaster\n"
-
-
-def test_trees_and_stats_count(cluster):
+def test_a_tree_counts_keys_bytes_and_writes(cluster):
     for number in range(30):
         run(cluster, "put", f"tree/{number % 3}/{number}", "x" * 100)
-    assert "└── 2/  10    1.0 kB  33%" in run(cluster, "tree", "tree/", "--depth=1")
-    assert "tree/0/  10    1.1 kB  108 B    109 B    10" in run(cluster, "stats", "tree/", "--depth=2")
+    run(cluster, "put", "tree/2/2", "x" * 100)
+    header, *rows = (line.split() for line in run(cluster, "tree", "tree/", "--depth=1").splitlines())
+    assert header == ["PREFIX", "KEYS", "BYTES", "PART", "LARGEST", "WRITES"]
+    assert "└── 2/ 10 1.0 kB 33% 109 B 11".split() in rows
 
 
 def test_screens_fit_a_small_terminal(cluster):
@@ -272,19 +224,6 @@ def test_a_key_ends_top(cluster):
     with Terminal(cluster, "top", "--interval=200ms") as terminal:
         terminal.type(b"xq", after="PUT/S")
         assert terminal.end() == 0
-
-
-def test_ctrl_c_clears_a_line_of_the_shell(cluster):
-    with Terminal(cluster, "shell") as terminal:
-        terminal.type(b"put taken back", after="keel> ")
-        terminal.type(b"\x03", after="put taken back")
-        # Some of these signals arrive after the prompt is drawn, but before the shell waits for a key.
-        for prompts in range(2, 500):
-            terminal.type(b"\x03", after="keel> ", times=prompts)
-        terminal.type("put kept 茶\n".encode(), after="keel> ", times=500)
-        terminal.type(b"exit\n", after="OK")
-        assert terminal.end() == 0
-    assert (run(cluster, "get", "taken"), run(cluster, "get", "kept")) == ("", "kept\n茶\n")
 
 
 def test_the_screens_in_the_documentation_are_current(cluster):
@@ -349,7 +288,7 @@ def test_an_unreachable_cluster_is_reported_at_once(cluster):
     dead = type("Dead", (), {"endpoint": "127.0.0.1:1"})()
     for arguments in (("get", "a"), ("put", "a", "x"), ("watch", "a"), ("lock", "a"), ("elect", "a", "b"), ("status",),
                       ("doctor",), ("tree",), ("top",), ("member", "list"), ("lease", "list"), ("snapshot", "save", "/tmp/none"),
-                      ("auth", "status"), ("defrag",), ("endpoint", "health"), ("check", "perf"), ("edit", "a")):
+                      ("auth", "status"), ("defrag",), ("endpoint", "health")):
         for endpoints in ([dead], [dead, dead]):
             if arguments[0] == "snapshot" and len(endpoints) == 2:
                 continue

@@ -25,11 +25,11 @@ HOUR_MS = 3_600_000
 SHORT_TTLS = ("1s", "4s", "16s", "64s")
 
 
-def keelctl(keel, line, *more, at=None, code=0, stdin=None, **variables):
+def keelctl(keel, line, *more, at=None, code=0, stdin=None):
     """Runs the command on `keel`, or on the cluster or proxy with the endpoints `at`. Returns all that it printed."""
     command = [KEELCTL, f"--endpoints={at or ','.join(each.endpoint for each in keel.running())}", *line.split(), *more]
     done = subprocess.run(command, input=stdin or "", text=True, capture_output=True, timeout=120, check=False,
-                          env={**PATIENT_ENVIRONMENT, **variables})
+                          env=PATIENT_ENVIRONMENT)
     assert done.returncode == code, f"{line}: {done.stdout}{done.stderr}"
     return (done.stdout + done.stderr).strip()
 
@@ -163,8 +163,7 @@ def check_rewrites(keel):
     deadline = put(keel, "app/a", "1")
     first = revision_of(keel)
     keelctl(keel, "add app/a 1")
-    keelctl(keel, "edit app/a", EDITOR="sed -i s/2/3/", VISUAL="")
-    assert read(keel, "app/a") == ("3", deadline)
+    assert read(keel, "app/a") == ("2", deadline)
     keelctl(keel, "apply -f - --prefix app/", stdin="a: 4")
     assert "not pruned: 1" in keelctl(keel, "apply -f - --prefix app/ --prune", stdin="b: 1")
     assert "left out: 1" in keelctl(keel, "get --tree app/")
@@ -177,10 +176,6 @@ def check_rewrites(keel):
     keelctl(keel, "del app/a")
     keelctl(keel, f"import {keel.directory}/keys.jsonl")
     assert [read(keel, "app/a"), read(keel, "app/b")] == [("4", deadline), ("1", 0)]
-    with running(keel, "make-mirror", f"--endpoints={endpoints(keel)}", "--prefix=app/", "--dest-prefix=copy/", endpoints(keel)):
-        assert wait_for("the first copy", lambda: read(keel, "copy/a")) == ("4", deadline)
-        deadline = put(keel, "app/c", "5")
-        assert wait_for("a later copy", lambda: read(keel, "copy/c")) == ("5", deadline)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)
@@ -193,7 +188,7 @@ def test_commands_set_show_and_keep_counters_and_deadlines(keel):
     check_a_lost_reply(keel)
     check_ttls(keel)
     check_rewrites(keel)
-    assert [member.metric("keel_expiring_keys"), member.metric("keel_keys_expired_total")] == [5, 1]
+    assert [member.metric("keel_expiring_keys"), member.metric("keel_keys_expired_total")] == [2, 1]
     line = wait_for("the order is audited", lambda: [each for each in audit.read_text().splitlines() if "orders/" in each and "/keel.api.KV/Txn" in each])[0]
     assert {each["key"] for each in json.loads(line)["keys"]} == {"n", "last", "orders/001"}
 
@@ -217,11 +212,6 @@ def test_etcd_gets_the_keys_without_their_deadlines(keel):
         keelctl(keel, f"export --output {keel.directory}/keys.jsonl")
         assert "will never expire" in keelctl(keel, f"import {keel.directory}/keys.jsonl", at=endpoints(etcd))
         assert read(etcd, "login") == ("bob", 0)
-        with running(keel, "make-mirror", f"--endpoints={endpoints(keel)}", "--dest-prefix=copy/", endpoints(etcd)) as (_, log):
-            assert wait_for("the copy", lambda: read(etcd, "copy/login")) == ("bob", 0)
-            assert "only while this mirror runs" in log.read_text()
-            keelctl(keel, "ttl login 1ms")
-            wait_until_gone(etcd, "copy/login")
     with make_cluster(keel.program, nodes=1, starts=False) as restored:
         restore(KEELCTL, file, restored)
         assert read(restored, "login") == ("ann", deadline)

@@ -1,6 +1,7 @@
 #include "tools/keelctl/calls/bulk_writer.h"
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <deque>
 #include <string>
@@ -16,6 +17,7 @@
 namespace keel::ctl {
 namespace {
 
+constexpr size_t kBulkInFlightMax = 16;
 constexpr std::chrono::milliseconds kBulkPollInterval(20);
 // The writer retries a write for at least this long, which is longer than an election takes.
 constexpr client::Milliseconds kWaitTimeout(30'000);
@@ -26,8 +28,9 @@ client::Options OptionsFor(const CallsOptions& options) {
   return out;
 }
 
-}  // namespace
-
+// Splits a transaction that a server has refused as too large (see IsTooLarge) into two halves. If
+// it has only one key, returns `refusal` with that key added to the message. The transaction must
+// have no compares, or only one key.
 Result<std::array<api::TxnRequest, 2>> SplitTooLarge(const api::TxnRequest& request,
                                                      const Status& refusal) {
   const int size = request.success_size();
@@ -42,6 +45,8 @@ Result<std::array<api::TxnRequest, 2>> SplitTooLarge(const api::TxnRequest& requ
   }
   return halves;
 }
+
+}  // namespace
 
 struct BulkWriter::State {
   mutable Mutex mutex;
@@ -62,10 +67,9 @@ struct BulkWriter::State {
   }
 };
 
-BulkWriter::BulkWriter(Options options)
-    : options_(std::move(options)),
-      state_(std::make_unique<State>()),
-      client_(std::make_unique<client::Client>(OptionsFor(options_.calls))) {}
+BulkWriter::BulkWriter(const CallsOptions& options)
+    : state_(std::make_unique<State>()),
+      client_(std::make_unique<client::Client>(OptionsFor(options))) {}
 
 BulkWriter::~BulkWriter() = default;
 
@@ -118,7 +122,7 @@ Status BulkWriter::AwaitFewerThan(size_t count) {
 }
 
 Status BulkWriter::Send(const api::TxnRequest& request) {
-  KEEL_RETURN_IF_ERROR(AwaitFewerThan(options_.in_flight_max));
+  KEEL_RETURN_IF_ERROR(AwaitFewerThan(kBulkInFlightMax));
   uint64_t number = 0;
   {
     const MutexLock lock(&state_->mutex);

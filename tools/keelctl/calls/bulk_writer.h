@@ -7,7 +7,6 @@
 // nothing more. One thread.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <memory>
 
@@ -21,19 +20,9 @@ class Client;
 
 namespace keel::ctl {
 
-// Splits a transaction that a server has refused as too large (see IsTooLarge) into two halves. If
-// it has only one key, returns `refusal` with that key added to the message. The transaction must
-// have no compares, or only one key.
-[[nodiscard]] Result<std::array<api::TxnRequest, 2>> SplitTooLarge(const api::TxnRequest& request,
-                                                                   const Status& refusal);
-
 class BulkWriter {
  public:
-  struct Options {
-    CallsOptions calls;
-    size_t in_flight_max = 16;
-  };
-  explicit BulkWriter(Options options);
+  explicit BulkWriter(const CallsOptions& options);
   // Cancels the writes that still run. Some of them may take effect.
   ~BulkWriter();
   BulkWriter(const BulkWriter&) = delete;
@@ -56,7 +45,6 @@ class BulkWriter {
   // Waits until fewer than `count` transactions are in flight, or one has failed.
   Status AwaitFewerThan(size_t count);
 
-  const Options options_;
   const std::unique_ptr<State> state_;
   // The client is destroyed first, because its callbacks use the state.
   std::unique_ptr<client::Client> client_;

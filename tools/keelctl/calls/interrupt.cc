@@ -34,7 +34,6 @@ void Install() {
 }
 
 bool StopRequested() { return stop_requested != 0; }
-bool InterruptedByKey() { return stop_requested == SIGINT; }
 
 void SleepUntil(std::chrono::steady_clock::time_point time) {
   while (!StopRequested()) {
@@ -63,7 +62,11 @@ Result<size_t> ReadInput(std::span<char> buffer, std::chrono::steady_clock::time
   return Cancelled("interrupted");
 }
 
-void Forget() { stop_requested = 0; }
+bool ClearCtrlC() {
+  if (stop_requested != SIGINT) return false;
+  stop_requested = 0;
+  return true;
+}
 
 BlockedSignals::BlockedSignals() {
   sigset_t signals;

@@ -16,9 +16,6 @@ namespace keel::ctl::interrupt {
 
 void Install();
 [[nodiscard]] bool StopRequested();
-// Returns true after SIGINT, but not after SIGTERM: Ctrl-C cancels a line of the shell, while
-// SIGTERM ends the shell.
-[[nodiscard]] bool InterruptedByKey();
 // Sleeps until `time`, or until a signal arrives.
 void SleepUntil(std::chrono::steady_clock::time_point time);
 // Waits for standard input, and returns how many bytes it has read. Returns 0 at the end of the
@@ -26,11 +23,11 @@ void SleepUntil(std::chrono::steady_clock::time_point time);
 [[nodiscard]] Result<size_t> ReadInput(
     std::span<char> buffer,
     std::chrono::steady_clock::time_point deadline = std::chrono::steady_clock::time_point::max());
-// Clears the interrupt, so that the shell can continue with the next command.
-void Forget();
+// Forgets a SIGINT, but not a SIGTERM, so that the demo's prompt can go on. Returns whether there
+// was one.
+bool ClearCtrlC();
 
-// Threads that start while this object exists leave the signals to the main thread. The shell needs
-// that: it checks for Ctrl-C as soon as libedit has passed the signal on.
+// Threads that start while this object exists leave the signals to the main thread.
 class BlockedSignals {
  public:
   BlockedSignals();

@@ -1,4 +1,4 @@
-// Runs another program for the user: an editor, or the command given to `watch` or `lock`.
+// Runs another program for the user: the command given to `watch` or `lock`.
 #pragma once
 
 #include <functional>

@@ -68,21 +68,6 @@ inline constexpr std::string_view kPlanDetails =
     "Values that are not given are taken from the cluster at --endpoints, if it answers: the\n"
     "number of keys, their sizes and, with --measure, the rate of writes. Without a cluster,\n"
     "set --writes and --keys. The forecast is for one member; every member stores all data.\n";
-inline constexpr std::array<Flag, 5> kPerfFlags = {{
-    {"load", 0, FlagKind::kText, "s", "the workload: s(small), m(medium), l(large), xl(xLarge)"},
-    {"prefix", 0, FlagKind::kText, "/etcdctl-check-perf/",
-     "the prefix of the keys that the check writes"},
-    {"duration", 0, FlagKind::kDuration, "60s", "how long to write"},
-    {"auto-compact", 0, FlagKind::kSwitch, "false", "compact when the check is finished"},
-    {"auto-defrag", 0, FlagKind::kSwitch, "false", "defragment when the check is finished"},
-}};
-inline constexpr std::array<Flag, 4> kDatascaleFlags = {{
-    {"load", 0, FlagKind::kText, "s", "the workload: s(small), m(medium), l(large), xl(xLarge)"},
-    {"prefix", 0, FlagKind::kText, "/etcdctl-check-datascale/",
-     "the prefix of the keys that the check writes"},
-    {"auto-compact", 0, FlagKind::kSwitch, "false", "compact when the check is finished"},
-    {"auto-defrag", 0, FlagKind::kSwitch, "false", "defragment when the check is finished"},
-}};
 inline constexpr std::array<Flag, 1> kUpgradeFlags = {
     {{"dry-run", 0, FlagKind::kSwitch, "false",
       "show the members' releases, the next step and the way back, but change nothing"}}};

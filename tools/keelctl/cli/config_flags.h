@@ -1,4 +1,4 @@
-// The flags and help texts of `apply`, `get --tree`, `schema` and `render`, for the table of
+// The flags and help texts of `apply`, `get --tree` and `render`, for the table of
 // commands.
 #pragma once
 
@@ -51,19 +51,6 @@ inline constexpr std::array<Flag, 2> kGetTreeFlags = {{
      "print the keys under the prefix as a document for `apply`, except those that expire"},
     {"output", 'o', FlagKind::kText, "yaml", "the format of --tree: yaml or json"},
 }};
-
-inline constexpr std::array<Flag, 5> kSchemaSetFlags = {{
-    {"yaml", 0, FlagKind::kSwitch, "false", "the value of each key is a YAML document, not JSON"},
-    kNoteFlag,
-    {"tree", 0, FlagKind::kSwitch, "false",
-     "check all keys together, as the document that `apply` has spread over them"},
-    {"force", 0, FlagKind::kSwitch, "false", "set the schema even if existing keys break it"},
-    {"dry-run", 0, FlagKind::kSwitch, "false", "only check the schema and the existing keys"},
-}};
-inline constexpr std::string_view kSchemaSetDetails =
-    "The file is a JSON Schema, in JSON or YAML; - is standard input. Without --tree, the value\n"
-    "of each key under the prefix must be JSON, or with --yaml YAML, that satisfies the schema.\n"
-    "The members then refuse every write that breaks it, from any client.\n";
 
 inline constexpr std::array<Flag, 13> kRenderFlags = {{
     {"exec", 0, FlagKind::kText, "", "run this program, and restart it after a change"},

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "base/text.h"
 #include "tools/keelctl/text/go_text.h"
@@ -114,7 +115,21 @@ std::string SuggestCommand(const std::string& group, const std::string& word) {
   return FindSimilarWord(word, NamesIn(group));
 }
 
+// Users expect these commands, but another program or command does their work.
+constexpr std::pair<std::string_view, std::string_view> kAlternatives[] = {
+    {"make-mirror",
+     "`etcdctl make-mirror` copies plain keys, and `keelctl standby follow` also copies TTLs and "
+     "tables"},
+    {"check", "`etcdctl check perf` and `etcdctl check datascale` work with Keel"},
+    {"edit", "change the value in the web console, which `keelctl console` opens"},
+    {"stats", "`keelctl tree` shows the number, size and writes of keys by prefix"},
+};
+
 std::string RefuseCommand(const std::string& group, const std::string& word) {
+  for (const auto& [name, advice] : kAlternatives) {
+    if (group.empty() && word == name)
+      return "keelctl has no command " + Quote(word) + ": " + std::string(advice);
+  }
   const std::string parent = group.empty() ? "keelctl" : "keelctl " + group;
   const std::vector<std::string_view> meanings = Meanings(word, NamesIn(group));
   if (!meanings.empty()) {

@@ -31,8 +31,6 @@ inline constexpr std::string_view kTxnDetails =
     "            of = != < >\n"
     "  request   put, get, del or add with their flags, as on the command line\n"
     "\n"
-    "After `add KEY 1 --placeholder ####`, the new value replaces #### in keys and values.\n"
-    "\n"
     "Example:\n"
     "  keelctl txn <<'TXN'\n"
     "  mod(\"key1\") > \"0\"\n"
@@ -49,7 +47,6 @@ inline constexpr std::string_view kWatchDetails =
     "each line of standard input is `watch [options] KEY [RANGE_END] [-- PROGRAM]` or\n"
     "`progress`. If the member fails, the watch continues on another one.\n";
 
-inline constexpr std::array<Flag, 1> kNoteFlags = {kNoteFlag};
 inline constexpr std::array<Flag, 2> kTxnFlags = {
     {{"interactive", 'i', FlagKind::kSwitch, "false", "prompt for each of the three lists"},
      kNoteFlag}};
@@ -91,24 +88,6 @@ inline constexpr std::array<Flag, 4> kTreeFlags = {{
     {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},
     {"rows", 0, FlagKind::kInteger, "20", "the most entries to show for one level"},
     {"by-size", 0, FlagKind::kSwitch, "false", "sort by size instead of by name"},
-}};
-inline constexpr std::array<Flag, 3> kStatsFlags = {{
-    {"depth", 0, FlagKind::kInteger, "1", "how many levels of a key form its prefix"},
-    {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},
-    {"watch-for", 0, FlagKind::kDuration, "0", "count changes for this time, to show rates"},
-}};
-inline constexpr std::array<Flag, 10> kMirrorFlags = {{
-    {"prefix", 0, FlagKind::kText, "", "copy only keys that begin with this prefix"},
-    {"dest-prefix", 0, FlagKind::kText, "", "the prefix that replaces it in the destination"},
-    {"no-dest-prefix", 0, FlagKind::kSwitch, "false", "strip the prefix in the destination"},
-    {"delete", 0, FlagKind::kSwitch, "false",
-     "delete keys under the destination's prefix that the source does not have"},
-    {"dest-cert", 0, FlagKind::kText, "", "this client's certificate for the destination"},
-    {"dest-key", 0, FlagKind::kText, "", "the key of --dest-cert"},
-    {"dest-cacert", 0, FlagKind::kText, "", "the CA certificates for the destination"},
-    {"dest-insecure-transport", 0, FlagKind::kSwitch, "true", "connections without TLS"},
-    {"dest-user", 0, FlagKind::kText, "", "username[:password] for the destination"},
-    {"dest-password", 0, FlagKind::kText, "", "the password of --dest-user"},
 }};
 
 }  // namespace keel::ctl

@@ -37,19 +37,9 @@ inline constexpr std::array<Flag, 3> kRolloutPromoteFlags = {kRolloutPrefixFlag,
 inline constexpr std::array<Flag, 7> kRolloutWidenFlags = {
     kRolloutPrefixFlag,  kPercentFlag,     kChosenLabelFlag,     kRolloutWaitFlag,
     kRolloutTimeoutFlag, kRolloutSoakFlag, kDespiteRejectionFlag};
-inline constexpr std::array<Flag, 7> kRolloutProposeFlags = {{
+inline constexpr std::array<Flag, 12> kRolloutStartFlags = {{
     kRolloutPrefixFlag,
     kConfigFileFlag,
-    kNoteFlag,
-    kConfigPruneFlag,
-    kConfigFormatFlag,
-    kConfigDepthFlag,
-    {"force", 0, FlagKind::kSwitch, "false", "replace the draft of another user"},
-}};
-inline constexpr std::array<Flag, 13> kRolloutStartFlags = {{
-    kRolloutPrefixFlag,
-    kConfigFileFlag,
-    {"draft", 0, FlagKind::kText, "", "release the draft with this id, which rollout status shows"},
     kPercentFlag,
     kChosenLabelFlag,
     kRolloutWaitFlag,
@@ -63,19 +53,13 @@ inline constexpr std::array<Flag, 13> kRolloutStartFlags = {{
 }};
 
 inline constexpr std::string_view kRolloutStartDetails =
-    "The candidate is the config as `keelctl apply` would leave it. The schemas check it first. "
-    "An\n"
-    "instance is chosen if it fits --percent and every --label; the same flags always choose the\n"
-    "same instances. Other clients see the candidate only after `rollout promote`.\n"
+    "The candidate is the config as `keelctl apply` would leave it. An instance is chosen if it\n"
+    "fits --percent and every --label; the same flags always choose the same instances. Other\n"
+    "clients see the candidate only after `rollout promote`.\n"
     "\n"
     "Example:\n"
     "  keelctl rollout start -f shop.yaml --prefix shop/ --percent 10 --wait -m 'raise the limit'\n"
     "  keelctl rollout widen --prefix shop/ --percent 50 --wait\n"
     "  keelctl rollout promote --prefix shop/\n";
-
-inline constexpr std::string_view kRolloutRolesDetails =
-    "For shop/ they are shop-proposer, shop-releaser and shop-instance. A proposer can write only\n"
-    "drafts. The roles do not stop a releaser from writing the keys directly, or from releasing a\n"
-    "file of their own, nor a user who has both roles. The command needs the role root.\n";
 
 }  // namespace keel::ctl

@@ -9,8 +9,7 @@
 namespace keel::ctl {
 
 inline constexpr std::string_view kServicesDetails =
-    "Without a name, it lists all services and counts their instances. For a service that is\n"
-    "called list or register, use `keelctl services list NAME`.\n"
+    "Without a name, it lists all services and counts their instances.\n"
     "`keelctl services register` adds an instance.\n";
 
 inline constexpr std::array<Flag, 2> kServicesRegisterFlags = {{

@@ -35,22 +35,15 @@ ExitCode RunQueueDrop(CommandContext& context);
 ExitCode RunApply(CommandContext& context);
 // Runs `get` with --tree.
 ExitCode RunGetTree(CommandContext& context);
-ExitCode RunSchemaSet(CommandContext& context);
-ExitCode RunSchemaShow(CommandContext& context);
-ExitCode RunSchemaList(CommandContext& context);
-ExitCode RunSchemaRemove(CommandContext& context);
 ExitCode RunRender(CommandContext& context);
 ExitCode RunServices(CommandContext& context);
 ExitCode RunServicesRegister(CommandContext& context);
 
-ExitCode RunRolloutPropose(CommandContext& context);
-ExitCode RunRolloutWithdraw(CommandContext& context);
 ExitCode RunRolloutStart(CommandContext& context);
 ExitCode RunRolloutStatus(CommandContext& context);
 ExitCode RunRolloutWiden(CommandContext& context);
 ExitCode RunRolloutPromote(CommandContext& context);
 ExitCode RunRolloutAbort(CommandContext& context);
-ExitCode RunRolloutRoles(CommandContext& context);
 ExitCode RunInstances(CommandContext& context);
 
 ExitCode RunLeaseGrant(CommandContext& context);
@@ -92,15 +85,12 @@ ExitCode RunArchiveVerify(CommandContext& context);
 ExitCode RunArchiveDropFork(CommandContext& context);
 ExitCode RunExport(CommandContext& context);
 ExitCode RunImport(CommandContext& context);
-ExitCode RunMakeMirror(CommandContext& context);
 ExitCode RunMigrate(CommandContext& context);
 ExitCode RunStandbyFollow(CommandContext& context);
 ExitCode RunStandbyPromote(CommandContext& context);
 ExitCode RunSwitchoverConfirm(CommandContext& context);
 ExitCode RunSwitchoverUndo(CommandContext& context);
 ExitCode RunCert(CommandContext& context);
-ExitCode RunCheckPerf(CommandContext& context);
-ExitCode RunCheckDatascale(CommandContext& context);
 
 ExitCode RunAuthEnable(CommandContext& context);
 ExitCode RunAuthDisable(CommandContext& context);
@@ -132,10 +122,7 @@ ExitCode RunStatus(CommandContext& context);
 ExitCode RunDoctor(CommandContext& context);
 ExitCode RunConsole(CommandContext& context);
 ExitCode RunTree(CommandContext& context);
-ExitCode RunStats(CommandContext& context);
 ExitCode RunTop(CommandContext& context);
-ExitCode RunEdit(CommandContext& context);
-ExitCode RunShell(CommandContext& context);
 ExitCode RunPlan(CommandContext& context);
 
 ExitCode RunVersion(CommandContext& context);

@@ -44,11 +44,10 @@ constexpr std::array<Flag, 5> kDeleteFlags = {{
     {"range", 0, FlagKind::kSwitch, "false", "use the second key as the end of a range"},
 }};
 
-constexpr std::array<Flag, 4> kAddFlags = {{
+constexpr std::array<Flag, 3> kAddFlags = {{
     kNoteFlag,
     {"min", 0, FlagKind::kInteger, "", "fail if the new value would be below this number"},
     {"max", 0, FlagKind::kInteger, "", "fail if the new value would be above this number"},
-    {"placeholder", 0, FlagKind::kText, "", "the new value replaces this text in later requests"},
 }};
 
 std::optional<pb::RangeRequest::SortOrder> OrderNamed(const std::string& name) {
@@ -104,8 +103,7 @@ Result<KeyRange> RangeOf(const FlagValues& flags, const WordList& words) {
 std::span<const Flag> GetFlags() { return kGetFlags; }
 std::span<const Flag> PutFlags() { return kPutFlags; }
 std::span<const Flag> DeleteFlags() { return kDeleteFlags; }
-std::span<const Flag> AddFlags() { return std::span(kAddFlags).first(3); }
-std::span<const Flag> AddFlagsInTxn() { return std::span(kAddFlags).subspan(1); }
+std::span<const Flag> AddFlags() { return kAddFlags; }
 
 Result<pb::RangeRequest> RangeRequestOf(const FlagValues& flags, const WordList& words) {
   if (words.empty()) {
@@ -206,7 +204,6 @@ Result<api::AddRequest> AddRequestOf(const FlagValues& flags, const WordList& wo
   if (request.has_min() && request.has_max() && request.min() > request.max()) {
     return InvalidArgument("--min must not be greater than --max");
   }
-  if (flags.Find("placeholder") != nullptr) request.set_placeholder(flags.Text("placeholder"));
   return request;
 }
 

@@ -27,9 +27,7 @@ struct KeyRange {
 [[nodiscard]] std::span<const Flag> GetFlags();
 [[nodiscard]] std::span<const Flag> PutFlags();
 [[nodiscard]] std::span<const Flag> DeleteFlags();
-// Only a transaction can use a placeholder.
 [[nodiscard]] std::span<const Flag> AddFlags();
-[[nodiscard]] std::span<const Flag> AddFlagsInTxn();
 
 using WordList = std::vector<std::string>;
 // The caller sets the revision, because --rev may need a call to the cluster.

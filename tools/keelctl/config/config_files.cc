@@ -19,8 +19,7 @@ Status EmptyInputError(const std::string& path) {
                          "leave it out if you want that");
 }
 
-}  // namespace
-
+// Returns the format that the extension of a file stands for, or "" if there is none.
 std::string FormatOfFile(const std::string& path) {
   if (path.ends_with(".yml")) return "yaml";
   for (const std::string format : {"yaml", "json", "toml", "properties"}) {
@@ -29,6 +28,7 @@ std::string FormatOfFile(const std::string& path) {
   return "";
 }
 
+// Only YAML can have several documents, or none.
 Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
                                                   std::string_view text) {
   if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
@@ -42,6 +42,8 @@ Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
   KEEL_ASSIGN_OR_RETURN(documents.emplace_back(), std::move(document));
   return documents;
 }
+
+}  // namespace
 
 std::string AsDirectory(std::string prefix) {
   if (!prefix.empty() && !prefix.ends_with('/')) prefix += '/';

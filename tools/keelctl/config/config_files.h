@@ -15,11 +15,6 @@
 
 namespace keel::ctl {
 
-// Returns the format that the extension of a file stands for, or "" if there is none.
-[[nodiscard]] std::string FormatOfFile(const std::string& path);
-// `format` is yaml, json, toml or properties. Only YAML can have several documents, or none.
-[[nodiscard]] Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
-                                                                std::string_view text);
 // Adds a "/" to a prefix that is not empty and does not end with one.
 [[nodiscard]] std::string AsDirectory(std::string prefix);
 

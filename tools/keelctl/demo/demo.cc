@@ -133,7 +133,6 @@ class Tour {
     // The user's own settings are for another cluster.
     environment_["KEELCTL_ENDPOINTS"] = Join(cluster->endpoints(), ",");
     environment_["KEELCTL_COMMAND_TIMEOUT"] = "20s";
-    for (const char* name : {"EDITOR", "VISUAL"}) environment_[name] = context->Variable(name);
   }
 
   Status Welcome();
@@ -334,9 +333,21 @@ Status Tour::Explore() {
   KEEL_RETURN_IF_ERROR(cluster_.Run("heal").status());
   Say("The cluster is yours. Open " + console_ +
       ", or type commands of keelctl:\n"
-      "`tree`, `history shop/`, `edit shop/config/checkout`, `help`. `exit` ends the demo.");
-  const std::vector<std::string> shell = {"shell"};
-  (void)RunLine(shell, environment_, &terminal_);
+      "`tree`, `history shop/`, `get shop/config/checkout`, `help`. `exit` ends the demo.");
+  // At a terminal, Ctrl-C ends only the command or the line.
+  const bool is_typed = isatty(STDIN_FILENO) == 1;
+  while (!interrupt::StopRequested()) {
+    if (is_typed) terminal_.Out("keel> ");
+    const std::optional<std::string> line = terminal_.ReadLine(/*take_unended=*/true);
+    const std::string_view text = line.has_value() ? Trim(*line) : "";
+    if (text == "exit" || text == "quit" || (!line && !interrupt::StopRequested())) break;
+    if (const auto words = SplitWords(text); !words.ok()) {
+      terminal_.Note("Error: " + std::string(words.status().message()));
+    } else if (!words->empty()) {
+      (void)RunLine(*words, environment_, &terminal_);
+    }
+    if (is_typed && interrupt::ClearCtrlC()) terminal_.Out("\n");
+  }
   return {};
 }
 

@@ -107,13 +107,4 @@ void WarnOfRelease(CommandContext& context, const std::string& key) {
   }
 }
 
-Result<std::optional<client::KeepRequest>> FindKeptPrefix(const client::History& history,
-                                                          const std::string& prefix) {
-  KEEL_ASSIGN_OR_RETURN(const std::vector<client::KeptPrefix> all, history.ListKept({}));
-  for (const client::KeptPrefix& kept : all) {
-    if (prefix.starts_with(kept.limits.prefix)) return std::optional(kept.limits);
-  }
-  return std::optional<client::KeepRequest>();
-}
-
 }  // namespace keel::ctl

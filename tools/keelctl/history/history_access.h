@@ -49,9 +49,6 @@ class HistoryAccess {
 [[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
 // Asks the user, and returns kSuccess if the answer is yes.
 [[nodiscard]] ExitCode Confirm(const CommandContext& context, std::string_view question);
-// Returns the limits that keep the history of all keys under the prefix, if there are any.
-[[nodiscard]] Result<std::optional<client::KeepRequest>> FindKeptPrefix(
-    const client::History& history, const std::string& prefix);
 
 // Warns if a staged release covers the key or prefix, because its instances miss direct changes.
 void WarnOfRelease(CommandContext& context, const std::string& key);

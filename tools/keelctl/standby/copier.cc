@@ -77,7 +77,7 @@ Result<api::StandbyResponse> ReadStandby(Calls& calls) {
   }
   return FailedPrecondition(
       "the target is not Keel. To move to etcd with the same revisions, restore a file of `etcdctl "
-      "snapshot save` with etcdutl; `keelctl make-mirror` makes a live copy with new revisions");
+      "snapshot save` with etcdutl; `etcdctl make-mirror` makes a live copy with new revisions");
 }
 
 Status CheckTarget(const api::StandbyResponse& target, uint64_t source_id) {

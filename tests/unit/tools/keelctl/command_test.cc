@@ -101,7 +101,11 @@ TEST(Find, SuggestsWhatWasProbablyMeant) {
       {{"member", "delete", "a"}, "did you mean \"keelctl member remove\"?"},
       {{"user", "remove", "a"}, "did you mean \"keelctl user delete\"?"},
       {{"lease", "grnat"}, "did you mean \"keelctl lease grant\"?"},
-      {{"sta"}, "status, stats, standby"},
+      {{"sta"}, "status, standby"},
+      {{"make-mirror", "--prefix", "a", "b:1"}, "`etcdctl make-mirror` copies plain keys"},
+      {{"check", "perf"}, "`etcdctl check perf`"},
+      {{"edit", "a"}, "`keelctl console`"},
+      {{"stats"}, "`keelctl tree`"},
       {{"get", "--prefx", "a"}, "unknown flag: --prefx (did you mean --prefix?)"},
       {{"--endpoint", "a:1", "get", "a"}, "unknown flag: --endpoint (did you mean --endpoints?)"},
       {{"zzzz"}, "for \"keelctl\"; try"}};

@@ -394,14 +394,17 @@ TEST(PrefixTree, CountsKeysAndBytesByLevel) {
   tree.Add({.key = "orders/1/b", .value_bytes = 10, .version = 1});
   tree.Add({.key = "users", .value_bytes = 5, .version = 1});
   EXPECT_EQ(tree.Draw({.root_name = "(all)"}),
-            "PREFIX       KEYS  BYTES  PART\n"
-            "(all)        3     50 B   100%\n"
-            "├── orders/  2     40 B   80%\n"
-            "│   └── 1/   2     40 B   80%\n"
-            "└── users    1     10 B   20%\n");
-  EXPECT_EQ(PrefixTree::PrefixOf("/registry/pods/x", '/', 1), "/registry/");
-  EXPECT_EQ(PrefixTree::PrefixOf("a/b/c", '/', 2), "a/b/");
-  EXPECT_EQ(PrefixTree::PrefixOf("plain", '/', 2), "");
+            "PREFIX       KEYS  BYTES  PART  LARGEST  WRITES\n"
+            "(all)        3     50 B   100%  20 B     4\n"
+            "├── orders/  2     40 B   80%   20 B     3\n"
+            "│   └── 1/   2     40 B   80%   20 B     3\n"
+            "└── users    1     10 B   20%   10 B     1\n");
+}
+
+TEST(PrefixTree, ALeadingSeparatorBelongsToTheFirstName) {
+  PrefixTree tree('/', 1);
+  tree.Add({.key = "/registry/pods/x"});
+  EXPECT_TRUE(tree.root().children.contains("/registry/"));
 }
 
 TEST(PrefixTree, SummarizesTheRestOfALongLevel) {

@@ -4,7 +4,7 @@
 #include <map>
 #include <utility>
 
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "base/text.h"
 #include "keel/changes.h"
 #include "keel/kv.h"
@@ -24,12 +24,11 @@
 namespace keel::ctl {
 namespace {
 
-// Schemas, tables and their counters are not part of the config of a prefix that happens to include
-// them.
+// Tables and their counters are not part of the config of a prefix that happens to include them.
 bool IsKeelsOwnKey(const mvccpb::KeyValue& kv, const std::string& prefix) {
-  return std::ranges::any_of(
-      std::array{kSchemaPrefix, kTablesPrefix, kCountersPrefix},
-      [&](std::string_view own) { return kv.key().starts_with(own) && !prefix.starts_with(own); });
+  return std::ranges::any_of(std::array{kTablesPrefix, kCountersPrefix}, [&](std::string_view own) {
+    return kv.key().starts_with(own) && !prefix.starts_with(own);
+  });
 }
 
 // A key with a lease or a TTL belongs to a running program, not to a config file.
@@ -148,12 +147,12 @@ client::WriteReport WritePlan(CommandContext& context, const ApplyPlan& plan) {
       kv, plan.changes,
       {.read_at = plan.read_at, .only_checks = is_dry, .unchanged = plan.unchanged});
   if (is_dry && report.status.code() == Code::kPermissionDenied) {
-    context.terminal().Note("you may not write these keys, so no schema was checked");
+    context.terminal().Note("you may not write these keys");
     return {};
   }
   if (!client::IsTooLarge(report.status) || !context.flags().Switch("split")) return report;
   if (is_dry) {
-    context.terminal().Note("the changes need several transactions, so no schema was checked");
+    context.terminal().Note("the changes need several transactions");
     return {};
   }
   Progress progress(&context.terminal(),
@@ -170,9 +169,6 @@ ExitCode FailApply(const CommandContext& context, const client::WriteReport& rep
                                               : "only " + std::to_string(report.written.size()) +
                                                     " changes were written";
   if (!report.unknown.empty()) result = "the last transaction may have been written";
-  if (words.find("of the schema for each value") != std::string::npos) {
-    result += ". If the schema describes a whole file, set it with --tree, or apply with --depth";
-  }
   if (client::IsTooLarge(report.status) && !context.flags().Switch("split")) {
     return context.Fail(ExitCode::kError,
                         "the changes do not fit into one transaction (" + words + "); " + result +
@@ -202,6 +198,16 @@ std::string ApplyText(const CommandContext& context, const ApplyPlan& plan,
   if (plan.temporary_kept != 0)
     text += "; keys with a lease or TTL, not pruned: " + std::to_string(plan.temporary_kept);
   return text + "\n";
+}
+
+// Returns the limits that keep the history of all keys under the prefix, if there are any.
+Result<std::optional<client::KeepRequest>> FindKeptPrefix(const client::History& history,
+                                                          const std::string& prefix) {
+  KEEL_ASSIGN_OR_RETURN(const std::vector<client::KeptPrefix> all, history.ListKept({}));
+  for (const client::KeptPrefix& kept : all) {
+    if (prefix.starts_with(kept.limits.prefix)) return std::optional(kept.limits);
+  }
+  return std::optional<client::KeepRequest>();
 }
 
 // Follows --keep-history. Returns a hint if the prefix's history is not kept, and could be.

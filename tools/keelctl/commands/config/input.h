@@ -1,4 +1,4 @@
-// Reads the files that `apply`, `rollout` and `schema` get on their command line.
+// Reads the files that `apply` and `rollout start` get on their command line.
 #pragma once
 
 #include "schema/tree.h"

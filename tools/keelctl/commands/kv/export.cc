@@ -10,7 +10,7 @@
 #include <memory>
 
 #include "base/fs/posix_file_system.h"
-#include "base/schema_prefix.h"
+#include "base/table_prefixes.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/progress.h"

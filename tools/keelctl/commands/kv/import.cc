@@ -7,9 +7,7 @@
 // id, and whether existing keys were skipped. If one of these differs, the next run starts with the
 // first line.
 //
-// Schemas are written last, because they could refuse a part of a tree, or keys older than they
-// are. The keys in which a server keeps its tables are left out, and no counter of a table is
-// lowered.
+// The keys in which a server keeps its tables are left out, and no counter of a table is lowered.
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,16 +17,15 @@
 #include <fstream>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "api/keel/kv.pb.h"
 #include "base/checksum.h"
 #include "base/fs/read_file.h"
-#include "base/schema_prefix.h"
+#include "base/numbers.h"
+#include "base/table_prefixes.h"
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/calls/table_counter.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/output/export_lines.h"
@@ -84,7 +81,7 @@ class Import {
     const auto probe = context_.calls().Any<api::TxnResponse>(method::kKeelTxn, api::TxnRequest());
     has_deadlines_ = probe.status().code() != Code::kUnimplemented;
     KEEL_RETURN_IF_ERROR(FindStart());
-    bulk_.emplace(BulkWriter::Options{.calls = context_.calls().options()});
+    bulk_.emplace(context_.calls().options());
     const Status done = PutAll();
     if (done.ok()) return {};
     // Wait for the transactions in flight, so that they are counted, unless the writer itself
@@ -119,10 +116,8 @@ class Import {
       }
       if (line->kind == ExportLine::Kind::kEnd) return Finish(line->key_count);
       const bool is_key = line->kind == ExportLine::Kind::kKey;
-      const bool is_schema = is_key && line->kv.key().starts_with(kSchemaPrefix);
-      if (is_schema) schemas_.push_back(line->kv);
-      const bool is_new = is_key && !is_schema && read_.lines >= skipped_ &&
-                          !line->kv.key().starts_with(kTablesPrefix);
+      const bool is_new =
+          is_key && read_.lines >= skipped_ && !line->kv.key().starts_with(kTablesPrefix);
       if (is_new) KEEL_RETURN_IF_ERROR(Put(line->kv));
       if (line->kind == ExportLine::Kind::kHeader) progress_.SetTotal(line->key_count);
       checksum.Append(text);
@@ -202,17 +197,23 @@ class Import {
                         batch_bytes_ + kv.key().size() + kv.value().size() <= kBatchBytesMax);
   }
 
-  Status Put(const mvccpb::KeyValue& kv) {
-    const auto lowers = LowersTableCounter(kv.key(), kv.value(), [this](const auto& request) {
-      return context_.calls().Any<pb::RangeResponse>(method::kRange, request);
-    });
-    if (!lowers.ok() || *lowers) return lowers.status();
-    if (!HasRoomFor(kv)) KEEL_RETURN_IF_ERROR(Commit());
-    Add(kv);
-    return {};
+  // A lower counter would give the numbers of deleted rows to new ones. A user who may only write
+  // cannot find out, and gets false.
+  Result<bool> LowersTableCounter(const mvccpb::KeyValue& kv) {
+    if (!kv.key().starts_with(kCountersPrefix)) return false;
+    pb::RangeRequest request;
+    request.set_key(kv.key());
+    const auto found = context_.calls().Any<pb::RangeResponse>(method::kRange, request);
+    if (found.status().code() == Code::kPermissionDenied) return false;
+    KEEL_RETURN_IF_ERROR(found.status());
+    return !found->kvs().empty() && ParseNumber<uint64_t>(found->kvs(0).value()).value_or(0) >
+                                        ParseNumber<uint64_t>(kv.value()).value_or(0);
   }
 
-  void Add(const mvccpb::KeyValue& kv) {
+  Status Put(const mvccpb::KeyValue& kv) {
+    const Result<bool> lowers = LowersTableCounter(kv);
+    if (!lowers.ok() || *lowers) return lowers.status();
+    if (!HasRoomFor(kv)) KEEL_RETURN_IF_ERROR(Commit());
     if (options_.only_new) {
       api::Compare* compare = request_.add_compare();
       compare->set_key(kv.key());
@@ -230,6 +231,7 @@ class Import {
                                Quote(kv.key()) + " and other such keys will never expire");
     }
     batch_bytes_ += kv.key().size() + kv.value().size();
+    return {};
   }
 
   // Sends the current transaction. It ends with the line that was read last.
@@ -267,11 +269,6 @@ class Import {
     }
     if (!request_.success().empty()) KEEL_RETURN_IF_ERROR(Commit());
     KEEL_RETURN_IF_ERROR(bulk_->Flush());
-    for (const mvccpb::KeyValue& schema : schemas_) {
-      Add(schema);
-      KEEL_RETURN_IF_ERROR(Commit());
-      KEEL_RETURN_IF_ERROR(bulk_->Flush());
-    }
     Account();
     unlink(note_path_.c_str());
     return {};
@@ -287,7 +284,6 @@ class Import {
   bool has_deadlines_ = true;   // the server supports them
   bool has_noted_deadlines_ = false;
   Position read_;
-  std::vector<mvccpb::KeyValue> schemas_;
   api::TxnRequest request_;
   size_t batch_bytes_ = 0;
   std::optional<BulkWriter> bulk_;

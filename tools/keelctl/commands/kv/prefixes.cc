@@ -38,7 +38,9 @@ class Drawing {
   void Line(const std::string& name, const KeyTotals& totals) {
     const double part = 100 * static_cast<double>(totals.bytes) / static_cast<double>(all_bytes_);
     table_.rows.push_back({name, HumanCount(static_cast<double>(totals.keys)),
-                           HumanBytes(totals.bytes), Fixed(part, part < 9.95 ? 1 : 0) + "%"});
+                           HumanBytes(totals.bytes), Fixed(part, part < 9.95 ? 1 : 0) + "%",
+                           HumanBytes(totals.largest),
+                           HumanCount(static_cast<double>(totals.writes))});
   }
 
   void Below(const PrefixTree::Node& node, const std::string& indent) {
@@ -53,10 +55,7 @@ class Drawing {
     }
     if (!cut) return;
     KeyTotals rest;
-    for (size_t i = shown; i < children.size(); ++i) {
-      rest.keys += children[i].second->totals.keys;
-      rest.bytes += children[i].second->totals.bytes;
-    }
+    for (size_t i = shown; i < children.size(); ++i) rest.Add(children[i].second->totals);
     Line(indent + "└── ... " + std::to_string(children.size() - shown) + " more", rest);
   }
 
@@ -65,21 +64,22 @@ class Drawing {
  private:
   const PrefixTree::DrawOptions& options_;
   const uint64_t all_bytes_;
-  Table table_{.heading = {"PREFIX", "KEYS", "BYTES", "PART"}};
+  Table table_{.heading = {"PREFIX", "KEYS", "BYTES", "PART", "LARGEST", "WRITES"}};
 };
 
 }  // namespace
 
-void KeyTotals::Add(uint64_t size, uint64_t version) {
-  ++keys;
-  bytes += size;
-  largest = std::max(largest, size);
-  writes += version;
+void KeyTotals::Add(const KeyTotals& other) {
+  keys += other.keys;
+  bytes += other.bytes;
+  largest = std::max(largest, other.largest);
+  writes += other.writes;
 }
 
 void PrefixTree::Add(const Entry& entry) {
   const uint64_t size = entry.key.size() + entry.value_bytes;
-  root_.totals.Add(size, entry.version);
+  const KeyTotals one{.keys = 1, .bytes = size, .largest = size, .writes = entry.version};
+  root_.totals.Add(one);
   Node* node = &root_;
   std::string_view rest = entry.key;
   for (size_t level = 0; level < depth_ && !rest.empty(); ++level) {
@@ -89,21 +89,9 @@ void PrefixTree::Add(const Entry& entry) {
     auto& child = node->children[std::string(name)];
     if (child == nullptr) child = std::make_unique<Node>();
     node = child.get();
-    node->totals.Add(size, entry.version);
+    node->totals.Add(one);
     rest.remove_prefix(name.size());
-    node->is_key = rest.empty();
   }
-}
-
-std::string PrefixTree::PrefixOf(std::string_view key, char separator, size_t depth) {
-  size_t end = 0;
-  for (size_t level = 0; level < depth; ++level) {
-    const bool leading = level == 0 && !key.empty() && key.front() == separator;
-    const size_t at = key.find(separator, leading ? 1 : end);
-    if (at == std::string_view::npos) break;
-    end = at + 1;
-  }
-  return std::string(key.substr(0, end));
 }
 
 std::string PrefixTree::Draw(const DrawOptions& options) const {

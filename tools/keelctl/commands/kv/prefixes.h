@@ -16,7 +16,7 @@ struct KeyTotals {
   uint64_t bytes = 0;  // size of the keys and values
   uint64_t largest = 0;
   uint64_t writes = 0;  // the sum of the keys' versions
-  void Add(uint64_t size, uint64_t version);
+  void Add(const KeyTotals& other);
 };
 
 class PrefixTree {
@@ -26,7 +26,6 @@ class PrefixTree {
     // By the part of the key up to and including the separator. The last part of a key has no
     // separator.
     std::map<std::string, std::unique_ptr<Node>> children;
-    bool is_key = false;
   };
   // The tree has `depth` levels; deeper keys count for the last one.
   PrefixTree(char separator, size_t depth) : separator_(separator), depth_(depth) {}
@@ -39,15 +38,12 @@ class PrefixTree {
   void Add(const Entry& entry);
   [[nodiscard]] const Node& root() const { return root_; }
 
-  // Returns the first `depth` levels of a key, such as "orders/2024/".
-  [[nodiscard]] static std::string PrefixOf(std::string_view key, char separator, size_t depth);
-
   struct DrawOptions {
     std::string root_name;
     size_t children_max = 20;  // children to show per node; the others are shown as a sum
     bool by_size = false;      // false: sort by name
   };
-  // Draws the tree with its branches, and columns for keys, bytes and the share of all bytes.
+  // Draws the tree with its branches, the totals of each node, and its share of all bytes.
   [[nodiscard]] std::string Draw(const DrawOptions& options) const;
 
  private:

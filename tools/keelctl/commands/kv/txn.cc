@@ -29,7 +29,7 @@ Result<api::RequestOp> RequestOf(const std::string& line, CommandContext& contex
   const auto flags_named = [&]() -> std::span<const Flag> {
     if (name == "put") return PutFlags();
     if (name == "get") return GetFlags();
-    if (name == "add") return AddFlagsInTxn();
+    if (name == "add") return AddFlags().subspan(1);  // without --note
     return DeleteFlags();
   };
   if (name != "put" && name != "get" && name != "del" && name != "add") return wrong;

@@ -19,9 +19,6 @@ namespace {
 
 using client::UndoPlan;
 
-// More changes never share a transaction, so a dry run does not send them.
-constexpr size_t kCheckedChangesMax = 2'000;
-
 struct SkipWords {
   std::string_view json;
   std::string_view text;
@@ -164,20 +161,6 @@ Status CheckIsKey(const client::Kv& kv, const client::KeyRange& range,
                          " begins with it: end a prefix with /, or use --prefix");
 }
 
-// Lets the cluster check the result of the undo against its schemas. It writes nothing.
-Status CheckUndo(const CommandContext& context, const client::Kv& kv, const UndoPlan& plan) {
-  if (plan.changes.size() <= kCheckedChangesMax) {
-    Status status = client::WriteAtOnce(kv, plan.changes, {.only_checks = true}).status;
-    if (status.code() == Code::kPermissionDenied) {
-      context.terminal().Note("you may not write these keys, so no schema was checked");
-      return {};
-    }
-    if (!client::IsTooLarge(status)) return status;
-  }
-  context.terminal().Note("the changes need several transactions, so no schema was checked");
-  return {};
-}
-
 ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
                         const client::WriteReport& report) {
   if (report.status.ok()) {
@@ -234,8 +217,6 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
       return !interrupt::StopRequested();
     });
     access.EndProgress();
-  } else {
-    report.status = CheckUndo(context, client::Kv(&access.client()), *plan);
   }
   context.Out(is_json ? UndoJson(*plan, report) : ReportText(terminal, *plan, report));
   return ExplainUndoEnd(context, *plan, report);

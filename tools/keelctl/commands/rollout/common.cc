@@ -25,12 +25,6 @@ ExitCode RunWithRollout(
     return context.Print(probe);
   const Status status = command(context, prefix);
   if (status.ok()) return ExitCode::kSuccess;
-  if (status.code() == Code::kPermissionDenied) {
-    return context.Fail(ExitCode::kError,
-                        DescribeFailure(status) +
-                            ": this needs a role that keelctl rollout roles makes; only a releaser "
-                            "may start, widen, promote and abort");
-  }
   if (status.code() == Code::kFailedPrecondition)
     return context.Fail(ExitCode::kError, status.message());
   if (!client::IsOutcomeUnknown(status)) return context.Fail(status);

@@ -1,4 +1,4 @@
-// rollout status and instances: the releases and drafts, and who runs what.
+// rollout status and instances: the releases, and who runs what.
 #include <map>
 
 #include "base/text.h"
@@ -71,7 +71,6 @@ void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Re
   const std::vector<releases::Release::Target> targets = ToTargets(release.targets());
   screen->text += "\nThe candidate " + Printable(release.version()) + " goes to " +
                   DescribeTargets(targets) + ".\n" + DescribeField("note", release.note()) +
-                  DescribeField("proposed by", release.proposer()) +
                   DescribeField("released by", release.releaser()) + DiffText(terminal, changes) +
                   "It runs on " + std::to_string(uptake.running()) + " of the " +
                   std::to_string(uptake.chosen()) + " chosen instances.\n";
@@ -83,28 +82,11 @@ void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Re
                           .Text("version", release.version())
                           .Text("targets", DescribeTargets(targets))
                           .Text("note", release.note())
-                          .Text("proposer", release.proposer())
                           .Text("releaser", release.releaser())
                           .End())
       .Raw("changes", ChangesJson(changes))
       .Raw("instances", UptakeJson(uptake).End())
       .Text("problem", release.problem());
-}
-
-void AddDraft(const Terminal& terminal, const api::DescribeReleaseResponse::Draft& draft,
-              StatusScreen* screen) {
-  const std::vector<client::Change> changes = ToChanges(screen->prefix, draft.changes());
-  screen->text += "\nThe draft has the id " + draft.id() + ".\n" +
-                  DescribeField("note", draft.note()) +
-                  DescribeField("proposed by", draft.proposer()) + DiffText(terminal, changes) +
-                  DescribeProblem(terminal, draft.problem());
-  screen->json.Raw("draft", JsonObject()
-                                .Text("id", draft.id())
-                                .Text("note", draft.note())
-                                .Text("proposer", draft.proposer())
-                                .Raw("changes", ChangesJson(changes))
-                                .Text("problem", draft.problem())
-                                .End());
 }
 
 Status ShowOneConfig(CommandContext& context, const std::string& prefix) {
@@ -117,41 +99,36 @@ Status ShowOneConfig(CommandContext& context, const std::string& prefix) {
   } else {
     screen.text += "\nThere is no release.\n";
   }
-  if (config.has_draft()) AddDraft(context.terminal(), config.draft(), &screen);
   context.Out(WantsJson(context) ? screen.json.End() + "\n" : screen.text);
   return {};
 }
 
 Status ShowAllConfigs(CommandContext& context) {
-  Table table{.heading = {"PREFIX", "KIND", "VERSION", "GOES TO", "NOTE"}};
+  Table table{.heading = {"PREFIX", "VERSION", "GOES TO", "NOTE"}};
   JsonArray json;
-  for (const std::string family : {releases::kReleasesPrefix, releases::kDraftsPrefix}) {
-    const std::string kind = family == releases::kDraftsPrefix ? "draft" : "release";
-    client::Pages pages =
-        client::Kv(&context.calls().client()).List(client::KeyRange::Prefix(family));
-    for (const client::KeyValue& kv : pages) {
-      // A draft has the fields of a release that this table needs.
-      const auto found = kv.key.ends_with('/') ? releases::Release::Parse(kv.value) : std::nullopt;
-      if (!found.has_value() || found->version.empty()) continue;
-      const std::string prefix = kv.key.substr(family.size());
-      table.rows.push_back({Printable(prefix), kind, Printable(found->version),
-                            DescribeTargets(found->targets),
-                            found->note.empty() ? "" : Printable(found->note)});
-      json.Add(JsonObject()
-                   .Text("prefix", prefix)
-                   .Text("kind", kind)
-                   .Text("version", found->version)
-                   .Text("note", found->note)
-                   .End());
-    }
-    if (pages.status().code() == Code::kPermissionDenied) {
-      return FailedPrecondition(
-          "you may not list the releases of all configs: name one with --prefix");
-    }
-    KEEL_RETURN_IF_ERROR(pages.status());
+  const std::string family = releases::kReleasesPrefix;
+  client::Pages pages =
+      client::Kv(&context.calls().client()).List(client::KeyRange::Prefix(family));
+  for (const client::KeyValue& kv : pages) {
+    const auto found = kv.key.ends_with('/') ? releases::Release::Parse(kv.value) : std::nullopt;
+    if (!found.has_value() || found->version.empty()) continue;
+    const std::string prefix = kv.key.substr(family.size());
+    table.rows.push_back({Printable(prefix), Printable(found->version),
+                          DescribeTargets(found->targets),
+                          found->note.empty() ? "" : Printable(found->note)});
+    json.Add(JsonObject()
+                 .Text("prefix", prefix)
+                 .Text("version", found->version)
+                 .Text("note", found->note)
+                 .End());
   }
+  if (pages.status().code() == Code::kPermissionDenied) {
+    return FailedPrecondition(
+        "you may not list the releases of all configs: name one with --prefix");
+  }
+  KEEL_RETURN_IF_ERROR(pages.status());
   context.Out(WantsJson(context)   ? json.End() + "\n"
-              : table.rows.empty() ? "no releases and no drafts\n"
+              : table.rows.empty() ? "no releases\n"
                                    : table.DrawPlain());
   return {};
 }

@@ -1,5 +1,5 @@
-// rollout propose, withdraw, start, widen, promote and abort. The server has the rules; these
-// commands only wait for the instances, and print.
+// rollout start, widen, promote and abort. The server has the rules; these commands only wait for
+// the instances, and print.
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -320,25 +320,6 @@ Status WidenRelease(CommandContext& context, const StepRequest& request) {
   return FinishStep(context, request, step);
 }
 
-Status ProposeDraft(CommandContext& context, const StepRequest& request) {
-  const Result<StepResponse> step = TakeStep(context, request);
-  if (step.status().message().ends_with("withdraw or replace it"))
-    return FailedPrecondition(std::string(step.status().message()) + " with --force");
-  KEEL_RETURN_IF_ERROR(step.status());
-  if (!step->is_written()) {
-    PrintStep(context, "no changes, so no draft was written", StepJson(request, *step));
-    return {};
-  }
-  PrintChanges(context, request, *step);
-  PrintStep(context,
-            "No instance reads the draft. A releaser can start it, and the schemas check it "
-            "then:\n  keelctl rollout start --prefix " +
-                Printable(request.prefix()) + " --draft " + step->draft_id() +
-                " --percent 10 --wait",
-            StepJson(request, *step).Text("id", step->draft_id()));
-  return {};
-}
-
 Status PromoteRelease(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStepIfAccepted(context, request));
   PrintStep(context,
@@ -363,12 +344,6 @@ Status AbortRelease(CommandContext& context, const StepRequest& request) {
   return {};
 }
 
-Status WithdrawDraft(CommandContext& context, const StepRequest& request) {
-  KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStep(context, request));
-  PrintStep(context, "Deleted the draft.", StepJson(request, step));
-  return {};
-}
-
 ExitCode RunStep(CommandContext& context, StepRequest::Step step,
                  Status (*run)(CommandContext&, const StepRequest&), StepRequest request = {}) {
   request.set_step(step);
@@ -381,30 +356,15 @@ ExitCode RunStep(CommandContext& context, StepRequest::Step step,
 
 }  // namespace
 
-ExitCode RunRolloutPropose(CommandContext& context) {
-  if (!context.flags().IsSet("file")) {
-    return context.Fail(ExitCode::kBadArguments, "rollout propose takes its files by -f");
-  }
-  StepRequest request;
-  if (const Status bad = ReadValues(context, &request); !bad.ok())
-    return FailToReadFile(context, bad);
-  request.set_replaces_other_draft(context.flags().Switch("force"));
-  return RunStep(context, StepRequest::PROPOSE, ProposeDraft, std::move(request));
-}
-
 ExitCode RunRolloutStart(CommandContext& context) {
   const FlagValues& flags = context.flags();
-  if (flags.IsSet("file") == !flags.Text("draft").empty() || !IsUtf8(flags.Text("draft"))) {
-    return context.Fail(
-        ExitCode::kBadArguments,
-        "choose one of -f FILE and --draft ID; keelctl rollout status shows the id of a draft");
-  }
+  if (!flags.IsSet("file"))
+    return context.Fail(ExitCode::kBadArguments, "rollout start takes its files by -f");
   StepRequest request;
   if (const Status bad = ReadTarget(flags, &request); !bad.ok())
     return context.Fail(ExitCode::kBadArguments, bad.message());
-  if (const Status bad = flags.IsSet("file") ? ReadValues(context, &request) : Status(); !bad.ok())
+  if (const Status bad = ReadValues(context, &request); !bad.ok())
     return FailToReadFile(context, bad);
-  request.set_draft_id(flags.Text("draft"));
   request.set_dry_run(flags.Switch("dry-run"));
   return RunStep(context, StepRequest::START, StartRelease, std::move(request));
 }
@@ -422,10 +382,6 @@ ExitCode RunRolloutPromote(CommandContext& context) {
 
 ExitCode RunRolloutAbort(CommandContext& context) {
   return RunStep(context, StepRequest::ABORT, AbortRelease);
-}
-
-ExitCode RunRolloutWithdraw(CommandContext& context) {
-  return RunStep(context, StepRequest::WITHDRAW, WithdrawDraft);
 }
 
 }  // namespace keel::ctl

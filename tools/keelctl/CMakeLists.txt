@@ -11,4 +11,7 @@ target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}"
 file(READ ${PROJECT_SOURCE_DIR}/deploy/keeld.service keeld_unit)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/deploy/keeld.service)
 configure_file(setup/keeld_unit.h.in ${PROJECT_BINARY_DIR}/generated/tools/keelctl/setup/keeld_unit.h @ONLY)
-keel_program(keelctl SOURCES main.cc DEPS keelctl_lib)
+# Commands register themselves, and nothing refers to their files, so the linker must keep them all.
+add_library(keelctl_commands INTERFACE)
+target_link_libraries(keelctl_commands INTERFACE "$<LINK_LIBRARY:WHOLE_ARCHIVE,keelctl_lib>")
+keel_program(keelctl SOURCES main.cc DEPS keelctl_commands)

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "base/fs/read_file.h"
 #include "base/text.h"
@@ -16,6 +17,60 @@
 #include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
+namespace {
+
+struct RegisteredFile {
+  Heading heading;
+  int position;
+  std::vector<Command> commands;
+  std::string_view group;
+};
+
+// The list is created at its first use, because other files may be initialised before this one.
+std::vector<RegisteredFile>& RegisteredFiles() {
+  static std::vector<RegisteredFile> files;
+  return files;
+}
+
+}  // namespace
+
+Registration::Registration(Heading heading, int position, std::vector<Command> commands,
+                           std::string_view group) {
+  const auto order = [](const RegisteredFile& file) {
+    return std::tuple(file.heading.position, file.position, file.commands.front().name);
+  };
+  RegisteredFile added{heading, position, std::move(commands), group};
+  const auto next = std::ranges::upper_bound(RegisteredFiles(), order(added), {}, order);
+  RegisteredFiles().insert(next, std::move(added));
+}
+
+std::span<const Command> Commands() {
+  static const std::vector<Command> commands = [] {
+    std::vector<Command> all;
+    for (const RegisteredFile& file : RegisteredFiles())
+      all.insert(all.end(), file.commands.begin(), file.commands.end());
+    return all;
+  }();
+  return commands;
+}
+
+std::vector<Section> Sections() {
+  std::vector<Section> sections;
+  for (const RegisteredFile& file : RegisteredFiles()) {
+    if (sections.empty() || sections.back().title != file.heading.title)
+      sections.push_back({.title = file.heading.title});
+    for (const Command& command : file.commands) sections.back().commands.push_back(command);
+  }
+  return sections;
+}
+
+std::string_view GroupSummary(std::string_view word) {
+  for (const RegisteredFile& file : RegisteredFiles()) {
+    if (!file.group.empty() && file.commands.front().name.starts_with(std::string(word) + " "))
+      return file.group;
+  }
+  return "";
+}
 
 constexpr char kHostProfile[] = "/etc/keel/keelctl.conf";
 

@@ -1,8 +1,8 @@
 // The definition of a command: its name, help text and flags, and the function that runs it.
 //
-// The table in command_table.cc lists all commands; help, shell completion and man pages are
-// generated from it. The function gets a CommandContext, which exists while the command runs, and
-// returns the exit code.
+// Each command is one file, named after it, which ends with a Registration; commands/kv/lease.cc is
+// an example. The help, the shell completion and the man page are generated from the registrations.
+// The function gets a CommandContext, which exists while it runs, and returns the exit code.
 #pragma once
 
 #include <functional>
@@ -27,25 +27,52 @@ struct Command {
   std::string_view name;     // "put", "lease grant"
   std::string_view usage;    // its arguments, such as "<ttl>"; "" or "[options]" if it takes none
   std::string_view summary;  // one line
-  std::string_view details;  // more lines and examples; may be empty
-  std::span<const Flag> flags;
   ExitCode (*run)(CommandContext& context) = nullptr;
+  std::string_view details = {};  // more lines and examples
+  std::span<const Flag> flags = {};
 };
 
-// All commands, in the order in which the help lists them.
+// The help lists each command under one of these headings.
+struct Heading {
+  int position;
+  std::string_view title;
+};
+namespace heading {
+inline constexpr Heading kStart = {1, "Getting started"};
+inline constexpr Heading kSetup = {2, "Setting up a cluster"};
+inline constexpr Heading kKeys = {3, "Keys"};
+inline constexpr Heading kTables = {4, "Tables and queues"};
+inline constexpr Heading kLeases = {5, "Leases, locks and elections"};
+inline constexpr Heading kHistory = {6, "History"};
+inline constexpr Heading kConfig = {7, "Config and services"};
+inline constexpr Heading kMembers = {8, "Members and maintenance"};
+inline constexpr Heading kBackup = {9, "Backup and recovery"};
+inline constexpr Heading kMigration = {10, "Migration and standbys"};
+inline constexpr Heading kAuth = {11, "TLS, users and roles"};
+inline constexpr Heading kAbout = {12, "About keelctl"};
+}  // namespace heading
+
+// A constant of this class adds the commands of its file to keelctl. Files are initialised in any
+// order before main, so from other files it may use only functions and constexpr values.
+class Registration {
+ public:
+  // `position` orders the files under their heading; the name of the first command breaks a tie.
+  // `group` is the summary of a first word, such as "lease", that is no command itself.
+  Registration(Heading heading, int position, std::vector<Command> commands,
+               std::string_view group = "");
+};
+
+// The next three functions must not be called before main.
+
+// Returns all commands, in the order in which the help lists them.
 [[nodiscard]] std::span<const Command> Commands();
-// A heading of the help, with its commands. Only Commands() has the flags of all commands.
 struct Section {
   std::string_view title;
-  std::span<const Command> commands;
+  std::vector<Command> commands;
 };
-[[nodiscard]] std::span<const Section> Sections();
-// The first word of several commands, such as "lease", with its summary.
-struct Group {
-  std::string_view name;
-  std::string_view summary;
-};
-[[nodiscard]] std::span<const Group> Groups();
+[[nodiscard]] std::vector<Section> Sections();
+// Returns the summary of the first word of several commands, or "" if it has none.
+[[nodiscard]] std::string_view GroupSummary(std::string_view word);
 
 // Everything that a running command needs: its arguments, its settings, the terminal and the
 // cluster.

@@ -1,7 +1,8 @@
-// Generates shell completion scripts for all commands and flags.
+// completion: prints a script for a shell, which completes all commands and flags.
 #include <set>
 
 #include "tools/keelctl/cli/help.h"
+#include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/shell_command.h"
 
 namespace keel::ctl {
@@ -17,13 +18,10 @@ std::vector<std::string_view> FirstWords() {
 }
 
 std::string_view SummaryOf(std::string_view word) {
-  for (const Group& group : Groups()) {
-    if (group.name == word) return group.summary;
-  }
   for (const Command& command : Commands()) {
     if (command.name == word) return command.summary;
   }
-  return "";
+  return GroupSummary(word);
 }
 
 bool IsGroup(std::string_view word) {
@@ -161,6 +159,31 @@ std::string Fish() {
   }
   return out;
 }
+
+ExitCode RunCompletion(CommandContext& context) {
+  const auto& words = context.words();
+  if (words.size() != 1) {
+    return context.Fail(ExitCode::kBadArguments,
+                        "completion needs the name of a shell: bash, zsh or fish");
+  }
+  const auto script = CompletionFor(words[0]);
+  if (!script) {
+    return context.Fail(ExitCode::kBadFeature, "there is no completion for " + Quote(words[0]) +
+                                                   ": choose bash, zsh or fish");
+  }
+  context.Out(*script);
+  return ExitCode::kSuccess;
+}
+
+constexpr std::string_view kCompletionDetails =
+    "bash:  source <(keelctl completion bash)\n"
+    "zsh:   keelctl completion zsh > \"${fpath[1]}/_keelctl\"\n"
+    "fish:  keelctl completion fish | source\n";
+
+const Registration kCompletionCommand(heading::kAbout, 20,
+                                      {{"completion", "<bash|zsh|fish>",
+                                        "Prints the completion script for a shell", RunCompletion,
+                                        kCompletionDetails}});
 
 }  // namespace
 

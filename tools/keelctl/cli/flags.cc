@@ -117,6 +117,12 @@ class FlagParser {
 
 }  // namespace
 
+std::vector<Flag> JoinFlags(std::initializer_list<std::span<const Flag>> lists) {
+  std::vector<Flag> flags;
+  for (const auto list : lists) flags.insert(flags.end(), list.begin(), list.end());
+  return flags;
+}
+
 void FlagValues::Declare(std::span<const Flag> flags) {
   for (const Flag& flag : flags) {
     values_[std::string(flag.name)] = {.flag = &flag, .text = std::string(flag.fallback)};

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <initializer_list>
 #include <map>
 #include <span>
 #include <string>
@@ -27,10 +28,16 @@ struct Flag {
   std::string_view help;
 };
 
+[[nodiscard]] std::vector<Flag> JoinFlags(std::initializer_list<std::span<const Flag>> lists);
+
 // Commands that change keys have this flag. Its value reaches them as CallsOptions::note.
 inline constexpr Flag kNoteFlag = {"note", 'm', FlagKind::kText, "",
                                    "the reason for the change, which the history shows"};
 inline constexpr size_t kNoteBytesMax = 1024;
+
+// The commands for backups and for the history have this flag.
+inline constexpr Flag kKeyFileFlag = {"key-file", 0, FlagKind::kText, "",
+                                      "the file with the encryption key"};
 
 // All commands write times in these ways.
 inline constexpr std::string_view kDurationDetails =
@@ -41,7 +48,7 @@ inline constexpr std::string_view kMomentDetails =
 // The values of all flags that a command accepts, including the global flags.
 class FlagValues {
  public:
-  // Adds flags with their default values.
+  // Adds flags, which must outlive this object, with their default values.
   void Declare(std::span<const Flag> flags);
   [[nodiscard]] const Flag* Find(std::string_view name) const;
   [[nodiscard]] const Flag* FindLetter(char letter) const;

@@ -48,13 +48,6 @@ std::string CommandList(std::span<const Command> commands, std::string_view pref
   return table.DrawPlain("  ");
 }
 
-std::string GroupSummary(std::string_view name) {
-  for (const Group& group : Groups()) {
-    if (group.name == name) return std::string(group.summary);
-  }
-  return "";
-}
-
 }  // namespace
 
 std::string HelpOf(const Command& command) {
@@ -84,7 +77,7 @@ std::string HelpOfEverydayCommands() {
 
 std::string HelpOfGroup(std::string_view group) {
   std::string out = group.empty() ? "keelctl: the command line of Keel, and of any etcd v3 cluster"
-                                  : GroupSummary(group);
+                                  : std::string(GroupSummary(group));
   out += "\n\nUsage:\n  keelctl " + (group.empty() ? "" : std::string(group) + " ") +
          "<command> [options]\n";
   if (group.empty()) {

@@ -1,4 +1,4 @@
-// Generates help texts, shell completion and the man page from the table of commands. Pure
+// Generates help texts, shell completion and the man page from the registered commands. Pure
 // functions; any thread may call them.
 #pragma once
 

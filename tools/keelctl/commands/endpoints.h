@@ -8,6 +8,8 @@
 
 namespace keel::ctl {
 
+inline constexpr Flag kClusterFlag = {"cluster", 0, FlagKind::kSwitch, "false",
+                                      "use all members of the cluster instead of --endpoints"};
 // Returns the addresses in --endpoints or, with --cluster, the client URLs of all members.
 [[nodiscard]] Result<std::vector<std::string>> EndpointsOf(CommandContext& context);
 

@@ -24,7 +24,7 @@
 #include "server/auth/secrets.h"
 #include "server/console/routes.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/console/relay.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/file.h"
@@ -149,8 +149,6 @@ Result<pid_t> StartBrowser(const std::string& program, const TempDirectory& dire
                 .inherits_descriptors = false});
 }
 
-}  // namespace
-
 ExitCode RunConsole(CommandContext& context) {
   // This forks, so it must precede the client's thread.
   const std::string browser = ChooseBrowser(context);
@@ -182,4 +180,16 @@ ExitCode RunConsole(CommandContext& context) {
   return link.ok() ? ExitCode::kSuccess : context.Fail(link.status());
 }
 
+constexpr Flag kConsoleFlags[] = {
+    {"no-browser", 0, FlagKind::kSwitch, "false", "only print the link"}};
+constexpr std::string_view kConsoleDetails =
+    "Serves the console on 127.0.0.1 until Ctrl-C, and prints a link that works once. On a\n"
+    "desktop it also starts a browser: the program in $BROWSER, or else xdg-open.\n";
+
+const Registration kConsoleCommand(heading::kStart, 40,
+                                   {{"console", "[options]",
+                                     "Opens the web console with your certificate or login",
+                                     RunConsole, kConsoleDetails, kConsoleFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -25,7 +25,7 @@
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/program.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -361,8 +361,6 @@ Status RunTour(CommandContext& context) {
   return explores ? tour.Explore() : Status();
 }
 
-}  // namespace
-
 ExitCode RunDemo(CommandContext& context) {
   const Status ended = RunTour(context);
   if (!ended.ok() && !interrupt::StopRequested()) return context.Fail(ended);
@@ -370,4 +368,17 @@ ExitCode RunDemo(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr Flag kDemoFlags[] = {
+    {"no-tour", 0, FlagKind::kSwitch, "false", "skip the tour, and go to the prompt"}};
+constexpr std::string_view kDemoDetails =
+    "Starts three members on free ports of this machine, with the data of a small shop. The tour\n"
+    "writes, watches, kills the leader, undoes a mistake and restores from the archive. All data\n"
+    "is deleted at the end. The demo needs keeld and keel-sandbox beside keelctl or in PATH.\n";
+
+const Registration kDemoCommand(heading::kStart, 10,
+                                {{"demo", "[options]",
+                                  "Starts a temporary cluster with sample data, and gives a tour",
+                                  RunDemo, kDemoDetails, kDemoFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

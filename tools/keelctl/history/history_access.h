@@ -17,6 +17,10 @@ namespace keel::ctl {
 inline constexpr char kKeepHint[] =
     "keelctl history keep makes the history of a prefix last longer.";
 
+inline constexpr Flag kOlderArchiveFlag = {
+    "archive", 0, FlagKind::kText, "",
+    "keeld's --archive, for moments before the kept history (or KEELCTL_ARCHIVE)"};
+
 class HistoryAccess {
  public:
   // Checks the output format and the flags of the archive, and runs `command` with the access.

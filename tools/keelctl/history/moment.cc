@@ -51,6 +51,14 @@ Result<client::Moment> MomentOf(const CommandContext& context, std::string_view 
   return moment;
 }
 
+Result<client::DiffRequest> BoundsOf(const CommandContext& context) {
+  client::DiffRequest bounds;
+  KEEL_ASSIGN_OR_RETURN(bounds.from, MomentOf(context, "from"));
+  KEEL_RETURN_IF_ERROR(CheckIsPast(bounds.from).WithContext("--from"));
+  KEEL_ASSIGN_OR_RETURN(bounds.to, MomentOf(context, "to"));
+  return bounds;
+}
+
 int CountTargetFlags(const CommandContext& context) {
   int count = 0;
   for (const std::string_view flag : {"to", "to-time", "to-revision"}) {

@@ -15,9 +15,15 @@ namespace keel::ctl {
 [[nodiscard]] Result<client::Moment> ParseMoment(std::string_view text, uint64_t now_ms);
 // Returns the moment in a flag, or now if the flag is not set.
 [[nodiscard]] Result<client::Moment> MomentOf(const CommandContext& context, std::string_view flag);
+// Returns the moments in --from and --to.
+[[nodiscard]] Result<client::DiffRequest> BoundsOf(const CommandContext& context);
 
 // `undo` takes its target from --to, or from --to-time or --to-revision, which
 // accept only one kind of moment.
+inline constexpr Flag kToTimeFlag = {"to-time", 0, FlagKind::kText, "",
+                                     "like --to, but only a time or an age"};
+inline constexpr Flag kToRevisionFlag = {"to-revision", 0, FlagKind::kInteger, "0",
+                                         "like --to, but only a revision"};
 [[nodiscard]] int CountTargetFlags(const CommandContext& context);
 [[nodiscard]] Result<client::Moment> TargetMomentOf(const CommandContext& context);
 

@@ -18,6 +18,19 @@
 
 namespace keel::ctl {
 
+// These flags describe the member on this host.
+inline constexpr Flag kHostFlags[] = {
+    {"address", 0, FlagKind::kText, "",
+     "HOST or HOST:PORT, at which others reach this member; the port is 2379 by default"},
+    {"name", 0, FlagKind::kText, "",
+     "the member's name; by default that of this host, or of --dir"},
+    {"dir", 0, FlagKind::kText, "", "keep all files here, and run keeld without root or systemd"},
+    {"peer-port", 0, FlagKind::kInteger, "0",
+     "the port for other members; by default the next one after the client port"},
+    {"listen", 0, FlagKind::kText, "", "the IP address to listen on, if it differs from --address"},
+    {"timeout", 0, FlagKind::kDuration, "10m", "how long to wait until the member serves"},
+};
+
 class Host {
  public:
   [[nodiscard]] static Result<std::unique_ptr<Host>> Open(const CommandContext& context);

@@ -275,6 +275,15 @@ TEST(Help, ListsEachCommandUnderTheTitleOfItsSection) {
   }
 }
 
+TEST(Help, EachCommandIsRegisteredOnceAndEachGroupHasASummary) {
+  std::set<std::string_view> names;
+  for (const Command& command : Commands()) {
+    EXPECT_TRUE(names.insert(command.name).second) << command.name;
+    const std::string_view word = command.name.substr(0, command.name.find(' '));
+    EXPECT_NE(names.contains(word), !GroupSummary(word).empty()) << command.name;
+  }
+}
+
 TEST(Help, NoCommandHidesAGlobalFlag) {
   std::set<std::string_view> global;
   for (const Flag& flag : GlobalFlags()) global.insert(flag.name);

@@ -10,7 +10,7 @@
 #include "base/fs/read_file.h"
 #include "base/text.h"
 #include "net/tls/issue.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -85,8 +85,6 @@ Status IssueForClient(const std::string& directory, const std::string& client, i
   return Save(directory + "/" + client, user);
 }
 
-}  // namespace
-
 ExitCode RunCert(CommandContext& context) {
   const FlagValues& flags = context.flags();
   std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
@@ -126,4 +124,21 @@ ExitCode RunCert(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr Flag kCertFlags[] = {
+    {"hosts", 0, FlagKind::kList, "", "names and IP addresses of the servers, beside localhost"},
+    {"dir", 0, FlagKind::kText, "certs", "the directory of the files"},
+    {"client", 0, FlagKind::kText, "client", "name in the client's certificate, and of its files"},
+    {"days", 0, FlagKind::kInteger, "365", "days for which the certificates are valid"},
+};
+constexpr std::string_view kCertDetails =
+    "Writes ca.pem, server.pem and client.pem for the client port, and peer-ca.pem and peer.pem\n"
+    "for the peer port, each with its key. A later run keeps the CAs, and writes the certificate\n"
+    "of --client. It replaces server.pem and peer.pem only if you give --hosts, which must then\n"
+    "list all hosts. Members and clients notice new files without a restart.\n";
+
+const Registration kCertCommand(heading::kAuth, 10,
+                                {{"cert", "[options]", "Makes CAs and certificates for TLS",
+                                  RunCert, kCertDetails, kCertFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -2,7 +2,7 @@
 #include <optional>
 
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
 namespace {
@@ -28,8 +28,6 @@ bool WrongCount(CommandContext& context, size_t count, std::string_view complain
   *code = context.Fail(ExitCode::kBadArguments, complaint);
   return true;
 }
-
-}  // namespace
 
 ExitCode RunUserAdd(CommandContext& context) {
   ExitCode code{};
@@ -162,4 +160,34 @@ ExitCode RunUserRevokeRole(CommandContext& context) {
       context.style(), "Role " + words[1] + " is revoked from user " + words[0], *answer));
 }
 
+constexpr Flag kInteractivePasswordFlag = {
+    "interactive", 0, FlagKind::kSwitch, "true",
+    "ask for the password on the terminal; with =false, read it from standard input"};
+
+constexpr Flag kUserAddFlags[] = {
+    kInteractivePasswordFlag,
+    {"new-user-password", 0, FlagKind::kText, "", "the password, for use in scripts"},
+    {"no-password", 0, FlagKind::kSwitch, "false", "the user needs no password"},
+};
+constexpr Flag kUserGetFlags[] = {
+    {"detail", 0, FlagKind::kSwitch, "false", "also show the permissions of each role"}};
+constexpr Flag kUserPasswordFlags[] = {kInteractivePasswordFlag};
+
+const Registration kUserCommands(
+    heading::kAuth, 30,
+    {{"user add", "<user name or user:password> [options]", "Adds a user", RunUserAdd, "",
+      kUserAddFlags},
+     {"user get", "<user name> [options]", "Shows the roles of a user", RunUserGet, "",
+      kUserGetFlags},
+     {"user list", "", "Lists all users", RunUserList},
+     {"user delete", "<user name>", "Deletes a user", RunUserDelete},
+     {"user passwd", "<user name> [options]", "Changes the password of a user", RunUserPassword,
+      "As in etcd, this gives no password to a user who was added with --no-password.\n",
+      kUserPasswordFlags},
+     {"user grant-role", "<user name> <role name>", "Grants a role to a user", RunUserGrantRole},
+     {"user revoke-role", "<user name> <role name>", "Revokes a role from a user",
+      RunUserRevokeRole}},
+    "Users and their roles");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -5,7 +5,7 @@
 #include "backup/archive/verify.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/commands/backup/places.h"
@@ -148,8 +148,6 @@ std::string ArchiveAsJson(const backup::Archive& archive) {
          "\n";
 }
 
-}  // namespace
-
 ExitCode RunArchiveStatus(CommandContext& context) {
   auto archive = OpenNamedArchive(context);
   if (!archive.ok()) return FailForArchive(context, archive.status());
@@ -169,7 +167,7 @@ ExitCode RunArchiveStatus(CommandContext& context) {
 ExitCode RunArchiveVerify(CommandContext& context) {
   auto archive = OpenNamedArchive(context);
   if (!archive.ok()) return FailForArchive(context, archive.status());
-  Progress progress(&context.terminal(), BytesOf("verified"));
+  Progress progress(&context.terminal(), ProgressInBytes("verified"));
   progress.SetTotal(archive->catalogue().SizeBytes());
   const auto on_progress = [&](uint64_t bytes) {
     progress.Update(bytes);
@@ -222,4 +220,34 @@ ExitCode RunArchiveDropFork(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr Flag kArchiveFlags[] = {kClusterIdFlag, kTimelineFlag, kKeyFileFlag};
+constexpr std::string_view kArchiveVerifyDetails =
+    "Reads everything that the archive's newest manifest promises. A gap that keeld has recorded "
+    "is\n"
+    "reported but is not an error: moments before and after it can be restored.\n";
+constexpr Flag kArchiveDropForkFlags[] = {
+    kClusterIdFlag,
+    kTimelineFlag,
+    kKeyFileFlag,
+    {"yes", 'y', FlagKind::kSwitch, "false", "drop the history without asking"},
+};
+constexpr std::string_view kArchiveDropForkDetails =
+    "If a copy of a cluster's disks has run, the archive has two histories. Stop the copy, and "
+    "give\n"
+    "its --timeline. The command deletes only that history's manifests. A running cluster's log\n"
+    "names its own timeline in event=archive_forked.\n";
+
+const Registration kArchiveCommands(
+    heading::kBackup, 20,
+    {{"archive status", "<address> [options]",
+      "Shows which moments can be restored from an archive", RunArchiveStatus, "", kArchiveFlags},
+     {"archive verify", "<address> [options]",
+      "Checks every byte of an archive and that its parts fit together", RunArchiveVerify,
+      kArchiveVerifyDetails, kArchiveFlags},
+     {"archive drop-fork", "<address> --timeline <id>",
+      "Removes the history that a copy of the cluster has left in its archive", RunArchiveDropFork,
+      kArchiveDropForkDetails, kArchiveDropForkFlags}},
+    "The continuous archive");
+
+}  // namespace
 }  // namespace keel::ctl

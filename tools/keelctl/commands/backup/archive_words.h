@@ -12,7 +12,7 @@
 
 namespace keel::ctl {
 
-[[nodiscard]] inline Progress::Options BytesOf(std::string what) {
+[[nodiscard]] inline Progress::Options ProgressInBytes(std::string what) {
   return {.what = std::move(what),
           .write = [](double bytes) { return HumanBytes(static_cast<uint64_t>(bytes)); }};
 }

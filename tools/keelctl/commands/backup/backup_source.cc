@@ -91,7 +91,7 @@ Result<std::string> BackupSource::PlanArchive() {
 }
 
 Result<BackupSource::Outcome> BackupSource::Restore(restore::RestoreOptions options) {
-  Progress progress(&context_.terminal(), BytesOf("restored"));
+  Progress progress(&context_.terminal(), ProgressInBytes("restored"));
   options.files = &files_;
   options.clock = &clock_;
   options.snapshot = address_;

@@ -47,6 +47,9 @@ class BackupSource {
   restore::RestorePlan plan_;
 };
 
+inline constexpr Flag kCertValidityFlag = {
+    "cert-validity", 0, FlagKind::kDuration, "90d",
+    "how long the members' certificates last; they are renewed after a third of it"};
 // Sets up this host as the first member of the restored cluster, as `cluster init` does.
 Status InitClusterFrom(const CommandContext& context, BackupSource* source);
 

@@ -18,6 +18,11 @@ namespace keel::ctl {
   return backup::ReadKeyFile(&files, path);
 }
 
+inline constexpr Flag kMemberKeyFileFlag = {"encryption-key-file", 0, FlagKind::kText, "",
+                                            "the key of an encrypted data directory, as for keeld"};
+inline constexpr Flag kMemberKeyCommandFlag = {"encryption-key-command", 0, FlagKind::kText, "",
+                                               "a command that prints that key"};
+
 // Returns an empty string if neither flag is set.
 [[nodiscard]] inline Result<std::string> MemberKeyOf(const CommandContext& context) {
   PosixFileSystem files;

@@ -1,148 +1,22 @@
-// migrate, standby and switchover: copy another cluster into this one, and take over from it.
-// kv/store/switchover.h explains the fence and the held leases.
-#include <sys/stat.h>
+// migrate: copies another cluster into this one, and takes over from it.
 
 #include <algorithm>
 #include <chrono>
-#include <optional>
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "base/text.h"
-#include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/commands/backup/cluster_copy.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/standby/comparison.h"
 #include "tools/keelctl/standby/copier.h"
 #include "tools/keelctl/text/go_text.h"
-#include "tools/keelctl/text/shell_command.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
 namespace {
-
-// Copies and hashes read and write more at once than other commands.
-constexpr uint64_t kCopyTimeoutUsMin = 30'000'000;
-
-CallsOptions TargetOptions(const CommandContext& context) {
-  CallsOptions options = context.settings().calls;
-  options.command_timeout_us = std::max(options.command_timeout_us, kCopyTimeoutUsMin);
-  if (context.flags().IsSet("to")) options.endpoints = Split(context.flags().Text("to"), ',');
-  return options;
-}
-
-CallsOptions SourceOptions(const CommandContext& context) {
-  const FlagValues& flags = context.flags();
-  CallsOptions options = TargetOptions(context);
-  options.endpoints = Split(flags.Text("from"), ',');
-  if (flags.IsSet("from-cacert") || flags.IsSet("from-cert") || flags.IsSet("from-key")) {
-    options.tls = {.certificate_file = flags.Text("from-cert"),
-                   .key_file = flags.Text("from-key"),
-                   .trusted_ca_file = flags.Text("from-cacert")};
-  }
-  if (const std::string& login = flags.Text("from-user"); !login.empty()) {
-    options.user = login.substr(0, login.find(':'));
-    options.password = login.substr(std::min(login.size(), options.user.size() + 1));
-  }
-  return options;
-}
-
-Copier::Options CopierOptions(const CommandContext& context) {
-  const CallsOptions source = SourceOptions(context);
-  return {.target = TargetOptions(context),
-          .source_user = source.user,
-          .source_password = source.password};
-}
-
-// A directory that only its owner can read, because it gets the source's data. It is removed if it
-// is empty in the end.
-class WorkDirectory {
- public:
-  explicit WorkDirectory(const CommandContext& context) : path_(context.flags().Text("work-dir")) {}
-  ~WorkDirectory() {
-    if (lock_ == nullptr) return;
-    (void)files_.Remove(path_ + "/keelctl.lock");
-    (void)files_.RemoveDirectory(path_);
-  }
-
-  Status Open() {
-    ::mkdir(path_.c_str(), S_IRWXU);  // Lock reports a failure
-    auto lock = files_.Lock(path_ + "/keelctl.lock");
-    if (!lock.ok()) return lock.status().WithContext("--work-dir");
-    lock_ = *std::move(lock);
-    return {};
-  }
-  [[nodiscard]] const std::string& path() const { return path_; }
-
- private:
-  const std::string path_;
-  PosixFileSystem files_;
-  std::unique_ptr<FileLock> lock_;
-};
-
-ExitCode FailToCopy(const CommandContext& context, const Status& status) {
-  if (status.code() != Code::kCancelled) return context.Fail(status);
-  return context.Fail(ExitCode::kInterrupted, "interrupted; the same command continues the copy");
-}
-
-ExitCode FollowUntilPromoted(CommandContext& context, Copier* copier) {
-  Status status = copier->Copy(Copier::Round::kCatchUp);
-  if (status.ok()) {
-    context.Out("The standby has caught up, at revision " +
-                std::to_string(copier->revision().value()) +
-                ". It follows the source until it is promoted or this command is interrupted.\n");
-  }
-  while (status.ok()) status = copier->Copy(Copier::Round::kFollow);
-  if (status.code() != Code::kAlreadyExists) return FailToCopy(context, status);
-  context.Out("The standby has been promoted.\n");
-  return ExitCode::kSuccess;
-}
-
-// Succeeds if the cluster is no standby in the end, even if the reply to the promotion was lost.
-Status Promote(Calls& calls, uint64_t bump_revision, bool holds_leases) {
-  api::PromoteRequest request;
-  request.set_bump_revision(bump_revision);
-  request.set_holds_leases(holds_leases);
-  const Status promoted =
-      calls
-          .Any<api::StandbyResponse>(method::kStandbyPromote, request,
-                                     {.uninterruptible = true, .is_idempotent = true})
-          .status();
-  if (promoted.ok()) return {};
-  const auto now = ReadStandby(calls);
-  return now.ok() && !now->is_standby() ? Status() : promoted;
-}
-
-Result<api::StandbyResponse> SetFence(Calls& source, api::FenceStep step, uint64_t target_id) {
-  api::FenceRequest request;
-  request.set_fence(step);
-  request.set_target_id(target_id);
-  return source.Any<api::StandbyResponse>(method::kFence, request, {.is_idempotent = true});
-}
-
-// Returns a command for the cluster that `options` reach. It asks for the password.
-std::string CommandFor(const CallsOptions& options, const std::string& words) {
-  std::string command = "keelctl " + words;
-  const auto add = [&command](const std::string& flag, const std::string& value) {
-    if (!value.empty()) command += " --" + flag + "=" + ShellQuote(value);
-  };
-  add("endpoints", Join(options.endpoints, ","));
-  add("user", options.user);
-  if (options.tls.has_value()) {
-    add("cacert", options.tls->trusted_ca_file);
-    add("cert", options.tls->certificate_file);
-    add("key", options.tls->key_file);
-  }
-  return command;
-}
-
-std::string ExplainHeldLeases(const CallsOptions& target) {
-  return "The source can still renew leases, so no lease expires at the target until you have "
-         "stopped all members of the source, and run:\n  " +
-         CommandFor(target, "switchover confirm") + "\n";
-}
 
 class Migration {
  public:
@@ -371,8 +245,6 @@ class Migration {
   double pause_s_ = 0;
 };
 
-}  // namespace
-
 ExitCode RunMigrate(CommandContext& context) {
   if (!context.words().empty() || context.flags().Text("from").empty()) {
     return context.Fail(ExitCode::kBadArguments,
@@ -381,90 +253,29 @@ ExitCode RunMigrate(CommandContext& context) {
   return Migration(&context).Run();
 }
 
-ExitCode RunStandbyFollow(CommandContext& context) {
-  if (!context.words().empty() || context.flags().Text("from").empty()) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "standby follow takes --from ENDPOINTS and no arguments");
-  }
-  WorkDirectory work(context);
-  if (const Status opened = work.Open(); !opened.ok())
-    return context.Fail(ExitCode::kIo, opened.message());
-  Calls from(SourceOptions(context));
-  Source source(&from, &context.terminal(), work.path());
-  Copier copier(&source, CopierOptions(context), &context.terminal());
-  return FollowUntilPromoted(context, &copier);
-}
+constexpr Flag kMigrateFlags[] = {
+    kFromFlag,
+    kToFlag,
+    {"switch", 0, FlagKind::kSwitch, "false",
+     "in the end, make the source refuse writes and the target take them"},
+    {"dry-run", 0, FlagKind::kSwitch, "false",
+     "only check both clusters, and say what would be copied"},
+    kFromCaFlag,
+    kFromCertFlag,
+    kFromKeyFlag,
+    kFromUserFlag,
+    kWorkDirFlag,
+};
+constexpr std::string_view kMigrateDetails =
+    "Copies a running etcd or Keel into a new cluster, with revisions, history, leases and users,\n"
+    "and compares both. Without --switch it then follows the source, and changes nothing there.\n"
+    "After an interruption, the same command continues. --user must be a root user of the "
+    "source.\n";
 
-ExitCode RunStandbyPromote(CommandContext& context) {
-  const int64_t bump = context.flags().Integer("bump-revision");
-  if (!context.words().empty() || bump < 0) {
-    return context.Fail(
-        ExitCode::kBadArguments,
-        "standby promote takes no arguments, and --bump-revision must not be negative");
-  }
-  const auto before = ReadStandby(context.calls());
-  if (!before.ok()) return context.Fail(before.status());
-  if (!before->is_standby()) return context.Fail(ExitCode::kError, "this cluster is not a standby");
-  const bool holds_leases = context.flags().Switch("hold-leases");
-  if (const Status promoted = Promote(context.calls(), static_cast<uint64_t>(bump), holds_leases);
-      !promoted.ok()) {
-    return context.Fail(promoted);
-  }
-  const uint64_t complete_ms = before->complete_at_ms();
-  const auto simple = [&] {
-    return "Promoted. The cluster takes writes now; make sure that its source does not.\n" +
-           (complete_ms == 0 ? "It had not caught up yet"
-                             : "It has every write that the source acknowledged before " +
-                                   FormatTimestamp(complete_ms)) +
-           ", and at least revision " + std::to_string(before->header().revision()) + ".\n" +
-           (holds_leases ? ExplainHeldLeases(context.settings().calls) : "");
-  };
-  const auto json = [&] {
-    return JsonObject()
-               .Number("revision", before->header().revision())
-               .Unsigned("completeAtMs", complete_ms)
-               .End() +
-           "\n";
-  };
-  return context.Print(Show(context.style(), {.simple = simple, .json = json}));
-}
+const Registration kMigrateCommand(heading::kMigration, 10,
+                                   {{"migrate", "--from <endpoints> --to <endpoints> [options]",
+                                     "Moves a running etcd to Keel, with the same revisions",
+                                     RunMigrate, kMigrateDetails, kMigrateFlags}});
 
-ExitCode RunSwitchoverConfirm(CommandContext& context) {
-  const auto before = ReadStandby(context.calls());
-  if (!before.ok()) return context.Fail(before.status());
-  if (before->is_standby() || before->fence() != api::FENCE_NONE) {
-    return context.Fail(
-        ExitCode::kError,
-        "this cluster has not taken over: run the command at the target, after the switch");
-  }
-  if (!before->holds_leases()) {
-    context.Out("No leases are held, so there is nothing to confirm.\n");
-    return ExitCode::kSuccess;
-  }
-  const auto released = context.calls().Any<api::StandbyResponse>(
-      method::kReleaseLeases, api::ReleaseLeasesRequest(), {.is_idempotent = true});
-  if (!released.ok()) return context.Fail(released.status());
-  context.Out("Confirmed. All leases start again with their full time, and can expire.\n");
-  return ExitCode::kSuccess;
-}
-
-ExitCode RunSwitchoverUndo(CommandContext& context) {
-  const auto before = context.calls().Any<api::StandbyResponse>(
-      method::kStandbyStatus, api::StandbyStatusRequest(), {.is_idempotent = true});
-  if (before.status().code() == Code::kUnimplemented) {
-    return context.Fail(ExitCode::kError, "this cluster is etcd: run `keelctl alarm disarm`");
-  }
-  if (!before.ok()) return context.Fail(before.status());
-  if (before->fence() == api::FENCE_NONE) {
-    return context.Fail(ExitCode::kError,
-                        "this cluster is not fenced: run the command at the source");
-  }
-  const auto lifted = SetFence(context.calls(), api::FENCE_NONE, 0);
-  if (!lifted.ok()) return context.Fail(lifted.status());
-  context.Out(
-      "The fence is lifted. This cluster serves clients again; make sure that the cluster " +
-      Hex(before->fence_target_id()) + " does not.\n");
-  return ExitCode::kSuccess;
-}
-
+}  // namespace
 }  // namespace keel::ctl

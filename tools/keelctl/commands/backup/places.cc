@@ -195,7 +195,7 @@ Status SnapshotFiles::Copy(const std::function<Result<size_t>(uint64_t, std::spa
   copy_ = ::mkostemp(path.data(), O_CLOEXEC);
   if (copy_ < 0) return ErrnoStatus(errno, "create " + name);
   ::unlink(path.c_str());
-  Progress progress(terminal_, BytesOf("received"));
+  Progress progress(terminal_, ProgressInBytes("received"));
   std::string buffer(kCopiedAtOnceBytes, '\0');
   for (uint64_t offset = 0;;) {
     KEEL_ASSIGN_OR_RETURN(const size_t size, read(offset, buffer));

@@ -16,6 +16,12 @@
 
 namespace keel::ctl {
 
+inline constexpr Flag kClusterIdFlag = {
+    "cluster-id", 0, FlagKind::kText, "",
+    "the id of the cluster (hexadecimal), if the address has archives of several"};
+inline constexpr Flag kTimelineFlag = {"timeline", 0, FlagKind::kText, "",
+                                       "the newest timeline of a history, if there is a fork"};
+
 // Chooses one history of the archive at the address, with the help of --cluster-id and --timeline.
 // `all` gets every history there; it may be null.
 [[nodiscard]] Result<backup::Head> ChooseHeadAt(const CommandContext& context,

@@ -3,11 +3,13 @@
 #include "base/text.h"
 #include "encryption/master_key.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/backup_source.h"
+#include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/commands/endpoints.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/setup/host.h"
 #include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
@@ -105,8 +107,6 @@ Status RestoreDirectory(CommandContext& context, BackupSource* source) {
   return {};
 }
 
-}  // namespace
-
 ExitCode RunRestore(CommandContext& context) {
   if (const Printed known = CheckSimpleOrJson(context.style()); !known.ok())
     return context.Print(known);
@@ -118,4 +118,49 @@ ExitCode RunRestore(CommandContext& context) {
   return status.ok() ? ExitCode::kSuccess : FailForArchive(context, status);
 }
 
+constexpr Flag kRestoreSourceFlags[] = {
+    {"to", 0, FlagKind::kText, "",
+     "a revision, an age such as 15m, or a time; by default the newest moment"},
+    kKeyFileFlag,
+    kClusterIdFlag,
+    kTimelineFlag,
+    {"dry-run", 0, FlagKind::kSwitch, "false", "only say what the restore would bring back"},
+    {"read-only", 0, FlagKind::kSwitch, "false",
+     "refuse the writes of applications until `keelctl settings reset read-only`"},
+    {"skip-hash-check", 0, FlagKind::kSwitch, "false",
+     "accept a state whose hash differs from the backup's"},
+};
+constexpr Flag kRestoreTargetFlags[] = {
+    kCertValidityFlag,
+    {"recovery-key", 0, FlagKind::kText, "",
+     "the file with the key that seals the CAs in the backup; with it, clients keep their trust"},
+    {"data-dir", 0, FlagKind::kText, "",
+     "only create this data directory, for a keeld that you start with your own flags"},
+    {"initial-cluster", 0, FlagKind::kText, "", "with --data-dir: the flag that all members have"},
+    {"initial-cluster-token", 0, FlagKind::kText, "keel-cluster", "likewise"},
+    {"encryption-key-file", 0, FlagKind::kText, "", "with --data-dir: the key to encrypt it with"},
+    kMemberKeyCommandFlag,
+};
+const std::vector<Flag> kRestoreFlags =
+    JoinFlags({kRestoreSourceFlags, kHostFlags, kRestoreTargetFlags});
+constexpr std::string_view kRestoreDetails =
+    "The backup is the address of an archive, or a snapshot file of Keel or etcd. The command "
+    "first\n"
+    "says what it will bring back. Only one member restores, and the others join it.\n"
+    "\n"
+    "With --address, it sets up this host like `cluster init`, and prints the command for the "
+    "other\n"
+    "hosts. Flags after -- go to keeld. With --data-dir, run it for the first member by name, and\n"
+    "then start all members with their usual flags.\n"
+    "\n"
+    "  keelctl restore s3://backups/keel --to 15m --dry-run\n"
+    "  keelctl restore s3://backups/keel --address 10.0.0.1 --recovery-key recovery.key\n"
+    "  keelctl restore a.keel --name n1 --data-dir n1.keel --initial-cluster n1=http://h1:2380\n";
+
+const Registration kRestoreCommand(heading::kBackup, 30,
+                                   {{"restore", "<backup> [options] [-- flags of keeld]",
+                                     "Restores a cluster from an archive or a snapshot", RunRestore,
+                                     kRestoreDetails, kRestoreFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

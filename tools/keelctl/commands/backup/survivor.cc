@@ -11,7 +11,7 @@
 #include "net/io/system_clock.h"
 #include "tools/keelctl/calls/http.h"
 #include "tools/keelctl/calls/metrics.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/commands/backup/survivor_choice.h"
 #include "tools/keelctl/commands/endpoints.h"
@@ -218,8 +218,6 @@ std::string ChoiceAsJson(const SurvivorChoice& choice) {
          "\n";
 }
 
-}  // namespace
-
 ExitCode RunSurvivor(CommandContext& context) {
   const auto survivors = CollectSurvivors(context);
   if (!survivors.ok()) {
@@ -237,4 +235,23 @@ ExitCode RunSurvivor(CommandContext& context) {
                                               .json = [&] { return ChoiceAsJson(*choice); }}));
 }
 
+constexpr Flag kSurvivorFlags[] = {
+    {"report", 0, FlagKind::kSwitch, "false",
+     "do not choose, but print a report, which can be compared with those of other hosts"},
+    kMemberKeyFileFlag,
+    kMemberKeyCommandFlag,
+};
+constexpr std::string_view kSurvivorDetails =
+    "Use it when a majority is lost for good. Without arguments it asks the members that still "
+    "run.\n"
+    "An argument is the data directory of a stopped member, or a file with the output of "
+    "--report.\n"
+    "It changes nothing, and prints the next steps.\n";
+
+const Registration kSurvivorCommand(heading::kBackup, 40,
+                                    {{"survivor", "[options] [data directory | report]...",
+                                      "Names the member to recover from when the majority is lost",
+                                      RunSurvivor, kSurvivorDetails, kSurvivorFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

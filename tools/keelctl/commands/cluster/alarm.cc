@@ -1,7 +1,9 @@
+// alarm list, disarm.
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
+namespace {
 
 ExitCode RunAlarmList(CommandContext& context) {
   const auto answer = context.calls().Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest());
@@ -25,4 +27,10 @@ ExitCode RunAlarmDisarm(CommandContext& context) {
   return context.Print(PrintAlarms(context.style(), all));
 }
 
+const Registration kAlarmCommands(heading::kMembers, 70,
+                                  {{"alarm list", "", "Lists all alarms", RunAlarmList},
+                                   {"alarm disarm", "", "Clears all alarms", RunAlarmDisarm}},
+                                  "The alarms NOSPACE and CORRUPT");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -6,7 +6,7 @@
 #include "api/keel/setup.pb.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
 #include "tools/keelctl/commands/cluster/member_setup.h"
 #include "tools/keelctl/output/json.h"
@@ -167,8 +167,6 @@ std::string AsText(const CommandContext& context, const std::vector<Finding>& fi
   return out;
 }
 
-}  // namespace
-
 ExitCode RunDoctor(CommandContext& context) {
   const auto before = CollectSurvey(context.calls());
   if (!before.ok()) return context.Fail(before.status());
@@ -198,4 +196,16 @@ ExitCode RunDoctor(CommandContext& context) {
   return faulty ? ExitCode::kError : ExitCode::kSuccess;
 }
 
+constexpr Flag kDoctorFlags[] = {
+    {"watch-for", 0, FlagKind::kDuration, "1s", "how long to observe the cluster"},
+    {"slow-sync", 0, FlagKind::kDuration, "64ms",
+     "report disks on which one in ten syncs of the log takes longer"},
+};
+
+const Registration kDoctorCommand(
+    heading::kStart, 30,
+    {{"doctor", "[options]", "Finds what is wrong with the cluster, and says what to do", RunDoctor,
+      "The exit code is 0 if there are no faults; warnings do not count.\n", kDoctorFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

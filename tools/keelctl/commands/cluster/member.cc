@@ -3,7 +3,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/member_name.h"
 #include "tools/keelctl/commands/cluster/start_command.h"
 
@@ -28,8 +28,6 @@ std::optional<uint64_t> TakeMember(CommandContext& context, ExitCode* code) {
   *code = context.Fail(ExitCode::kBadArguments, id.status().message());
   return std::nullopt;
 }
-
-}  // namespace
 
 ExitCode RunMemberAdd(CommandContext& context) {
   const auto& words = context.words();
@@ -106,4 +104,26 @@ ExitCode RunMemberPromote(CommandContext& context) {
   return context.Print(PrintMemberPromote(context.style(), *id, *answer));
 }
 
+constexpr Flag kMemberAddFlags[] = {
+    {"peer-urls", 0, FlagKind::kText, "", "the peer URLs of the new member, separated by commas"},
+    {"learner", 0, FlagKind::kSwitch, "false", "add the member as a learner, which does not vote"},
+};
+constexpr Flag kMemberUpdateFlags[] = {
+    {"peer-urls", 0, FlagKind::kText, "", "the new peer URLs, separated by commas"}};
+
+const Registration kMemberCommands(
+    heading::kMembers, 20,
+    {{"member add", "<memberName> [options]", "Adds a member to the cluster", RunMemberAdd, "",
+      kMemberAddFlags},
+     {"member remove", "<member's name or ID>", "Removes a member from the cluster permanently",
+      RunMemberRemove},
+     {"member update", "<member's name or ID> [options]", "Changes the peer URLs of a member",
+      RunMemberUpdate, "", kMemberUpdateFlags},
+     {"member list", "", "Lists the members with their names and addresses", RunMemberList,
+      "The simple format is ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.\n"},
+     {"member promote", "<member's name or ID>", "Promotes a learner to a voter",
+      RunMemberPromote}},
+    "The members of the cluster");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -23,7 +23,7 @@
 #include "net/io/url.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/member_name.h"
 #include "tools/keelctl/commands/cluster/start_command.h"
 #include "tools/keelctl/commands/cluster/survey.h"
@@ -426,8 +426,6 @@ ExitCode FailHalfway(CommandContext& context, const Status& status) {
                       status.message());
 }
 
-}  // namespace
-
 ExitCode RunMemberReplace(CommandContext& context) {
   if (const Status allowed = CheckMembersAreAddedByHand(context); !allowed.ok())
     return context.Fail(allowed);
@@ -469,4 +467,24 @@ ExitCode RunMemberReplace(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr Flag kMemberReplaceFlags[] = {
+    {"name", 0, FlagKind::kText, "", "the new member's name, for the command that starts it"},
+    {"data-dir", 0, FlagKind::kText, "",
+     "its data directory, for that command (default: NAME.keel)"},
+    {"client-url", 0, FlagKind::kText, "",
+     "its client URL, for that command (default: the old one, or the port below the peer URL's)"},
+    {"wait", 0, FlagKind::kDuration, "10m", "how long to wait until the new member has caught up"},
+};
+constexpr std::string_view kMemberReplaceDetails =
+    "Adds the new member as a learner, waits until it has started, caught up and become a\n"
+    "voter, and then removes the old one. If the old member is down, it may have to be removed\n"
+    "first; the command then says so. After an interruption, run it again to continue.\n";
+
+const Registration kMemberReplaceCommand(heading::kMembers, 30,
+                                         {{"member replace",
+                                           "<old member's name or ID> <new peer URL> [options]",
+                                           "Replaces a member by a new one", RunMemberReplace,
+                                           kMemberReplaceDetails, kMemberReplaceFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

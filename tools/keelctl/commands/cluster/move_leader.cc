@@ -1,8 +1,9 @@
+// move-leader: transfers the leadership to another member.
 #include <string>
 #include <vector>
 
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/member_name.h"
 
 namespace keel::ctl {
@@ -41,8 +42,6 @@ Result<LeaderEndpoint> FindLeaderEndpoint(CommandContext& context,
   return failure;
 }
 
-}  // namespace
-
 ExitCode RunMoveLeader(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "give the name or the ID of the new leader");
@@ -62,4 +61,10 @@ ExitCode RunMoveLeader(CommandContext& context) {
   return context.Print(PrintMoveLeader(context.style(), leader->id, *target, *answer));
 }
 
+const Registration kMoveLeaderCommand(heading::kMembers, 40,
+                                      {{"move-leader", "<member's name or ID>",
+                                        "Transfers the leadership to another member",
+                                        RunMoveLeader}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -7,7 +7,7 @@
 
 #include "base/numbers.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/forecast.h"
 #include "tools/keelctl/commands/cluster/survey.h"
 #include "tools/keelctl/output/json.h"
@@ -191,8 +191,6 @@ std::string AsJson(const Workload& workload, double disk_bytes, double horizon) 
          "\n";
 }
 
-}  // namespace
-
 ExitCode RunPlan(CommandContext& context) {
   auto workload = GivenWorkload(context);
   if (!workload.ok()) return context.Fail(ExitCode::kBadArguments, workload.status().message());
@@ -221,4 +219,31 @@ ExitCode RunPlan(CommandContext& context) {
                              .json = [&] { return AsJson(*workload, *disk, horizon); }}));
 }
 
+constexpr Flag kPlanFlags[] = {
+    {"measure", 0, FlagKind::kDuration, "0", "measure the cluster's write rates for this time"},
+    {"writes", 0, FlagKind::kInteger, "0", "puts per second (0: the measured rate, or none)"},
+    {"key-size", 0, FlagKind::kText, "0", "size of a key (0: the cluster's average, or 32)"},
+    {"value-size", 0, FlagKind::kText, "0", "size of a value (0: the cluster's average, or 256)"},
+    {"keys", 0, FlagKind::kInteger, "0", "number of live keys now (0: as many as the cluster has)"},
+    {"new-keys", 0, FlagKind::kText, "0",
+     "the part of the puts that create a new key, from 0 to 1"},
+    {"history", 0, FlagKind::kDuration, "1h", "how long old versions are kept (auto compaction)"},
+    {"compression", 0, FlagKind::kText, "1",
+     "size on disk divided by size of the data (0.5: half)"},
+    {"growth", 0, FlagKind::kText, "0", "growth of the write rate per month, in percent"},
+    {"disk", 0, FlagKind::kText, "100GB", "disk size of a member, if there is no cluster to ask"},
+    {"horizon", 0, FlagKind::kDuration, "365d", "how far to look ahead"},
+    {"members", 0, FlagKind::kInteger, "3", "number of members, if there is no cluster to ask"},
+};
+constexpr std::string_view kPlanDetails =
+    "Values that are not given are taken from the cluster at --endpoints, if it answers: the\n"
+    "number of keys, their sizes and, with --measure, the rate of writes. Without a cluster,\n"
+    "set --writes and --keys. The forecast is for one member; every member stores all data.\n";
+
+const Registration kPlanCommand(
+    heading::kMembers, 90,
+    {{"plan", "[options]", "Forecasts disk, memory and network, and when a disk will be full",
+      RunPlan, kPlanDetails, kPlanFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "base/timestamp.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/cluster/backups.h"
 #include "tools/keelctl/commands/cluster/diagnosis.h"
@@ -230,6 +230,8 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
          (alarms.empty() ? "none" : terminal.Paint(Colour::kRed, Join(alarms, ", "))) + "\n";
 }
 
+namespace {
+
 ExitCode RunStatus(CommandContext& context) {
   const auto survey = CollectSurvey(context.calls());
   if (!survey.ok()) return context.Fail(survey.status());
@@ -241,4 +243,13 @@ ExitCode RunStatus(CommandContext& context) {
   return served ? ExitCode::kSuccess : ExitCode::kError;
 }
 
+constexpr std::string_view kStatusDetails =
+    "Members with their roles, lag, sizes and versions; keys, quota, alarms. The exit code is 0\n"
+    "if there is a leader and a read through consensus succeeds.\n";
+
+const Registration kStatusCommand(heading::kStart, 20,
+                                  {{"status", "", "Shows the cluster on one screen", RunStatus,
+                                    kStatusDetails}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -4,8 +4,8 @@
 #include <chrono>
 
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/keyboard.h"
-#include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/cluster/screens.h"
 #include "tools/keelctl/output/table.h"
 #include "tools/keelctl/text/units.h"
@@ -70,8 +70,6 @@ bool WaitsForQuit(Keyboard* keyboard, uint64_t pause_us) {
   return interrupt::StopRequested();
 }
 
-}  // namespace
-
 ExitCode RunTop(CommandContext& context) {
   const uint64_t pause_us = std::max<uint64_t>(context.flags().DurationUs("interval"), 100'000);
   int64_t left = context.flags().Integer("count");
@@ -98,4 +96,16 @@ ExitCode RunTop(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr Flag kTopFlags[] = {
+    {"interval", 0, FlagKind::kDuration, "2s", "time between two screens"},
+    {"count", 0, FlagKind::kInteger, "0",
+     "how many screens to show (0: until interrupted; one if the output is not a terminal)"},
+};
+
+const Registration kTopCommand(
+    heading::kMembers, 10,
+    {{"top", "[options]", "Shows the status and the rates of the cluster, updated continuously",
+      RunTop, "", kTopFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

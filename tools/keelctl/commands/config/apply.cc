@@ -1,40 +1,24 @@
-// apply and get --tree: config files as keys, and keys as a config file.
+// apply: makes keys match config files.
 #include <algorithm>
-#include <array>
 #include <map>
 #include <utility>
 
-#include "base/table_prefixes.h"
-#include "base/text.h"
 #include "keel/changes.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/commands/config/config_keys.h"
 #include "tools/keelctl/commands/config/input.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/config/config_files.h"
-#include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/history/history_access.h"
-#include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
 namespace keel::ctl {
 namespace {
-
-// Tables and their counters are not part of the config of a prefix that happens to include them.
-bool IsKeelsOwnKey(const mvccpb::KeyValue& kv, const std::string& prefix) {
-  return std::ranges::any_of(std::array{kTablesPrefix, kCountersPrefix}, [&](std::string_view own) {
-    return kv.key().starts_with(own) && !prefix.starts_with(own);
-  });
-}
-
-// A key with a lease or a TTL belongs to a running program, not to a config file.
-bool HasLeaseOrTtl(const mvccpb::KeyValue& kv) {
-  return kv.lease() != 0 || kv.expires_at_ms() != 0;
-}
 
 Status CheckApplyFlags(const CommandContext& context) {
   const FlagValues& flags = context.flags();
@@ -235,8 +219,6 @@ Result<std::string> KeepOrOfferHistory(CommandContext& context) {
   return std::string();
 }
 
-}  // namespace
-
 ExitCode RunApply(CommandContext& context) {
   if (const Status status = CheckApplyFlags(context); !status.ok()) {
     return context.Fail(ExitCode::kBadArguments, status.message());
@@ -274,59 +256,34 @@ ExitCode RunApply(CommandContext& context) {
   return code;
 }
 
-ExitCode RunGetTree(CommandContext& context) {
-  const FlagValues& flags = context.flags();
-  const bool wants_json = !flags.IsSet("output") && context.style().format == Format::kJson;
-  const std::string format = wants_json ? "json" : flags.Text("output");
-  if ((!flags.Switch("tree") && !flags.Switch("prefix")) || context.words().size() > 1) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "want one prefix: keelctl get --tree app/ -o yaml");
-  }
-  if (format != "yaml" && format != "json") {
-    return context.Fail(ExitCode::kBadFeature,
-                        "invalid -o " + Quote(format) + ": want yaml or json");
-  }
-  for (const std::string name :
-       {"order", "sort-by", "limit", "from-key", "keys-only", "count-only", "print-value-only"}) {
-    if (flags.IsSet(name))
-      return context.Fail(ExitCode::kBadArguments, "--tree does not take --" + name);
-  }
-  const auto revision = FindRevisionAt(context, flags.Text("rev"));
-  if (!revision.ok()) return context.Fail(revision.status());
-  const std::string prefix = context.words().empty() ? "" : AsDirectory(context.words()[0]);
-  schema::Keys keys;
-  size_t left_out = 0;
-  Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
-  const auto walked = WalkPrefix(
-      context.calls(),
-      {.prefix = prefix,
-       .serializable = flags.Text("consistency") == "s",
-       .revision = std::max<int64_t>(0, *revision)},
-      [&](uint64_t total) { progress.SetTotal(total); },
-      [&](const mvccpb::KeyValue& kv) {
-        // A file has no leases, so applying it would turn a lock into a permanent key.
-        if (HasLeaseOrTtl(kv)) {
-          ++left_out;
-        } else if (!IsKeelsOwnKey(kv, prefix)) {
-          keys.emplace(kv.key().substr(prefix.size()), kv.value());
-        }
-        progress.Update(keys.size() + left_out);
-        return true;
-      });
-  if (!walked.ok()) return context.Fail(walked.status());
-  for (const auto& [name, value] : keys) {
-    if (format == "yaml" || (IsUtf8(name) && IsUtf8(value))) continue;
-    return context.Fail(
-        ExitCode::kBadFeature,
-        Quote(prefix + name) + " has binary data, which JSON cannot hold: use -o yaml");
-  }
-  const schema::Value tree = schema::BuildTree(keys, schema::Parse::kReversible);
-  context.Out(format == "yaml" ? ToYaml(tree) : ToJson(tree, schema::JsonStyle::kIndented) + "\n");
-  if (left_out != 0) {
-    context.terminal().Note("keys with a lease or TTL, left out: " + std::to_string(left_out) +
-                            "; get --prefix without -o shows them");
-  }
-  return ExitCode::kSuccess;
-}
+constexpr Flag kApplyFlags[] = {
+    kConfigFileFlag,
+    {"prefix", 0, FlagKind::kText, "", "the prefix of the keys, such as app/"},
+    kNoteFlag,
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the changes, but write nothing"},
+    kConfigPruneFlag,
+    {"whole-store", 0, FlagKind::kSwitch, "false", "allow --prune without a prefix"},
+    kConfigFormatFlag,
+    kConfigDepthFlag,
+    {"split", 0, FlagKind::kSwitch, "false",
+     "use several transactions if the changes do not fit into one"},
+    {"keep-history", 0, FlagKind::kDuration, "0",
+     "keep the history of the prefix for at least this long, such as 365d"},
+};
+constexpr std::string_view kApplyDetails =
+    "Each level of a map is a level of the key, and a list is one key with JSON. In a directory,\n"
+    "db.yaml sets the keys under db/, and a file of any other type is one key. All changes are\n"
+    "one transaction, which fails if another client has put one of the keys since they were read.\n"
+    "--prune refuses empty inputs, and keeps keys with a lease or a TTL.\n"
+    "`keelctl get --tree PREFIX` prints keys in the same form.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl apply -f app.yaml --prefix app/ --prune --dry-run\n";
 
+const Registration kApplyCommand(heading::kConfig, 10,
+                                 {{"apply", "-f <file or directory> [options]",
+                                   "Makes keys match YAML, JSON, TOML or properties files",
+                                   RunApply, kApplyDetails, kApplyFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -6,7 +6,19 @@
 
 namespace keel::ctl {
 
-// Follows the flags --file, --format, --depth and --prune. The keys have no prefix.
+inline constexpr Flag kConfigFileFlag = {
+    "file", 'f', FlagKind::kText, "",
+    "a file, a directory, or - for standard input; may be repeated"};
+inline constexpr Flag kConfigPruneFlag = {
+    "prune", 0, FlagKind::kSwitch, "false",
+    "delete the keys under the prefix that the files do not have"};
+inline constexpr Flag kConfigFormatFlag = {
+    "format", 0, FlagKind::kText, "", "yaml, json, toml or properties (default: by the extension)"};
+inline constexpr Flag kConfigDepthFlag = {
+    "depth", 0, FlagKind::kInteger, "0",
+    "store maps below this many levels as JSON in one key (0: never)"};
+
+// Follows these four flags. The keys have no prefix.
 [[nodiscard]] Result<schema::Keys> ReadConfigFiles(const CommandContext& context);
 // Prints the error, and returns the exit code for wrong contents or for a file that cannot be read.
 ExitCode FailToReadFile(const CommandContext& context, const Status& status);

@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/render/inputs.h"
 #include "tools/keelctl/render/installer.h"
 #include "tools/keelctl/render/plan.h"
@@ -304,12 +304,62 @@ class Renderer {
   std::set<std::string> warnings_;  // of the last output
 };
 
-}  // namespace
-
 ExitCode RunRender(CommandContext& context) {
   Result<RenderPlan> plan = ReadRenderPlan(context);
   if (!plan.ok()) return context.Fail(ExitCode::kBadArguments, plan.status().message());
   return Renderer(&context, *std::move(plan)).Run();
 }
 
+constexpr Flag kRenderFlags[] = {
+    {"service", 0, FlagKind::kText, "",
+     "write the instances of services to a file, as NAME[,NAME]:FILE; may be repeated"},
+    {"format", 0, FlagKind::kText, "{address}",
+     "the line for each instance; give one for each --service"},
+    {"exec", 0, FlagKind::kText, "", "run this program, and restart it after a change"},
+    {"signal", 0, FlagKind::kText, "",
+     "send this signal, such as HUP, instead of a restart when files change"},
+    {"reload", 0, FlagKind::kText, "", "run this command, instead of a restart, when files change"},
+    {"check", 0, FlagKind::kText, "",
+     "replace a file only if this command succeeds; $KEEL_FILE is the new one"},
+    {"env", 0, FlagKind::kText, "",
+     "give the program the keys under this prefix as variables; may be repeated"},
+    {"prefix", 0, FlagKind::kText, "",
+     "follow the releases of the config under this prefix, and report the version"},
+    {"instance", 0, FlagKind::kText, "",
+     "the name of this instance in releases (default: $KEEL_INSTANCE, or the host name)"},
+    {"label", 0, FlagKind::kText, "",
+     "a label such as zone=a for releases; may be repeated (default: $KEEL_LABELS)"},
+    {"cache-directory", 0, FlagKind::kText, "",
+     "keep a copy here, to start while Keel is down (default: $KEEL_CACHE_DIRECTORY)"},
+    {"once", 0, FlagKind::kSwitch, "false", "render once, and ignore later changes"},
+    {"mode", 0, FlagKind::kText, "",
+     "the permissions of the files, such as 0600 (default: keep them)"},
+    {"wait", 0, FlagKind::kDuration, "100ms", "time to collect further changes before rendering"},
+    {"kill-timeout", 0, FlagKind::kDuration, "10s", "time between TERM and KILL at a restart"},
+};
+constexpr std::string_view kRenderDetails =
+    "KEY:FILE writes the value of a key to a file; the file - is standard output. All keys come\n"
+    "from one revision, and each file is replaced atomically. After an error, such as a missing\n"
+    "key, the old files stay. The program gets keelctl's signals, and keelctl ends with its exit\n"
+    "code. A --check that fails is repeated; a --reload is not.\n"
+    "With --prefix, a version that lacks a key or fails --check is reported as rejected.\n"
+    "A program that starts from the cache gets KEEL_FROM_CACHE=true.\n"
+    "\n"
+    "A line of --format that has {address}, {host}, {ip}, {port}, {weight} or {id} is written\n"
+    "once for each instance. Other lines are written once for each service, whose name is\n"
+    "{service}. Instances with the weight 0 are left out, and with {ip} those with a host name.\n"
+    "\n"
+    "Examples:\n"
+    "  keelctl render app/config:/etc/app.conf --reload 'systemctl reload app'\n"
+    "  keelctl render --service orders:/etc/nginx/orders.servers --format 'server {address};' \\\n"
+    "    --reload 'nginx -s reload'\n"
+    "  keelctl render --env app/ --exec ./server\n";
+
+const Registration kRenderCommand(
+    heading::kConfig, 20,
+    {{"render", "[options] [<key>:<file>]... [-- program]",
+      "Keeps files and a program's environment in step with keys and services", RunRender,
+      kRenderDetails, kRenderFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

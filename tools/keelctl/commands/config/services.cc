@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -91,8 +91,6 @@ Result<client::ServiceInstance> ReadInstanceToRegister(const CommandContext& con
   return instance;
 }
 
-}  // namespace
-
 ExitCode RunServices(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments,
@@ -138,4 +136,29 @@ ExitCode RunServicesRegister(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr std::string_view kServicesDetails =
+    "Without a name, it lists all services and counts their instances.\n"
+    "`keelctl services register` adds an instance.\n";
+constexpr Flag kServicesRegisterFlags[] = {
+    {"weight", 0, FlagKind::kInteger, "1",
+     "the instance's share of the requests, up to 10000; with 0 it gets none"},
+    {"label", 0, FlagKind::kText, "", "a label such as zone=a; may be repeated"},
+};
+constexpr std::string_view kServicesRegisterDetails =
+    "Run it beside a program that has no library. After an outage or a lost lease it registers\n"
+    "again. The instance leaves the list at once after INT or TERM, and ten seconds after keelctl\n"
+    "was killed. keelctl does not check whether the program answers.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl services register orders 10.0.0.7:8080 --weight 3 --label zone=a\n";
+
+const Registration kServicesCommands(
+    heading::kConfig, 60,
+    {{"services", "[name]", "Lists the services, or the instances of one", RunServices,
+      kServicesDetails},
+     {"services register", "[options] <name> <address>",
+      "Keeps an instance of a service registered until it is stopped", RunServicesRegister,
+      kServicesRegisterDetails, kServicesRegisterFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -13,8 +13,8 @@
 #include "base/table_prefixes.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
-#include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/export_lines.h"
 #include "tools/keelctl/text/file.h"
@@ -184,8 +184,6 @@ Status ExportToFile(CommandContext& context, const std::string& prefix, const st
   return {};
 }
 
-}  // namespace
-
 ExitCode RunExport(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments, "export takes at most one argument: a prefix");
@@ -205,4 +203,20 @@ ExitCode RunExport(CommandContext& context) {
   return done.ok() ? ExitCode::kSuccess : context.Fail(done);
 }
 
+constexpr Flag kExportFlags[] = {
+    {"output", 0, FlagKind::kText, "", "the file to write (default: standard output)"},
+    {"restart", 0, FlagKind::kSwitch, "false",
+     "start over instead of continuing an interrupted run"},
+};
+constexpr std::string_view kExportDetails =
+    "Exports the newest version of each key, all at one revision. After an interruption, run the\n"
+    "same command again: it continues FILE.part. The file gets its final name when it is "
+    "complete.\n";
+
+const Registration kExportCommand(heading::kBackup, 50,
+                                  {{"export", "[options] [prefix]",
+                                    "Writes all keys under a prefix as JSON lines", RunExport,
+                                    kExportDetails, kExportFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -1,5 +1,4 @@
-// history and diff show the changes of keys one by one, or between two moments. history keep says
-// how long they last.
+// history shows the changes of keys one by one. history keep says how long they last.
 #include "keel/history.h"
 
 #include <algorithm>
@@ -9,7 +8,7 @@
 
 #include "base/text.h"
 #include "base/timestamp.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -74,14 +73,6 @@ std::string EntryText(const Terminal& terminal, const client::HistoryEntry& entr
   return text + (keys_only ? KeyLine(terminal, entry.change) : DiffText(terminal, entry.change));
 }
 
-Result<client::DiffRequest> BoundsOf(const CommandContext& context) {
-  client::DiffRequest bounds;
-  KEEL_ASSIGN_OR_RETURN(bounds.from, MomentOf(context, "from"));
-  KEEL_RETURN_IF_ERROR(CheckIsPast(bounds.from).WithContext("--from"));
-  KEEL_ASSIGN_OR_RETURN(bounds.to, MomentOf(context, "to"));
-  return bounds;
-}
-
 std::string HintAtOlderChanges(const HistoryAccess& access, const client::KeyRange& range) {
   std::vector<std::string> inner;
   for (const auto& [limits, start] :
@@ -130,29 +121,6 @@ ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
                             HintAtOlderChanges(access, request->range));
   }
   return ExitCode::kSuccess;
-}
-
-ExitCode ShowDiff(CommandContext& context, HistoryAccess& access) {
-  Result<client::DiffRequest> request = BoundsOf(context);
-  if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
-  request->range = client::KeyRange::Prefix(context.words().front());
-  const Result<client::DiffResult> diff = access.history().Diff(*request);
-  access.EndProgress();
-  if (!diff.ok()) return access.Fail(diff.status(), request->range);
-  const auto simple = [&] {
-    return DiffText(context.terminal(), diff->changes) + (diff->changes.empty() ? "" : "\n") +
-           "From revision " + std::to_string(diff->from.value()) + " to " +
-           std::to_string(diff->to.value()) + ": " + CountChanges(diff->changes) + ".\n";
-  };
-  const auto json = [&] {
-    return JsonObject()
-               .Unsigned("from", diff->from.value())
-               .Unsigned("to", diff->to.value())
-               .Raw("changes", ChangesJson(diff->changes))
-               .End() +
-           "\n";
-  };
-  return context.Print(Show(context.style(), {.simple = simple, .json = json}));
 }
 
 std::string DescribeLimits(const client::KeepRequest& limits) {
@@ -204,8 +172,6 @@ ExitCode CheckNewLimits(const CommandContext& context, const client::KeepRequest
   return ExitCode::kSuccess;
 }
 
-}  // namespace
-
 ExitCode RunHistoryKeep(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::vector<std::string>& words = context.words();
@@ -244,12 +210,41 @@ ExitCode RunHistory(CommandContext& context) {
   return HistoryAccess::Run(context, ShowHistory);
 }
 
-ExitCode RunDiff(CommandContext& context) {
-  if (context.words().size() != 1 || !context.flags().IsSet("from")) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "diff takes one prefix and --from, such as: diff app/ --from 15m");
-  }
-  return HistoryAccess::Run(context, ShowDiff);
-}
+constexpr Flag kHistoryFlags[] = {
+    {"prefix", 0, FlagKind::kSwitch, "false", "the argument is a prefix, even if it is a key too"},
+    {"from", 0, FlagKind::kText, "", "show only changes after this moment"},
+    {"to", 0, FlagKind::kText, "", "show only changes up to this moment"},
+    {"limit", 0, FlagKind::kInteger, "0", "show at most this many changes (0: all)"},
+    {"keys-only", 0, FlagKind::kSwitch, "false", "leave out the values"},
+    kOlderArchiveFlag,
+    kKeyFileFlag,
+};
+constexpr std::string_view kHistoryDetails =
+    "The newest change comes first. The argument is a prefix if it ends in / or is not a key.\n"
+    "A moment is a revision, an age such as 15m, or a time such as 2026-11-21T12:00:00Z.\n";
+constexpr Flag kHistoryKeepFlags[] = {
+    {"for", 0, FlagKind::kDuration, "0", "keep changes up to this age, such as 365d"},
+    {"versions", 0, FlagKind::kInteger, "0",
+     "keep the last so many revisions that changed the prefix"},
+    {"off", 0, FlagKind::kSwitch, "false",
+     "end it, and delete the changes before the last compaction"},
+    {"yes", 'y', FlagKind::kSwitch, "false", "lower or end the limits without asking"},
+};
+constexpr std::string_view kHistoryKeepDetails =
+    "history, diff, undo and the console then reach that far back. With both limits, a change "
+    "stays\n"
+    "while either covers it. Without arguments, the command lists the kept prefixes.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl history keep shop/ --for 365d\n";
 
+const Registration kHistoryCommands(
+    heading::kHistory, 10,
+    {{"history", "[options] <key or prefix>", "Shows who changed keys, when, and how", RunHistory,
+      kHistoryDetails, kHistoryFlags},
+     {"history keep", "[<prefix> --for <duration> | --versions <number> | --off]",
+      "Keeps the history of a prefix beyond compactions", RunHistoryKeep, kHistoryKeepDetails,
+      kHistoryKeepFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -26,8 +26,8 @@
 #include "tools/keelctl/calls/bulk_writer.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
-#include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/output/export_lines.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/go_text.h"
@@ -293,8 +293,6 @@ class Import {
   std::chrono::steady_clock::time_point noted_ = std::chrono::steady_clock::now();
 };
 
-}  // namespace
-
 ExitCode RunImport(CommandContext& context) {
   if (context.words().size() != 1) {
     return context.Fail(ExitCode::kBadArguments, "import needs one argument: the file");
@@ -309,4 +307,19 @@ ExitCode RunImport(CommandContext& context) {
   return ExitCode::kSuccess;
 }
 
+constexpr Flag kImportFlags[] = {
+    {"only-new", 0, FlagKind::kSwitch, "false", "do not change keys that exist already"},
+    {"restart", 0, FlagKind::kSwitch, "false",
+     "start over instead of continuing an interrupted run"},
+};
+constexpr std::string_view kImportDetails =
+    "Keys are imported without their leases. FILE.imported records the progress: after an\n"
+    "interruption, the same command continues there if the file and the cluster are the same.\n";
+
+const Registration kImportCommand(heading::kBackup, 60,
+                                  {{"import", "[options] <filename>",
+                                    "Imports the keys of an export into the cluster", RunImport,
+                                    kImportDetails, kImportFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -4,7 +4,7 @@
 
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -31,8 +31,6 @@ bool TakeLease(CommandContext& context, std::string_view complaint, int64_t* lea
 std::string ExpiredLine(int64_t lease) {
   return "lease " + SignedHex16(lease) + " expired or revoked.\n";
 }
-
-}  // namespace
 
 ExitCode RunLeaseGrant(CommandContext& context) {
   if (context.words().size() != 1) {
@@ -126,4 +124,24 @@ ExitCode RunLeaseKeepAlive(CommandContext& context) {
   }
 }
 
+constexpr std::string_view kLeaseGrantDetails =
+    "The TTL is a duration such as 30m, which is rounded up to seconds, or a number of seconds.\n";
+constexpr Flag kLeaseTimeToLiveFlags[] = {
+    {"keys", 0, FlagKind::kSwitch, "false", "also show the keys that are attached to the lease"}};
+constexpr Flag kLeaseKeepAliveFlags[] = {
+    {"once", 0, FlagKind::kSwitch, "false", "renew the lease once and end"}};
+
+const Registration kLeaseCommands(
+    heading::kLeases, 10,
+    {{"lease grant", "<ttl>", "Creates a lease with a time to live", RunLeaseGrant,
+      kLeaseGrantDetails},
+     {"lease revoke", "<leaseID>", "Revokes a lease and deletes its keys", RunLeaseRevoke},
+     {"lease timetolive", "<leaseID> [options]", "Shows the remaining time of a lease",
+      RunLeaseTimeToLive, "", kLeaseTimeToLiveFlags},
+     {"lease list", "", "Lists all active leases", RunLeaseList},
+     {"lease keep-alive", "[options] <leaseID>", "Keeps a lease alive by renewing it",
+      RunLeaseKeepAlive, "", kLeaseKeepAliveFlags}},
+    "Leases, which delete their keys when they expire");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -1,8 +1,8 @@
 // tree: shows keys by prefix, as a tree with counts and sizes.
 #include <algorithm>
 
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
-#include "tools/keelctl/commands/all.h"
 #include "tools/keelctl/commands/kv/prefixes.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/json.h"
@@ -39,8 +39,6 @@ std::string JsonNode(const std::string& name, const PrefixTree::Node& node) {
       .End();
 }
 
-}  // namespace
-
 ExitCode RunTree(CommandContext& context) {
   if (context.words().size() > 1) {
     return context.Fail(ExitCode::kBadArguments, "tree takes at most one argument, a prefix");
@@ -65,4 +63,17 @@ ExitCode RunTree(CommandContext& context) {
                         .json = [&] { return JsonNode(prefix, tree.root()) + "\n"; }}));
 }
 
+constexpr Flag kTreeFlags[] = {
+    {"depth", 0, FlagKind::kInteger, "2", "how many levels to show"},
+    {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},
+    {"rows", 0, FlagKind::kInteger, "20", "the most entries to show for one level"},
+    {"by-size", 0, FlagKind::kSwitch, "false", "sort by size instead of by name"},
+};
+
+const Registration kTreeCommand(heading::kKeys, 80,
+                                {{"tree", "[options] [prefix]",
+                                  "Shows the number, size and writes of keys by prefix, as a tree",
+                                  RunTree, "", kTreeFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -8,7 +8,7 @@
 
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/transactions.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/text/go_text.h"
@@ -106,8 +106,6 @@ Result<api::TxnRequest> ReadTxn(CommandContext& context) {
   return request;
 }
 
-}  // namespace
-
 ExitCode RunTxn(CommandContext& context) {
   const auto request = ReadTxn(context);
   if (!request.ok()) return context.Fail(ExitCode::kInvalidInput, request.status().message());
@@ -116,4 +114,33 @@ ExitCode RunTxn(CommandContext& context) {
   return context.Print(PrintTxn(context.style(), *answer));
 }
 
+constexpr Flag kTxnFlags[] = {
+    {"interactive", 'i', FlagKind::kSwitch, "false", "prompt for each of the three lists"},
+    kNoteFlag,
+};
+constexpr std::string_view kTxnDetails =
+    "Reads three lists from standard input, with one item per line and an empty line after each\n"
+    "list: the compares, the requests if all compares hold, and the requests otherwise.\n"
+    "\n"
+    "  compare   TARGET(\"KEY\") OP \"VALUE\": TARGET is ver, create, mod, val or lease, and OP is "
+    "one\n"
+    "            of = != < >\n"
+    "  request   put, get, del or add with their flags, as on the command line\n"
+    "\n"
+    "Example:\n"
+    "  keelctl txn <<'TXN'\n"
+    "  mod(\"key1\") > \"0\"\n"
+    "\n"
+    "  put key1 \"overwrote-key1\"\n"
+    "\n"
+    "  put key1 \"created-key1\"\n"
+    "\n"
+    "  TXN\n";
+
+const Registration kTxnCommand(heading::kKeys, 60,
+                               {{"txn", "[options]",
+                                 "Runs a transaction that is read from standard input", RunTxn,
+                                 kTxnDetails, kTxnFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -7,7 +7,7 @@
 #include "keel/history.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -222,8 +222,6 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
   return ExplainUndoEnd(context, *plan, report);
 }
 
-}  // namespace
-
 ExitCode RunUndo(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::vector<std::string>& words = context.words();
@@ -239,4 +237,31 @@ ExitCode RunUndo(CommandContext& context) {
   return HistoryAccess::Run(context, Undo);
 }
 
+constexpr Flag kUndoFlags[] = {
+    kNoteFlag,
+    {"prefix", 0, FlagKind::kText, "", "restore the keys that begin with this prefix ('': all)"},
+    {"to", 0, FlagKind::kText, "",
+     "go back to this moment: a revision, an age such as 15m, or a time"},
+    kToTimeFlag,
+    kToRevisionFlag,
+    {"until", 0, FlagKind::kText, "now", "leave keys alone that were changed after this moment"},
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show the preview, and write nothing"},
+    {"yes", 'y', FlagKind::kSwitch, "false", "write without asking"},
+    {"force", 0, FlagKind::kSwitch, "false",
+     "also write keys that were changed since, and keys with leases"},
+    kOlderArchiveFlag,
+    kKeyFileFlag,
+};
+constexpr std::string_view kUndoDetails =
+    "Shows a preview, asks, and writes the old contents as a new revision, so watchers follow and\n"
+    "the undo can be undone. A key that another client changes after the preview is left alone,\n"
+    "and the exit code is then 1. Keys with leases are neither created nor deleted.\n"
+    "An argument that ends in / is a prefix. Use --prefix for any other: app also covers apple/.\n";
+
+const Registration kUndoCommand(heading::kHistory, 30,
+                                {{"undo", "<key or prefix> --to <moment> [options]",
+                                  "Brings back the old contents of keys, after a preview", RunUndo,
+                                  kUndoDetails, kUndoFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -10,7 +10,7 @@
 #include "keel/watch.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/program.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/requests.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/text/go_text.h"
@@ -263,8 +263,6 @@ ExitCode RunInteractive(CommandContext& context) {
   return context.Fail(ExitCode::kInvalidInput, "error reading watch request line: EOF");
 }
 
-}  // namespace
-
 ExitCode RunWatch(CommandContext& context) {
   WatchCommand command;
   const bool is_interactive = context.flags().Switch("interactive");
@@ -286,4 +284,26 @@ ExitCode RunWatch(CommandContext& context) {
   return watches.Show(/*more_may_be_added=*/false);
 }
 
+constexpr Flag kWatchFlags[] = {
+    {"interactive", 'i', FlagKind::kSwitch, "false", "read what to watch from standard input"},
+    {"prefix", 0, FlagKind::kSwitch, "false", "watch all keys that begin with the key"},
+    {"rev", 0, FlagKind::kText, "0",
+     "start at this revision or moment, such as 15m (0: only new changes)"},
+    {"prev-kv", 0, FlagKind::kSwitch, "false", "also show the previous value of each key"},
+    {"progress-notify", 0, FlagKind::kSwitch, "false",
+     "ask the server for regular progress reports"},
+};
+constexpr std::string_view kWatchDetails =
+    "If there is a program after --, it runs for each event, with ETCD_WATCH_REVISION,\n"
+    "ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE in its environment.\n"
+    "ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END replace the arguments. With --interactive,\n"
+    "each line of standard input is `watch [options] KEY [RANGE_END] [-- PROGRAM]` or\n"
+    "`progress`. If the member fails, the watch continues on another one.\n";
+
+const Registration kWatchCommand(
+    heading::kKeys, 70,
+    {{"watch", "[options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
+      "Shows changes of keys as they happen", RunWatch, kWatchDetails, kWatchFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -3,7 +3,6 @@
 #include "keel/types.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/config/config_files.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 
@@ -31,6 +30,11 @@ ExitCode RunWithRollout(
   return context.Fail(
       ExitCode::kError,
       DescribeFailure(status) + ": the step may have taken effect; see keelctl rollout status");
+}
+
+std::string NameVersion(const api::DescribeReleaseResponse& config, const std::string& version) {
+  if (version == config.version()) return "promoted";
+  return config.has_release() && version == config.release().version() ? "candidate" : "old";
 }
 
 Result<api::DescribeReleaseResponse> DescribeConfig(CommandContext& context,

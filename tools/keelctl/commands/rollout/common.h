@@ -10,6 +10,9 @@
 
 namespace keel::ctl {
 
+inline constexpr Flag kRolloutPrefixFlag = {"prefix", 0, FlagKind::kText, "",
+                                            "the prefix of the config, such as shop/"};
+
 enum class PrefixNeed : uint8_t { kRequired, kOptional };
 // Runs `command` for the prefix in --prefix or in the only argument, and prints its error.
 ExitCode RunWithRollout(
@@ -18,6 +21,9 @@ ExitCode RunWithRollout(
 
 [[nodiscard]] Result<api::DescribeReleaseResponse> DescribeConfig(CommandContext& context,
                                                                   const std::string& prefix);
+// Returns "promoted", "candidate" or "old".
+[[nodiscard]] std::string NameVersion(const api::DescribeReleaseResponse& config,
+                                      const std::string& version);
 
 [[nodiscard]] inline bool WantsJson(CommandContext& context) {
   return context.style().format == Format::kJson;

@@ -9,7 +9,7 @@
 #include "releases/records.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/text/file.h"
 #include "tools/keelctl/text/shell_command.h"
@@ -175,8 +175,27 @@ Status AddApp(CommandContext& context) {
   return {};
 }
 
-}  // namespace
-
 ExitCode RunAppAdd(CommandContext& context) { return RunSetupCommand(context, AddApp); }
 
+constexpr Flag kAppAddFlags[] = {
+    {"prefix", 0, FlagKind::kList, "", "the prefixes of the application's keys, such as shop/"},
+    {"read-only", 0, FlagKind::kSwitch, "false", "the application may not change these keys"},
+    {"dir", 0, FlagKind::kText, "", "the directory for its credentials; by default its name"},
+    {"new-password", 0, FlagKind::kSwitch, "false", "replace the password of an existing user"},
+};
+constexpr std::string_view kAppAddDetails =
+    "Makes a user with a random password, and the role app-NAME for the keys, locks and live "
+    "config\n"
+    "under each prefix. It writes ca.pem and keel.env, whose variables keelctl and all libraries\n"
+    "read. If you repeat it with the same directory, it keeps the password and adds the prefixes.\n"
+    "\n"
+    "  keelctl app add checkout --prefix shop/\n";
+
+const Registration kAppCommand(heading::kSetup, 40,
+                               {{"app add", "<name> --prefix <prefix> [options]",
+                                 "Gives an application a user, a role and credentials", RunAppAdd,
+                                 kAppAddDetails, kAppAddFlags}},
+                               "The access of applications");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -3,7 +3,7 @@
 #include "base/bytes.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
@@ -38,8 +38,6 @@ Status RevokeToken(CommandContext& context) {
   return {};
 }
 
-}  // namespace
-
 ExitCode RunTokenCreate(CommandContext& context) { return RunSetupCommand(context, CreateToken); }
 ExitCode RunTokenRevoke(CommandContext& context) { return RunSetupCommand(context, RevokeToken); }
 
@@ -59,4 +57,21 @@ ExitCode RunTokenList(CommandContext& context) {
                                               .table = [&] { return table.Draw(); }}));
 }
 
+constexpr Flag kTokenCreateFlags[] = {
+    {"ttl", 0, FlagKind::kDuration, "1h", "how long the token is valid, at most a year"},
+    {"token-file", 0, FlagKind::kText, "", "write the token to this file instead of printing it"},
+};
+constexpr std::string_view kTokenCreateDetails =
+    "Any number of hosts can join with a token. A member has access to everything, so keep the\n"
+    "token as secret as the password of root.\n";
+
+const Registration kTokenCommands(
+    heading::kSetup, 30,
+    {{"token create", "[options]", "Prints the command with which another host joins",
+      RunTokenCreate, kTokenCreateDetails, kTokenCreateFlags},
+     {"token list", "", "Lists the valid join tokens", RunTokenList},
+     {"token revoke", "<token or its id>", "Ends a join token", RunTokenRevoke}},
+    "The tokens with which hosts join the cluster");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -39,6 +39,8 @@ using TablesPrinter = ExitCode (*)(CommandContext&, const api::TablesResponse&);
 // Creates a table or a queue, waits for its indexes, and prints it.
 [[nodiscard]] ExitCode CreateAndWait(CommandContext& context,
                                      const api::CreateTableRequest& request, TablesPrinter print);
+inline constexpr Flag kDropYesFlag = {"yes", 'y', FlagKind::kSwitch, "false",
+                                      "drop without asking"};
 // Drops a table, a queue or an index, after the user has agreed.
 [[nodiscard]] ExitCode ConfirmAndDrop(CommandContext& context, const api::DropTableRequest& request,
                                       bool must_be_queue);
@@ -56,6 +58,11 @@ struct RowPage {
   std::string cursor;
 };
 [[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query);
+inline constexpr Flag kPageLimitFlag = {"limit", 0, FlagKind::kInteger, "100",
+                                        "show at most this many (0: all)"};
+inline constexpr Flag kCursorFlag = {"cursor", 0, FlagKind::kText, "",
+                                     "continue after the page that has printed this cursor"};
+
 // Prints the page that --limit and --cursor choose. `to_columns` lays it out for people.
 [[nodiscard]] ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
                                   Table (*to_columns)(const Terminal&, const RowPage&));

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/timestamp.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/table/common.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/go_text.h"
@@ -101,8 +101,6 @@ ExitCode RetryDeadLetters(CommandContext& context, const std::vector<int64_t>& n
   return context.Print(Show(context.style(), {.simple = simple, .json = json}));
 }
 
-}  // namespace
-
 ExitCode RunQueueCreate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::CreateTableRequest request;
@@ -161,4 +159,37 @@ ExitCode RunQueueDrop(CommandContext& context) {
   return ConfirmAndDrop(context, request, /*must_be_queue=*/true);
 }
 
+constexpr Flag kQueueCreateFlags[] = {
+    {"max-attempts", 0, FlagKind::kInteger, "0",
+     "attempts before a task becomes a dead letter (10 for a new queue)"},
+    {"backoff", 0, FlagKind::kDuration, "0",
+     "the wait after a task's first failure, which then doubles (1s for a new queue)"},
+};
+constexpr Flag kQueueEnqueueFlags[] = {
+    kNoteFlag,
+    {"delay", 0, FlagKind::kDuration, "0", "the task is due only after this time"},
+};
+constexpr Flag kQueueDeadFlags[] = {kPageLimitFlag, kCursorFlag};
+constexpr Flag kQueueRetryFlags[] = {
+    kNoteFlag,
+    {"all", 0, FlagKind::kSwitch, "false", "retry all dead letters"},
+};
+constexpr Flag kQueueDropFlags[] = {kDropYesFlag};
+
+const Registration kQueueCommands(
+    heading::kTables, 20,
+    {{"queue create", "<name> [options]", "Creates a queue, or changes its settings",
+      RunQueueCreate, "", kQueueCreateFlags},
+     {"queue list", "[name]", "Lists the queues with their depth and age", RunQueueList},
+     {"queue enqueue", "<name> <JSON> [options]", "Adds a task, and prints its number",
+      RunQueueEnqueue, "", kQueueEnqueueFlags},
+     {"queue dead", "<name> [options]", "Lists the dead letters, the oldest first", RunQueueDead,
+      "", kQueueDeadFlags},
+     {"queue retry", "<name> <task>... | <name> --all", "Makes dead letters due again",
+      RunQueueRetry, "", kQueueRetryFlags},
+     {"queue drop", "<name> [options]", "Drops a queue; its tasks stay as keys", RunQueueDrop, "",
+      kQueueDropFlags}},
+    "Tasks for workers, and dead letters");
+
+}  // namespace
 }  // namespace keel::ctl

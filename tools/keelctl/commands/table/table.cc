@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/table/common.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -182,8 +182,6 @@ Result<api::UpdateRequest> UpdateRequestOf(const CommandContext& context) {
   return update;
 }
 
-}  // namespace
-
 ExitCode RunTableCreate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::CreateTableRequest request;
@@ -273,4 +271,69 @@ ExitCode RunTableDrop(CommandContext& context) {
   return ConfirmAndDrop(context, request, /*must_be_queue=*/false);
 }
 
+constexpr Flag kTableCreateFlags[] = {
+    {"index", 0, FlagKind::kList, "", "the fields of an index, up to three; may be repeated"},
+    {"unique", 0, FlagKind::kList, "", "the fields of a unique index; may be repeated"},
+};
+constexpr std::string_view kTableCreateDetails =
+    "The rows are the keys that begin with the name and a slash. The command waits until the\n"
+    "indexes are complete. If you interrupt it, the cluster goes on building them.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl table create orders --index user --index user,status --unique email\n";
+constexpr Flag kTableQueryFlags[] = {
+    {"order-by", 0, FlagKind::kText, "", "sort by this field, which is the next one of the index"},
+    {"reverse", 0, FlagKind::kSwitch, "false", "begin with the last row"},
+    kPageLimitFlag,
+    kCursorFlag,
+};
+constexpr std::string_view kTableQueryDetails =
+    "Give values for the first fields of an index with =, and bounds for its next field with <,\n"
+    "<=, > or >=. Without a condition, the command lists the rows by their ids.\n"
+    "A value is JSON if it is valid as such, and otherwise a string. So double quotes make a\n"
+    "number a string: 'zip=\"10115\"'.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl table query orders user=ann 'total>=5' --reverse --limit 20\n";
+constexpr Flag kTableInsertFlags[] = {
+    kNoteFlag,
+    {"id", 0, FlagKind::kText, "", "the row's id, instead of the table's next number"},
+};
+constexpr Flag kTableUpdateFlags[] = {
+    kNoteFlag,
+    {"if", 0, FlagKind::kText, "", "fail unless the row has this field=value; may be repeated"},
+    {"add", 0, FlagKind::kText, "", "add to a field, as in stock=-1; may be repeated"},
+    {"remove", 0, FlagKind::kText, "", "remove this field; may be repeated"},
+};
+constexpr std::string_view kTableUpdateDetails =
+    "The row keeps its other fields. Write values as for `keelctl table query`.\n"
+    "To delete a row, delete its key, in which a number has 20 digits.\n"
+    "\n"
+    "Examples:\n"
+    "  keelctl table update orders 7 status=paid --if status=new\n"
+    "  keelctl del orders/00000000000000000007\n";
+constexpr Flag kTableDropFlags[] = {
+    {"index", 0, FlagKind::kList, "", "drop only the index on these fields"},
+    {"unique", 0, FlagKind::kList, "", "drop only the unique index on these fields"},
+    kDropYesFlag,
+};
+
+const Registration kTableCommands(
+    heading::kTables, 10,
+    {{"table create", "<name> [options]", "Creates a table, or adds indexes to it", RunTableCreate,
+      kTableCreateDetails, kTableCreateFlags},
+     {"table list", "[name]", "Lists the tables with their indexes", RunTableList},
+     {"table query", "<name> [field=value]... [options]", "Finds rows by an index", RunTableQuery,
+      kTableQueryDetails, kTableQueryFlags},
+     {"table insert", "<name> <JSON object> [options]", "Adds a row, and prints its number",
+      RunTableInsert, "", kTableInsertFlags},
+     {"table update", "<name> <id> [field=value]... [options]",
+      "Changes some fields of a row, and prints it", RunTableUpdate, kTableUpdateDetails,
+      kTableUpdateFlags},
+     {"table verify", "<name>", "Compares the indexes with the rows", RunTableVerify},
+     {"table drop", "<name> [options]", "Drops a table or one index; the rows stay as keys",
+      RunTableDrop, "", kTableDropFlags}},
+    "Rows of JSON, with indexes");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -6,7 +6,7 @@
 #include "server/backup/restore/restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/setup/cas.h"
 #include "tools/keelctl/setup/host.h"
@@ -164,8 +164,27 @@ Status JoinCluster(CommandContext& context) {
   return ReportRole(context, *host);
 }
 
-}  // namespace
-
 ExitCode RunClusterJoin(CommandContext& context) { return RunSetupCommand(context, JoinCluster); }
 
+constexpr Flag kJoinFlags[] = {
+    {"token", 0, FlagKind::kText, "", "the join token"},
+    {"token-file", 0, FlagKind::kText, "",
+     "a file with the join token, which other users then cannot see"},
+    {"replace", 0, FlagKind::kText, "", "the name of a member whose disk or host is lost"},
+    {"read-replica", 0, FlagKind::kSwitch, "false", "serve clients, but never vote"},
+};
+const std::vector<Flag> kClusterJoinFlags = JoinFlags({kJoinFlags, kHostFlags});
+constexpr std::string_view kClusterJoinDetails =
+    "`keelctl cluster init` and `keelctl token create` print this command. Without --address, the\n"
+    "member gets the address from which this host reaches the cluster. It votes once it has "
+    "caught\n"
+    "up. You can repeat the command at any time. Flags after -- go to keeld.\n";
+
+const Registration kClusterJoinCommand(heading::kSetup, 20,
+                                       {{"cluster join",
+                                         "<address of a member> [options] [-- flags of keeld]",
+                                         "Makes this host a member of a cluster", RunClusterJoin,
+                                         kClusterJoinDetails, kClusterJoinFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

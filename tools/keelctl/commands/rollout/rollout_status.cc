@@ -1,10 +1,9 @@
-// rollout status and instances: the releases, and who runs what.
+// rollout status: shows the releases, and how the instances take them.
 #include <map>
 
-#include "base/text.h"
 #include "keel/kv.h"
 #include "keel/pages.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/rollout/common.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/output/table.h"
@@ -21,20 +20,14 @@ std::string DescribeProblem(const Terminal& terminal, const std::string& problem
   return problem.empty() ? "" : terminal.Paint(Colour::kYellow, "! " + problem) + "\n";
 }
 
-// Returns "promoted", "candidate" or "old".
-std::string NameVersion(const api::DescribeReleaseResponse& config, const std::string& version) {
-  if (version == config.version()) return "promoted";
-  return config.has_release() && version == config.release().version() ? "candidate" : "old";
-}
-
-struct StatusScreen {
+struct ConfigScreen {
   std::string prefix;
   std::string text;
   JsonObject json;
 };
 
 void AddVersions(const api::DescribeReleaseResponse& config,
-                 const std::vector<releases::InstanceReport>& reports, StatusScreen* screen) {
+                 const std::vector<releases::InstanceReport>& reports, ConfigScreen* screen) {
   std::map<std::string, int64_t> counts;
   std::map<std::string, int64_t> restarts;
   int64_t rejecting = 0;
@@ -65,7 +58,7 @@ void AddVersions(const api::DescribeReleaseResponse& config,
 }
 
 void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Release& release,
-                StatusScreen* screen) {
+                ConfigScreen* screen) {
   const std::vector<client::Change> changes = ToChanges(screen->prefix, release.changes());
   const api::ReleaseUptake& uptake = release.uptake();
   const std::vector<releases::Release::Target> targets = ToTargets(release.targets());
@@ -92,7 +85,7 @@ void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Re
 Status ShowOneConfig(CommandContext& context, const std::string& prefix) {
   KEEL_ASSIGN_OR_RETURN(const auto config, DescribeConfig(context, prefix));
   KEEL_ASSIGN_OR_RETURN(const auto reports, ReadReports(context.calls().client(), prefix));
-  StatusScreen screen{.prefix = prefix};
+  ConfigScreen screen{.prefix = prefix};
   AddVersions(config, reports, &screen);
   if (config.has_release()) {
     AddRelease(context.terminal(), config.release(), &screen);
@@ -133,47 +126,6 @@ Status ShowAllConfigs(CommandContext& context) {
   return {};
 }
 
-Status ShowInstances(CommandContext& context, const std::string& prefix) {
-  const auto reports = ReadReports(context.calls().client(), prefix);
-  if (reports.status().code() == Code::kPermissionDenied && prefix.empty()) {
-    return FailedPrecondition("you may not list the instances of all configs: name a prefix");
-  }
-  KEEL_RETURN_IF_ERROR(reports.status());
-  Table table{.heading = {"PREFIX", "INSTANCE", "LABELS", "VERSION", "PROBLEM"}};
-  JsonArray json;
-  const std::string* described = nullptr;
-  Result<api::DescribeReleaseResponse> config = api::DescribeReleaseResponse();
-  for (const releases::InstanceReport& report : *reports) {
-    if (described == nullptr || *described != report.prefix) {
-      described = &report.prefix;
-      config = DescribeConfig(context, report.prefix);
-    }
-    // The list is still useful if a config is invalid or too large, or if the server is etcd.
-    const Code code = config.status().code();
-    if (code != Code::kInvalidArgument && code != Code::kFailedPrecondition &&
-        code != Code::kUnimplemented)
-      KEEL_RETURN_IF_ERROR(config.status());
-    std::vector<std::string> problems;
-    if (report.rejected.has_value())
-      problems.push_back("rejected " + report.rejected->version + ": " + report.rejected->reason);
-    if (!report.needs_restart.empty())
-      problems.push_back("needs a restart for " + Join(report.needs_restart, ", "));
-    table.rows.push_back(
-        {Printable(report.prefix), Printable(report.instance.name),
-         DescribeLabels(report.instance.labels),
-         Printable(report.version) +
-             (config.ok() ? " (" + NameVersion(*config, report.version) + ")" : ""),
-         problems.empty() ? "" : Printable(Join(problems, "; "))});
-    json.Add(report.Encode());
-  }
-  context.Out(WantsJson(context)   ? json.End() + "\n"
-              : table.rows.empty() ? "no instances\n"
-                                   : table.DrawPlain());
-  return {};
-}
-
-}  // namespace
-
 ExitCode RunRolloutStatus(CommandContext& context) {
   return RunWithRollout(
       context, PrefixNeed::kOptional, [&](CommandContext& /*same*/, const std::string& prefix) {
@@ -181,8 +133,12 @@ ExitCode RunRolloutStatus(CommandContext& context) {
       });
 }
 
-ExitCode RunInstances(CommandContext& context) {
-  return RunWithRollout(context, PrefixNeed::kOptional, ShowInstances);
-}
+constexpr Flag kRolloutStatusFlags[] = {kRolloutPrefixFlag};
 
+const Registration kRolloutStatusCommand(heading::kConfig, 40,
+                                         {{"rollout status", "[--prefix <prefix>]",
+                                           "Shows releases, and how the instances take them",
+                                           RunRolloutStatus, "", kRolloutStatusFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

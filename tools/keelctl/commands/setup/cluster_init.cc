@@ -12,7 +12,7 @@
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/backup_source.h"
 #include "tools/keelctl/commands/setup/shared.h"
 #include "tools/keelctl/setup/cas.h"
@@ -277,13 +277,33 @@ Status InitCluster(CommandContext& context) {
   return InitClusterFrom(context, nullptr);
 }
 
+ExitCode RunClusterInit(CommandContext& context) { return RunSetupCommand(context, InitCluster); }
+
+constexpr Flag kCaFlags[] = {
+    kCertValidityFlag,
+    {"recovery-key", 0, FlagKind::kText, "",
+     "a file with the key that seals the CAs in backups; by default a new key is made"},
+};
+const std::vector<Flag> kClusterInitFlags = JoinFlags({kHostFlags, kCaFlags});
+constexpr std::string_view kClusterInitDetails =
+    "Makes the CAs, installs and starts the service, switches on logins, writes your profile, and\n"
+    "prints the command for the other hosts, unless one has joined. You can repeat it: it starts\n"
+    "the member, finishes what is missing, and never replaces data. Flags after -- go to keeld.\n"
+    "\n"
+    "  keelctl cluster init --address 10.0.0.1\n"
+    "  keelctl cluster init --address 127.0.0.1:4001 --dir a\n";
+
+const Registration kClusterInitCommand(heading::kSetup, 10,
+                                       {{"cluster init", "[options] [-- flags of keeld]",
+                                         "Starts a secure cluster on this host", RunClusterInit,
+                                         kClusterInitDetails, kClusterInitFlags}},
+                                       "The cluster as a whole");
+
 }  // namespace
 
 Status InitClusterFrom(const CommandContext& context, BackupSource* source) {
   KEEL_ASSIGN_OR_RETURN(const std::unique_ptr<Host> host, Host::Open(context));
   return ClusterInit(context, host.get(), source).Run();
 }
-
-ExitCode RunClusterInit(CommandContext& context) { return RunSetupCommand(context, InitCluster); }
 
 }  // namespace keel::ctl

@@ -5,7 +5,7 @@
 #include "api/keel/admin.pb.h"
 #include "base/numbers.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/output/table.h"
 
@@ -48,8 +48,6 @@ ExitCode CallSettings(CommandContext& context, std::string_view path, const Call
                                               .json = [&] { return array.End() + "\n"; }}));
 }
 
-}  // namespace
-
 ExitCode RunSettingsList(CommandContext& context) {
   return CallSettings(context, method::kListSettings, api::ListSettingsRequest(),
                       {.is_idempotent = true});
@@ -90,4 +88,25 @@ ExitCode RunSettingsReset(CommandContext& context) {
   return CallSettings(context, method::kResetSetting, request);
 }
 
+constexpr std::string_view kSettingsListDetails =
+    "SOURCE is cluster if the value holds on all members. FLAG is that of the member that "
+    "answers.\n";
+constexpr std::string_view kSettingsSetDetails =
+    "`settings set archive s3://BUCKET/PREFIX` switches on backups, after the voters have tried\n"
+    "that address. Lowering archive-retention or max-kept-history-bytes deletes older data.\n";
+constexpr std::string_view kSettingsResetDetails =
+    "For a flag of etcd, each member's flag holds again. `settings reset archive` ends the "
+    "backups.\n";
+
+const Registration kSettingsCommands(
+    heading::kSetup, 50,
+    {{"settings list", "", "Lists the settings of the cluster", RunSettingsList,
+      kSettingsListDetails},
+     {"settings set", "<name> <value>", "Changes a setting on all members, without a restart",
+      RunSettingsSet, kSettingsSetDetails},
+     {"settings reset", "<name>", "Returns a setting to its default", RunSettingsReset,
+      kSettingsResetDetails}},
+    "The archive, compaction, quota and limits of requests");
+
+}  // namespace
 }  // namespace keel::ctl

@@ -8,7 +8,7 @@
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/config/input.h"
 #include "tools/keelctl/commands/rollout/common.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -354,8 +354,6 @@ ExitCode RunStep(CommandContext& context, StepRequest::Step step,
                         });
 }
 
-}  // namespace
-
 ExitCode RunRolloutStart(CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (!flags.IsSet("file"))
@@ -384,4 +382,68 @@ ExitCode RunRolloutAbort(CommandContext& context) {
   return RunStep(context, StepRequest::ABORT, AbortRelease);
 }
 
+constexpr Flag kPercentFlag = {"percent", 0, FlagKind::kInteger, "",
+                               "choose this share of the instances, from 1 to 100"};
+constexpr Flag kChosenLabelFlag = {
+    "label", 0, FlagKind::kText, "",
+    "choose the instances with this label, such as zone=a or instance=web-1; may be repeated"};
+constexpr Flag kRolloutWaitFlag = {
+    "wait", 0, FlagKind::kSwitch, "false",
+    "wait until the chosen instances run the candidate; abort if one rejects it"};
+constexpr Flag kRolloutTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "1m",
+                                      "with --wait, also abort after this time"};
+constexpr Flag kRolloutSoakFlag = {
+    "soak", 0, FlagKind::kDuration, "15s",
+    "with --wait, watch the instances for this long; a crash shows after 10s"};
+constexpr Flag kDespiteRejectionFlag = {
+    "force", 0, FlagKind::kSwitch, "false",
+    "go on although instances have rejected the candidate, have stopped, or do not run it yet"};
+
+constexpr Flag kRolloutStartFlags[] = {
+    kRolloutPrefixFlag,
+    kConfigFileFlag,
+    kPercentFlag,
+    kChosenLabelFlag,
+    kRolloutWaitFlag,
+    kRolloutTimeoutFlag,
+    kRolloutSoakFlag,
+    kNoteFlag,
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the candidate, but write nothing"},
+    kConfigPruneFlag,
+    kConfigFormatFlag,
+    kConfigDepthFlag,
+};
+constexpr std::string_view kRolloutStartDetails =
+    "The candidate is the config as `keelctl apply` would leave it. An instance is chosen if it\n"
+    "fits --percent and every --label; the same flags always choose the same instances. Other\n"
+    "clients see the candidate only after `rollout promote`.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl rollout start -f shop.yaml --prefix shop/ --percent 10 --wait -m 'raise the limit'\n"
+    "  keelctl rollout widen --prefix shop/ --percent 50 --wait\n"
+    "  keelctl rollout promote --prefix shop/\n";
+constexpr Flag kRolloutWidenFlags[] = {kRolloutPrefixFlag,   kPercentFlag,        kChosenLabelFlag,
+                                       kRolloutWaitFlag,     kRolloutTimeoutFlag, kRolloutSoakFlag,
+                                       kDespiteRejectionFlag};
+constexpr Flag kRolloutPromoteFlags[] = {kRolloutPrefixFlag, kDespiteRejectionFlag, kNoteFlag};
+constexpr Flag kRolloutAbortFlags[] = {
+    kRolloutPrefixFlag,
+    {"note", 'm', FlagKind::kText, "", "the reason, which the history of __keel/releases/ shows"},
+};
+
+const Registration kRolloutCommands(
+    heading::kConfig, 30,
+    {{"rollout start", "--prefix <prefix> -f <file> [options]",
+      "Gives a candidate for a config to some instances", RunRolloutStart, kRolloutStartDetails,
+      kRolloutStartFlags},
+     {"rollout widen", "--prefix <prefix> [options]", "Gives the candidate to more instances",
+      RunRolloutWiden, "", kRolloutWidenFlags},
+     {"rollout promote", "--prefix <prefix> [options]",
+      "Makes the candidate the config of all instances", RunRolloutPromote, "",
+      kRolloutPromoteFlags},
+     {"rollout abort", "--prefix <prefix> [options]",
+      "Ends a release, and takes the candidate back", RunRolloutAbort, "", kRolloutAbortFlags}},
+    "Staged releases of config");
+
+}  // namespace
 }  // namespace keel::ctl

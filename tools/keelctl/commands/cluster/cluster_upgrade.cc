@@ -1,7 +1,7 @@
 // cluster upgrade: raises the cluster version once all members support the next one.
 #include "api/keel/admin.pb.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/survey.h"
 #include "tools/keelctl/commands/cluster/upgrade_progress.h"
 #include "tools/keelctl/output/json.h"
@@ -42,8 +42,6 @@ ExitCode PrintVersion(CommandContext& context, uint32_t version, const std::stri
        .json = [&] { return JsonObject().Unsigned("clusterVersion", version).End() + "\n"; }}));
 }
 
-}  // namespace
-
 ExitCode RunClusterUpgrade(CommandContext& context) {
   const auto survey = CollectSurvey(context.calls());
   if (!survey.ok()) return context.Fail(survey.status());
@@ -81,4 +79,17 @@ ExitCode RunClusterUpgrade(CommandContext& context) {
                           " can no longer run in this cluster.");
 }
 
+constexpr Flag kClusterUpgradeFlags[] = {
+    {"dry-run", 0, FlagKind::kSwitch, "false",
+     "show the members' releases, the next step and the way back, but change nothing"}};
+constexpr std::string_view kClusterUpgradeDetails =
+    "Until then the cluster uses no new command or format, and members can go back to the old\n"
+    "release. Afterwards they cannot, so save a snapshot first. All members must be running.\n";
+
+const Registration kClusterUpgradeCommand(
+    heading::kMembers, 50,
+    {{"cluster upgrade", "", "Raises the cluster version, once all members run a new release",
+      RunClusterUpgrade, kClusterUpgradeDetails, kClusterUpgradeFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -1,4 +1,4 @@
-// Generates the man page keelctl(1) from the table of commands.
+// man: prints the man page keelctl(1).
 #include "tools/keelctl/cli/help.h"
 
 namespace keel::ctl {
@@ -36,6 +36,15 @@ std::string FlagEntries(std::span<const Flag> flags) {
   }
   return out;
 }
+
+ExitCode RunMan(CommandContext& context) {
+  context.Out(ManPage());
+  return ExitCode::kSuccess;
+}
+
+const Registration kManCommand(heading::kAbout, 30,
+                               {{"man", "", "Prints the manual page in roff format", RunMan,
+                                 "Read it: keelctl man | man -l -\n"}});
 
 }  // namespace
 

@@ -32,7 +32,7 @@ std::string FormatOfFile(const std::string& path) {
 Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
                                                   std::string_view text) {
   if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
-  if (format == "yaml") return schema::ParseYaml(text, {.limits = kFileLimits});
+  if (format == "yaml") return schema::ParseYaml(text, kFileLimits);
   Result<schema::Value> document =
       InvalidArgument("unknown format: set --format to yaml, json, toml or properties");
   if (format == "json") document = schema::ParseJson(text, kFileLimits);

@@ -134,7 +134,7 @@ TEST(ConfigFiles, AnyKeysSurviveTheWayThroughYamlAndJson) {
     };
     schema::Keys keys;
     for (int i = 0; i < 20; ++i) keys[text()] = text();
-    const schema::Value tree = schema::BuildTree(keys, schema::Parse::kReversible);
+    const schema::Value tree = schema::BuildTree(keys);
     ASSERT_EQ(KeysOfFile("a.yaml", ToYaml(tree)), keys) << ToYaml(tree);
     if (is_binary) continue;
     ASSERT_EQ(KeysOfFile("a.json", ToJson(tree, schema::JsonStyle::kIndented)), keys);

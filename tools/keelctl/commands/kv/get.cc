@@ -63,7 +63,7 @@ ExitCode RunGetTree(CommandContext& context) {
         ExitCode::kBadFeature,
         Quote(prefix + name) + " has binary data, which JSON cannot hold: use -o yaml");
   }
-  const schema::Value tree = schema::BuildTree(keys, schema::Parse::kReversible);
+  const schema::Value tree = schema::BuildTree(keys);
   context.Out(format == "yaml" ? ToYaml(tree) : ToJson(tree, schema::JsonStyle::kIndented) + "\n");
   if (left_out != 0) {
     context.terminal().Note("keys with a lease or TTL, left out: " + std::to_string(left_out) +

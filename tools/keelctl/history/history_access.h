@@ -17,6 +17,10 @@ namespace keel::ctl {
 inline constexpr char kKeepHint[] =
     "keelctl history keep makes the history of a prefix last longer.";
 
+inline constexpr Flag kOlderArchiveFlag = {
+    "archive", 0, FlagKind::kText, "",
+    "keeld's --archive, for moments before the kept history (or KEELCTL_ARCHIVE)"};
+
 class HistoryAccess {
  public:
   // Checks the output format and the flags of the archive, and runs `command` with the access.
@@ -49,9 +53,6 @@ class HistoryAccess {
 [[nodiscard]] std::string DescribeOrigin(const client::Origin& origin);
 // Asks the user, and returns kSuccess if the answer is yes.
 [[nodiscard]] ExitCode Confirm(const CommandContext& context, std::string_view question);
-// Returns the limits that keep the history of all keys under the prefix, if there are any.
-[[nodiscard]] Result<std::optional<client::KeepRequest>> FindKeptPrefix(
-    const client::History& history, const std::string& prefix);
 
 // Warns if a staged release covers the key or prefix, because its instances miss direct changes.
 void WarnOfRelease(CommandContext& context, const std::string& key);

@@ -101,7 +101,11 @@ TEST(Find, SuggestsWhatWasProbablyMeant) {
       {{"member", "delete", "a"}, "did you mean \"keelctl member remove\"?"},
       {{"user", "remove", "a"}, "did you mean \"keelctl user delete\"?"},
       {{"lease", "grnat"}, "did you mean \"keelctl lease grant\"?"},
-      {{"sta"}, "status, stats, standby"},
+      {{"sta"}, "status, standby"},
+      {{"make-mirror", "--prefix", "a", "b:1"}, "`etcdctl make-mirror` copies plain keys"},
+      {{"check", "perf"}, "`etcdctl check perf`"},
+      {{"edit", "a"}, "`keelctl console`"},
+      {{"stats"}, "`keelctl tree`"},
       {{"get", "--prefx", "a"}, "unknown flag: --prefx (did you mean --prefix?)"},
       {{"--endpoint", "a:1", "get", "a"}, "unknown flag: --endpoint (did you mean --endpoints?)"},
       {{"zzzz"}, "for \"keelctl\"; try"}};
@@ -268,6 +272,15 @@ TEST(Help, ListsEachCommandUnderTheTitleOfItsSection) {
       at = all.find("\n  " + std::string(command.name) + "  ", at);
       ASSERT_NE(at, std::string::npos) << command.name;
     }
+  }
+}
+
+TEST(Help, EachCommandIsRegisteredOnceAndEachGroupHasASummary) {
+  std::set<std::string_view> names;
+  for (const Command& command : Commands()) {
+    EXPECT_TRUE(names.insert(command.name).second) << command.name;
+    const std::string_view word = command.name.substr(0, command.name.find(' '));
+    EXPECT_NE(names.contains(word), !GroupSummary(word).empty()) << command.name;
   }
 }
 

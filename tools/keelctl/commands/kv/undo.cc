@@ -7,7 +7,7 @@
 #include "keel/history.h"
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -18,9 +18,6 @@ namespace keel::ctl {
 namespace {
 
 using client::UndoPlan;
-
-// More changes never share a transaction, so a dry run does not send them.
-constexpr size_t kCheckedChangesMax = 2'000;
 
 struct SkipWords {
   std::string_view json;
@@ -164,20 +161,6 @@ Status CheckIsKey(const client::Kv& kv, const client::KeyRange& range,
                          " begins with it: end a prefix with /, or use --prefix");
 }
 
-// Lets the cluster check the result of the undo against its schemas. It writes nothing.
-Status CheckUndo(const CommandContext& context, const client::Kv& kv, const UndoPlan& plan) {
-  if (plan.changes.size() <= kCheckedChangesMax) {
-    Status status = client::WriteAtOnce(kv, plan.changes, {.only_checks = true}).status;
-    if (status.code() == Code::kPermissionDenied) {
-      context.terminal().Note("you may not write these keys, so no schema was checked");
-      return {};
-    }
-    if (!client::IsTooLarge(status)) return status;
-  }
-  context.terminal().Note("the changes need several transactions, so no schema was checked");
-  return {};
-}
-
 ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
                         const client::WriteReport& report) {
   if (report.status.ok()) {
@@ -234,14 +217,10 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
       return !interrupt::StopRequested();
     });
     access.EndProgress();
-  } else {
-    report.status = CheckUndo(context, client::Kv(&access.client()), *plan);
   }
   context.Out(is_json ? UndoJson(*plan, report) : ReportText(terminal, *plan, report));
   return ExplainUndoEnd(context, *plan, report);
 }
-
-}  // namespace
 
 ExitCode RunUndo(CommandContext& context) {
   const FlagValues& flags = context.flags();
@@ -258,4 +237,31 @@ ExitCode RunUndo(CommandContext& context) {
   return HistoryAccess::Run(context, Undo);
 }
 
+constexpr Flag kUndoFlags[] = {
+    kNoteFlag,
+    {"prefix", 0, FlagKind::kText, "", "restore the keys that begin with this prefix ('': all)"},
+    {"to", 0, FlagKind::kText, "",
+     "go back to this moment: a revision, an age such as 15m, or a time"},
+    kToTimeFlag,
+    kToRevisionFlag,
+    {"until", 0, FlagKind::kText, "now", "leave keys alone that were changed after this moment"},
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show the preview, and write nothing"},
+    {"yes", 'y', FlagKind::kSwitch, "false", "write without asking"},
+    {"force", 0, FlagKind::kSwitch, "false",
+     "also write keys that were changed since, and keys with leases"},
+    kOlderArchiveFlag,
+    kKeyFileFlag,
+};
+constexpr std::string_view kUndoDetails =
+    "Shows a preview, asks, and writes the old contents as a new revision, so watchers follow and\n"
+    "the undo can be undone. A key that another client changes after the preview is left alone,\n"
+    "and the exit code is then 1. Keys with leases are neither created nor deleted.\n"
+    "An argument that ends in / is a prefix. Use --prefix for any other: app also covers apple/.\n";
+
+const Registration kUndoCommand(heading::kHistory, 30,
+                                {{"undo", "<key or prefix> --to <moment> [options]",
+                                  "Brings back the old contents of keys, after a preview", RunUndo,
+                                  kUndoDetails, kUndoFlags}});
+
+}  // namespace
 }  // namespace keel::ctl

@@ -3,7 +3,6 @@
 #include "keel/types.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/config/config_files.h"
-#include "tools/keelctl/text/go_text.h"
 
 namespace keel::ctl {
 
@@ -25,18 +24,17 @@ ExitCode RunWithRollout(
     return context.Print(probe);
   const Status status = command(context, prefix);
   if (status.ok()) return ExitCode::kSuccess;
-  if (status.code() == Code::kPermissionDenied) {
-    return context.Fail(ExitCode::kError,
-                        DescribeFailure(status) +
-                            ": this needs a role that keelctl rollout roles makes; only a releaser "
-                            "may start, widen, promote and abort");
-  }
   if (status.code() == Code::kFailedPrecondition)
     return context.Fail(ExitCode::kError, status.message());
   if (!client::IsOutcomeUnknown(status)) return context.Fail(status);
   return context.Fail(
       ExitCode::kError,
       DescribeFailure(status) + ": the step may have taken effect; see keelctl rollout status");
+}
+
+std::string NameVersion(const api::DescribeReleaseResponse& config, const std::string& version) {
+  if (version == config.version()) return "promoted";
+  return config.has_release() && version == config.release().version() ? "candidate" : "old";
 }
 
 Result<api::DescribeReleaseResponse> DescribeConfig(CommandContext& context,

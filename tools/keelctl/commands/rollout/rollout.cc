@@ -1,5 +1,5 @@
-// rollout propose, withdraw, start, widen, promote and abort. The server has the rules; these
-// commands only wait for the instances, and print.
+// rollout start, widen, promote and abort. The server has the rules; these commands only wait for
+// the instances, and print.
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -8,7 +8,7 @@
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
-#include "tools/keelctl/commands/all.h"
+#include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/config/input.h"
 #include "tools/keelctl/commands/rollout/common.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -320,25 +320,6 @@ Status WidenRelease(CommandContext& context, const StepRequest& request) {
   return FinishStep(context, request, step);
 }
 
-Status ProposeDraft(CommandContext& context, const StepRequest& request) {
-  const Result<StepResponse> step = TakeStep(context, request);
-  if (step.status().message().ends_with("withdraw or replace it"))
-    return FailedPrecondition(std::string(step.status().message()) + " with --force");
-  KEEL_RETURN_IF_ERROR(step.status());
-  if (!step->is_written()) {
-    PrintStep(context, "no changes, so no draft was written", StepJson(request, *step));
-    return {};
-  }
-  PrintChanges(context, request, *step);
-  PrintStep(context,
-            "No instance reads the draft. A releaser can start it, and the schemas check it "
-            "then:\n  keelctl rollout start --prefix " +
-                Printable(request.prefix()) + " --draft " + step->draft_id() +
-                " --percent 10 --wait",
-            StepJson(request, *step).Text("id", step->draft_id()));
-  return {};
-}
-
 Status PromoteRelease(CommandContext& context, const StepRequest& request) {
   KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStepIfAccepted(context, request));
   PrintStep(context,
@@ -363,12 +344,6 @@ Status AbortRelease(CommandContext& context, const StepRequest& request) {
   return {};
 }
 
-Status WithdrawDraft(CommandContext& context, const StepRequest& request) {
-  KEEL_ASSIGN_OR_RETURN(const StepResponse step, TakeStep(context, request));
-  PrintStep(context, "Deleted the draft.", StepJson(request, step));
-  return {};
-}
-
 ExitCode RunStep(CommandContext& context, StepRequest::Step step,
                  Status (*run)(CommandContext&, const StepRequest&), StepRequest request = {}) {
   request.set_step(step);
@@ -379,32 +354,15 @@ ExitCode RunStep(CommandContext& context, StepRequest::Step step,
                         });
 }
 
-}  // namespace
-
-ExitCode RunRolloutPropose(CommandContext& context) {
-  if (!context.flags().IsSet("file")) {
-    return context.Fail(ExitCode::kBadArguments, "rollout propose takes its files by -f");
-  }
-  StepRequest request;
-  if (const Status bad = ReadValues(context, &request); !bad.ok())
-    return FailToReadFile(context, bad);
-  request.set_replaces_other_draft(context.flags().Switch("force"));
-  return RunStep(context, StepRequest::PROPOSE, ProposeDraft, std::move(request));
-}
-
 ExitCode RunRolloutStart(CommandContext& context) {
   const FlagValues& flags = context.flags();
-  if (flags.IsSet("file") == !flags.Text("draft").empty() || !IsUtf8(flags.Text("draft"))) {
-    return context.Fail(
-        ExitCode::kBadArguments,
-        "choose one of -f FILE and --draft ID; keelctl rollout status shows the id of a draft");
-  }
+  if (!flags.IsSet("file"))
+    return context.Fail(ExitCode::kBadArguments, "rollout start takes its files by -f");
   StepRequest request;
   if (const Status bad = ReadTarget(flags, &request); !bad.ok())
     return context.Fail(ExitCode::kBadArguments, bad.message());
-  if (const Status bad = flags.IsSet("file") ? ReadValues(context, &request) : Status(); !bad.ok())
+  if (const Status bad = ReadValues(context, &request); !bad.ok())
     return FailToReadFile(context, bad);
-  request.set_draft_id(flags.Text("draft"));
   request.set_dry_run(flags.Switch("dry-run"));
   return RunStep(context, StepRequest::START, StartRelease, std::move(request));
 }
@@ -424,8 +382,68 @@ ExitCode RunRolloutAbort(CommandContext& context) {
   return RunStep(context, StepRequest::ABORT, AbortRelease);
 }
 
-ExitCode RunRolloutWithdraw(CommandContext& context) {
-  return RunStep(context, StepRequest::WITHDRAW, WithdrawDraft);
-}
+constexpr Flag kPercentFlag = {"percent", 0, FlagKind::kInteger, "",
+                               "choose this share of the instances, from 1 to 100"};
+constexpr Flag kChosenLabelFlag = {
+    "label", 0, FlagKind::kText, "",
+    "choose the instances with this label, such as zone=a or instance=web-1; may be repeated"};
+constexpr Flag kRolloutWaitFlag = {
+    "wait", 0, FlagKind::kSwitch, "false",
+    "wait until the chosen instances run the candidate; abort if one rejects it"};
+constexpr Flag kRolloutTimeoutFlag = {"timeout", 0, FlagKind::kDuration, "1m",
+                                      "with --wait, also abort after this time"};
+constexpr Flag kRolloutSoakFlag = {
+    "soak", 0, FlagKind::kDuration, "15s",
+    "with --wait, watch the instances for this long; a crash shows after 10s"};
+constexpr Flag kDespiteRejectionFlag = {
+    "force", 0, FlagKind::kSwitch, "false",
+    "go on although instances have rejected the candidate, have stopped, or do not run it yet"};
 
+constexpr Flag kRolloutStartFlags[] = {
+    kRolloutPrefixFlag,
+    kConfigFileFlag,
+    kPercentFlag,
+    kChosenLabelFlag,
+    kRolloutWaitFlag,
+    kRolloutTimeoutFlag,
+    kRolloutSoakFlag,
+    kNoteFlag,
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show and check the candidate, but write nothing"},
+    kConfigPruneFlag,
+    kConfigFormatFlag,
+    kConfigDepthFlag,
+};
+constexpr std::string_view kRolloutStartDetails =
+    "The candidate is the config as `keelctl apply` would leave it. An instance is chosen if it\n"
+    "fits --percent and every --label; the same flags always choose the same instances. Other\n"
+    "clients see the candidate only after `rollout promote`.\n"
+    "\n"
+    "Example:\n"
+    "  keelctl rollout start -f shop.yaml --prefix shop/ --percent 10 --wait -m 'raise the limit'\n"
+    "  keelctl rollout widen --prefix shop/ --percent 50 --wait\n"
+    "  keelctl rollout promote --prefix shop/\n";
+constexpr Flag kRolloutWidenFlags[] = {kRolloutPrefixFlag,   kPercentFlag,        kChosenLabelFlag,
+                                       kRolloutWaitFlag,     kRolloutTimeoutFlag, kRolloutSoakFlag,
+                                       kDespiteRejectionFlag};
+constexpr Flag kRolloutPromoteFlags[] = {kRolloutPrefixFlag, kDespiteRejectionFlag, kNoteFlag};
+constexpr Flag kRolloutAbortFlags[] = {
+    kRolloutPrefixFlag,
+    {"note", 'm', FlagKind::kText, "", "the reason, which the history of __keel/releases/ shows"},
+};
+
+const Registration kRolloutCommands(
+    heading::kConfig, 30,
+    {{"rollout start", "--prefix <prefix> -f <file> [options]",
+      "Gives a candidate for a config to some instances", RunRolloutStart, kRolloutStartDetails,
+      kRolloutStartFlags},
+     {"rollout widen", "--prefix <prefix> [options]", "Gives the candidate to more instances",
+      RunRolloutWiden, "", kRolloutWidenFlags},
+     {"rollout promote", "--prefix <prefix> [options]",
+      "Makes the candidate the config of all instances", RunRolloutPromote, "",
+      kRolloutPromoteFlags},
+     {"rollout abort", "--prefix <prefix> [options]",
+      "Ends a release, and takes the candidate back", RunRolloutAbort, "", kRolloutAbortFlags}},
+    "Staged releases of config");
+
+}  // namespace
 }  // namespace keel::ctl

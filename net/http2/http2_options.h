@@ -82,8 +82,6 @@ struct Http2Options {
   uint64_t keepalive_interval_us = 60'000'000;
   uint64_t keepalive_timeout_us = 20'000'000;
   bool keepalive_without_streams = true;
-  // After this time without streams the session drains.
-  uint64_t idle_timeout_us = 0;
   // During a drain, the longest time in which the server still accepts streams that the client
   // opened before it learned of the drain. It ends earlier if the peer answers a ping.
   uint64_t drain_grace_us = 1'000'000;

@@ -57,8 +57,7 @@ Http2Session::Http2Session(const Http2Options& options, Http2Events* events, uin
       codec_(&options_, &flood_guard_, this),
       keepalive_(KeepaliveOf(options), now_us),
       now_us_(now_us),
-      started_us_(now_us),
-      last_stream_us_(now_us) {}
+      started_us_(now_us) {}
 
 // ---- time ----
 
@@ -71,11 +70,6 @@ bool Http2Session::IsKeepaliveOn() const {
 uint64_t Http2Session::HandshakeEndUs() const {
   const bool is_on = options_.handshake_timeout_us != 0 && !codec_.settings_received();
   return is_on ? started_us_ + options_.handshake_timeout_us : Session::kNever;
-}
-
-uint64_t Http2Session::IdleEndUs() const {
-  const bool is_on = options_.idle_timeout_us != 0 && streams_.empty() && !draining_;
-  return is_on ? last_stream_us_ + options_.idle_timeout_us : Session::kNever;
 }
 
 uint64_t Http2Session::DrainEndUs() const {
@@ -99,14 +93,13 @@ void Http2Session::OnTime(uint64_t now_us) {
       return codec_.GiveUp(close_reasons::kKeepalive,
                            "keepalive: the peer did not answer a ping in time");
   }
-  if (now_us >= IdleEndUs()) StartDrain(now_us);
   if (now_us >= DrainEndUs()) codec_.SendLastGoAway();
 }
 
 uint64_t Http2Session::NextWakeUs() const {
   if (!codec_.is_working()) return Session::kNever;
   const uint64_t keepalive_us = IsKeepaliveOn() ? keepalive_.NextWakeUs() : Session::kNever;
-  return std::min({HandshakeEndUs(), keepalive_us, IdleEndUs(), DrainEndUs()});
+  return std::min({HandshakeEndUs(), keepalive_us, DrainEndUs()});
 }
 
 void Http2Session::StartDrain(uint64_t now_us) {
@@ -264,7 +257,6 @@ void Http2Session::OnClosed(StreamId stream, uint32_t error_code) {
   EarnReset(state.get(), /*has_got_data=*/false);
   DropQueue(state.get());
   held_bytes_ -= state->held_bytes;
-  last_stream_us_ = now_us_;
   CreditConnection();
   // A server's events object has not seen a malformed request.
   if (!is_server() || state->got_headers) events_->OnClosed(stream, error_code);

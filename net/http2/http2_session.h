@@ -166,7 +166,6 @@ class Http2Session final : private Http2Codec::Listener {
   [[nodiscard]] bool IsKeepaliveOn() const;
   // Each returns Session::kNever if its timeout does not run.
   [[nodiscard]] uint64_t HandshakeEndUs() const;
-  [[nodiscard]] uint64_t IdleEndUs() const;
   [[nodiscard]] uint64_t DrainEndUs() const;
 
   void CreditConnection();
@@ -221,7 +220,6 @@ class Http2Session final : private Http2Codec::Listener {
 
   uint64_t now_us_;
   const uint64_t started_us_;
-  uint64_t last_stream_us_;
   uint64_t drain_until_us_ = 0;
   bool draining_ = false;
 };

@@ -22,10 +22,6 @@ CallAccount* CallRegistry::FindAccount(CallId call) const {
   return FindHttp(call);
 }
 
-void CallRegistry::SendMetadata(CallId call, const Metadata& metadata) {
-  if (CallSink* sink = Find(call)) sink->SendMetadata(call, metadata);
-}
-
 WriteResult CallRegistry::Write(CallId call, Payload message) {
   CallSink* sink = Find(call);
   return sink == nullptr ? WriteResult::kGone : sink->Write(call, std::move(message));

@@ -30,7 +30,6 @@ class CallRegistry final : public CallSink, public HttpSink {
     return compression_.Take(now_us, size_bytes);
   }
 
-  void SendMetadata(CallId call, const Metadata& metadata) override;
   [[nodiscard]] WriteResult Write(CallId call, Payload message) override;
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;

@@ -36,10 +36,6 @@ struct CallOptions {
   Metadata metadata;
   // Counts from Start on; 0 means no deadline.
   uint64_t timeout_us = 0;
-  // Compresses the requests, and asks the server to compress its responses.
-  bool compress = false;
-  // Waits for a connection instead of failing when the channel cannot connect.
-  bool wait_for_ready = false;
   // LocalChannel only: the address of the client on whose behalf the call is made.
   std::string peer = {};
 };
@@ -53,8 +49,6 @@ class CallObserver {
   CallObserver& operator=(const CallObserver&) = delete;
   virtual ~CallObserver() = default;
 
-  // Called if the response's headers arrive before its end. `metadata` is valid during the call.
-  virtual void OnMetadata(const Metadata& /*metadata*/) {}
   // Called when more bytes of a message have arrived, but not yet all of them.
   virtual void OnPartialMessage() {}
   [[nodiscard]] virtual Flow OnMessage(std::string_view message) = 0;

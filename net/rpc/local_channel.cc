@@ -9,13 +9,6 @@ namespace {
 
 CallId IdOf(uint64_t number) { return {ConnectionId(1), StreamId(number)}; }
 
-Payload TakeFront(std::deque<Payload>* queue, size_t* bytes) {
-  Payload front = std::move(queue->front());
-  queue->pop_front();
-  *bytes -= front.size();
-  return front;
-}
-
 }  // namespace
 
 LocalChannel::~LocalChannel() {
@@ -90,18 +83,9 @@ LocalChannel::Call* LocalChannel::FindServing(CallId id) {
   return call == nullptr || call->down.ended || !call->cut.ok() ? nullptr : call;
 }
 
-void LocalChannel::SendMetadata(CallId id, const Metadata& metadata) {
-  Call* call = FindServing(id);
-  if (call == nullptr || call->headers_sent) return;
-  call->headers_sent = true;
-  call->headers = metadata;
-  PostStep(id.stream.value(), call);
-}
-
 WriteResult LocalChannel::Write(CallId id, Payload message) {
   Call* call = FindServing(id);
   if (call == nullptr) return WriteResult::kGone;
-  call->headers_sent = true;
   PostStep(id.stream.value(), call);
   return Put(&call->down, std::move(message));
 }
@@ -110,7 +94,6 @@ void LocalChannel::Finish(CallId id, Ending ending) {
   Call* call = FindServing(id);
   if (call == nullptr) return;
   if (ending.has_message && ending.status.ok()) {
-    call->headers_sent = true;
     call->down.bytes += ending.message.size();
     call->down.queue.push_back(std::move(ending.message));
   }
@@ -162,16 +145,11 @@ WriteResult LocalChannel::Put(MessageQueue* lane, Payload message) const {
   return WriteResult::kFull;
 }
 
-Payload LocalChannel::TakeRequest(Call* call) const {
-  Payload message = TakeFront(&call->up.queue, &call->up.bytes);
-  if (call->counts != nullptr) options_.counts->Receive(call->counts, message.size());
-  return message;
-}
-
-Payload LocalChannel::TakeReply(Call* call) const {
-  Payload message = TakeFront(&call->down.queue, &call->down.bytes);
-  if (call->counts != nullptr) options_.counts->Send(call->counts, message.size());
-  return message;
+Payload LocalChannel::Take(MessageQueue* lane) {
+  Payload front = std::move(lane->queue.front());
+  lane->queue.pop_front();
+  lane->bytes -= front.size();
+  return front;
 }
 
 void LocalChannel::PostStep(uint64_t number, Call* call) {
@@ -202,10 +180,6 @@ void LocalChannel::Step(uint64_t number) {
 void LocalChannel::Begin(uint64_t number, Call* call) {
   call->begun = true;
   call->method = options_.methods->Find(call->options.path);
-  if (options_.counts != nullptr) {
-    call->counts = options_.counts->Begin(call->method, call->request);
-    call->began_us = options_.counts->NowUs();
-  }
   if (call->method == nullptr) {
     return Finish(IdOf(number),
                   {.status = options_.methods->UnimplementedStatus(call->options.path)});
@@ -228,7 +202,7 @@ bool LocalChannel::StepUp(uint64_t number, Call* call) {
     return true;
   }
   if (!up.paused && !up.queue.empty()) {
-    const Payload message = TakeRequest(call);
+    const Payload message = Take(&up);
     if (call->handler->OnMessage(message.view()) == Flow::kPause) up.paused = true;
     return true;
   }
@@ -245,20 +219,15 @@ void LocalChannel::RunUnary(uint64_t number, Call* call) {
                                   : "a unary request carries more than one message";
     return Finish(IdOf(number), {.status = Internal(wrong)});
   }
-  const Payload request = TakeRequest(call);
+  const Payload request = Take(&call->up);
   std::get<UnaryMethod> (*call->method)(ServerCall(this, IdOf(number)), ContextOf(*call),
                                         request.view());
 }
 
 bool LocalChannel::StepDown(Call* call) {
   MessageQueue& down = call->down;
-  if (call->headers_sent && !call->headers_delivered) {
-    call->headers_delivered = true;
-    call->observer->OnMetadata(call->headers);
-    return true;
-  }
   if (down.paused || down.queue.empty()) return false;
-  const Payload message = TakeReply(call);
+  const Payload message = Take(&down);
   if (call->observer->OnMessage(message.view()) == Flow::kPause) down.paused = true;
   return true;
 }
@@ -283,10 +252,6 @@ void LocalChannel::End(uint64_t number) {
   const std::unique_ptr<Call> call = std::move(calls_.at(number));
   calls_.erase(number);
   options_.executor->Cancel(call->deadline_timer);
-  if (call->counts != nullptr) {
-    const Status& result = call->cut.ok() ? call->ending.status : call->cut;
-    options_.counts->End(call->counts, result.code(), call->began_us);
-  }
   if (call->cut.ok()) return call->observer->OnDone(call->ending.status, call->ending.trailers);
   if (call->handler != nullptr && !call->down.ended) call->handler->OnCancelled(call->cut);
   call->observer->OnDone(call->cut, {});

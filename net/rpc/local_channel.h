@@ -17,7 +17,6 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "net/lifetime_token.h"
-#include "net/rpc/call_counts.h"
 #include "net/rpc/channel.h"
 #include "net/rpc/method_table.h"
 #include "net/rpc/rpc.h"
@@ -36,8 +35,6 @@ class LocalChannel final : public Channel, private CallSink {
     // half empty.
     size_t queue_bytes_max = 256 * 1024;
     size_t message_bytes_max = 2 * 1024 * 1024;
-    // Counts the calls; must outlive the channel. May be null.
-    CallCounts* counts = nullptr;
   };
 
   explicit LocalChannel(Options options) : options_(std::move(options)) {}
@@ -73,23 +70,17 @@ class LocalChannel final : public Channel, private CallSink {
     std::function<void()> on_writable;  // only without a handler
     MessageQueue up;
     MessageQueue down;
-    Metadata headers;
     Ending ending;
     // Set if a deadline, a cancellation or a broken connection ended the call.
     Status cut;
     uint64_t deadline_us = 0;
     TimerId deadline_timer;
-    CallCounts::MethodCounts* counts = nullptr;
-    uint64_t began_us = 0;  // on the clock of `counts`
     bool begun = false;
-    bool headers_sent = false;
-    bool headers_delivered = false;
     bool half_close_delivered = false;
     bool posted = false;
   };
 
   // ---- CallSink: the server's end ----
-  void SendMetadata(CallId call, const Metadata& metadata) override;
   [[nodiscard]] WriteResult Write(CallId call, Payload message) override;
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;
@@ -108,9 +99,7 @@ class LocalChannel final : public Channel, private CallSink {
   // Returns the call if its handler may still reply, else null.
   [[nodiscard]] Call* FindServing(CallId call);
   [[nodiscard]] WriteResult Put(MessageQueue* lane, Payload message) const;
-  // Each removes and counts the next message of its direction.
-  [[nodiscard]] Payload TakeRequest(Call* call) const;
-  [[nodiscard]] Payload TakeReply(Call* call) const;
+  [[nodiscard]] static Payload Take(MessageQueue* lane);
   void PostStep(uint64_t number, Call* call);
   void CutOff(uint64_t number, const Status& reason);
   // Runs all steps of a call that are possible now.

@@ -4,8 +4,6 @@
 #include <array>
 #include <utility>
 
-#include "base/text.h"
-
 namespace keel::net {
 
 namespace {
@@ -37,8 +35,6 @@ void Metadata::Add(Field field) {
   text_.append(field.name).append(field.value);
 }
 
-void Metadata::AddBinary(Field field) { Add({field.name, EncodeBase64(field.value)}); }
-
 void Metadata::Clear() {
   constexpr size_t kKeptBytes = 4 * 1024;
   if (MemoryBytes() > kKeptBytes) {
@@ -49,11 +45,6 @@ void Metadata::Clear() {
   text_.clear();
   entries_.clear();
   name_filter_ = 0;
-}
-
-std::optional<std::string> Metadata::FindBinary(std::string_view name) const {
-  const std::optional<std::string_view> value = Find(name);
-  return value ? DecodeBase64(*value) : std::nullopt;
 }
 
 bool Metadata::MaySend(Field field) {

@@ -1,9 +1,8 @@
 // A list of names and values: the headers or trailers of a call, as they are on the wire.
 //
-// All text lies in one string, so a reused list needs no allocation. Names are lower case. A value
-// under a name that ends in "-bin" is base64 on the wire; AddBinary and FindBinary convert it. The
-// list keeps duplicates and their order. It is a plain value for one thread at a time; the views
-// that it returns are valid until it changes.
+// All text lies in one string, so a reused list needs no allocation. Names are lower case. The list
+// keeps duplicates and their order. It is a plain value for one thread at a time; the views that it
+// returns are valid until it changes.
 #pragma once
 
 #include <cstddef>
@@ -27,8 +26,6 @@ class Metadata {
   explicit Metadata(std::span<const Field> fields);
 
   void Add(Field field);
-  // `field.value` may hold any bytes; the name must end in "-bin".
-  void AddBinary(Field field);
   // Removes all entries, and keeps the buffer unless it is large.
   void Clear();
 
@@ -52,8 +49,6 @@ class Metadata {
     }
     return std::nullopt;
   }
-  // Returns the first value under `name`, decoded, or nothing if it is not base64.
-  [[nodiscard]] std::optional<std::string> FindBinary(std::string_view name) const;
 
   // The size as HTTP/2 counts it: names, values and 32 bytes for each field (RFC 9113, 6.5.2).
   [[nodiscard]] size_t ListBytes() const { return text_.size() + entries_.size() * 32; }

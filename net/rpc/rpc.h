@@ -77,8 +77,6 @@ class CallSink : public CallAccount {
     Metadata trailers;
   };
 
-  // Sends response headers. Has no effect after the first message.
-  virtual void SendMetadata(CallId call, const Metadata& metadata) = 0;
   [[nodiscard]] virtual WriteResult Write(CallId call, Payload message) = 0;
   virtual void Finish(CallId call, Ending ending) = 0;
   virtual void ResumeReads(CallId call) = 0;
@@ -102,7 +100,6 @@ class ServerCall {
   void Finish(Status status) const { sink_->Finish(id_, {.status = std::move(status)}); }
   void Finish(CallSink::Ending ending) const { sink_->Finish(id_, std::move(ending)); }
 
-  void SendMetadata(const Metadata& metadata) const { sink_->SendMetadata(id_, metadata); }
   [[nodiscard]] WriteResult Write(Payload message) const {
     return sink_->Write(id_, std::move(message));
   }

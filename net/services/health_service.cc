@@ -2,8 +2,8 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
-#include <vector>
 
 #include "api/grpc/health/v1/health.pb.h"
 #include "base/bytes.h"
@@ -16,7 +16,7 @@ using grpc::health::v1::HealthCheckResponse;
 
 namespace {
 
-// No service has a longer name, so the rest of one is neither shown nor kept.
+// The rest of a longer service name is neither shown nor kept.
 constexpr size_t kServiceBytesMax = 200;
 
 HealthCheckResponse ResponseOf(bool serving) {
@@ -55,11 +55,8 @@ class HealthService::Watcher final : public CallHandler {
 
   void SendStatus() {
     if (!watched_) return;
-    HealthCheckResponse response;
-    response.set_status(HealthCheckResponse::SERVICE_UNKNOWN);
-    if (const auto found = service_->serving_.find(*watched_); found != service_->serving_.end()) {
-      response = ResponseOf(found->second);
-    }
+    HealthCheckResponse response = ResponseOf(service_->serving_);
+    if (!watched_->empty()) response.set_status(HealthCheckResponse::SERVICE_UNKNOWN);
     if (sent_ == response.status()) return;
     const WriteResult result = call_.Write(SerializeMessage(response));
     if (result == WriteResult::kMore || result == WriteResult::kFull) sent_ = response.status();
@@ -72,36 +69,24 @@ class HealthService::Watcher final : public CallHandler {
   std::optional<int> sent_;
 };
 
-HealthService::HealthService(std::function<void()> refresh) : refresh_(std::move(refresh)) {
-  serving_.emplace("", false);
-}
+HealthService::HealthService(std::function<void()> refresh) : refresh_(std::move(refresh)) {}
 
 void HealthService::AddTo(MethodTable* table) {
-  table->AddUnary("/grpc.health.v1.Health/Check",
-                  UnaryOf<HealthCheckRequest>(
-                      [this](const HealthCheckRequest& request) -> Result<HealthCheckResponse> {
-                        refresh_();
-                        const auto found = serving_.find(request.service());
-                        if (found == serving_.end()) {
-                          return NotFound("unknown service " +
-                                          ToPrintable(request.service(), kServiceBytesMax));
-                        }
-                        return ResponseOf(found->second);
-                      }));
+  table->AddUnary(
+      "/grpc.health.v1.Health/Check",
+      UnaryOf<HealthCheckRequest>(
+          [this](const HealthCheckRequest& request) -> Result<HealthCheckResponse> {
+            refresh_();
+            if (request.service().empty()) return ResponseOf(serving_);
+            return NotFound("unknown service " + ToPrintable(request.service(), kServiceBytesMax));
+          }));
   table->AddStreaming("/grpc.health.v1.Health/Watch", [this](ServerCall call, const CallContext&) {
     return std::make_unique<Watcher>(this, call);
   });
 }
 
-void HealthService::Set(std::string_view service, bool serving) {
-  serving_.insert_or_assign(std::string(service), serving);
-  for (Watcher* watcher : watchers_) watcher->SendStatus();
-}
-
-void HealthService::SetAll(bool serving) {
-  bool has_changed = false;
-  for (auto& [service, value] : serving_) has_changed |= std::exchange(value, serving) != serving;
-  if (!has_changed) return;
+void HealthService::SetServing(bool serving) {
+  if (std::exchange(serving_, serving) == serving) return;
   for (Watcher* watcher : watchers_) watcher->SendStatus();
 }
 

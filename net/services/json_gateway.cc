@@ -247,7 +247,6 @@ class JsonGateway::Core final : private CallSink {
 
   // ---- responses ----
 
-  void SendMetadata(CallId /*id*/, const Metadata& /*metadata*/) override {}
   [[nodiscard]] bool TakesParts(CallId /*id*/) const override { return false; }
   void BeginParts(CallId /*id*/, size_t /*message_bytes*/) override {
     KEEL_CHECK(false) << "only a whole message can be converted to JSON";

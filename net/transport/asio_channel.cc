@@ -26,7 +26,6 @@ class AsioChannel::Followed final : public CallObserver {
   Followed(AsioChannel* channel, ClientCallId id, std::unique_ptr<CallObserver> inner)
       : channel_(channel), id_(id), inner_(std::move(inner)) {}
 
-  void OnMetadata(const Metadata& metadata) override { inner_->OnMetadata(metadata); }
   void OnPartialMessage() override { inner_->OnPartialMessage(); }
   Flow OnMessage(std::string_view message) override { return inner_->OnMessage(message); }
   void OnWritable() override { inner_->OnWritable(); }
@@ -120,7 +119,7 @@ void AsioChannel::OnConnectFailed(const Status& reason) {
     state_ = State::kIdle;
     if (!pending_.empty()) Connect();
   });
-  FailPending(reason);
+  for (const ClientCallId id : std::exchange(pending_, {})) EndPending(id, reason);
 }
 
 void AsioChannel::OnLinkClosed(uint64_t number, const Status& reason) {
@@ -165,7 +164,7 @@ ClientCallId AsioChannel::Start(CallOptions options, std::unique_ptr<CallObserve
   } else if (pending_.size() >= options_.pending_calls_max ||
              pending_bytes_ >= options_.pending_bytes_max) {
     refused = ResourceExhausted("too many calls wait for a connection");
-  } else if (state_ == State::kBackoff && !begin.options.wait_for_ready) {
+  } else if (state_ == State::kBackoff) {
     refused = last_failure_;
   }
   const ClientCallId id(++last_call_ | kWaited);
@@ -219,18 +218,6 @@ void AsioChannel::StartPending() {
     const auto found = calls_.find(id.value());
     if (found == calls_.end() || found->second.observer == nullptr) continue;
     Launch(id, &found->second);
-  }
-}
-
-void AsioChannel::FailPending(const Status& reason) {
-  for (const ClientCallId id : std::exchange(pending_, {})) {
-    const auto found = calls_.find(id.value());
-    if (found == calls_.end()) continue;
-    if (found->second.begin.options.wait_for_ready) {
-      pending_.push_back(id);
-    } else {
-      EndPending(id, reason);
-    }
   }
 }
 

@@ -2,11 +2,10 @@
 // it.
 //
 // A call that finds no connection waits while the channel connects. If the attempt fails, the call
-// fails with UNAVAILABLE, unless it has wait_for_ready set. After each failure the channel waits
-// longer before it connects again, with jitter, so that the clients of a cluster do not all
-// reconnect at once. When the server sends a GOAWAY, running calls finish on the old connection and
-// new calls use a new one. The channel never sends a call twice: only the caller knows whether the
-// call may be repeated.
+// fails with UNAVAILABLE. After each failure the channel waits longer before it connects again,
+// with jitter, so that the clients of a cluster do not all reconnect at once. When the server sends
+// a GOAWAY, running calls finish on the old connection and new calls use a new one. The channel
+// never sends a call twice: only the caller knows whether the call may be repeated.
 //
 // The number and the size of the waiting calls are bounded; at the bound the channel refuses new
 // calls. The channel lives on one executor, and is destroyed there or after the executor has
@@ -104,8 +103,6 @@ class AsioChannel final : public Channel {
   void LeaveIfClosing();
   void StartPending();
   void Launch(ClientCallId id, Call* call);
-  // Fails all waiting calls except those that have wait_for_ready set.
-  void FailPending(const Status& reason);
   // Ends a waiting call; its observer is notified in a later task.
   void EndPending(ClientCallId id, const Status& status);
   // Returns no session if the call still waits or has ended.

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "net/tls/refusal.h"
 #include "net/transport/grpc_wire.h"
-#include "net/transport/gzip.h"
 
 namespace keel::net {
 
@@ -114,14 +113,12 @@ Result<StreamId> GrpcClientSession::Start(const Begin& begin,
         FormatTimeout(RoundTimeout(begin.deadline_us > now_us ? begin.deadline_us - now_us : 1));
     fields.push_back({"grpc-timeout", timeout});
   }
-  if (options.compress) fields.push_back({"grpc-encoding", "gzip"});
   for (size_t i = 0; i < options.metadata.size(); ++i) {
     if (Metadata::MaySend(options.metadata[i])) fields.push_back(options.metadata[i]);
   }
   KEEL_ASSIGN_OR_RETURN(const StreamId stream, http2_.Request(fields));
   Call& call = calls_[stream.value()];
   call.observer = std::move(*observer);
-  call.compress = options.compress;
   call.deadline_us = begin.deadline_us;
   if (call.deadline_us != 0) deadlines_.emplace(call.deadline_us, stream.value());
   Touch();
@@ -131,9 +128,7 @@ Result<StreamId> GrpcClientSession::Start(const Begin& begin,
 WriteResult GrpcClientSession::Write(StreamId stream, Payload message) {
   Call* call = Find(stream);
   if (call == nullptr || call->writes_closed) return WriteResult::kGone;
-  const bool compress = call->compress && message.size() >= options_.compress_bytes_min;
-  if (compress) message = Payload::Of(Gzip(message.view()));
-  const MessageHead head(message.size(), compress);
+  const MessageHead head(message.size(), /*compressed=*/false);
   Touch();
   return http2_.Send(stream, {.head = head.view(), .body = std::move(message)});
 }
@@ -178,8 +173,7 @@ void GrpcClientSession::OnHeaders(StreamId stream, Block block, const Metadata& 
   }
   if (block == Block::kTrailers) return TakeStatus(fields, call);
   if (Status checked = CheckResponse(fields, call); !checked.ok()) return Fail(stream, checked);
-  if (fields.Find("grpc-status")) return TakeStatus(fields, call);
-  call->observer->OnMetadata(fields);
+  if (fields.Find("grpc-status")) TakeStatus(fields, call);
 }
 
 Status GrpcClientSession::CheckResponse(const Metadata& fields, Call* call) {

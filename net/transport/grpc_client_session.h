@@ -34,8 +34,6 @@ struct GrpcClientOptions {
   std::string user_agent = "keel";
   // Largest size of one received message, before and after decompression.
   size_t message_bytes_max = 64 * 1024 * 1024;
-  // In a compressed call, smaller messages are sent uncompressed.
-  size_t compress_bytes_min = 1024;
   // The most calls at one time, including those that wait for the server's stream limit. At this
   // number the session refuses new calls.
   size_t calls_max = 100'000;
@@ -86,7 +84,6 @@ class GrpcClientSession final : public Session, private Http2Events {
     Status status;
     Metadata trailers;
     bool has_status = false;
-    bool compress = false;
     bool is_cancelled = false;  // it is in `cancelled_`
     bool paused = false;
     bool writes_closed = false;

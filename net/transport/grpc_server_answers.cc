@@ -19,13 +19,6 @@ constexpr std::array<Metadata::Field, 2> kResponseHeaders = {
 
 }  // namespace
 
-void GrpcServerSession::SendMetadata(CallId id, const Metadata& metadata) {
-  Call* call = Find(id.stream);
-  if (call == nullptr || call->headers_sent) return;
-  SendHeaders(id.stream, call, metadata);
-  Touch();
-}
-
 WriteResult GrpcServerSession::Write(CallId id, Payload message) {
   Call* call = Find(id.stream);
   if (call == nullptr) return WriteResult::kGone;
@@ -92,7 +85,7 @@ WriteResult GrpcServerSession::SendPart(StreamId stream, Call* call, Payload par
   const size_t part_bytes = part.size();
   KEEL_CHECK(part_bytes > 0 && part_bytes <= call->missing_bytes)
       << "a part has " << part_bytes << " bytes, but " << call->missing_bytes << " are missing";
-  if (!call->headers_sent) SendHeaders(stream, call, {});
+  if (!call->headers_sent) SendHeaders(stream, call);
   const MessageHead head(call->message_bytes, false);
   const bool is_first = call->missing_bytes == call->message_bytes;
   const WriteResult result = http2_.Send(
@@ -105,21 +98,17 @@ WriteResult GrpcServerSession::SendPart(StreamId stream, Call* call, Payload par
   return result;
 }
 
-void GrpcServerSession::SendHeaders(StreamId stream, Call* call, const Metadata& metadata) {
+void GrpcServerSession::SendHeaders(StreamId stream, Call* call) {
   call->headers_sent = true;
-  if (metadata.empty() && !call->accepts_gzip)
-    return http2_.Respond(stream, kResponseHeaders, false);
+  if (!call->accepts_gzip) return http2_.Respond(stream, kResponseHeaders, false);
   std::vector<Metadata::Field> fields(kResponseHeaders.begin(), kResponseHeaders.end());
-  if (call->accepts_gzip) fields.push_back({"grpc-encoding", "gzip"});
-  for (size_t i = 0; i < metadata.size(); ++i) {
-    if (Metadata::MaySend(metadata[i])) fields.push_back(metadata[i]);
-  }
+  fields.push_back({"grpc-encoding", "gzip"});
   http2_.Respond(stream, fields, false);
 }
 
 WriteResult GrpcServerSession::SendMessage(StreamId stream, Call* call, Payload message,
                                            bool last) {
-  if (!call->headers_sent) SendHeaders(stream, call, {});
+  if (!call->headers_sent) SendHeaders(stream, call);
   const bool compress = call->accepts_gzip && message.size() >= options_.compress_bytes_min &&
                         environment_.registry->MayCompress(message.size(), now_us_);
   const size_t plain_bytes = message.size();

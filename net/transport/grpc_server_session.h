@@ -90,7 +90,6 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] Held held() const override;
 
   // ---- CallSink: responses of this connection's handlers ----
-  void SendMetadata(CallId call, const Metadata& metadata) override;
   [[nodiscard]] WriteResult Write(CallId call, Payload message) override;
   void Finish(CallId call, Ending ending) override;
   void ResumeReads(CallId call) override;
@@ -170,7 +169,7 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   [[nodiscard]] bool IsPage(StreamId stream) const {
     return pages_ != nullptr && pages_->Has(stream);
   }
-  void SendHeaders(StreamId stream, Call* call, const Metadata& metadata);
+  void SendHeaders(StreamId stream, Call* call);
   [[nodiscard]] WriteResult SendMessage(StreamId stream, Call* call, Payload message, bool last);
   [[nodiscard]] WriteResult SendPart(StreamId stream, Call* call, Payload part);
   void SendEnd(StreamId stream, const Call& call, const Status& status, const Metadata& trailers);

@@ -46,7 +46,6 @@ class ClusterCheck final : public net::CallObserver {
 
   void set_call(net::ClientCallId call) { call_ = call; }
 
-  void OnMetadata(const net::Metadata& metadata) override { inner_->OnMetadata(metadata); }
   void OnPartialMessage() override { inner_->OnPartialMessage(); }
   void OnWritable() override { inner_->OnWritable(); }
 

@@ -118,7 +118,9 @@ void Services::Register(net::MethodTable* methods) {
   PollUntilReady();
 }
 
-void Services::RefreshHealth() { health_->SetAll(is_ready_() && !parts_->streams->is_stopped()); }
+void Services::RefreshHealth() {
+  health_->SetServing(is_ready_() && !parts_->streams->is_stopped());
+}
 
 void Services::PollUntilReady() {
   if (is_ready_() || parts_->streams->is_stopped()) return RefreshHealth();
@@ -166,7 +168,7 @@ void Services::NoteRemoval() { parts_->is_removed = true; }
 // Unary calls are still served while their connections last, because those clients do not know yet
 // that they should use another member.
 void Services::Stop() {
-  health_->SetAll(false);
+  health_->SetServing(false);
   parts_->streams->Stop();
 }
 

@@ -217,7 +217,7 @@ TEST_F(GrpcClientSessionTest, ASlowReaderGetsTheWholeResponse) {
 
 TEST_F(GrpcClientSessionTest, ACallDoesNotSeeTheDataOfAnEarlierOne) {
   CallLog first;
-  (void)Begin(&first, {.path = "/a.B/C", .compress = true}, kClientNowUs + 1'000);
+  (void)Begin(&first, {.path = "/a.B/C"}, kClientNowUs + 1'000);
   (void)Take(&session_);
   // The first call ends inside a message, with an error status.
   session_.Receive(
@@ -230,9 +230,7 @@ TEST_F(GrpcClientSessionTest, ACallDoesNotSeeTheDataOfAnEarlierOne) {
   const StreamId stream = Begin(&second);
   EXPECT_EQ(session_.Write(stream, Payload::Of(std::string(4096, 'x'))), WriteResult::kMore);
   session_.CloseWrites(stream);
-  const auto sent = frames::Of(frames::Cut(Take(&session_)), frames::kData);
-  ASSERT_FALSE(sent.empty());
-  EXPECT_EQ(sent[0].payload[0], '\0') << "the message was compressed, as in the first call";
+  ASSERT_FALSE(frames::Of(frames::Cut(Take(&session_)), frames::kData).empty());
   session_.OnTime(kClientNowUs + 2'000);
   EXPECT_EQ(second.done, 0) << "the deadline of the first call ended the second one";
   session_.Receive(frames::Headers(3, kOkHeaders) + frames::Data(3, frames::Message("answer")) +
@@ -268,10 +266,9 @@ TEST(GrpcSessions, CallsReceiveTheSameHoweverTheBytesAreSplit) {
       Running& call = *calls.emplace_back(std::make_unique<Running>());
       std::unique_ptr<CallObserver> observer = Observe(&call.log);
       const bool chat = prng.OneIn(2);
-      const Result<StreamId> stream =
-          client.Start({.options = {.path = chat ? "/keel.test.Echo/Chat" : "/keel.test.Echo/Unary",
-                                    .compress = prng.OneIn(3)}},
-                       &observer, kClientNowUs);
+      const Result<StreamId> stream = client.Start(
+          {.options = {.path = chat ? "/keel.test.Echo/Chat" : "/keel.test.Echo/Unary"}}, &observer,
+          kClientNowUs);
       ASSERT_TRUE(stream.ok());
       for (uint64_t left = chat ? prng.Below(5) : 1; left > 0; --left) {
         call.expected.emplace_back(prng.Below(3000), static_cast<char>('a' + i));

@@ -174,16 +174,14 @@ TEST_F(GrpcServerSessionTest, DecompressesRequestsAndCompressesResponses) {
   EXPECT_EQ(Gunzip(std::string_view(answer.data).substr(5), 100'000).value(), body);
 }
 
-TEST_F(GrpcServerSessionTest, EchoesMetadataAsHeadersAndTrailers) {
+TEST_F(GrpcServerSessionTest, EchoesMetadataAsTrailers) {
   std::vector<Metadata::Field> fields = frames::GrpcRequest("/keel.test.Echo/Fields");
   fields.push_back({"x-echo", "here"});
   fields.push_back({"x-echo-bin", "AP8"});
   const Answer answer = SendRequest(frames::Headers(1, fields) +
                                     frames::Data(1, frames::Message("q"), frames::kEndStream));
-  for (const Metadata* where : {&answer.headers, &answer.trailers}) {
-    EXPECT_EQ(where->Find("x-echo"), "here");
-    EXPECT_EQ(where->FindBinary("x-echo-bin"), std::string("\x00\xff", 2));
-  }
+  EXPECT_EQ(answer.trailers.Find("x-echo"), "here");
+  EXPECT_EQ(answer.trailers.Find("x-echo-bin"), "AP8");
 }
 
 TEST_F(GrpcServerSessionTest, EndsACallAtItsDeadline) {

@@ -314,20 +314,5 @@ TEST(Http2Session, ClosesWhenThePeerSendsNoSettings) {
   EXPECT_TRUE(server.session.WantsClose());
 }
 
-TEST(Http2Session, ClosesAnIdleConnection) {
-  frames::Server server(
-      {.keepalive_interval_us = 0, .idle_timeout_us = 1000, .drain_grace_us = 10});
-  server.SendPreface();
-  server.session.Receive(frames::Headers(1, frames::GrpcRequest("/a.B/C")), kNowUs);
-  EXPECT_EQ(server.session.NextWakeUs(), UINT64_MAX);
-  server.session.Receive(frames::RstStream(1, 8), kNowUs + 5000);
-  EXPECT_EQ(server.session.NextWakeUs(), kNowUs + 6000);
-  server.session.OnTime(kNowUs + 6000);
-  EXPECT_EQ(frames::Of(server.Frames(), frames::kGoAway).size(), 1u);
-  server.session.OnTime(kNowUs + 6010);
-  (void)Produced(&server.session);
-  EXPECT_TRUE(server.session.WantsClose());
-}
-
 }  // namespace
 }  // namespace keel::net

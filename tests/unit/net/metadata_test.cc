@@ -21,15 +21,6 @@ TEST(Metadata, KeepsFieldsInOrderWithDuplicates) {
   EXPECT_TRUE(fields.empty());
 }
 
-TEST(Metadata, CarriesBinaryValuesAsBase64) {
-  Metadata fields;
-  const std::string bytes("\x00\xff\x10", 3);
-  fields.AddBinary({"x-bin", bytes});
-  EXPECT_EQ(fields.Find("x-bin"), "AP8Q");
-  EXPECT_EQ(fields.FindBinary("x-bin"), bytes);
-  EXPECT_EQ(fields.FindBinary("y-bin"), std::nullopt);
-}
-
 TEST(Metadata, ChecksWhichFieldsAProgramMaySend) {
   EXPECT_TRUE(Metadata::MaySend({"keel-session", "42"}));
   EXPECT_TRUE(Metadata::MaySend({"token", "a.b:c~"}));

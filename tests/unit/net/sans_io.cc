@@ -56,7 +56,6 @@ class LoggingObserver final : public CallObserver {
  public:
   explicit LoggingObserver(CallLog* log) : log_(log) {}
 
-  void OnMetadata(const Metadata& metadata) override { log_->metadata = metadata; }
   Flow OnMessage(std::string_view message) override {
     log_->messages.emplace_back(message);
     return log_->messages.size() >= log_->pause_after ? Flow::kPause : Flow::kMore;

@@ -45,7 +45,6 @@ class Wire {
 
 struct CallLog {
   std::vector<std::string> messages;
-  Metadata metadata;
   Metadata trailers;
   Status status;
   int done = 0;

@@ -398,35 +398,28 @@ TEST_F(ServerTest, AChannelReconnectsWhenItsServerIsBack) {
   EXPECT_TRUE(SendRequest(channel.get(), Unary(), "hi").status.ok());
   server_.reset();
   RunUntil([&] { return channel->state() != AsioChannel::State::kReady; });
-  // A call without wait_for_ready fails with the reason; one with it waits.
   const UnaryResult failed = SendRequest(channel.get(), Unary(), "hi");
   EXPECT_EQ(failed.status.code(), Code::kUnavailable);
   EXPECT_NE(failed.status.message().find("Connection refused"), std::string::npos) << failed.status;
   EXPECT_TRUE(failed.trailers.Find(kNeverSent).has_value());
-  CallOptions waits = Unary();
-  waits.wait_for_ready = true;
-  UnaryResult result;
-  bool done = false;
-  CallUnary(channel.get(), waits, Payload::Of("patience"), [&](UnaryResult got) {
-    result = std::move(got);
-    done = true;
-  });
-  for (int i = 0; i < 100; ++i) executor_.RunReady();
-  EXPECT_FALSE(done);
   StartServer();
-  RunUntil([&] { return done; });
-  EXPECT_EQ(result.response, "patience");
+  RunUntil([&] { return channel->state() != AsioChannel::State::kBackoff; });
+  EXPECT_EQ(SendRequest(channel.get(), Unary(), "again").response, "again");
 }
 
 TEST_F(ServerTest, ACallThatWaitsForAConnectionKeepsItsDeadline) {
-  StartServer();
-  const auto channel = Dial({.backoff_us_min = 1'000, .backoff_us_max = 2'000});
-  server_.reset();
+  // The first connection fills the listener's queue, so the kernel does not answer the second.
+  ASSERT_EQ(::listen(reserved_.socket.descriptor(), 0), 0);
+  const Address address{.host = "127.0.0.1", .port = reserved_.port};
+  AsioChannel first(&executor_, {.address = address});
+  first.Connect();
+  RunUntil([&] { return first.state() == AsioChannel::State::kReady; });
+  AsioChannel second(&executor_, {.address = address});
   CallOptions options = Unary();
-  options.wait_for_ready = true;
   options.timeout_us = 20'000;
-  EXPECT_EQ(SendRequest(channel.get(), std::move(options), "hi").status.code(),
-            Code::kDeadlineExceeded);
+  const UnaryResult result = SendRequest(&second, std::move(options), "hi");
+  EXPECT_EQ(result.status.code(), Code::kDeadlineExceeded);
+  EXPECT_TRUE(result.trailers.Find(kNeverSent).has_value());
 }
 
 TEST_F(ServerTest, AChannelLimitsTheCallsThatWaitForAConnection) {

@@ -27,7 +27,7 @@ int main(int argc, char** argv) {
   AddTestService(&methods, &log);
   AddTestPages(&pages);
   HealthService health;
-  health.Set("", true);
+  health.SetServing(true);
   health.AddTo(&methods);
   AddReflection(&methods);
   ServerOptions options;

@@ -121,7 +121,6 @@ void Fields(ServerCall call, const CallContext& context, std::string_view reques
   for (const std::string_view name : {"x-echo", "x-echo-bin"}) {
     if (const auto value = context.metadata.Find(name)) echoed.Add({name, *value});
   }
-  call.SendMetadata(echoed);
   call.Finish({.status = {},
                .message = Payload::Of(std::string(request)),
                .has_message = true,

@@ -4,7 +4,7 @@
 //   /keel.test.Echo/Unary    returns the request
 //   /keel.test.Echo/Fail     fails; the first byte of the request is the code, the rest the message
 //   /keel.test.Echo/Never    never replies
-//   /keel.test.Echo/Fields   returns the request, and its metadata as headers and trailers
+//   /keel.test.Echo/Fields   returns the request, and its metadata as trailers
 //   /keel.test.Echo/Count    takes "<messages> <bytes each>" and sends numbered messages
 //   /keel.test.Echo/Upload   takes any messages, and returns "<messages> <bytes>" at the end
 //   /keel.test.Echo/Chat     returns each message at once

@@ -94,24 +94,28 @@ TEST_F(ServicesTest, CheckReturnsTheCurrentStatus) {
     return response.status();
   };
   EXPECT_EQ(status(""), HealthCheckResponse::NOT_SERVING);
-  health_.Set("", true);
+  health_.SetServing(true);
   EXPECT_EQ(status(""), HealthCheckResponse::SERVING);
   EXPECT_EQ(Check("etcdserverpb.KV").status, NotFound("unknown service etcdserverpb.KV"));
-  health_.Set("etcdserverpb.KV", true);
-  EXPECT_EQ(status("etcdserverpb.KV"), HealthCheckResponse::SERVING);
 }
 
 TEST_F(ServicesTest, WatchSendsEachChangeOnce) {
   CallLog& log = log_;
-  Watch("some.Service", &log);
-  EXPECT_EQ(Statuses(log), std::vector<int>{HealthCheckResponse::SERVICE_UNKNOWN});
-  health_.Set("some.Service", true);
-  health_.Set("some.Service", true);
-  health_.Set("other.Service", false);
-  EXPECT_EQ(Statuses(log), (std::vector<int>{3, 1}));
-  health_.SetAll(false);
-  EXPECT_EQ(Statuses(log), (std::vector<int>{3, 1, 2}));
+  Watch("", &log);
+  EXPECT_EQ(Statuses(log), std::vector<int>{HealthCheckResponse::NOT_SERVING});
+  health_.SetServing(true);
+  health_.SetServing(true);
+  EXPECT_EQ(Statuses(log), (std::vector<int>{2, 1}));
+  health_.SetServing(false);
+  EXPECT_EQ(Statuses(log), (std::vector<int>{2, 1, 2}));
   EXPECT_EQ(health_.watchers(), 1u);
+}
+
+TEST_F(ServicesTest, WatchSaysOnceThatAServiceIsUnknown) {
+  Watch("some.Service", &log_);
+  EXPECT_EQ(Statuses(log_), std::vector<int>{HealthCheckResponse::SERVICE_UNKNOWN});
+  health_.SetServing(true);
+  EXPECT_EQ(Statuses(log_), std::vector<int>{HealthCheckResponse::SERVICE_UNKNOWN});
 }
 
 TEST_F(ServicesTest, ACancelledWatchIsRemoved) {
@@ -122,7 +126,7 @@ TEST_F(ServicesTest, ACancelledWatchIsRemoved) {
   channel_.Cancel(call);
   executor_.Run();
   EXPECT_EQ(health_.watchers(), 0u);
-  health_.Set("", true);
+  health_.SetServing(true);
 }
 
 TEST_F(ServicesTest, ASlowWatcherGetsTheLastStateWithoutAQueue) {
@@ -130,8 +134,8 @@ TEST_F(ServicesTest, ASlowWatcherGetsTheLastStateWithoutAQueue) {
   log.pause_after = 1;
   const ClientCallId call = Watch("", &log);
   executor_.Run();
-  for (int i = 0; i < 400'000; ++i) health_.Set("", i % 2 == 0);
-  health_.Set("", true);
+  for (int i = 0; i < 400'000; ++i) health_.SetServing(i % 2 == 0);
+  health_.SetServing(true);
   log.pause_after = SIZE_MAX;
   channel_.ResumeReads(call);
   executor_.Run();

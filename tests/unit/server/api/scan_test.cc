@@ -26,7 +26,6 @@ const std::string kScanRange = "/etcdserverpb.KV/Range";
 // One call on a transport that sends a message in parts, as HTTP/2 does.
 class PartsCall final : public net::CallSink {
  public:
-  void SendMetadata(net::CallId /*call*/, const net::Metadata& /*metadata*/) override {}
   net::WriteResult Write(net::CallId /*call*/, Payload part) override {
     if (!is_open) return net::WriteResult::kGone;
     if (bytes.size() >= window_bytes) return net::WriteResult::kRefused;

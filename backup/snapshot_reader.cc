@@ -23,16 +23,6 @@ Result<std::string> ChunkSplitter::Next() {
   return std::string(rest.substr(0, size));
 }
 
-Result<FileHeader> ReadFileHeader(ObjectStore* store, const std::string& name) {
-  KEEL_ASSIGN_OR_RETURN(const auto file, store->Open(name));
-  return ReadAgainIfDamaged([&]() -> Result<FileHeader> {
-    std::string bytes(kFileHeaderBytes, '\0');
-    KEEL_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(0, {bytes.data(), bytes.size()}));
-    bytes.resize(size);
-    return DecodeFileHeader(bytes);
-  });
-}
-
 Result<std::unique_ptr<SnapshotFileReader>> SnapshotFileReader::Open(const Options& options) {
   KEEL_ASSIGN_OR_RETURN(auto file,
                         options.files->OpenReadable(options.path, AccessPattern::kSequential));

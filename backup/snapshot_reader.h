@@ -49,9 +49,6 @@ class ChunkSplitter {
   size_t taken_ = 0;
 };
 
-// Reads only the header of a file in Keel's own format. The header is never encrypted.
-[[nodiscard]] Result<FileHeader> ReadFileHeader(ObjectStore* store, const std::string& name);
-
 class SnapshotFileReader {
  public:
   struct Options {
@@ -72,7 +69,6 @@ class SnapshotFileReader {
   [[nodiscard]] uint64_t offset() const { return offset_; }
 
   [[nodiscard]] const FileHeader& header() const { return header_; }
-  [[nodiscard]] const FileTrailer& trailer() const { return trailer_; }
 
  private:
   SnapshotFileReader(std::string path, std::unique_ptr<ReadableFile> file)

@@ -42,7 +42,6 @@ class SnapshotWriter {
   // name; after a failure it is deleted.
   Status Complete();
 
-  [[nodiscard]] const FileHeader& header() const { return header_; }
   [[nodiscard]] const FileTrailer& trailer() const { return trailer_; }
 
  private:

@@ -30,15 +30,11 @@ class ThreadChecker {
 
   void Detach() { owner_.store(nullptr, std::memory_order_relaxed); }
 
-  // Threads that take turns in running one executor count as one. Each passes that executor here
-  // when its turn begins.
-  static void SetIdentity(const void* executor) { identity_ = executor; }
-
  private:
   // The address of a thread-local variable identifies the thread while the thread lives.
-  static const void* Self() { return identity_ != nullptr ? identity_ : &identity_; }
+  static const void* Self() { return &identity_; }
 
-  static inline thread_local const void* identity_ = nullptr;
+  static inline thread_local char identity_ = 0;
   mutable std::atomic<const void*> owner_ = nullptr;
 };
 

@@ -132,7 +132,6 @@ Result<Recovery::Outcome> Recovery::ReadSegment(size_t at) {
     if (newest_mark_) read.proven_offset = newest_mark_->durable_offset;
     KEEL_ASSIGN_OR_RETURN(outcome, CheckEnd(at, *file, &place));
   }
-  recovered_.report.bytes += read.end_offset;
   return outcome;
 }
 

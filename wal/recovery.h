@@ -76,7 +76,6 @@ struct RecoveryReport {
   uint64_t segments = 0;
   uint64_t records = 0;
   uint64_t entries = 0;
-  uint64_t bytes = 0;
   // The number of segments with one unreadable copy of the header. Nothing is lost, but the disk
   // may be failing.
   uint64_t headers_damaged = 0;

@@ -49,7 +49,6 @@ class SegmentPool {
   // Makes the changes of names by GiveUp and Take durable.
   Status SyncNames();
 
-  [[nodiscard]] size_t spares() const { return spares_.size(); }
   [[nodiscard]] std::string PathOf(const std::string& name) const;
 
  private:

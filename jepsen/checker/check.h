@@ -26,8 +26,6 @@ struct CheckOptions {
   std::optional<bool> nil_is_absent;  // by default true for log lines and false for EDN
   size_t cache_bytes_max = Limits{}.cache_bytes_max;
   std::optional<std::chrono::milliseconds> time_max;
-  // How long after its time to live a lease may still exist. Only the model lease uses this.
-  std::chrono::milliseconds lease_bound = std::chrono::milliseconds(2000);
 };
 
 struct Report {

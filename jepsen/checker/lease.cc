@@ -36,6 +36,7 @@ namespace {
 
 constexpr int64_t kNsPerMs = 1'000'000;
 constexpr int64_t kProvenNsMax = 350 * kNsPerMs;  // the running time that one grant proves
+constexpr int64_t kLateNsMax = 2'000 * kNsPerMs;  // how long a lease may outlive its time to live
 // These two are the server's (docs/design/failover.md).
 constexpr int64_t kLongPauseNs = 2'000 * kNsPerMs;
 constexpr int64_t kGraceNsMax = 10'000 * kNsPerMs;
@@ -101,15 +102,14 @@ const Operation* FindFirstKnowing(const Led& led, const Operation& renewal) {
 // Finds a grant that proves that the lease must be gone. The leader received the grant after it
 // must have proposed the end of the lease, and replied before the check was called. `end_ns` is
 // when the time to live was over.
-const Operation* FindWitness(const Led& led, const Operation& check, int64_t end_ns,
-                             int64_t bound_ns) {
+const Operation* FindWitness(const Led& led, const Operation& check, int64_t end_ns) {
   int64_t called_ns = led.seen_ns;  // of the previous grant
   int64_t answered_ns = led.seen_ns;
   int64_t running_ns = 0;
   for (const Operation* grant : led.grants) {
     if (grant->answered >= check.called) return nullptr;
     if (*grant->call_time_ns < answered_ns) continue;  // it shares the previous round trip
-    if (running_ns > bound_ns) return grant;
+    if (running_ns > kLateNsMax) return grant;
     const int64_t now_ns = *grant->answer_time_ns;
     if (const int64_t pause_ns = now_ns - called_ns; pause_ns >= kLongPauseNs) {
       end_ns = std::max(end_ns, now_ns + std::min(pause_ns, kGraceNsMax));
@@ -124,8 +124,7 @@ const Operation* FindWitness(const Led& led, const Operation& check, int64_t end
 
 class LeaseJudge {
  public:
-  LeaseJudge(const Lease& lease, int64_t bound_ns, const Terms& terms)
-      : lease_(lease), bound_ns_(bound_ns), terms_(terms) {}
+  LeaseJudge(const Lease& lease, const Terms& terms) : lease_(lease), terms_(terms) {}
 
   [[nodiscard]] Judgement Judge() const {
     for (const Operation* refused : lease_.refused_renewals) {
@@ -188,7 +187,7 @@ class LeaseJudge {
         end_ns = until_ns;
       }
     }
-    const bool is_late = last != nullptr && *check.call_time_ns > end_ns + bound_ns_;
+    const bool is_late = last != nullptr && *check.call_time_ns > end_ns + kLateNsMax;
     if (!is_late || terms_.empty()) return is_late ? last : nullptr;
     const int64_t repeated_ns = lease_.renewals.size() > 1 ? TtlNs(*last) : 0;
     for (const auto& [term, led] : terms_) {
@@ -196,13 +195,12 @@ class LeaseJudge {
       const Operation* known = FindFirstKnowing(led, *last);
       if (known == nullptr) continue;
       const int64_t anew_ns = std::max(end_ns, *known->answer_time_ns + TtlNs(*last));
-      if (FindWitness(led, check, anew_ns + repeated_ns, bound_ns_) != nullptr) return last;
+      if (FindWitness(led, check, anew_ns + repeated_ns) != nullptr) return last;
     }
     return nullptr;
   }
 
   const Lease& lease_;
-  int64_t bound_ns_;
   const Terms& terms_;  // empty if the replies contain no terms
 };
 
@@ -247,11 +245,10 @@ CheckResult CheckLease(const CheckRequest& question) {
       lease.checks.push_back(&operation);
     }
   }
-  const int64_t bound_ns = question.options.lease_bound.count() * kNsPerMs;
   const Terms terms = TermsOf(question.operations);
   std::vector<Judgement> judgements;
   for (const auto& [name, found] : leases) {
-    judgements.push_back(LeaseJudge(found.second, bound_ns, terms).Judge());
+    judgements.push_back(LeaseJudge(found.second, terms).Judge());
     judgements.back().key = found.first;
   }
   return judgements;

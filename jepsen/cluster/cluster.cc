@@ -202,7 +202,6 @@ Status Cluster::Launch(size_t node, const Origin& origin) {
   network_->SetProcess(node, started.process->pid());
   started.state = NodeState::kRunning;
   started.has_given_up = false;
-  started.started_at = std::chrono::steady_clock::now();
   return {};
 }
 

@@ -98,7 +98,6 @@ class Cluster {
   // node, and it may exit at any time. Only Wipe and Join may be called for it.
   void Withdraw(size_t node) { nodes_[node].is_withdrawn = true; }
   void Readmit(size_t node) { nodes_[node].is_withdrawn = false; }
-  [[nodiscard]] bool IsWithdrawn(size_t node) const { return nodes_[node].is_withdrawn; }
   // Kills the node's process, if there is one, and removes its data.
   Status Wipe(size_t node);
   // Starts the node as a new member of an existing cluster, unless it is already running. `members`
@@ -157,7 +156,6 @@ class Cluster {
     uint64_t log_begin = 0;  // size of the log file at the last start
     std::optional<AdaptiveTimeout> stop_timeout;
     std::unique_ptr<Child> process;
-    std::chrono::steady_clock::time_point started_at;
   };
 
   explicit Cluster(Options options) : options_(std::move(options)), nodes_(options_.nodes) {}

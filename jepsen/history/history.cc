@@ -173,7 +173,6 @@ class Pairing {
  public:
   Result<PairedHistory> Pair(const History& history) {
     paired_.notation = history.notation;
-    paired_.event_count = history.events.size();
     for (size_t place = 0; place < history.events.size(); place++) {
       const Event& event = history.events[place];
       if (!event.IsOfClient()) continue;

@@ -37,7 +37,6 @@ struct PairedHistory {
   Notation notation = Notation::kEdn;
   std::vector<Operation> operations;
   std::vector<std::string> warnings;
-  size_t event_count = 0;
 };
 Result<PairedHistory> PairOperations(const History& history);
 

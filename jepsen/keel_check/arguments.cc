@@ -20,7 +20,6 @@ DEFINE_uint32(cache_mb, keel::jepsen::Limits{}.cache_bytes_max >> 20,
               "N: memory limit of the search; beyond it the verdict is unknown");
 DEFINE_uint32(seconds, 0,
               "N: time limit of the search; beyond it the verdict is unknown (no limit)");
-DEFINE_uint32(lease_bound_ms, 2000, "N: how long a lease may exist after its time to live");
 DEFINE_string(html, "",
               "FILE: also write an HTML page with the verdict, latency and throughput over time, "
               "the faults as bands, and the cost of each kind of fault");
@@ -31,9 +30,7 @@ namespace {
 constexpr std::string_view kUsage = "usage: keel-check [--model MODEL] [--initial VALUE] FILE";
 
 Result<CheckOptions> CheckOptionsOfFlags() {
-  CheckOptions options{.model = FLAGS_model,
-                       .cache_bytes_max = size_t{FLAGS_cache_mb} << 20,
-                       .lease_bound = std::chrono::milliseconds(FLAGS_lease_bound_ms)};
+  CheckOptions options{.model = FLAGS_model, .cache_bytes_max = size_t{FLAGS_cache_mb} << 20};
   if (flags::IsGiven("seconds")) options.time_max = std::chrono::seconds(FLAGS_seconds);
   if (flags::IsGiven("initial")) {
     auto value = ParseEdn(FLAGS_initial);

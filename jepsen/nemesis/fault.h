@@ -79,7 +79,6 @@ class FaultContext {
   using Change = std::function<void(Links*)>;
   Status AddChange(const std::string& name, Change change);
   Status RemoveChange(const std::string& name);
-  [[nodiscard]] bool IsOnlyChange() const { return changes_.size() == 1; }
   [[nodiscard]] bool HasChanges() const { return !changes_.empty(); }
 
   // Adds a note about an unexpected course of a fault. The nemesis collects the notes for the

@@ -89,7 +89,6 @@ struct LinkPing {
 
 // Counts the effects of the links, so that a fault can verify that it had an effect.
 struct LinkCounters {
-  uint64_t bytes = 0;
   uint64_t stalls = 0;
   uint64_t closes = 0;
   uint64_t reorders = 0;

@@ -122,16 +122,6 @@ Status Network::Heal() {
   return Change([](Links* links) { *links = Links(links->nodes()); });
 }
 
-void Network::CloseConnections(Links::Way way) {
-  Run([&] {
-    for (const auto& [number, pipe] : pipes_) {
-      const Links::Way& on = pipe->way();
-      const bool is_same = on == way || (on.from == way.to && on.to == way.from);
-      if (is_same) pipe->Close();
-    }
-  });
-}
-
 Result<LinkCounters> Network::Counters() {
   if (namespace_network_ != nullptr) return namespace_network_->Counters();
   return Run([&] { return counters_; });

@@ -71,8 +71,6 @@ class Network {
   // Changes links on the thread of the network. Returns an error if the kernel rejects the change.
   Status Change(const std::function<void(Links*)>& change);
   Status Heal();
-  // Closes every connection between the two ends, in both directions.
-  void CloseConnections(Links::Way way);
   [[nodiscard]] Result<LinkCounters> Counters();
 
   // A ping sends bytes from one end to another through the proxy and waits for the echo.

@@ -37,7 +37,6 @@ void PacketLink::Take(const std::string& packet, const Entry& entry) {
     entry.counters->duplicates++;
     under_way_.emplace(due_us, packet);
   }
-  entry.counters->bytes += packet.size();
   under_way_.emplace(due_us, packet);
 }
 

@@ -139,7 +139,6 @@ void Pipe::WriteDue(Direction* direction) {
       direction->to->WaitWritable();
       return;
     }
-    options_.counters->bytes += outcome.bytes;
     direction->front_written += outcome.bytes;
     direction->queued_bytes -= outcome.bytes;
     if (direction->front_written < chunk.bytes.size()) continue;

@@ -39,9 +39,6 @@ class Pipe {
 
   // Call this after every change of the links.
   void OnLinksChanged();
-  // Closes both sides at once and drops the queued bytes.
-  void Close();
-  [[nodiscard]] const Links::Way& way() const { return options_.way; }
 
  private:
   struct Chunk {
@@ -72,6 +69,8 @@ class Pipe {
   };
 
   void Connect();
+  // Closes both sides at once and drops the queued bytes.
+  void Close();
   void Pump(Direction* direction);
   void ReadAll(Direction* direction);
   void WriteDue(Direction* direction);

@@ -30,7 +30,6 @@ struct ShimControl {
   std::atomic<uint64_t> failed_writes;
   std::atomic<uint64_t> slowed_syncs;
   std::atomic<uint64_t> shifted_times;
-  std::atomic<uint64_t> journaled_writes;
 };
 
 // Environment variables that configure the library in the server.

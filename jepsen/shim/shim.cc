@@ -140,7 +140,6 @@ void Note(const Seen& seen, int descriptor, const struct stat& status, uint64_t 
   static const auto real = Real<ssize_t (*)(int, const void*, size_t)>("write");
   if (!is_read || real(seen.journal, text, whole) != static_cast<ssize_t>(whole)) std::abort();
   std::free(text);
-  Control()->journaled_writes++;
 }
 
 // Performs one write or change of size. It first saves the old bytes, or fails the call if the tool

@@ -331,26 +331,6 @@ std::optional<AuthState> AuthState::MakeSuccessor(const CopiedAuth& copy) const 
   return next;
 }
 
-CopiedAuth AuthState::Copy() const {
-  CopiedAuth copy{.revision = revision_};
-  for (const auto& [name, role] : roles_) {
-    copy.ops.push_back({.action = AuthAction::kRoleAdd, .role = name});
-    for (const Permission& permission : role.permissions) {
-      copy.ops.push_back(
-          {.action = AuthAction::kRoleGrantPermission, .role = name, .permission = permission});
-    }
-  }
-  for (const auto& [name, user] : users_) {
-    copy.ops.push_back(
-        {.action = AuthAction::kUserAdd, .user = name, .secret = user.password_hash});
-    for (const std::string& role : user.roles) {
-      copy.ops.push_back({.action = AuthAction::kUserGrantRole, .user = name, .role = role});
-    }
-  }
-  if (enabled_) copy.ops.push_back({.action = AuthAction::kEnable});
-  return copy;
-}
-
 void AuthState::SaveOver(const AuthState& old, StoreState* state, WriteBatch* batch) const {
   state->auth_enabled = enabled_;
   state->auth_revision = revision_;

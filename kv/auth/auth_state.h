@@ -83,7 +83,6 @@ class AuthState {
   // Returns the users and roles of another cluster as the state that follows this one, or nothing
   // if they are invalid. Tokens stay valid for users whose password is the same.
   [[nodiscard]] std::optional<AuthState> MakeSuccessor(const CopiedAuth& copy) const;
-  [[nodiscard]] CopiedAuth Copy() const;
   // Replaces the records of `old` by those of this state, and updates *state.
   void SaveOver(const AuthState& old, StoreState* state, WriteBatch* batch) const;
 

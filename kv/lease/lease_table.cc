@@ -50,10 +50,9 @@ Status LeaseTable::Load(EngineIterator* iterator) {
   return iterator->status();
 }
 
-Result<std::vector<std::string>> AttachedKeys(Engine* engine, LeaseId id,
-                                              EngineSnapshotPtr snapshot) {
+Result<std::vector<std::string>> AttachedKeys(Engine* engine, LeaseId id) {
   std::vector<std::string> keys;
-  const auto iterator = engine->Iterate({.snapshot = std::move(snapshot)});
+  const auto iterator = engine->Iterate({});
   const std::string prefix = layout::NumberKey(Family::kAttached, id.value());
   for (iterator->Seek(layout::AttachedBegin(id));
        iterator->Valid() && iterator->key().starts_with(prefix); iterator->Next()) {

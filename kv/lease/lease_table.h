@@ -42,7 +42,6 @@ class LeaseTable {
 };
 
 // Returns the keys attached to a lease, in order.
-[[nodiscard]] Result<std::vector<std::string>> AttachedKeys(Engine* engine, LeaseId id,
-                                                            EngineSnapshotPtr snapshot = nullptr);
+[[nodiscard]] Result<std::vector<std::string>> AttachedKeys(Engine* engine, LeaseId id);
 
 }  // namespace keel::kv

@@ -166,29 +166,4 @@ Result<Event> ReadView::EventOf(Revision at, const RevisionRecord& change) const
   return event;
 }
 
-Status ReadView::ReadRevisions(Revision from, size_t bytes_max, const KeyRange& keys,
-                               std::vector<RevisionEvents>* found, Revision* next) const {
-  const auto iterator = Iterate(false);
-  size_t bytes = 0;
-  Revision current;
-  *next = revision().Next();
-  ChangeIterator changes(iterator.get(), from);
-  while (changes.Next()) {
-    const Revision at = changes->revision();
-    const RevisionRecord& record = changes->change();
-    if (at != current && bytes >= bytes_max) {
-      *next = at;
-      return Status::Ok();
-    }
-    current = at;
-    bytes += record.key.size();
-    if (!keys.Contains(record.key)) continue;
-    KEEL_ASSIGN_OR_RETURN(Event event, EventOf(at, record));
-    bytes += event.kv.value.size();
-    if (found->empty() || found->back().revision != at) found->push_back({at, {}});
-    found->back().events.push_back(std::move(event));
-  }
-  return changes.status();
-}
-
 }  // namespace keel::kv

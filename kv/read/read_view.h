@@ -122,11 +122,6 @@ class ReadView final : public KeySource {
 
   // Returns the event for a change in the revision index.
   [[nodiscard]] Result<Event> EventOf(Revision at, const RevisionRecord& change) const;
-  // Reads whole revisions from `from` on until `bytes_max` is reached, but at least one, and sets
-  // *next to the first revision not read. Only events of keys in `keys` are returned. Requires from
-  // > compacted().
-  Status ReadRevisions(Revision from, size_t bytes_max, const KeyRange& keys,
-                       std::vector<RevisionEvents>* found, Revision* next) const;
 
  private:
   // Like Get, but reuses the memory of `kv`. Returns false if there is no such version.

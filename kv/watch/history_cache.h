@@ -31,8 +31,9 @@ class HistoryCache {
   explicit HistoryCache(const Options& options)
       : bytes_max_(options.bytes_max), revision_bytes_max_(options.revision_bytes_max) {}
 
-  // Works like ReadView::ReadRevisions, but `bytes_max` limits only the events that it returns. It
-  // also stops after about one chunk of other changes. Requires from <= view.revision().
+  // Reads the events of `keys` in whole revisions from `from` on, until they reach `bytes_max`, and
+  // sets *next to the first revision not read. It also stops after about one chunk of other
+  // changes. Requires from <= view.revision().
   // Returns OUT_OF_RANGE if it has stopped because the revision *next is too large.
   Status Read(const ReadView& view, Revision from, size_t bytes_max, const KeyRange& keys,
               std::vector<RevisionEvents>* found, Revision* next,

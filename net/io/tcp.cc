@@ -167,14 +167,11 @@ struct TcpConnector::Impl {
                 .network = SystemNetwork::Of(executor),
                 .names = &*executor->io().names,
                 .tls = tls},
-               {.addresses = {address}},
-               [this, done = std::move(on_connect)](Dialer::Outcome outcome) {
-                 refused = outcome.is_refused;
+               {.addresses = {address}}, [done = std::move(on_connect)](Dialer::Outcome outcome) {
                  done(std::move(outcome.stream));
                }) {}
 
   Dialer dialer;
-  bool refused = false;
 };
 
 TcpConnector::TcpConnector(EventLoop* executor, const Address& address, OnConnect on_connect,
@@ -183,7 +180,6 @@ TcpConnector::TcpConnector(EventLoop* executor, const Address& address, OnConnec
 
 TcpConnector::~TcpConnector() = default;
 
-bool TcpConnector::refused() const { return impl_->refused; }
 bool TcpConnector::is_resolving() const { return impl_->dialer.is_resolving(); }
 
 }  // namespace keel::net

@@ -127,8 +127,6 @@ class TcpConnector {
   TcpConnector& operator=(const TcpConnector&) = delete;
   ~TcpConnector();
 
-  // Valid inside `on_connect` after a failure: true if nothing listens at the address.
-  [[nodiscard]] bool refused() const;
   // True while the host's name is being resolved.
   [[nodiscard]] bool is_resolving() const;
 

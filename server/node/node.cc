@@ -365,7 +365,6 @@ void Node::PublishStatus() {
                .delivered = core_.delivered(),
                .applied = core_.applied(),
                .log_base = core_.log().base().index,
-               .archived = apply_.machine().archived(),
                .log_bytes = writer_.size_bytes(),
                .disk_need = disk_.need(),
                .is_disk_full = disk_.is_full(),

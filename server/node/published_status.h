@@ -32,7 +32,6 @@ struct NodeStatus {
   Index delivered;  // the apply role has received the entries up to here
   Index applied;
   Index log_base;  // the log contains the entries after this one
-  Index archived;  // the archive contains the log up to here
   uint64_t log_bytes = 0;
   DiskNeed disk_need = DiskNeed::kUnknown;
   bool is_disk_full = false;  // the member takes no entries, and serves like one without a leader

@@ -123,7 +123,6 @@ class Dispatcher {
   [[nodiscard]] SilenceDetector& silence_detector() { return silence_detector_; }
   // Streams log in before they open; other calls do so by themselves.
   [[nodiscard]] Login& login() { return login_; }
-  [[nodiscard]] Prng& prng() { return prng_; }
   // The delay before retry number `attempt`, with jitter.
   [[nodiscard]] uint64_t BackoffUs(uint32_t attempt);
   // Starts a streaming call, which the caller must restart itself after a failure. The channel is

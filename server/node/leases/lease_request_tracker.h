@@ -41,8 +41,6 @@ class LeaseRequestTracker {
   // Ends all requests as if they had timed out.
   void EndAll();
 
-  [[nodiscard]] size_t size() const { return pending_.size(); }
-
  private:
   struct PendingQuery {
     LeaseQuery query;

@@ -9,6 +9,7 @@
 #include "backup/etcd/database.h"
 #include "backup/etcd/database_writer.h"
 #include "base/prng.h"
+#include "kv/watch/history_cache.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/backup_world.h"
 #include "tools/backup/store_image.h"
@@ -68,8 +69,10 @@ TEST_F(EtcdFilesTest, ACopyThroughTheFileHasTheSameKeysAndAValidState) {
   EXPECT_EQ(*copy.store().view()->Range(all), *world_.store().view()->Range(all));
   std::vector<kv::RevisionEvents> events;
   Revision next;
-  ASSERT_TRUE(
-      copy.store().view()->ReadRevisions(found->state.compacted, 1, all.keys, &events, &next).ok());
+  kv::HistoryCache history({.bytes_max = 1 << 20});
+  ASSERT_EQ(history.Read(*copy.store().view(), found->state.compacted, 1, all.keys, &events, &next),
+            Status());
+  ASSERT_FALSE(events.empty());
   EXPECT_EQ(events.front().events.front().kind, kv::EventKind::kDelete);
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/mutant.h"
 #include "kv/index/layout.h"
+#include "kv/index/revision_index.h"
 #include "kv/lease/lease_clock.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "kv/snapshot/snapshot_reader.h"
@@ -126,15 +127,15 @@ std::string AppliedHunt() {
     auto again = Store::Open({.engine = &world.engine()});
     if (!again.ok()) return again.status().ToString();
     // The disk must not contain changes after the revision in the stored state.
-    std::vector<RevisionEvents> found;
-    Revision next;
     const auto view = (*again)->view();
-    if (!view->ReadRevisions(Revision(1), 1 << 20, PrefixRange(""), &found, &next).ok()) {
-      return "the revisions cannot be read";
+    const auto iterator = view->Iterate(/*fill_cache=*/false);
+    ChangeIterator changes(iterator.get(), Revision(1));
+    while (changes.Next()) {
+      const Revision at = changes->revision();
+      if (!view->EventOf(at, changes->change()).ok()) return "a change cannot be read";
+      if (at > (*again)->state().revision) return "the disk has data after the applied index";
     }
-    if (!found.empty() && found.back().revision > (*again)->state().revision) {
-      return "the disk has data after the applied index";
-    }
+    if (!changes.status().ok()) return "the revisions cannot be read";
   }
   return {};
 }

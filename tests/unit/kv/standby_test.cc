@@ -272,9 +272,10 @@ TEST(Standby, ANewCopyOfTheUsersEndsOnlyTheLoginsWithOldPasswords) {
   StoreWorld source;
   StoreWorld standby;
   BecomeStandby(&standby);
+  std::vector<AuthOp> changes;
   const auto copy = [&] {
     SourceUpdate update = UpdateOf(&standby, {});
-    update.auth = source.store().auth().Copy();
+    update.auth = {.revision = source.store().auth().revision(), .ops = changes};
     for (CopyOp& part : EncodeUpdate(update, SIZE_MAX)) {
       EXPECT_EQ(standby.Apply(part, Origin::OfCluster()).error, KvError::kNone);
     }
@@ -283,6 +284,7 @@ TEST(Standby, ANewCopyOfTheUsersEndsOnlyTheLoginsWithOldPasswords) {
   };
   const auto change = [&](const AuthOp& op) {
     ASSERT_EQ(source.Apply(op, Origin::OfCluster()).error, KvError::kNone);
+    changes.push_back(op);
   };
   for (const char* user : {"root", "ann", "bob"}) change({AuthAction::kUserAdd, user, {}, "hash"});
   change({AuthAction::kUserGrantRole, "root", "root"});

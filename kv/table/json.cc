@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/numbers.h"
+#include "base/text.h"
 
 namespace keel::kv {
 
@@ -14,26 +15,10 @@ namespace {
 
 constexpr int kJsonLevelsMax = 64;
 
-// Returns the length of the character of several bytes at the start of the text, or 0 if it is
-// invalid (RFC 3629, section 4).
+// Returns the length of the character at the start of the text, or 0 if it is invalid.
 size_t MultibyteLength(std::string_view text) {
-  const auto first = static_cast<uint8_t>(text[0]);
-  const size_t length = first < 0xc2 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
-  if (first > 0xf4 || text.size() < length) return 0;
-  uint8_t low = first == 0xe0 ? 0xa0 : first == 0xf0 ? 0x90 : 0x80;
-  uint8_t high = first == 0xed ? 0x9f : first == 0xf4 ? 0x8f : 0xbf;
-  for (size_t i = 1; i < length; ++i, low = 0x80, high = 0xbf) {
-    if (const auto byte = static_cast<uint8_t>(text[i]); byte < low || byte > high) return 0;
-  }
-  return length;
-}
-
-void AppendCodePoint(uint32_t point, std::string* out) {
-  const int more = point < 0x80 ? 0 : point < 0x800 ? 1 : point < 0x10000 ? 2 : 3;
-  constexpr uint32_t kFirstBytes[] = {0x00, 0xc0, 0xe0, 0xf0};
-  out->push_back(static_cast<char>(kFirstBytes[more] | (point >> (6 * more))));
-  for (int i = more - 1; i >= 0; --i)
-    out->push_back(static_cast<char>(0x80 | ((point >> (6 * i)) & 0x3f)));
+  const CodePoint point = DecodeUtf8(text);
+  return point.valid ? point.bytes : 0;
 }
 
 // Each function passes one part of the grammar, and returns false if the text has something else.
@@ -96,7 +81,7 @@ class JsonScanner {
         if (byte == '"') return true;
         const std::optional<uint32_t> point = Escape();
         if (!point.has_value()) return false;
-        if (out != nullptr) AppendCodePoint(*point, out);
+        if (out != nullptr) AppendUtf8(out, *point);
         plain = at_;
         continue;
       }

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/check.h"
 
 namespace shop {
@@ -91,10 +92,7 @@ std::string SortableTime(int64_t time_ms) {
 std::string RandomHex(size_t size_bytes) {
   std::vector<unsigned char> bytes(size_bytes);
   KEEL_CHECK(RAND_bytes(bytes.data(), static_cast<int>(size_bytes)) == 1);
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const unsigned char byte : bytes) text += {kDigits[byte >> 4], kDigits[byte & 15]};
-  return text;
+  return keel::Hex({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
 }
 
 std::string NewId() { return SortableTime(NowMs()) + "-" + RandomHex(6); }

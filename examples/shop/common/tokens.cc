@@ -4,45 +4,28 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <string_view>
 
 #include "base/check.h"
+#include "base/text.h"
 
 namespace shop {
 
 namespace {
 
+using keel::EncodeUrlBase64;
 using OpenSslKey = std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)>;
 using OpenSslDigest = std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)>;
 
 constexpr size_t kEd25519KeyBytes = 32;
-constexpr std::string_view kBase64Url =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 Error InvalidToken() { return {401, "login_needed", "the login is not valid: log in again"}; }
 
-std::string ToBase64(std::string_view bytes) {
-  std::string text;
-  unsigned bits = 0;
-  int count = 0;
-  for (const char byte : bytes) {
-    bits = bits << 8 | static_cast<unsigned char>(byte);
-    for (count += 8; count >= 6; count -= 6) text += kBase64Url[bits >> (count - 6) & 63];
-  }
-  if (count > 0) text += kBase64Url[bits << (6 - count) & 63];
-  return text;
-}
-
 std::string FromBase64(std::string_view text) {
-  std::string bytes;
-  size_t bits = 0;
-  int count = 0;
-  for (const char digit : text) {
-    bits = bits << 6 | (kBase64Url.find(digit) & 63);
-    if ((count += 6) >= 8) bytes += static_cast<char>(bits >> (count -= 8));
-  }
-  if (ToBase64(bytes) != text) throw InvalidToken();
-  return bytes;
+  const std::optional<std::string> bytes = keel::DecodeUrlBase64(text);
+  if (!bytes.has_value()) throw InvalidToken();
+  return *bytes;
 }
 
 unsigned char* BytesOf(std::string& text) { return reinterpret_cast<unsigned char*>(text.data()); }
@@ -67,12 +50,14 @@ SigningKey NewSigningKey() {
   std::string public_key(size, '\0');
   KEEL_CHECK(EVP_PKEY_get_raw_private_key(key.get(), BytesOf(private_key), &size) == 1);
   KEEL_CHECK(EVP_PKEY_get_raw_public_key(key.get(), BytesOf(public_key), &size) == 1);
-  return {.id = NewId(), .private_key = ToBase64(private_key), .public_key = ToBase64(public_key)};
+  return {.id = NewId(),
+          .private_key = EncodeUrlBase64(private_key),
+          .public_key = EncodeUrlBase64(public_key)};
 }
 
 std::string SignToken(const Claims& claims, const SigningKey& key) {
   const Json header = {{"alg", "EdDSA"}, {"typ", "JWT"}, {"kid", key.id}};
-  std::string text = ToBase64(header.dump()) + "." + ToBase64(Json(claims).dump());
+  std::string text = EncodeUrlBase64(header.dump()) + "." + EncodeUrlBase64(Json(claims).dump());
   std::string raw = FromBase64(key.private_key);
   const OpenSslKey signer(
       EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, nullptr, BytesOf(raw), raw.size()),
@@ -82,7 +67,7 @@ std::string SignToken(const Claims& claims, const SigningKey& key) {
   std::string signature(size, '\0');
   KEEL_CHECK(EVP_DigestSignInit(digest.get(), nullptr, nullptr, nullptr, signer.get()) == 1);
   KEEL_CHECK(EVP_DigestSign(digest.get(), BytesOf(signature), &size, BytesOf(text), text.size()));
-  return text + "." + ToBase64(signature);
+  return text + "." + EncodeUrlBase64(signature);
 }
 
 Async<Claims> VerifyToken(Transaction& txn, std::string token) {

@@ -15,6 +15,7 @@
 #include "kv/index/archive_records.h"
 #include "server/backup/archive_trial.h"
 #include "server/observe/log.h"
+#include "server/threads/allocator.h"
 
 namespace keel::server {
 
@@ -33,6 +34,23 @@ constexpr uint64_t kFollowSettingsEveryUs = 100'000;
 constexpr std::chrono::seconds kRetireTimeout(10);
 // A leader yields to a fitter member after five election timeouts.
 constexpr uint64_t kYieldTimeouts = 15;
+
+// A rehearsal's store has its own indexes, leases and sessions, which no cache can make room for.
+// The process has already paid for a part of the peak, and a compaction can take the rest at once.
+Status CheckRehearsalMemory(const server_api::MemoryShares& memory, uint64_t long_key_peak_bytes) {
+  const auto fits = [&] {
+    const uint64_t used_bytes = ProcessMemoryBytes();
+    return used_bytes <= memory.rehearsal_ends_bytes &&
+           used_bytes + long_key_peak_bytes / 2 <= memory.rehearsal_peak_bytes;
+  };
+  if (fits()) return {};
+  ReleaseFreePages();
+  if (fits()) return {};
+  return ResourceExhausted("memory is short: a rehearsal opens a second store, for which " +
+                           std::to_string(memory.limit_bytes >> 20) +
+                           " MiB are too little; give the member more memory, or a higher "
+                           "--memory-limit");
+}
 
 void LogArchiveEvent(bool is_error, const LogEvent& event) {
   if (is_error) {
@@ -139,18 +157,23 @@ Status ArchiveRunner::Instance::Open() {
                                                        .log = LogArchiveEvent});
   archiver_->Start();
   if (store_ == nullptr) return {};
-  rehearsal_ = std::make_unique<Rehearsal>(
-      runner_->config_,
-      Rehearsal::Environment{
-          .clock = clock,
-          .executor = threads_->rehearsal.executor(),
-          .disk = runner_->disk_,
-          .node = node,
-          .folder = store_,
-          .key = runner_->key_,
-          .interval_ms = settings.NumberOr(kv::Setting::kArchiveRehearsalInterval, 0),
-          .can_read = [this] { return !is_unwritable_ && (has_seen_base_ || TryAccess().ok()); },
-          .must_stop = must_stop});
+  const Config& config = runner_->config_;
+  kv::LevelOptions engine = EngineLimitsOf(config.limits);
+  engine.check_long_keys = std::bind_front(CheckRehearsalMemory, config.limits.memory);
+  rehearsal_ = std::make_unique<Rehearsal>(Rehearsal::Environment{
+      .clock = clock,
+      .executor = threads_->rehearsal.executor(),
+      .disk = runner_->disk_,
+      .node = node,
+      .folder = store_,
+      .key = runner_->key_,
+      .interval_ms = settings.NumberOr(kv::Setting::kArchiveRehearsalInterval, 0),
+      .can_read = [this] { return !is_unwritable_ && (has_seen_base_ || TryAccess().ok()); },
+      .must_stop = must_stop,
+      .data_dir = config.data_dir,
+      .is_encrypted = !config.encryption_key.file.empty() || !config.encryption_key.command.empty(),
+      .version_max = config.release.version_max,
+      .engine = std::move(engine)});
   threads_->rehearsal.executor()->Post([this] { CheckAccess(kFirstAccessPauseUs); });
   rehearsal_->Start();
   return {};

@@ -16,7 +16,6 @@
 #include "server/backup/restore/staging_directory.h"
 #include "server/observe/log.h"
 #include "server/space/disk_space.h"
-#include "server/threads/allocator.h"
 
 namespace keel::server {
 
@@ -259,21 +258,20 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(const restore::RestorePlan& 
                                                     backup::Rehearsals* result) {
   restore::RemoveTree(environment_.disk, scratch_);
   encryption::EncryptedFiles files(environment_.disk);
-  if (!config_.encryption_key.file.empty() || !config_.encryption_key.command.empty()) {
+  if (environment_.is_encrypted) {
     encryption::KeyRing ring;
     KEEL_RETURN_IF_ERROR(ring.AddRandomKey());
     files.Enable(std::move(ring), {scratch_});
   }
-  restore::RestoreOptions member{
+  const restore::RestoreOptions member{
       .files = &files,
       .clock = environment_.clock,
-      .version_max = config_.release.version_max,
-      .engine = EngineLimitsOf(config_.limits),
+      .version_max = environment_.version_max,
+      .engine = environment_.engine,
       .on_progress = [this](const restore::RestoreOptions::Progress& /*at*/) -> Status {
         KEEL_RETURN_IF_ERROR(CheckSpace(0));
         return Pause();
       }};
-  member.engine.check_long_keys = std::bind_front(&Rehearsal::CheckMemory, this);
   const uint64_t began_ms = environment_.clock->MonotonicMs() - slept_ms_;
   KEEL_ASSIGN_OR_RETURN(const restore::RestoredPoint point,
                         restore::RebuildState(plan, member, scratch_));
@@ -292,31 +290,13 @@ Result<Rehearsal::Sample> Rehearsal::RestoreAndHash(const restore::RestorePlan& 
 // The member refuses writes below free_bytes_min, so a rehearsal stays well above that.
 Status Rehearsal::CheckSpace(uint64_t needed_bytes) const {
   KEEL_ASSIGN_OR_RETURN(const DiskRoom room,
-                        FindScarcestDisk(environment_.disk, {config_.data_dir}));
+                        FindScarcestDisk(environment_.disk, {environment_.data_dir}));
   needed_bytes += 3 * room.free_bytes_min;
   if (room.available_bytes >= needed_bytes) return {};
   return ResourceExhausted("disk space is short: a rehearsal needs " +
-                           std::to_string(needed_bytes) + " free bytes in " + config_.data_dir +
-                           ", which has " + std::to_string(room.available_bytes) +
-                           "; enlarge the disk");
-}
-
-// The scratch store has its own indexes, leases and sessions, which no cache can make room for.
-// The process has already paid for a part of the peak, and a compaction can take the rest at once.
-Status Rehearsal::CheckMemory(uint64_t long_key_peak_bytes) const {
-  const server_api::MemoryShares& memory = config_.limits.memory;
-  const auto fits = [&] {
-    const uint64_t used_bytes = ProcessMemoryBytes();
-    return used_bytes <= memory.rehearsal_ends_bytes &&
-           used_bytes + long_key_peak_bytes / 2 <= memory.rehearsal_peak_bytes;
-  };
-  if (fits()) return {};
-  ReleaseFreePages();
-  if (fits()) return {};
-  return ResourceExhausted("memory is short: a rehearsal opens a second store, for which " +
-                           std::to_string(memory.limit_bytes >> 20) +
-                           " MiB are too little; give the member more memory, or a higher "
-                           "--memory-limit");
+                           std::to_string(needed_bytes) + " free bytes in " +
+                           environment_.data_dir + ", which has " +
+                           std::to_string(room.available_bytes) + "; enlarge the disk");
 }
 
 Status Rehearsal::Pause() {

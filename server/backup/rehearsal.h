@@ -21,7 +21,6 @@
 
 #include "base/executor.h"
 #include "server/backup/restore/archive_restore.h"
-#include "server/config/config.h"
 #include "server/node/node.h"
 
 namespace keel::server {
@@ -47,11 +46,13 @@ class Rehearsal {
     uint64_t interval_ms = 0;                     // 0: no rehearsals
     std::function<bool()> can_read;               // whether this member sees the archive
     std::function<bool()> must_stop;
+    std::string data_dir;
+    bool is_encrypted = false;  // whether the member encrypts its own store
+    uint32_t version_max = 0;
+    kv::LevelOptions engine;  // of the scratch store
   };
-  Rehearsal(const Config& config, Environment environment)
-      : config_(config),
-        environment_(std::move(environment)),
-        scratch_(config.data_dir + "/rehearsal") {}
+  explicit Rehearsal(Environment environment)
+      : environment_(std::move(environment)), scratch_(environment_.data_dir + "/rehearsal") {}
 
   void Start();
   [[nodiscard]] uint64_t skipped() const { return skipped_; }
@@ -83,12 +84,9 @@ class Rehearsal {
   [[nodiscard]] Result<Sample> RestoreAndHash(const restore::RestorePlan& plan,
                                               backup::Rehearsals* result);
   [[nodiscard]] Status CheckSpace(uint64_t needed_bytes) const;
-  // The argument is kv::Engine::LongKeyPeakBytes() of the scratch store.
-  [[nodiscard]] Status CheckMemory(uint64_t long_key_peak_bytes) const;
   // Sleeps as long as the work since the last pause has taken. Returns CANCELLED at a stop.
   [[nodiscard]] Status Pause();
 
-  const Config& config_;
   const Environment environment_;
   const std::string scratch_;
   // These three are on the monotonic clock.

@@ -27,24 +27,14 @@
 #include "server/config/machine.h"
 #include "server/node/members/membership.h"
 #include "server/observe/log_line.h"
+#include "server/space/auto_compaction.h"
+#include "server/telemetry/otlp.h"
 
 namespace keel::server {
 
 // The largest possible --max-request-bytes: an entry of the log holds one request, and a message
 // between members at least one entry (peers::DialSession's message_bytes_max).
 inline constexpr uint64_t kRequestBytesMax = uint64_t{16} << 20;
-
-enum class CompactionMode : uint8_t { kPeriodic, kRevision };
-
-struct TracingConfig {
-  net::Address collector;
-  std::string path;
-  std::string headers;  // lines that each end in "\r\n"
-  net::tls::Options tls;
-  std::string service_name;
-  std::string instance_id;
-  uint64_t samples_per_million = 0;
-};
 
 struct Config {
   node::Release release;

@@ -11,10 +11,11 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
-#include "server/config/config.h"
 #include "server/node/node.h"
 
 namespace keel::server {
+
+enum class CompactionMode : uint8_t { kPeriodic, kRevision };
 
 class CompactionPlan {
  public:

@@ -5,10 +5,21 @@
 #include <string>
 #include <vector>
 
+#include "net/io/tcp.h"
+#include "net/tls/options.h"
 #include "server/api/audit/tracer.h"
-#include "server/config/config.h"
 
 namespace keel::server {
+
+struct TracingConfig {
+  net::Address collector;
+  std::string path;
+  std::string headers;  // lines that each end in "\r\n"
+  net::tls::Options tls;
+  std::string service_name;
+  std::string instance_id;
+  uint64_t samples_per_million = 0;
+};
 
 using RequestSpans = std::vector<std::unique_ptr<server_api::RequestSpan>>;
 

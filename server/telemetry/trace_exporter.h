@@ -19,7 +19,6 @@
 #include "base/result.h"
 #include "net/transport/http_client.h"
 #include "server/api/audit/tracer.h"
-#include "server/config/config.h"
 #include "server/telemetry/otlp.h"
 
 namespace keel::server {

@@ -51,7 +51,7 @@ Status StateCheck::Add(const kv::SnapshotRecord& record) {
     case kv::Family::kSessions:
     case kv::Family::kOutcomes:
     case kv::Family::kAuth:
-    case kv::Family::kFence:
+    case kv::Family::kSentinel:
     case kv::Family::kChain:
       break;
     default:

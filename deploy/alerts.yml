@@ -351,7 +351,7 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            {{ $labels.instance }} has a damaged table, and is no complete copy of the data. Check
+            {{ $labels.instance }} has a damaged SSTable, and is no complete copy of the data. Check
             its disk, and see docs/reference/recovery.md, A damaged store.
       - alert: KeelScrubberFoundDamage
         expr: increase(keel_scrub_findings_total[1h]) > 0

@@ -760,7 +760,7 @@ tests:
               instance: bad
             exp_annotations:
               summary: >-
-                bad has a damaged table, and is no complete copy of the data. Check its disk, and
+                bad has a damaged SSTable, and is no complete copy of the data. Check its disk, and
                 see docs/reference/recovery.md, A damaged store.
   - name: KeelScrubberFoundDamage
     interval: 1m

@@ -1,5 +1,5 @@
-// The reasons for which this side closes a connection, as Session::Cut reports them. They are
-// labels of a metric, and some are also sent to the peer in a GOAWAY.
+// The reasons for which this side closes a connection, as Session::CloseReason reports them. They
+// are labels of a metric, and some are also sent to the peer in a GOAWAY.
 #pragma once
 
 #include <string_view>

@@ -64,13 +64,13 @@ class Session {
   [[nodiscard]] virtual bool WantsClose() const = 0;
   // Why this side closed the connection, for metrics and the log: one of close_reasons, and
   // details. `word` is empty if this side did not close it, or if the peer did nothing wrong.
-  struct Cut {
+  struct CloseReason {
     std::string_view word;
     std::string_view detail;
   };
-  [[nodiscard]] virtual Cut cut() const { return {}; }
+  [[nodiscard]] virtual CloseReason close_reason() const { return {}; }
   // The memory that is used for the peer.
-  struct Held {
+  struct MemoryUsage {
     size_t requests_bytes = 0;  // of requests that are not finished
     size_t answers_bytes = 0;   // of responses that are not sent
     // Estimated memory of open calls and queued frames, not counted above.
@@ -78,7 +78,7 @@ class Session {
 
     [[nodiscard]] size_t total() const { return requests_bytes + answers_bytes + overhead_bytes; }
   };
-  [[nodiscard]] virtual Held held() const { return {}; }
+  [[nodiscard]] virtual MemoryUsage memory_usage() const { return {}; }
   // `reason` is never OK. It says how the connection was lost, or that this side closed it.
   virtual void OnTransportClosed(const Status& reason) = 0;
 };

@@ -24,9 +24,9 @@ FailureDetector::FailureDetector(const Options& options)
 bool FailureDetector::AdvanceTo(Instant now) {
   const Instant due = NextWake();
   now_ = now;
-  if (due.IsNone() || now <= due + excused_ms_) return false;
+  if (due.IsNone() || now <= due + tolerance_ms_) return false;
   const DurationMs late_ms = now - due;
-  excused_ms_ = 2 * late_ms;
+  tolerance_ms_ = 2 * late_ms;
   measures_gap_ = false;
   deadline_ = std::max(deadline_, now + std::clamp(late_ms, heartbeat_ms_ / 2, TimeoutMs()));
   heard_at_ = std::min(now, heard_at_ + late_ms);
@@ -53,7 +53,7 @@ bool FailureDetector::OnLeaderMessage(const Message& message) {
   if (accused_ == sender) accused_ = {};
   heard_at_ = now_;
   suspects_ = false;
-  excused_ms_ = heartbeat_ms_ / 10;
+  tolerance_ms_ = heartbeat_ms_ / 10;
   deadline_ = now_ + TimeoutMs();
   return true;
 }

@@ -69,9 +69,9 @@ class FailureDetector {
   Instant heard_at_;
   Instant deadline_;  // none: there is no leader to wait for
   bool suspects_ = false;
-  bool is_unanswered_ = false;  // as the leader's last heartbeat says
-  bool measures_gap_ = false;   // only the leader and the way from it have caused this silence
-  DurationMs excused_ms_ = 0;   // a tick that is no later than this shows no pause
+  bool is_unanswered_ = false;   // as the leader's last heartbeat says
+  bool measures_gap_ = false;    // only the leader and the way from it have caused this silence
+  DurationMs tolerance_ms_ = 0;  // a tick that is no later than this shows no pause
 
   // The longest gaps in the current window of time, and in the one before it.
   DurationMs gap_ms_ = 0;

@@ -17,10 +17,10 @@ constexpr DurationMs kYieldsForgottenTimeouts = 900;
 
 }  // namespace
 
-// A handicap often comes and goes for all members at about the same time. So the wait before a
+// All members often become degraded, or recover, at about the same time. So the wait before a
 // transfer starts again with each change.
-void Raft::OnHandicap(const Handicap& handicap) {
-  is_handicapped_ = handicap.is_handicapped;
+void Raft::OnDegraded(const Degraded& degraded) {
+  is_degraded_ = degraded.is_degraded;
   for (Progress& peer : peers_) peer.liveness.ResetSteadyTime();
 }
 
@@ -28,12 +28,11 @@ Raft::Fitness Raft::Rate(NodeId member_id, bool keeps_up, StateHealth state) con
   const Member* member = config().Find(member_id);
   if (member == nullptr || !member->votes || state == StateHealth::kLost) return {};
   const bool is_intact = state == StateHealth::kIntact;
-  const bool is_handicapped =
-      member_id == id() ? is_handicapped_ : Peer(member_id)->status.is_handicapped;
+  const bool is_degraded = member_id == id() ? is_degraded_ : Peer(member_id)->status.is_degraded;
   return {.can_lead = true,
           .keeps_up = keeps_up,
           .is_intact = is_intact,
-          .is_equipped = keeps_up && is_intact && !is_handicapped,
+          .is_fully_working = keeps_up && is_intact && !is_degraded,
           .priority = keeps_up && is_intact ? member->priority : 0};
 }
 
@@ -130,7 +129,7 @@ NodeId Raft::BestSuccessor() const {
   const auto rank = [this](const Progress& peer) {
     const Fitness fitness = FitnessOf(peer);
     return std::tuple(fitness.keeps_up, !peer.flow.connection_broke, fitness.is_intact, peer.match,
-                      fitness.is_equipped, config().Find(peer.id)->priority);
+                      fitness.is_fully_working, config().Find(peer.id)->priority);
   };
   const Progress* best = nullptr;
   for (const Progress& peer : peers_) {

@@ -142,7 +142,7 @@ void Raft::OnHeartbeat(const Message& message, const HeartbeatRequest& heartbeat
                       .is_disk_idle = durability_.IsIdle() && log_.last().index < unsaved_from_,
                       .disk_ms = std::max(durability_.slowest_ms(), durability_.WaitingMs(now_)),
                       .state_health = state_health_,
-                      .is_handicapped = is_handicapped_});
+                      .is_degraded = is_degraded_});
 }
 
 void Raft::OnInstallSnapshot(const Message& message, const InstallSnapshot& install) {

@@ -101,13 +101,13 @@ struct StateDamaged {};
 
 // Says whether this member lacks something that a leader needs for its duties outside of Raft, such
 // as access to the archive. That only matters for the choice of the leader (fitness.cc).
-struct Handicap {
-  bool is_handicapped = false;
+struct Degraded {
+  bool is_degraded = false;
 };
 
 using Event = std::variant<Tick, Message, Propose, ReadRequest, ChangeConfig, TransferLeadership,
                            PersistDone, Applied, Compact, SnapshotReady, SnapshotFailed,
-                           EntriesFetched, PeerLost, StateDamaged, Handicap>;
+                           EntriesFetched, PeerLost, StateDamaged, Degraded>;
 
 struct Input {
   Instant now;  // driver's monotonic clock at the event; never goes back

@@ -90,7 +90,7 @@ struct HeartbeatReply {
   bool is_disk_idle = false;  // it has sent the acknowledgements for all that it has received
   DurationMs disk_ms = 0;     // how long its recent writes take
   StateHealth state_health = StateHealth::kIntact;
-  bool is_handicapped = false;
+  bool is_degraded = false;
 };
 
 // Tells the receiver to campaign at once (dissertation §3.10).

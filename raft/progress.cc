@@ -215,9 +215,9 @@ void Progress::NoteAnswer(Instant now, DurationMs first_wait_ms) {
 void Progress::NoteStatus(const HeartbeatReply& reply, Instant now) {
   if (reply.round >= liveness.round_acked()) {
     status.state_health = reply.state_health;
-    // See Raft::OnHandicap.
-    if (status.is_handicapped != reply.is_handicapped) liveness.ResetSteadyTime();
-    status.is_handicapped = reply.is_handicapped;
+    // See Raft::OnDegraded.
+    if (status.is_degraded != reply.is_degraded) liveness.ResetSteadyTime();
+    status.is_degraded = reply.is_degraded;
   }
   if (!IsWhole()) return;
   liveness.AcknowledgeRound(now, reply.round);

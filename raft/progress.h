@@ -143,7 +143,7 @@ struct PeerStatus {
   Index applied;   // index that its state machine has applied
   bool is_disk_idle = false;
   DurationMs disk_ms = 0;
-  bool is_handicapped = false;
+  bool is_degraded = false;
   StateHealth state_health = StateHealth::kIntact;
 };
 

@@ -106,7 +106,7 @@ void Raft::Handle(const Event& event) {
     void operator()(const SnapshotFailed& e) { raft.OnSnapshotFailed(e); }
     void operator()(const EntriesFetched& e) { raft.OnEntriesFetched(e); }
     void operator()(const PeerLost& e) { raft.OnPeerLost(e); }
-    void operator()(const Handicap& handicap) { raft.OnHandicap(handicap); }
+    void operator()(const Degraded& degraded) { raft.OnDegraded(degraded); }
     void operator()(const StateDamaged&) { raft.OnStateDamaged(); }
   };
   std::visit(Visitor{*this}, event);

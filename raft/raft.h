@@ -231,15 +231,15 @@ class Raft {
   // ---- fitness.cc ----
   // The leader compares two members field by field, from the top. The first difference decides.
   struct Fitness {
-    bool can_lead = false;     // it is a voter that replies, and has its whole log and a state
-    bool keeps_up = false;     // neither its disk nor its state machine holds it back
-    bool is_intact = false;    // its state has no known damage
-    bool is_equipped = false;  // it has no Handicap; false unless all of the above holds
-    uint32_t priority = 0;     // 0 unless it keeps up and is intact
+    bool can_lead = false;          // it is a voter that replies, and has its whole log and a state
+    bool keeps_up = false;          // neither its disk nor its state machine holds it back
+    bool is_intact = false;         // its state has no known damage
+    bool is_fully_working = false;  // it is not degraded; false unless all of the above holds
+    uint32_t priority = 0;          // 0 unless it keeps up and is intact
 
     friend auto operator<=>(const Fitness&, const Fitness&) = default;
   };
-  void OnHandicap(const Handicap& handicap);
+  void OnDegraded(const Degraded& degraded);
   [[nodiscard]] Fitness Rate(NodeId member_id, bool keeps_up, StateHealth state) const;
   [[nodiscard]] Fitness OwnFitness() const;
   [[nodiscard]] Fitness FitnessOf(const Progress& peer) const;
@@ -294,7 +294,7 @@ class Raft {
   };
   Apply apply_;
   StateHealth state_health_ = StateHealth::kIntact;
-  bool is_handicapped_ = false;
+  bool is_degraded_ = false;
 
   // State of every role.
   Role role_ = Role::kFollower;

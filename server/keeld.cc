@@ -84,7 +84,7 @@ void FitToMachine(uint64_t files, Config* config) {
       .Number("memory_bytes", memory_bytes)
       .Number("files", files)
       .Number("client_connections", limits.client_connections)
-      .Number("open_tables", limits.open_tables)
+      .Number("open_sstables", limits.open_sstables)
       .Number("open_value_files", limits.open_value_files)
       .Number("key_cache_bytes", limits.memory.key_cache_bytes)
       .Number("block_cache_bytes", limits.memory.block_cache_bytes);

@@ -222,7 +222,7 @@ void Member::RunNode() {
                    .prober = peers_->transport(),
                    .links = std::bind_front(&peers::PeerTransport::counts, peers_->transport()),
                    .archive = &archive_,
-                   .archive_trial = &archive_trial_});
+                   .archive_probe = &archive_probe_});
   peers_->Join(directory_.record(), directory_.boot(),
                std::bind_front(&ConsoleReports::Encode, reports_.get()));
   // The leader may send a long backlog before the Quota has measured the disk.
@@ -236,13 +236,13 @@ void Member::RunNode() {
   const auto on_taken = [inbox = inbox_, why = IdIsTaken(config_.data_dir)] {
     inbox->Put({Event::Kind::kFailed, why});
   };
-  publisher_ = std::make_unique<node::Publisher>(
-      node::Publisher::Options{.node = node_.get(),
-                               .role = threads_->core.executor(),
-                               .self = MemberInfoOf(config_),
-                               .priority = config_.leader_priority,
-                               .on_taken = on_taken});
-  publisher_->Start();
+  registration_ = std::make_unique<node::MemberRegistration>(
+      node::MemberRegistration::Options{.node = node_.get(),
+                                        .role = threads_->core.executor(),
+                                        .self = MemberInfoOf(config_),
+                                        .priority = config_.leader_priority,
+                                        .on_taken = on_taken});
+  registration_->Start();
   if (config_.has_own_cas()) {
     KeepEndpointsFile(node_.get(), threads_->pool.executor(), config_.data_dir + "/endpoints");
   }
@@ -250,8 +250,8 @@ void Member::RunNode() {
 
 Status Member::StartArchive() {
   KEEL_RETURN_IF_ERROR(archive_.Start(node_.get()));
-  archive_trial_.Start({.clock = &clock_,
-                        .executor = threads_->archive_trial.executor(),
+  archive_probe_.Start({.clock = &clock_,
+                        .executor = threads_->archive_probe.executor(),
                         .disk = directory_.disk(),
                         .node = node_.get(),
                         .name = config_.name,
@@ -270,7 +270,7 @@ Status Member::CreateClientPorts() {
       ClientPorts::Environment{.clock = &clock_,
                                .threads = threads_.get(),
                                .node = node_.get(),
-                               .archive_trial = &archive_trial_,
+                               .archive_probe = &archive_probe_,
                                .is_ready = std::bind_front(&Readiness::is_ready, &readiness_),
                                .tls = tls_->clients(),
                                .peer_tls = tls_->peers().accept,
@@ -281,14 +281,14 @@ Status Member::CreateClientPorts() {
 
 // The services need the metrics page, and the page needs the keepers of space, which start later.
 void Member::StartServices() {
-  space_ = std::make_unique<SpaceKeepers>(
-      config_, SpaceKeepers::Environment{.node = node_.get(),
-                                         .clock = &clock_,
-                                         .client = clients_->first_loop(),
-                                         .bulk = threads_->bulk.executor(),
-                                         .pool = threads_->reads.executor(),
-                                         .disk = directory_.disk(),
-                                         .disk_directories = directory_.DiskDirectories()});
+  maintenance_ = std::make_unique<StorageMaintenance>(
+      config_, StorageMaintenance::Environment{.node = node_.get(),
+                                               .clock = &clock_,
+                                               .client = clients_->first_loop(),
+                                               .bulk = threads_->bulk.executor(),
+                                               .pool = threads_->reads.executor(),
+                                               .disk = directory_.disk(),
+                                               .disk_directories = directory_.DiskDirectories()});
   metrics_ = std::make_unique<MetricsPage>(config_,
                                            MetricsPage::Sources{.clock = &clock_,
                                                                 .threads = threads_.get(),
@@ -298,7 +298,7 @@ void Member::StartServices() {
                                                                 .transport = peers_->transport(),
                                                                 .clients = clients_.get(),
                                                                 .archive = &archive_,
-                                                                .space = space_.get(),
+                                                                .maintenance = maintenance_.get(),
                                                                 .tls = tls_.get(),
                                                                 .start_monitor = start_monitor_,
                                                                 .audit = audit_.get(),
@@ -318,7 +318,7 @@ void Member::StartTasks() {
                            .disk_directories = directory_.DiskDirectories()});
   flags_ = std::make_unique<FlagReconciler>(config_, node_.get(), clients_->first_loop());
   flags_->Start();
-  space_->Start();
+  maintenance_->Start();
   if (!config_.batch_scheduling) return;
   // Calls that fail do not count: with SCHED_BATCH, a flood of them would delay other clients.
   scheduling_ =
@@ -370,7 +370,7 @@ Status Member::StopNode() {
 }
 
 void Member::StopThreads() {
-  archive_trial_.Cancel();
+  archive_probe_.Cancel();
   archive_.Stop();
   if (threads_ != nullptr) threads_->Stop();
 }
@@ -378,8 +378,8 @@ void Member::StopThreads() {
 // First the parts that use the node, then the node, then its transport.
 void Member::ReleaseParts() {
   scheduling_.reset();
-  space_.reset();
-  publisher_.reset();
+  maintenance_.reset();
+  registration_.reset();
   reports_.reset();
   metrics_.reset();
   if (clients_ != nullptr) clients_->ReleaseServices();

@@ -13,20 +13,20 @@
 #include "base/status.h"
 #include "net/io/system_clock.h"
 #include "server/api/audit/audit_file.h"
+#include "server/backup/archive_probe.h"
 #include "server/backup/archive_runner.h"
-#include "server/backup/archive_trial.h"
 #include "server/config/config.h"
 #include "server/disk/data_directory.h"
 #include "server/monitoring/console_reports.h"
 #include "server/monitoring/metrics_page.h"
+#include "server/node/member_registration.h"
 #include "server/node/node.h"
-#include "server/node/publisher.h"
 #include "server/node/storage/level_engine_storage.h"
 #include "server/ports/client_ports.h"
 #include "server/ports/peer_port.h"
 #include "server/ports/tls_contexts.h"
 #include "server/settings/flag_reconciler.h"
-#include "server/space/space_keepers.h"
+#include "server/space/storage_maintenance.h"
 #include "server/start/start_monitor.h"
 #include "server/telemetry/node_log.h"
 #include "server/telemetry/readiness.h"
@@ -89,10 +89,10 @@ class Member {
   std::unique_ptr<node::Node> node_;
   std::unique_ptr<MetricsPage> metrics_;
   std::unique_ptr<ConsoleReports> reports_;
-  std::unique_ptr<node::Publisher> publisher_;
-  std::unique_ptr<SpaceKeepers> space_;
+  std::unique_ptr<node::MemberRegistration> registration_;
+  std::unique_ptr<StorageMaintenance> maintenance_;
   std::unique_ptr<FlagReconciler> flags_;
-  ArchiveTrial archive_trial_;
+  ArchiveProbe archive_probe_;
   std::unique_ptr<Scheduling> scheduling_;  // null if the policy is left alone
   ArchiveRunner archive_{config_, directory_.disk(), &clock_};
   std::unique_ptr<ClientPorts> clients_;

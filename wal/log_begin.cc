@@ -38,7 +38,7 @@ Status Log::MakeDirectory() {
 Status Log::ContinueRecovered(Recovered recovered) {
   NewSegment wanted = {.last = map_.last(), .base = map_.base()};
   std::vector<RecoveredSegment>& found = recovered.segments;
-  bool has_known_end = !recovered.report.damage && !recovered.report.cut;
+  bool has_known_end = !recovered.report.damage && !recovered.report.torn_tail;
   if (!found.empty() && found.back().end_offset == kFirstRecordOffset) {
     // The newest segment has no records. It is replaced, so that repeated restarts do not add
     // segments.

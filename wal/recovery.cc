@@ -306,9 +306,9 @@ void Recovery::ReportTail(const TailScan& tail_scan) {
   const uint64_t batch_end =
       newest_mark_ ? newest_mark_->own_offset + newest_mark_->batch_bytes : end;
   if (batch_end > end) {
-    report.cut = Cut{.path = segment.path, .offset = end, .bytes = batch_end - end};
+    report.torn_tail = TornTail{.path = segment.path, .offset = end, .bytes = batch_end - end};
   } else if (tail_scan.has_trace) {
-    report.cut = Cut{.path = segment.path, .offset = end, .bytes = 0};
+    report.torn_tail = TornTail{.path = segment.path, .offset = end, .bytes = 0};
   }
 }
 
@@ -431,7 +431,7 @@ std::string Damage::ToString() const {
          "replace`";
 }
 
-std::string Cut::ToString() const {
+std::string TornTail::ToString() const {
   std::string text = path + ": cut at offset " + std::to_string(offset) +
                      ": the last batch is incomplete and was never proven durable";
   if (bytes != 0) text += ", " + std::to_string(bytes) + " bytes of it were dropped";

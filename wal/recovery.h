@@ -47,7 +47,7 @@ struct Damage {
 };
 
 // The end of the last batch could not be read, and no later mark proves that it was durable.
-struct Cut {
+struct TornTail {
   std::string path;
   uint64_t offset = 0;
   // The bytes from `offset` to the end of the batch; 0 if its mark is unreadable too.
@@ -69,7 +69,7 @@ struct RecoveryReport {
   Position last;
   bool closed_cleanly = false;
   std::optional<Damage> damage;
-  std::optional<Cut> cut;
+  std::optional<TornTail> torn_tail;
   std::vector<Skipped> skipped;
   bool relies_on_state = false;  // the base was raised above entries that only the state has
 

@@ -31,7 +31,7 @@ static void Visit(auto& a, Is<Timeline> auto& v) { VisitAll(a, v.id, v.last_seri
 static void Visit(auto& a, Is<Ancestor> auto& v) {
   VisitAll(a, v.cluster_id, v.revision, v.restored_ms);
 }
-static void Visit(auto& a, Is<LeftAddress> auto& v) {
+static void Visit(auto& a, Is<FormerAddress> auto& v) {
   VisitAll(a, v.address, v.serial, v.uptime_ms);
 }
 static void Visit(auto& a, Is<ObjectId> auto& v) {
@@ -62,7 +62,7 @@ void VisitBody(auto& a, auto& v) {
            v.start, v.is_cut_off);
   a.Many(v.ancestors);
   a.Many(v.replaced);
-  a.Many(v.left);
+  a.Many(v.former_addresses);
   a.Many(v.timelines);
   a.Many(v.bases);
   a.Many(v.runs);

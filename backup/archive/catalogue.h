@@ -110,7 +110,7 @@ struct Ancestor {
 };
 
 // An earlier address of the archive, which does not say yet that the cluster has left it.
-struct LeftAddress {
+struct FormerAddress {
   std::string address;
   uint64_t serial = 0;  // of the first record after the move
   uint64_t uptime_ms = 0;
@@ -141,7 +141,7 @@ struct Catalogue {
   std::vector<Timeline> replaced;
   std::string address;  // empty: the cluster has no archive
   uint64_t key_id = 0;  // see KeyIdOf()
-  std::vector<LeftAddress> left;
+  std::vector<FormerAddress> former_addresses;
 
   // ---- what it holds ----
   std::vector<Timeline> timelines;  // the last one is current, and the others are its ancestors

@@ -42,8 +42,8 @@ func (m model) list(prefix, after string, isDescending bool, limit int) (rows []
 	return rows
 }
 
-// A trial does the same random steps with a transaction and with a model.
-type trial struct {
+// A modelRun does the same random steps with a transaction and with a model.
+type modelRun struct {
 	*testing.T
 	random  *rand.Rand
 	prefix  string
@@ -51,11 +51,11 @@ type trial struct {
 	numbers map[*Number]int64
 }
 
-func (r *trial) pickKey() string {
+func (r *modelRun) pickKey() string {
 	return r.prefix + []string{"a/", "b/"}[r.random.IntN(2)] + strconv.Itoa(r.random.IntN(4))
 }
 
-func (r *trial) step(tx *Tx) {
+func (r *modelRun) step(tx *Tx) {
 	key := r.pickKey()
 	switch r.random.IntN(8) {
 	case 0, 1:
@@ -95,7 +95,7 @@ func TestRandomTransactionsAgreeWithAModel(t *testing.T) {
 	client := newClient(t, Config{})
 	for seed := range 100 {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			r := trial{T: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), prefix: t.Name() + "/", model: model{}}
+			r := modelRun{T: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), prefix: t.Name() + "/", model: model{}}
 			for range 4 {
 				r.numbers = map[*Number]int64{}
 				succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error {

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "jepsen/judge/excuses.h"
+#include "jepsen/judge/fault_periods.h"
 #include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
@@ -17,7 +17,7 @@ constexpr int64_t kClocksRememberedNs = 3'000 * kMillisecondNs;
 // Follows one key through the calls of its client, which come one after the other.
 class ExpiringKeyJudge {
  public:
-  explicit ExpiringKeyJudge(const Excuses* wrong_clocks) : wrong_clocks_(wrong_clocks) {}
+  explicit ExpiringKeyJudge(const FaultPeriods* wrong_clocks) : wrong_clocks_(wrong_clocks) {}
 
   std::optional<Judgement> Add(const Operation& operation) {
     if (operation.outcome != Outcome::kOk) {
@@ -86,7 +86,7 @@ class ExpiringKeyJudge {
     return Wrong("moved-deadline", "the deadline has changed without a renewal", {before, &check});
   }
 
-  const Excuses* wrong_clocks_;
+  const FaultPeriods* wrong_clocks_;
   const Operation* written_ = nullptr;  // the last write that has set or removed the deadline
   const Operation* checked_ = nullptr;  // the last check since then
   const Operation* unknown_ = nullptr;  // a write with an unknown outcome; no call follows it
@@ -96,7 +96,7 @@ class ExpiringKeyJudge {
 }  // namespace
 
 Result<Report> JudgeExpiry(const PairedHistory& history, std::span<const Event> faults) {
-  Excuses wrong_clocks;
+  FaultPeriods wrong_clocks;
   wrong_clocks.Add(faults, "clock-jump", kClocksRememberedNs);
   wrong_clocks.Add(faults, "clock-drift", kClocksRememberedNs);
   Report report{.model = "expiry", .operation_count = history.operations.size()};

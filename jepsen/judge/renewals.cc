@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <map>
 
-#include "jepsen/judge/excuses.h"
+#include "jepsen/judge/fault_periods.h"
 #include "jepsen/judge/judges.h"
 
 namespace keel::jepsen {
@@ -25,7 +25,8 @@ bool IsRenewedOnTime(const std::vector<const Operation*>& renewals, Period perio
 }
 
 // `renewals` are in the order of their calls.
-Judgement JudgeLease(const std::vector<const Operation*>& renewals, const Excuses& excuses) {
+Judgement JudgeLease(const std::vector<const Operation*>& renewals,
+                     const FaultPeriods& fault_periods) {
   const Operation* confirmed = nullptr;
   const Operation* refused = nullptr;
   for (const Operation* renewal : renewals) {
@@ -40,7 +41,7 @@ Judgement JudgeLease(const std::vector<const Operation*>& renewals, const Excuse
   // The lease ended at some time in this period.
   const Period period{.begin_ns = *confirmed->call_time_ns, .end_ns = *refused->answer_time_ns};
   const int64_t ttl_ns = confirmed->output.integer * kNsPerSecond;
-  if (excuses.Overlap(period) || !IsRenewedOnTime(renewals, period, ttl_ns / 2)) return {};
+  if (fault_periods.Overlap(period) || !IsRenewedOnTime(renewals, period, ttl_ns / 2)) return {};
   return Wrong("lost-lease", "the lease ended although its holder renewed it on time at every node",
                {confirmed, refused});
 }
@@ -56,14 +57,14 @@ Result<Report> JudgeRenewals(const PairedHistory& history, std::span<const Event
     leases[renewal.key->integer].push_back(&renewal);
   }
   // These faults may keep renewals from a leader.
-  Excuses excuses;
-  excuses.Add(faults, "pause", 0);
-  excuses.Add(faults, "partition-clients", kRetransmissionNs);
+  FaultPeriods fault_periods;
+  fault_periods.Add(faults, "pause", 0);
+  fault_periods.Add(faults, "partition-clients", kRetransmissionNs);
   Report report{.model = "renewal",
                 .operation_count = history.operations.size(),
                 .part_count = leases.size()};
   for (const auto& [lease, renewals] : leases) {
-    Judgement judgement = JudgeLease(renewals, excuses);
+    Judgement judgement = JudgeLease(renewals, fault_periods);
     if (judgement.verdict == Verdict::kLinearizable) continue;
     judgement.key = Value::Integer(lease);
     report.verdict = Verdict::kNotLinearizable;

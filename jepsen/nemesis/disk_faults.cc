@@ -291,7 +291,7 @@ class BitFlip final : public Fault {
   }
 
   Status Stop(FaultContext* arena) override {
-    // The server reads tables and values only when a client requests them, so it could find the
+    // The server reads SSTables and values only when a client requests them, so it could find the
     // damage long after the fault. All other files are read at the start.
     if (!has_refused_ && bit_.IsReadOnDemand()) bit_.FlipBack();
     const auto repair = [cluster = arena->cluster(), node = victim_, bit = bit_,

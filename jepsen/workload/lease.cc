@@ -19,7 +19,7 @@ constexpr uint64_t kRenewalsMax = 5;
 
 enum class Stage : uint8_t { kNone, kGranted, kRenewed, kLeft };
 
-struct Held {
+struct ClientLease {
   Stage stage = Stage::kNone;
   int64_t id = 0;
   int64_t ttl_ms = 0;
@@ -29,20 +29,20 @@ struct Held {
 class LeaseWorkload final : public Workload {
  public:
   explicit LeaseWorkload(const Context& context)
-      : Workload(context, kLeaseClients + 1), held_(slots().size()) {}
+      : Workload(context, kLeaseClients + 1), leases_(slots().size()) {}
 
   void Step(Slot* slot, Done done) override {
     if (slot->place == kProbe) return Grant(slot, std::move(done));
-    Held& held = held_[slot->place];
-    switch (held.stage) {
+    ClientLease& lease = leases_[slot->place];
+    switch (lease.stage) {
       case Stage::kNone:
         return Grant(slot, std::move(done));
       case Stage::kGranted:
         return PutKey(slot, std::move(done));
       case Stage::kRenewed:
-        if (held.renewals_left > 0 && prng_.OneIn(8)) return KeepAlive(slot, std::move(done));
-        if (held.renewals_left > 0) return LookFor(slot, std::move(done));
-        held.stage = Stage::kLeft;
+        if (lease.renewals_left > 0 && prng_.OneIn(8)) return KeepAlive(slot, std::move(done));
+        if (lease.renewals_left > 0) return LookFor(slot, std::move(done));
+        lease.stage = Stage::kLeft;
         if (prng_.OneIn(4)) return Revoke(slot, std::move(done));
         return LookFor(slot, std::move(done));
       case Stage::kLeft:
@@ -101,10 +101,10 @@ class LeaseWorkload final : public Workload {
           Call granted = call;
           const int64_t ttl_ms = answer->ttl() * kMsPerSecond;
           granted.value.items[1] = Value::Integer(ttl_ms);
-          held_[slot->place] = {.stage = Stage::kGranted,
-                                .id = id,
-                                .ttl_ms = ttl_ms,
-                                .renewals_left = prng_.Below(kRenewalsMax + 1)};
+          leases_[slot->place] = {.stage = Stage::kGranted,
+                                  .id = id,
+                                  .ttl_ms = ttl_ms,
+                                  .renewals_left = prng_.Below(kRenewalsMax + 1)};
           const Revisions proof = TermIfLeader(answer->header());
           recorder_.Ok(*slot, granted, proof);
           if (slot->place == kProbe && !proof.term) slot->node++;
@@ -119,12 +119,12 @@ class LeaseWorkload final : public Workload {
   // The put shows whether the lease exists. Without the key the client cannot observe the lease
   // later, so it gives the lease up.
   void PutKey(Slot* slot, Done done) {
-    Held& held = held_[slot->place];
-    etcdserverpb::PutRequest request = PutOf(NameOf(held.id), "held");
-    request.set_lease(held.id);
-    recorder_.Invoke(*slot, CheckOf(held.id));
+    ClientLease& lease = leases_[slot->place];
+    etcdserverpb::PutRequest request = PutOf(NameOf(lease.id), "held");
+    request.set_lease(lease.id);
+    recorder_.Invoke(*slot, CheckOf(lease.id));
     Put(slot, request, [this, slot, done](const Result<etcdserverpb::PutResponse>& answer) {
-      Held& then = held_[slot->place];
+      ClientLease& then = leases_[slot->place];
       then.stage = answer.ok() ? Stage::kRenewed : Stage::kNone;
       if (answer.ok() || answer.status().code() == Code::kNotFound) {
         recorder_.Ok(*slot, CheckOf(then.id, Value::Bool(answer.ok())));
@@ -136,13 +136,14 @@ class LeaseWorkload final : public Workload {
   }
 
   void KeepAlive(Slot* slot, Done done) {
-    Held& held = held_[slot->place];
-    held.renewals_left--;
-    const Call call{.f = "keepalive",
-                    .value = Value::Vector({Value::Integer(held.id), Value::Integer(held.ttl_ms)})};
+    ClientLease& lease = leases_[slot->place];
+    lease.renewals_left--;
+    const Call call{
+        .f = "keepalive",
+        .value = Value::Vector({Value::Integer(lease.id), Value::Integer(lease.ttl_ms)})};
     recorder_.Invoke(*slot, call);
     etcdserverpb::LeaseKeepAliveRequest request;
-    request.set_id(held.id);
+    request.set_id(lease.id);
     SendRequest<etcdserverpb::LeaseKeepAliveResponse>(
         slot, "/etcdserverpb.Lease/LeaseKeepAlive", request,
         [this, slot, call, done](const Result<etcdserverpb::LeaseKeepAliveResponse>& answer) {
@@ -159,10 +160,10 @@ class LeaseWorkload final : public Workload {
   }
 
   void Revoke(Slot* slot, Done done) {
-    const Call call{.f = "revoke", .value = Value::Integer(held_[slot->place].id)};
+    const Call call{.f = "revoke", .value = Value::Integer(leases_[slot->place].id)};
     recorder_.Invoke(*slot, call);
     etcdserverpb::LeaseRevokeRequest request;
-    request.set_id(held_[slot->place].id);
+    request.set_id(leases_[slot->place].id);
     SendRequest<etcdserverpb::LeaseRevokeResponse>(
         slot, "/etcdserverpb.Lease/LeaseRevoke", request,
         [this, slot, call, done](const Result<etcdserverpb::LeaseRevokeResponse>& answer) {
@@ -173,7 +174,7 @@ class LeaseWorkload final : public Workload {
   }
 
   void LookFor(Slot* slot, Done done) {
-    const int64_t id = held_[slot->place].id;
+    const int64_t id = leases_[slot->place].id;
     const Call call = CheckOf(id);
     recorder_.Invoke(*slot, call);
     Range(slot, RangeOf(NameOf(id)),
@@ -187,13 +188,13 @@ class LeaseWorkload final : public Workload {
             seen.value.items[1] = Value::Bool(is_there);
             recorder_.Ok(*slot, seen, TermOf(answer->header()));
             if (answer->header().raft_term() > term_) FindLeader();
-            if (!is_there) held_[slot->place] = {};
+            if (!is_there) leases_[slot->place] = {};
             done();
           });
   }
 
   int64_t last_id_ = 0;
-  std::vector<Held> held_;
+  std::vector<ClientLease> leases_;
   uint64_t term_ = 0;
   uint64_t leader_ = 0;  // in `term_`
   bool is_finding_leader_ = false;

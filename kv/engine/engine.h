@@ -37,7 +37,7 @@ namespace keel::kv {
 inline constinit std::atomic<uint64_t> records_visited = 0;
 [[nodiscard]] inline uint64_t RecordsVisited() { return records_visited; }
 
-class TableFiles;
+class SSTableFiles;
 class ValueFiles;
 
 // A snapshot keeps all data that it shows from being deleted.
@@ -115,14 +115,14 @@ class Engine {
   // Returns the files for large values, or null if the engine keeps all values in their records.
   [[nodiscard]] virtual ValueFiles* values() { return nullptr; }
   // Returns the files of the records, or null if values() is null too.
-  [[nodiscard]] virtual TableFiles* tables() { return nullptr; }
+  [[nodiscard]] virtual SSTableFiles* sstables() { return nullptr; }
 
   // Returns the approximate space used on disk or in memory, for quotas of the machine and for
   // metrics.
   [[nodiscard]] virtual uint64_t SizeBytes() = 0;
   // Returns the memory of the write buffers and the block cache at the last sync. Never blocks.
   [[nodiscard]] virtual uint64_t MemoryBytes() const { return 0; }
-  // Returns the memory of the indexes of the open tables. Never blocks.
+  // Returns the memory of the indexes of the open SSTables. Never blocks.
   [[nodiscard]] virtual uint64_t IndexBytes() const { return 0; }
   // Returns the most that long keys can add to the usual size of these indexes. Never blocks.
   [[nodiscard]] virtual uint64_t LongKeyBytes() const { return 0; }

@@ -21,10 +21,10 @@ constexpr std::string_view kValueSizesKey = "\xffvalue-files";
 constexpr uint64_t kValueBytesPerLogByte = 16;
 // When this many times `sync_every_bytes` wait in memory, a writer passes them to LevelDB itself.
 constexpr size_t kWaitingSyncsMax = 4;
-// FlushWriteBuffer leaves a buffer alone that is less than this part full, because small tables
+// FlushWriteBuffer leaves a buffer alone that is less than this part full, because small SSTables
 // cause more compactions.
 constexpr size_t kFlushedPartMin = 8;
-// After more steps, a purge rewrites only the tables at the iterator, and not all that it has
+// After more steps, a purge rewrites only the SSTables at the iterator, and not all that it has
 // passed.
 constexpr uint64_t kPurgedStepsMax = 1'024;
 
@@ -36,16 +36,16 @@ void RaiseTo(std::atomic<uint64_t>* value, uint64_t least) {
 
 }  // namespace
 
-class LevelEngine::Held final : public EngineSnapshot {
+class LevelEngine::LevelSnapshot final : public EngineSnapshot {
  public:
-  explicit Held(const LevelEngine& engine)
+  explicit LevelSnapshot(const LevelEngine& engine)
       : database_(engine.database_.get()), pin_(engine.values_.Pin()) {
     // With the lock, LevelDB gets no batch that is newer than the waiting ones meanwhile.
     const MutexLock lock(&engine.waiting_mutex_);
     waiting_ = engine.waiting_;
     snapshot_ = database_->GetSnapshot();
   }
-  ~Held() override { database_->ReleaseSnapshot(snapshot_); }
+  ~LevelSnapshot() override { database_->ReleaseSnapshot(snapshot_); }
 
   [[nodiscard]] const std::shared_ptr<const void>& pin() const { return pin_; }
   [[nodiscard]] const leveldb::Snapshot* get() const { return snapshot_; }
@@ -65,7 +65,7 @@ class LevelEngine::Cursor final : public EngineIterator {
       : engine_(engine), snapshot_(std::move(snapshot)), iterator_(std::move(iterator)) {}
 
   ~Cursor() override {
-    // A smaller estimate says more about the number of LevelDB's tables than about hidden records.
+    // A smaller estimate says more about the number of SSTables than about hidden records.
     constexpr uint64_t kHiddenCountedMin = 1'000;
     records_visited += moves_ + (waste_.hidden() < kHiddenCountedMin ? 0 : waste_.hidden());
   }
@@ -80,7 +80,7 @@ class LevelEngine::Cursor final : public EngineIterator {
     Seek(key);
     if (!iterator_->status().ok()) return;
     is_forward_ = false;
-    // To change its direction, LevelDB searches all its tables again.
+    // To change its direction, LevelDB searches all its SSTables again.
     Search([this] { is_valid_ ? iterator_->Prev() : iterator_->SeekToLast(); });
   }
   void Next() override {
@@ -106,10 +106,10 @@ class LevelEngine::Cursor final : public EngineIterator {
     Report(waste_.AddSeek(CountingComparator::count() - comparisons));
   }
   void Step(const auto& move) {
-    const uint64_t accesses = LevelEnv::TableAccesses();
+    const uint64_t accesses = LevelEnv::SSTableAccesses();
     const uint64_t comparisons = CountingComparator::count();
     move();
-    NotePosition(/*may_have_failed=*/LevelEnv::TableAccesses() != accesses);
+    NotePosition(/*may_have_failed=*/LevelEnv::SSTableAccesses() != accesses);
     ++steps_;
     const uint64_t used = CountingComparator::count() - comparisons;
     Report(is_forward_ ? waste_.AddNext(used) : waste_.AddPrev(used));
@@ -117,7 +117,7 @@ class LevelEngine::Cursor final : public EngineIterator {
   // Callers ask for these several times at each position, and LevelDB answers through three layers.
   void NotePosition(bool may_have_failed) {
     // After a damaged block, LevelDB goes on with the next one as if no key were missing. Its
-    // status asks every table, which takes as long as the step itself.
+    // status asks every SSTable, which takes as long as the step itself.
     is_valid_ = iterator_->Valid() && (!may_have_failed || iterator_->status().ok());
     if (is_valid_) key_ = iterator_->key();
     ++moves_;
@@ -152,10 +152,10 @@ LevelEngine::LevelEngine(const LevelOptions& options)
                .inline_bytes_max = options.inline_bytes_max,
                .file_bytes = options.value_file_bytes,
                .handles_max = options.open_value_files_max}),
-      tables_({.files = options.files,
-               .directory = options.directory,
-               .manifest_slack_bytes = options.manifest_slack_bytes,
-               .on_changed = [this](const Manifest& now) { indexes_.OnManifestChanged(now); }}),
+      sstables_({.files = options.files,
+                 .directory = options.directory,
+                 .manifest_slack_bytes = options.manifest_slack_bytes,
+                 .on_changed = [this](const Manifest& now) { indexes_.OnManifestChanged(now); }}),
       indexes_(static_cast<size_t>(options.open_files_max)) {
   if (options.deterministic) {
     jobs_ = std::make_unique<DeferredJobs>();
@@ -168,7 +168,7 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     purges_ = std::make_unique<ThreadedJobs>("keel-purge");
   }
   env_ = std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
-                                                      .tables = &tables_,
+                                                      .sstables = &sstables_,
                                                       .indexes = &indexes_,
                                                       .jobs = jobs_.get(),
                                                       .clock = options.clock});
@@ -208,7 +208,7 @@ Status LevelEngine::OpenDatabase() {
     KEEL_ASSIGN_OR_RETURN(const auto lock, options_.files->Lock(options_.directory + "/LOCK"));
     return PrepareLevelDirectory(options_.files, options_.directory);
   }());
-  for (const auto& [name, size_bytes] : repair.table_sizes)
+  for (const auto& [name, size_bytes] : repair.sstable_sizes)
     indexes_.Measure(options_.files, options_.directory + "/" + name, size_bytes);
   if (options_.on_torn) std::ranges::for_each(repair.torn, options_.on_torn);
   leveldb::Options options;
@@ -218,7 +218,7 @@ Status LevelEngine::OpenDatabase() {
   options.create_if_missing = repair.fresh;
   options.paranoid_checks = true;
   options.write_buffer_size = options_.write_buffer_bytes;
-  options.max_file_size = options_.table_bytes;
+  options.max_file_size = options_.sstable_bytes;
   options.block_restart_interval = kBlockRestartInterval;
   options.max_open_files = options_.open_files_max;
   options.block_cache = cache_.get();
@@ -239,21 +239,22 @@ Status LevelEngine::Translate(const leveldb::Status& status) const {
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
   if (!status.IsCorruption()) return Unavailable(status.ToString());
   const std::string place = LevelEnv::LastRead();
-  return tables_.NoteDamage((place.empty() ? options_.directory : place) + ": " +
-                            status.ToString());
+  return sstables_.NoteDamage((place.empty() ? options_.directory : place) + ": " +
+                              status.ToString());
 }
 
 leveldb::ReadOptions LevelEngine::ReadOptionsFor(const EngineSnapshot* snapshot) const {
   leveldb::ReadOptions options;
   options.verify_checksums = true;
-  if (snapshot != nullptr) options.snapshot = static_cast<const Held*>(snapshot)->get();
+  if (snapshot != nullptr) options.snapshot = static_cast<const LevelSnapshot*>(snapshot)->get();
   return options;
 }
 
 Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
                               const EngineSnapshot* snapshot) {
   ++records_visited;
-  const auto runs = snapshot == nullptr ? waiting() : static_cast<const Held*>(snapshot)->waiting();
+  const auto runs =
+      snapshot == nullptr ? waiting() : static_cast<const LevelSnapshot*>(snapshot)->waiting();
   if (const SortedRuns::Record* record = runs->Find(key)) {
     if (!record->is_deletion()) *value = record->value;
     return !record->is_deletion();
@@ -374,14 +375,14 @@ Status LevelEngine::FlushWriteBuffer() {
 // If the value files have changed meanwhile, the snapshot may point to a file that its pin lacks.
 EngineSnapshotPtr LevelEngine::Snapshot() {
   while (true) {
-    auto held = std::make_shared<const Held>(*this);
-    if (held->pin() == values_.Pin()) return held;
+    auto snapshot = std::make_shared<const LevelSnapshot>(*this);
+    if (snapshot->pin() == values_.Pin()) return snapshot;
   }
 }
 
 std::unique_ptr<EngineIterator> LevelEngine::Iterate(const IterateOptions& options) {
   EngineSnapshotPtr snapshot = options.snapshot != nullptr ? options.snapshot : Snapshot();
-  const SortedRuns& runs = *static_cast<const Held&>(*snapshot).waiting();
+  const SortedRuns& runs = *static_cast<const LevelSnapshot&>(*snapshot).waiting();
   leveldb::ReadOptions read = ReadOptionsFor(snapshot.get());
   read.fill_cache = options.fill_cache;
   return runs.Over([this, snapshot, read] {
@@ -391,7 +392,7 @@ std::unique_ptr<EngineIterator> LevelEngine::Iterate(const IterateOptions& optio
 }
 
 uint64_t LevelEngine::SizeBytes() {
-  return RecordBytes() + values_.SizeBytes() + tables_.manifest_bytes();
+  return RecordBytes() + values_.SizeBytes() + sstables_.manifest_bytes();
 }
 
 uint64_t LevelEngine::RecordBytes() {

@@ -28,8 +28,8 @@
 #include "kv/engine/level_purge.h"
 #include "kv/engine/level_repair.h"
 #include "kv/engine/sorted_runs.h"
-#include "kv/engine/table_files.h"
-#include "kv/engine/table_indexes.h"
+#include "kv/engine/sstable_files.h"
+#include "kv/engine/sstable_indexes.h"
 #include "kv/engine/value_files.h"
 
 namespace keel::kv {
@@ -42,13 +42,13 @@ struct LevelOptions {
   bool deterministic = false;
   size_t cache_bytes = size_t{16} << 20;
   size_t write_buffer_bytes = size_t{16} << 20;
-  size_t table_bytes = kFullTableBytes;
+  size_t sstable_bytes = kFullSSTableBytes;
   size_t sync_every_bytes = size_t{1536} << 10;
   size_t small_batch_records_max = 16;
   size_t defragment_bytes = size_t{64} << 20;  // live data that one call of Defragment rewrites
   size_t inline_bytes_max = 128;               // larger values go into value files
   uint64_t value_file_bytes = uint64_t{64} << 20;
-  uint64_t manifest_slack_bytes = uint64_t{1} << 20;  // see table_files.h
+  uint64_t manifest_slack_bytes = uint64_t{1} << 20;  // see sstable_files.h
   // These defaults fit the usual limit of 1024 open files.
   int open_files_max = 500;  // of LevelDB
   size_t open_value_files_max = 250;
@@ -73,7 +73,7 @@ class LevelEngine final : public Engine {
   Status FlushWriteBuffer() override;
   [[nodiscard]] Index durable() const override { return Index(durable_.load()); }
   [[nodiscard]] ValueFiles* values() override { return &values_; }
-  [[nodiscard]] TableFiles* tables() override { return &tables_; }
+  [[nodiscard]] SSTableFiles* sstables() override { return &sstables_; }
   [[nodiscard]] uint64_t SizeBytes() override;
   [[nodiscard]] uint64_t MemoryBytes() const override { return memory_bytes_; }
   [[nodiscard]] uint64_t IndexBytes() const override { return indexes_.open_bytes(); }
@@ -83,7 +83,7 @@ class LevelEngine final : public Engine {
   Status Defragment(std::string* from) override;
 
  private:
-  class Held;
+  class LevelSnapshot;
   class Cursor;
   // A flush needs free space of this many buffers for the compaction that it may start.
   static constexpr uint64_t kFlushFreeBuffersMin = 32;
@@ -94,12 +94,12 @@ class LevelEngine final : public Engine {
   [[nodiscard]] leveldb::ReadOptions ReadOptionsFor(const EngineSnapshot* snapshot) const;
   [[nodiscard]] uint64_t RecordBytes();
   [[nodiscard]] Status WriteToDatabase(const WriteBatch& batch);
-  // Moves the write buffer into a table, and waits for the compaction that is running. It needs a
-  // background thread, which a deterministic engine does not have.
+  // Moves the write buffer into an SSTable, and waits for the compaction that is running. It needs
+  // a background thread, which a deterministic engine does not have.
   void FlushAndWait();
   // Writes a deletion for a key that is close behind `key` and does not exist.
   [[nodiscard]] Status DeleteMissingKeyAfter(std::string key);
-  // Rewrites the tables between two keys without their hidden records. An empty key is no limit.
+  // Rewrites the SSTables between two keys without their hidden records. An empty key is no limit.
   [[nodiscard]] Status Rewrite(const std::string& begin, const std::string& end);
   // Reports a read that has passed many hidden records between the two keys; see level_purge.h.
   void NoteWaste(uint64_t comparisons, std::string_view begin, std::string_view end);
@@ -112,8 +112,8 @@ class LevelEngine final : public Engine {
   const LevelOptions options_;
   // Each member must outlive the members after it.
   ValueFiles values_;
-  mutable TableFiles tables_;  // reads report damage to it
-  TableIndexes indexes_;
+  mutable SSTableFiles sstables_;  // reads report damage to it
+  SSTableIndexes indexes_;
   std::unique_ptr<BackgroundJobs> jobs_;
   std::unique_ptr<BackgroundJobs> syncs_;
   std::unique_ptr<LevelEnv> env_;

@@ -1,4 +1,4 @@
-// The part of LevelEngine that removes deleted records from the tables: purges and defragmentation.
+// The part of LevelEngine that purges and defragments: it removes deleted records from SSTables.
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -35,14 +35,14 @@ Status LevelEngine::Rewrite(const std::string& begin, const std::string& end) {
   // CompactRange chooses its last level at its start. Its own flush or another compaction may then
   // put records on a deeper one, and only a second call reaches them.
   for (uint64_t done_level = 0;;) {
-    const TableFiles::Overlap tables = tables_.FindOverlap(begin, end);
-    const uint64_t level = std::max<uint64_t>(tables.deepest_level, 1);
+    const SSTableFiles::Overlap sstables = sstables_.FindOverlap(begin, end);
+    const uint64_t level = std::max<uint64_t>(sstables.deepest_level, 1);
     if (level <= done_level) return {};
     done_level = level;
-    // LevelDB rewrites a table of its last level only if newer data overlaps it. So delete a key
-    // that does not exist at each end of the part, and within each table.
+    // LevelDB rewrites an SSTable of its last level only if newer data overlaps it. So delete a key
+    // that does not exist at each end of the part, and within each SSTable.
     KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(begin));
-    for (const std::string& key : tables.first_keys)
+    for (const std::string& key : sstables.first_keys)
       KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(key));
     KEEL_RETURN_IF_ERROR(DeleteMissingKeyAfter(end.empty() ? "\xff" : end));
     database_->CompactRange(begin.empty() ? nullptr : &first, end.empty() ? nullptr : &last);
@@ -83,11 +83,11 @@ Status LevelEngine::Defragment(std::string* from) {
   // An iterator keeps all files that it may read, and the disk may have no space for them and their
   // new copies.
   at.reset();
-  // A full disk would stop the engine. LevelDB writes its buffer and this part, and the tables of
+  // A full disk would stop the engine. LevelDB writes its buffer and this part, and the SSTables of
   // other parts that overlap the ends, before it deletes anything.
   const size_t neighbours_bytes =
       from->empty() && end.empty() ? 0
-                                   : std::min<uint64_t>(10 * options_.table_bytes, RecordBytes());
+                                   : std::min<uint64_t>(10 * options_.sstable_bytes, RecordBytes());
   const uint64_t needed_bytes =
       2 * waiting()->size_bytes() + env_->log_bytes() + size_bytes + neighbours_bytes;
   if (free_bytes < needed_bytes) {
@@ -97,13 +97,13 @@ Status LevelEngine::Defragment(std::string* from) {
   }
   // CompactRange waits for a background thread, which a deterministic engine does not have.
   if (!options_.deterministic) {
-    // A running compaction may still keep records for an old snapshot. Rewrite must see its tables.
+    // A running compaction may keep records for an old snapshot. Rewrite must see its SSTables.
     if (from->empty()) FlushAndWait();
     KEEL_RETURN_IF_ERROR(Rewrite(*from, end));
-    // Between the steps of that work, LevelDB may move a table to the last level with its
+    // Between the steps of that work, LevelDB may move an SSTable to the last level with its
     // tombstones.
-    const TableFiles::Overlap tables = tables_.FindOverlap(*from, end);
-    for (const auto& [first, last] : tables.moved) KEEL_RETURN_IF_ERROR(Rewrite(first, last));
+    const SSTableFiles::Overlap sstables = sstables_.FindOverlap(*from, end);
+    for (const auto& [first, last] : sstables.moved) KEEL_RETURN_IF_ERROR(Rewrite(first, last));
   }
   *from = end;
   return env_->failure();

@@ -97,7 +97,7 @@ leveldb::Status LevelEnv::NewSequentialFile(const std::string& path,
 
 leveldb::Status LevelEnv::NewRandomAccessFile(const std::string& path,
                                               leveldb::RandomAccessFile** result) {
-  CountTableAccess();
+  CountSSTableAccess();
   auto file = options_.files->OpenReadable(path, AccessPattern::kMixed);
   if (!file.ok()) return ToLevel(file.status());
   *result = NewLevelRandomAccessFile(std::move(file).value(), path, options_.indexes).release();
@@ -128,8 +128,8 @@ leveldb::Status LevelEnv::NewWritableFile(const std::string& path, leveldb::Writ
   const Status named = Latch(options_.files->SyncDirectory(DirectoryOf(path)));
   if (!named.ok()) return ToLevel(named);
   if (IsManifest(path)) {
-    options_.tables->BeginManifest(path, std::move(file).value());
-    *result = NewLevelManifestFile(this, options_.tables).release();
+    options_.sstables->BeginManifest(path, std::move(file).value());
+    *result = NewLevelManifestFile(this, options_.sstables).release();
     return leveldb::Status::OK();
   }
   *result = NewLevelWritableFile(this, std::move(file).value()).release();

@@ -25,8 +25,8 @@
 #include "base/file_system.h"
 #include "base/mutex.h"
 #include "kv/engine/background_jobs.h"
-#include "kv/engine/table_files.h"
-#include "kv/engine/table_indexes.h"
+#include "kv/engine/sstable_files.h"
+#include "kv/engine/sstable_indexes.h"
 
 namespace keel::kv {
 
@@ -53,8 +53,8 @@ class LevelEnv final : public leveldb::Env {
  public:
   struct Options {
     FileSystem* files = nullptr;
-    TableFiles* tables = nullptr;  // writes the MANIFEST
-    TableIndexes* indexes = nullptr;
+    SSTableFiles* sstables = nullptr;  // writes the MANIFEST
+    SSTableIndexes* indexes = nullptr;
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
   };
@@ -71,18 +71,18 @@ class LevelEnv final : public leveldb::Env {
   [[nodiscard]] uint64_t unsynced_bytes() const { return unsynced_bytes_.load(); }
   void CountUnsynced(size_t bytes) { unsynced_bytes_ += bytes; }
 
-  // Returns the total length of all existing logs, whose content is not in tables yet.
+  // Returns the total length of all existing logs, whose content is not in SSTables yet.
   [[nodiscard]] uint64_t log_bytes() const;
   // Returns the size of the newest log, which has the content of the write buffer.
   [[nodiscard]] uint64_t newest_log_bytes() const;
 
-  // Returns the file and offset of this thread's last read of a table, because LevelDB's errors
+  // Returns the file and offset of this thread's last read of an SSTable, because LevelDB's errors
   // name neither.
   [[nodiscard]] static std::string LastRead();
 
-  // Returns how often this thread has tried to open or read a table.
-  [[nodiscard]] static uint64_t TableAccesses();
-  static void CountTableAccess();
+  // Returns how often this thread has tried to open or read an SSTable.
+  [[nodiscard]] static uint64_t SSTableAccesses();
+  static void CountSSTableAccess();
 
   // ---- leveldb::Env ----
   leveldb::Status NewSequentialFile(const std::string& path,
@@ -105,7 +105,7 @@ class LevelEnv final : public leveldb::Env {
   leveldb::Status GetTestDirectory(std::string* path) override;
   leveldb::Status NewLogger(const std::string& path, leveldb::Logger** logger) override;
   uint64_t NowMicros() override;
-  // From eight new tables on, LevelDB would pause each write for a millisecond, with the engine's
+  // From eight new SSTables on, LevelDB would pause each write for a millisecond, with the engine's
   // lock held. It still stops writes at twelve.
   void SleepForMicroseconds(int /*micros*/) override {}
 

@@ -13,12 +13,12 @@ namespace keel::kv {
 
 namespace {
 
-// Tables are written in pieces of this size. Logs are written record by record.
+// SSTables are written in pieces of this size. Logs are written record by record.
 constexpr size_t kGatheredBytesMax = 64 * 1024;
 
 thread_local std::string last_path;
 thread_local uint64_t last_offset = 0;
-thread_local uint64_t table_accesses = 0;
+thread_local uint64_t sstable_accesses = 0;
 
 leveldb::Status FailedRead(const Status& failure, const std::string& path, uint64_t offset) {
   return ToLevel(
@@ -50,22 +50,22 @@ class SequentialFile final : public leveldb::SequentialFile {
   uint64_t offset_ = 0;
 };
 
-// LevelDB opens a table by reading its footer and then its index, which it keeps as long as this.
+// To open an SSTable, LevelDB reads its footer and then its index, which it keeps as long as this.
 class RandomAccessFile final : public leveldb::RandomAccessFile {
  public:
-  RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path, TableIndexes* indexes)
+  RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path, SSTableIndexes* indexes)
       : file_(std::move(file)), path_(std::move(path)), indexes_(indexes) {}
   ~RandomAccessFile() override { indexes_->OnClosed(index_bytes_); }
 
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result,
                        char* scratch) const override {
     // Comparing the path is cheaper than copying it, because a thread reads mostly the same few
-    // tables.
+    // SSTables.
     if (last_path != path_) last_path = path_;
     last_offset = offset;
-    LevelEnv::CountTableAccess();
+    LevelEnv::CountSSTableAccess();
     const auto read = file_->ReadAt(offset, std::span(scratch, n));
-    // A bad sector in a table is damage like a wrong checksum.
+    // A bad sector in an SSTable is damage like a wrong checksum.
     if (read.status().code() == Code::kDataLoss) {
       return leveldb::Status::Corruption(std::string(read.status().message()));
     }
@@ -80,8 +80,8 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
  private:
   const std::unique_ptr<ReadableFile> file_;
   const std::string path_;
-  TableIndexes* const indexes_;
-  // These change only before LevelDB shares the table with other threads.
+  SSTableIndexes* const indexes_;
+  // These change only before LevelDB shares the SSTable with other threads.
   mutable int opening_reads_ = 0;
   mutable uint64_t index_bytes_ = 0;
 };
@@ -120,10 +120,10 @@ class LogFile final : public leveldb::WritableFile {
   std::string gathered_;
 };
 
-// Passes LevelDB's records to TableFiles, which decides where they are in the file.
+// Passes LevelDB's records to SSTableFiles, which decides where they are in the file.
 class ManifestFile final : public leveldb::WritableFile {
  public:
-  ManifestFile(LevelEnv* env, TableFiles* tables) : env_(env), tables_(tables) {}
+  ManifestFile(LevelEnv* env, SSTableFiles* sstables) : env_(env), sstables_(sstables) {}
 
   // LevelDB appends the header of a fragment, then its payload, and then flushes.
   leveldb::Status Append(const leveldb::Slice& data) override {
@@ -143,20 +143,20 @@ class ManifestFile final : public leveldb::WritableFile {
   leveldb::Status Sync() override {
     if (records_.empty()) return leveldb::Status::OK();
     if (const Status failed = env_->failure(); !failed.ok()) return ToLevel(failed);
-    return ToLevel(env_->Latch(tables_->AddEdits(std::exchange(records_, {}))));
+    return ToLevel(env_->Latch(sstables_->AddEdits(std::exchange(records_, {}))));
   }
 
   leveldb::Status Close() override { return Sync(); }
 
  private:
   LevelEnv* const env_;
-  TableFiles* const tables_;
+  SSTableFiles* const sstables_;
   std::string header_;
   std::string payload_;
   std::vector<std::string> records_;
 };
 
-// A table or CURRENT. LevelDB syncs each of these files before it relies on it.
+// An SSTable or CURRENT. LevelDB syncs each of these files before it relies on it.
 class GatheringFile final : public leveldb::WritableFile {
  public:
   GatheringFile(LevelEnv* env, std::unique_ptr<AppendableFile> file)
@@ -200,9 +200,9 @@ std::string LevelEnv::LastRead() {
                            : last_path + " at offset " + std::to_string(last_offset);
 }
 
-void LevelEnv::CountTableAccess() { ++table_accesses; }
+void LevelEnv::CountSSTableAccess() { ++sstable_accesses; }
 
-uint64_t LevelEnv::TableAccesses() { return table_accesses; }
+uint64_t LevelEnv::SSTableAccesses() { return sstable_accesses; }
 
 std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(std::unique_ptr<ReadableFile> file,
                                                                 std::string path) {
@@ -210,7 +210,7 @@ std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(std::unique_ptr<
 }
 
 std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
-    std::unique_ptr<ReadableFile> file, std::string path, TableIndexes* indexes) {
+    std::unique_ptr<ReadableFile> file, std::string path, SSTableIndexes* indexes) {
   return std::make_unique<RandomAccessFile>(std::move(file), std::move(path), indexes);
 }
 
@@ -219,8 +219,8 @@ std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,
   return std::make_unique<LogFile>(env, std::move(tail));
 }
 
-std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env, TableFiles* tables) {
-  return std::make_unique<ManifestFile>(env, tables);
+std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env, SSTableFiles* sstables) {
+  return std::make_unique<ManifestFile>(env, sstables);
 }
 
 std::unique_ptr<leveldb::WritableFile> NewLevelWritableFile(LevelEnv* env,

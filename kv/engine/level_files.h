@@ -18,11 +18,11 @@ namespace keel::kv {
 [[nodiscard]] std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(
     std::unique_ptr<ReadableFile> file, std::string path);
 [[nodiscard]] std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
-    std::unique_ptr<ReadableFile> file, std::string path, TableIndexes* indexes);
+    std::unique_ptr<ReadableFile> file, std::string path, SSTableIndexes* indexes);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,
                                                                      std::shared_ptr<LogTail> tail);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelManifestFile(LevelEnv* env,
-                                                                          TableFiles* tables);
+                                                                          SSTableFiles* sstables);
 [[nodiscard]] std::unique_ptr<leveldb::WritableFile> NewLevelWritableFile(
     LevelEnv* env, std::unique_ptr<AppendableFile> file);
 

@@ -74,13 +74,13 @@ enum EditTag : uint8_t {
   kNextFileTag = 3,
   kLastSequenceTag = 4,
   kCompactPointerTag = 5,  // level, key
-  kDeletedTableTag = 6,    // level, number
-  kNewTableTag = 7,        // level, number, size, first key, last key
+  kDeletedSSTableTag = 6,  // level, number
+  kNewSSTableTag = 7,      // level, number, size, first key, last key
   kPreviousLogTag = 9,
 };
 
-void RemoveTable(uint64_t number, Manifest* manifest) {
-  const auto removed = manifest->tables.extract(number);
+void RemoveSSTable(uint64_t number, Manifest* manifest) {
+  const auto removed = manifest->sstables.extract(number);
   if (!removed.empty()) manifest->needed_bytes -= removed.mapped().field.size();
 }
 
@@ -107,22 +107,22 @@ bool ReadEditField(ByteReader* reader, Manifest* manifest) {
       return reader->ReadVarint64(&manifest->previous_log_number);
     case kCompactPointerTag:
       return reader->ReadVarint64(&level) && reader->ReadLengthPrefixed(&text);
-    case kDeletedTableTag:
+    case kDeletedSSTableTag:
       if (!reader->ReadVarint64(&level) || !reader->ReadVarint64(&number)) return false;
-      RemoveTable(number, manifest);
+      RemoveSSTable(number, manifest);
       manifest->last_removed = number;
       return true;
-    case kNewTableTag:
+    case kNewSSTableTag:
       if (!reader->ReadVarint64(&level) || !reader->ReadVarint64(&number) ||
           !reader->ReadVarint64(&size_bytes) || !reader->ReadLengthPrefixed(&text) ||
           !reader->ReadLengthPrefixed(&text)) {
         return false;
       }
-      RemoveTable(number, manifest);
+      RemoveSSTable(number, manifest);
       text = from.substr(0, from.size() - reader->rest().size());
-      manifest->tables[number] = {.size_bytes = size_bytes,
-                                  .field = std::string(text),
-                                  .is_moved = number == manifest->last_removed};
+      manifest->sstables[number] = {.size_bytes = size_bytes,
+                                    .field = std::string(text),
+                                    .is_moved = number == manifest->last_removed};
       manifest->needed_bytes += text.size();
       return true;
     default:
@@ -183,7 +183,7 @@ bool BeginsLevelRecord(std::string_view header) {
 }
 
 // Apply has checked the field.
-Manifest::Table::Place Manifest::Table::DecodePlace() const {
+Manifest::SSTable::Place Manifest::SSTable::DecodePlace() const {
   constexpr size_t kSequenceBytes = 8;  // LevelDB appends them to each key
   Place place;
   ByteReader reader(field);
@@ -196,7 +196,7 @@ Manifest::Table::Place Manifest::Table::DecodePlace() const {
   return place;
 }
 
-// LevelDB encodes the deleted tables first, so a table that moves to another level stays.
+// LevelDB encodes the deleted SSTables first, so an SSTable that moves to another level stays.
 bool Manifest::Apply(std::string_view record) {
   for (ByteReader reader(record); !reader.AtEnd();) {
     if (!ReadEditField(&reader, this)) return false;
@@ -214,11 +214,11 @@ std::string Manifest::Encode() const {
     AppendVarint64(&record, tag);
     AppendVarint64(&record, number);
   }
-  for (const auto& [number, table] : tables) record += table.field;
+  for (const auto& [number, sstable] : sstables) record += sstable.field;
   return record;
 }
 
-std::string TableName(uint64_t number) {
+std::string SSTableName(uint64_t number) {
   constexpr size_t kDigitsMin = 6;
   const std::string digits = std::to_string(number);
   return std::string(kDigitsMin - std::min(kDigitsMin, digits.size()), '0') + digits + ".ldb";

@@ -31,7 +31,7 @@ struct LevelLogScan {
 
 // The sum of the records of a MANIFEST, without the hints where LevelDB should compact next.
 struct Manifest {
-  struct Table {
+  struct SSTable {
     uint64_t size_bytes = 0;
     std::string field;      // as LevelDB has encoded it, with the level and the first and last key
     bool is_moved = false;  // it came from a higher level without a rewrite
@@ -48,15 +48,15 @@ struct Manifest {
   uint64_t previous_log_number = 0;
   uint64_t next_file_number = 0;
   uint64_t last_sequence = 0;
-  std::map<uint64_t, Table> tables;  // by number
-  uint64_t needed_bytes = 0;         // the sum of their fields
-  uint64_t last_removed = 0;         // a record that moves a table removes it first
+  std::map<uint64_t, SSTable> sstables;  // by number
+  uint64_t needed_bytes = 0;             // the sum of their fields
+  uint64_t last_removed = 0;             // a record that moves an SSTable removes it first
 
   // Returns false if the record cannot be decoded.
   [[nodiscard]] bool Apply(std::string_view record);
   // Returns one record that has the effect of all that were applied.
   [[nodiscard]] std::string Encode() const;
 };
-[[nodiscard]] std::string TableName(uint64_t number);
+[[nodiscard]] std::string SSTableName(uint64_t number);
 
 }  // namespace keel::kv

@@ -1,10 +1,10 @@
 // Notices reads that pass many of LevelDB's hidden records, and decides when to remove these.
 //
-// LevelDB keeps tombstones and overwritten records until it happens to compact their tables. An
+// LevelDB keeps tombstones and overwritten records until it happens to compact their SSTables. An
 // iterator passes them within one step, and tells nobody. But it compares keys meanwhile, so the
 // engine counts the comparisons. When reads have wasted some tens of milliseconds, the engine
-// rewrites the tables at the place of the last one in the background. That is a purge. A WasteMeter
-// belongs to one iterator; any thread may use the other classes.
+// rewrites the SSTables at the place of the last one in the background. That is a purge. A
+// WasteMeter belongs to one iterator; any thread may use the other classes.
 #pragma once
 
 #include <leveldb/comparator.h>
@@ -32,7 +32,7 @@ class CountingComparator final : public leveldb::Comparator {
   }
   const char* Name() const override { return magic::kStore; }
   // Two versions of a key differ only at their end, so a deletion brings long keys into the index
-  // in full. They must be there from the start, or TableIndexes would notice them too late.
+  // in full. They must be there from the start, or SSTableIndexes would notice them too late.
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
     if (start->size() <= kShortenedBytesMax) plain_->FindShortestSeparator(start, limit);
   }

@@ -9,7 +9,7 @@
 #include "base/mutant.h"
 #include "base/numbers.h"
 #include "kv/engine/level_log.h"
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 
 namespace keel::kv {
 
@@ -20,7 +20,7 @@ struct Listing {
   std::vector<std::string> manifests;
   std::vector<std::string> leftovers;
   bool has_current = false;
-  bool has_tables = false;
+  bool has_sstables = false;
 };
 
 Listing Sort(const std::vector<std::string>& names) {
@@ -29,7 +29,7 @@ Listing Sort(const std::vector<std::string>& names) {
     if (name == "CURRENT") listing.has_current = true;
     if (name.starts_with("MANIFEST-")) listing.manifests.push_back(name);
     if (name.ends_with(".dbtmp")) listing.leftovers.push_back(name);
-    if (name.ends_with(".ldb") || name.ends_with(".sst")) listing.has_tables = true;
+    if (name.ends_with(".ldb") || name.ends_with(".sst")) listing.has_sstables = true;
     if (!name.ends_with(".log")) continue;
     const auto number = ParseNumber<uint64_t>(std::string_view(name).substr(0, name.size() - 4));
     if (number.has_value()) listing.logs.emplace(*number, name);
@@ -94,7 +94,7 @@ Status CheckJoin(const std::string& path, const std::vector<std::string>& record
     if (record.size() < kBatchHeaderBytes) return Damage(path, 0, "a batch is too short");
     const uint64_t sequence = DecodeFixed64(record.data());
     const uint64_t count = DecodeFixed32(record.data() + 8);
-    // The first log may begin with operations that are already in the tables.
+    // The first log may begin with operations that are already in the SSTables.
     const bool joins = first ? sequence <= *next_sequence : sequence == *next_sequence;
     if (!joins) {
       return Damage(path, 0,
@@ -139,7 +139,7 @@ Status CheckStoreFormat(const std::string& directory, const Manifest& manifest) 
 // LevelDB writes the first MANIFEST and then CURRENT. A crash between the two leaves no data.
 Result<LevelRepair> StartAfresh(FileSystem* files, const std::string& directory,
                                 const Listing& listing) {
-  if (listing.has_tables || !listing.logs.empty() || listing.manifests.size() > 1) {
+  if (listing.has_sstables || !listing.logs.empty() || listing.manifests.size() > 1) {
     return Damage(directory + "/CURRENT", 0, "the file is missing although the directory has data");
   }
   for (const auto& names : {listing.manifests, listing.leftovers}) {
@@ -185,10 +185,10 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
     if (!manifest.Apply(edit)) return Damage(manifest_path, 0, "a record cannot be decoded");
   }
   KEEL_RETURN_IF_ERROR(CheckStoreFormat(directory, manifest));
-  for (const auto& [number, table] : manifest.tables) {
-    repair.table_sizes.emplace(TableName(number), table.size_bytes);
-    if (std::ranges::binary_search(names, TableName(number))) continue;
-    return Damage(manifest_path, 0, "its table " + TableName(number) + " is missing");
+  for (const auto& [number, sstable] : manifest.sstables) {
+    repair.sstable_sizes.emplace(SSTableName(number), sstable.size_bytes);
+    if (std::ranges::binary_search(names, SSTableName(number))) continue;
+    return Damage(manifest_path, 0, "its SSTable " + SSTableName(number) + " is missing");
   }
   KEEL_RETURN_IF_ERROR(CheckLogs(files, directory, listing, manifest, &repair.torn));
   // Only now is it known that the rest is consistent. A damaged store stays as it is.

@@ -4,7 +4,7 @@
 // refuses to open; without them it also skips damaged records in the middle. So this function
 // truncates the torn ends, and reports all other damage as DATA_LOSS with file and offset:
 // - An older log must be complete, because it was synced before its successor was created.
-// - The logs to be replayed must follow the tables and one another by sequence number. Otherwise a
+// - The logs to replay must follow the SSTables and one another by sequence number. Otherwise a
 //   truncated MANIFEST would silently lose a flushed log.
 // - A directory with data but without CURRENT is damaged, not new.
 // A store of another format is refused with FAILED_PRECONDITION, and stays as it is.
@@ -35,7 +35,7 @@ struct TornTail {
 struct LevelRepair {
   bool fresh = false;  // the directory has no data: LevelDB may create a database
   std::vector<TornTail> torn;
-  std::map<std::string, uint64_t> table_sizes = {};  // by the name of the file
+  std::map<std::string, uint64_t> sstable_sizes = {};  // by the name of the file
 };
 
 [[nodiscard]] Result<LevelRepair> PrepareLevelDirectory(FileSystem* files,

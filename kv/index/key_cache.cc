@@ -100,7 +100,7 @@ KeyCache::Spot KeyCache::FindIn(const Bucket& bucket, const Hash& hash) {
   return spot;
 }
 
-void KeyCache::Cut(Bucket* bucket, const Spot& spot) {
+void KeyCache::RemoveAt(Bucket* bucket, const Spot& spot) {
   const size_t length = LengthOf(bucket->lengths[spot.number]);
   const size_t behind = spot.at + length;
   const size_t others = bucket->count - spot.number - 1;
@@ -126,7 +126,7 @@ void KeyCache::MakeRoom(Bucket* bucket, size_t bytes) {
     char oldest[kUsedAgain];
     const std::string_view entry(oldest, LengthOf(bucket->lengths[0]));
     std::memcpy(oldest, bucket->bytes, entry.size());
-    Cut(bucket, {});
+    RemoveAt(bucket, {});
     if (again) Append(bucket, tag, entry);
   }
 }
@@ -216,7 +216,7 @@ void KeyCache::Insert(Bucket* bucket, const Hash& hash, const KeyMetadata& head)
       entry.copy(bucket->bytes + spot.at, entry.size());
       return;
     }
-    Cut(bucket, spot);
+    RemoveAt(bucket, spot);
   }
   MakeRoom(bucket, entry.size());
   Append(bucket, hash.tag, entry);
@@ -226,7 +226,7 @@ void KeyCache::Erase(const Bits128& key_hash, Revision at) {
   const Hash hash = Split(key_hash);
   const MutexLock lock(&mutex_);
   Bucket& bucket = BucketToChange(hash, at);
-  if (const Spot spot = FindIn(bucket, hash); spot.number != bucket.count) Cut(&bucket, spot);
+  if (const Spot spot = FindIn(bucket, hash); spot.number != bucket.count) RemoveAt(&bucket, spot);
 }
 
 }  // namespace keel::kv

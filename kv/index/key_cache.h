@@ -106,7 +106,7 @@ class KeyCache {
   [[nodiscard]] static Hash Split(const Bits128& key_hash) { return std::bit_cast<Hash>(key_hash); }
   // Returns the position of the key's entry, or the end of all entries if it has none.
   [[nodiscard]] static Spot FindIn(const Bucket& bucket, const Hash& hash);
-  static void Cut(Bucket* bucket, const Spot& spot);
+  static void RemoveAt(Bucket* bucket, const Spot& spot);
   // Requires enough room for the entry.
   static void Append(Bucket* bucket, char tag, std::string_view entry);
   // Drops the oldest entries until an entry of `bytes` bytes fits. A bucket has room for several of

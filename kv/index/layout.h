@@ -12,7 +12,7 @@
 //   n  sessions:  id                                  -> user, time of the last use, ...
 //   o  outcomes:  session id, sequence                -> nonce, an encoded Outcome
 //   u  auth:      a name                              -> users, roles, settings
-//   q  fence:     nothing                             -> nothing
+//   q  sentinel:  nothing                             -> nothing
 //   c  chain:     log index                           -> chain hash there
 //   s  state:     a name                              -> the store's own numbers
 //   x  stops:     slot                                -> the key of a stop (compactor.h)
@@ -45,7 +45,7 @@ enum class Family : char {
   kSessions = 'n',
   kOutcomes = 'o',
   kAuth = 'u',
-  kFence = 'q',
+  kSentinel = 'q',
   kChain = 'c',
   kState = 's',
   kStops = 'x',

@@ -104,7 +104,7 @@ bool Settings::Apply(const SettingsOp& op) {
 }
 
 void Settings::ForgetArchiveAddress() {
-  for (const Setting id : {Setting::kArchive, Setting::kArchiveTrial}) values_.erase(id);
+  for (const Setting id : {Setting::kArchive, Setting::kArchiveProbe}) values_.erase(id);
   // Its next archive must not be readable by mistake.
   if (TextOr(Setting::kArchiveEncrypted, "").empty()) values_.erase(Setting::kArchiveEncrypted);
 }

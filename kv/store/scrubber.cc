@@ -6,7 +6,7 @@
 #include "base/checksum.h"
 #include "base/coding.h"
 #include "kv/engine/level_repair.h"
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "kv/engine/value_files.h"
 #include "kv/index/layout.h"
 
@@ -24,7 +24,7 @@ constexpr uint64_t kScrubWindowGrowth = 8;
 // Damage is reported at the end of its window, and a restart repeats the window.
 constexpr uint64_t kScrubWindowStepsMax = 4'096;
 constexpr size_t kScrubWindowBytes = size_t{16} << 20;
-// The records come from tables that the pass has already paid for, so they cost a small part.
+// The records come from SSTables that the pass has already paid for, so they cost a small part.
 constexpr uint64_t kScrubRecordCostBytes = 16;
 constexpr uint64_t kScrubRecordCostDivisor = 16;
 constexpr uint64_t kScrubLookupCostBytes = 256;
@@ -32,8 +32,8 @@ constexpr uint64_t kScrubLookupCostBytes = 256;
 }  // namespace
 
 Status FindKnownDamage(Engine* engine) {
-  if (engine->tables() == nullptr) return {};
-  KEEL_RETURN_IF_ERROR(engine->tables()->damage());
+  if (engine->sstables() == nullptr) return {};
+  KEEL_RETURN_IF_ERROR(engine->sstables()->damage());
   if (engine->values()->FindDamagedFiles().count == 0) return {};
   return DataLoss(
       "this member has damaged values, and asks its peers for copies; if this persists, see "
@@ -42,8 +42,8 @@ Status FindKnownDamage(Engine* engine) {
 
 std::string Scrubber::Position::Encode() const {
   std::string bytes;
-  if (end_table == 0) return bytes;
-  for (const uint64_t number : {next_table, end_table, end_value_file, verified_bytes}) {
+  if (end_sstable == 0) return bytes;
+  for (const uint64_t number : {next_sstable, end_sstable, end_value_file, verified_bytes}) {
     AppendVarint64(&bytes, number);
   }
   AppendLengthPrefixed(&bytes, next_key);
@@ -54,7 +54,7 @@ std::string Scrubber::Position::Encode() const {
 Scrubber::Position Scrubber::Position::Decode(std::string_view bytes) {
   Position position;
   ByteReader reader(bytes);
-  for (uint64_t* number : {&position.next_table, &position.end_table, &position.end_value_file,
+  for (uint64_t* number : {&position.next_sstable, &position.end_sstable, &position.end_value_file,
                            &position.verified_bytes}) {
     reader.ReadVarint64(number);
   }
@@ -66,22 +66,22 @@ Scrubber::Position Scrubber::Position::Decode(std::string_view bytes) {
 }
 
 void Scrubber::Attach(Engine* engine) {
-  std::string path = engine->tables()->directory() + "/SCRUB";
+  std::string path = engine->sstables()->directory() + "/SCRUB";
   if (path == path_) return;
   *this = {};
   path_ = std::move(path);
-  if (auto bytes = ReadWholeFile(engine->tables()->files(), path_); bytes.ok()) saved_ = *bytes;
+  if (auto bytes = ReadWholeFile(engine->sstables()->files(), path_); bytes.ok()) saved_ = *bytes;
   position_ = Position::Decode(saved_);
   to_save_ = position_.Encode();
 }
 
 Status Scrubber::Save(Engine* engine) {
   Attach(engine);
-  // Another reader has met a damaged table. A new pass finds it soonest.
-  if (!is_at_damaged_table_ && !engine->tables()->damage().ok()) to_save_.clear();
+  // Another reader has met a damaged SSTable. A new pass finds it soonest.
+  if (!is_at_damaged_sstable_ && !engine->sstables()->damage().ok()) to_save_.clear();
   if (to_save_ == saved_) return {};
-  KEEL_ASSIGN_OR_RETURN(const auto file,
-                        engine->tables()->files()->OpenAppendable(path_, OpenMode::kCreateOrEmpty));
+  KEEL_ASSIGN_OR_RETURN(const auto file, engine->sstables()->files()->OpenAppendable(
+                                             path_, OpenMode::kCreateOrEmpty));
   saved_.clear();
   KEEL_RETURN_IF_ERROR(file->Append(to_save_));
   saved_ = to_save_;
@@ -90,7 +90,7 @@ Status Scrubber::Save(Engine* engine) {
 
 Result<Scrubber::Progress> Scrubber::Step(Engine* engine) {
   Attach(engine);
-  KEEL_RETURN_IF_ERROR(engine->tables()->damage());
+  KEEL_RETURN_IF_ERROR(engine->sstables()->damage());
   Progress progress;
   KEEL_RETURN_IF_ERROR(Continue(engine, &progress));
   progress.cost_bytes += progress.verified_bytes;
@@ -101,26 +101,26 @@ Result<Scrubber::Progress> Scrubber::Step(Engine* engine) {
 }
 
 Status Scrubber::Continue(Engine* engine, Progress* progress) {
-  TableFiles& tables = *engine->tables();
-  if (position_.end_table == 0) {
-    KEEL_ASSIGN_OR_RETURN(progress->has_repaired_manifest, tables.VerifyManifest());
-    progress->verified_bytes = tables.manifest_bytes();
-    position_ = {.end_table = tables.EndNumber(),
+  SSTableFiles& sstables = *engine->sstables();
+  if (position_.end_sstable == 0) {
+    KEEL_ASSIGN_OR_RETURN(progress->has_repaired_manifest, sstables.VerifyManifest());
+    progress->verified_bytes = sstables.manifest_bytes();
+    position_ = {.end_sstable = sstables.EndNumber(),
                  .end_value_file = engine->values()->EndNumber(),
                  .next_key = layout::Prefix(Family::kData)};
     return {};
   }
-  const auto table = tables.FindFrom(position_.next_table);
-  if (table.has_value() && table->number < position_.end_table) {
-    const Status verified = tables.Verify(*table);
-    is_at_damaged_table_ = verified.code() == Code::kDataLoss;
+  const auto sstable = sstables.FindFrom(position_.next_sstable);
+  if (sstable.has_value() && sstable->number < position_.end_sstable) {
+    const Status verified = sstables.Verify(*sstable);
+    is_at_damaged_sstable_ = verified.code() == Code::kDataLoss;
     KEEL_RETURN_IF_ERROR(verified);
-    progress->verified_bytes = table->size_bytes;
-    position_.next_table = table->number + 1;
+    progress->verified_bytes = sstable->size_bytes;
+    position_.next_sstable = sstable->number + 1;
     return {};
   }
   Status verified = VerifyValues(engine, progress);
-  // If the records cannot be read, a new pass finds out which table is to blame.
+  // If the records cannot be read, a new pass finds out which SSTable is to blame.
   if (!verified.ok()) {
     position_ = {};
     window_.reset();
@@ -181,7 +181,7 @@ Status Scrubber::FillWindow(Engine* engine, Progress* progress) {
     progress->cost_bytes += cost_bytes;
     window.worst_cost_bytes += cost_bytes;
     if (!DecodeData(at->value(), &record)) {
-      return engine->tables()->NoteDamage(DirectoryOf(path_) + ": a record cannot be decoded");
+      return engine->sstables()->NoteDamage(DirectoryOf(path_) + ": a record cannot be decoded");
     }
     if (!record.has_pointer() || record.pointer.file >= position_.end_value_file) continue;
     window.records.Add(at->key(), record);

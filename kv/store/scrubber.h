@@ -1,8 +1,8 @@
 // Reads a whole store from the disk, step by step, to find damage in data that no client reads.
 //
-// A pass verifies the MANIFEST, then each table, and then each value to which a record points. It
+// A pass verifies the MANIFEST, then each SSTable, and then each value to which a record points. It
 // leaves out the files that were created after its start, so it ends however fast the store grows.
-// A damaged value is queued for its repair, as after any read (value_files.h). A damaged table
+// A damaged value is queued for its repair, as after any read (value_files.h). A damaged SSTable
 // cannot be repaired, so the scrubber stops there. No snapshot is held between two steps.
 //
 // Values are verified in windows (bulk_reader.h). The first window takes one step, so that even a
@@ -40,8 +40,8 @@ class Scrubber {
     bool has_repaired_manifest = false;
     bool has_ended_pass = false;
   };
-  // Verifies one table, or values for about half a MiB of cost. The engine must have tables; it may
-  // be another one than at the last call. After an error, a later call tries again.
+  // Verifies one SSTable, or values for about half a MiB of cost. The engine must have SSTables; it
+  // may be another one than at the last call. After an error, a later call tries again.
   [[nodiscard]] Result<Progress> Step(Engine* engine);
   // Saves the position, without a sync. If it is lost, the next start begins a new pass.
   Status Save(Engine* engine);
@@ -50,8 +50,8 @@ class Scrubber {
 
  private:
   struct Position {
-    uint64_t next_table = 0;
-    uint64_t end_table = 0;  // 0: no pass is running
+    uint64_t next_sstable = 0;
+    uint64_t end_sstable = 0;  // 0: no pass is running
     uint64_t end_value_file = 0;
     uint64_t verified_bytes = 0;
     std::string next_key;
@@ -83,7 +83,7 @@ class Scrubber {
   Position position_;
   std::optional<Window> window_;
   uint64_t window_steps_ = 1;  // a window ends when it may take this many steps
-  bool is_at_damaged_table_ = false;
+  bool is_at_damaged_sstable_ = false;
   std::string to_save_;
   std::string saved_;
 };

@@ -99,7 +99,7 @@ Status Store::Load() {
   }
   KEEL_RETURN_IF_ERROR(leases_.Load(options_.engine->Iterate({}).get()));
   // A new store, or one from a snapshot, lacks records at which searches end.
-  for (const Family family : {Family::kDataEnd, Family::kFence}) {
+  for (const Family family : {Family::kDataEnd, Family::kSentinel}) {
     std::string unused;
     KEEL_ASSIGN_OR_RETURN(const bool exists, options_.engine->Get(layout::Prefix(family), &unused));
     if (exists) continue;

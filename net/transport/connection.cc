@@ -69,7 +69,7 @@ void Connection::WantsFlush() {
     flush_posted_ = false;
     RequestTurn();
     // New output must count at once, although its turn may be far away.
-    if (waits_for_turn_) ReportHeld();
+    if (waits_for_turn_) ReportMemory();
   }));
 }
 
@@ -78,15 +78,15 @@ void Connection::StartDrain() {
   WantsFlush();
 }
 
-void Connection::Close(const Status& reason, const Session::Cut& cut) {
+void Connection::Close(const Status& reason, const Session::CloseReason& close_reason) {
   if (closed_) return;
   closed_ = true;
-  cut_ = cut;
+  close_reason_ = close_reason;
   environment_.executor->Cancel(std::exchange(timer_, {}));
   stream_->Close();
   out_.Clear();
   session_->OnTransportClosed(reason);
-  ReportHeld();
+  ReportMemory();
   environment_.on_closed(reason);
 }
 
@@ -220,7 +220,7 @@ void Connection::Flush() {
     if (!WriteSome()) break;
   }
   if (closed_) return;
-  ReportHeld();
+  ReportMemory();
   if (reading_paused_ && session_->WantsInput()) {
     reading_paused_ = false;
     stream_->WaitReadable();
@@ -228,7 +228,7 @@ void Connection::Flush() {
   if (session_->WantsClose()) {
     if (out_.empty()) return Close(Unavailable("the connection was closed"));
     if (cut_us_ == Session::kNever) {
-      const bool is_orderly = session_->cut().word.empty();
+      const bool is_orderly = session_->close_reason().word.empty();
       cut_us_ =
           environment_.clock->MonotonicUs() + (is_orderly ? kFinalReadUs : environment_.linger_us);
     }
@@ -252,7 +252,8 @@ bool Connection::WriteSome() {
     }
     turn_bytes_ += outcome.bytes;
     out_.Consume(outcome.bytes);
-    if (cut_us_ != Session::kNever && session_->cut().word.empty()) cut_us_ = Session::kNever;
+    if (cut_us_ != Session::kNever && session_->close_reason().word.empty())
+      cut_us_ = Session::kNever;
   }
   return true;
 }
@@ -267,11 +268,12 @@ size_t Connection::consumer() const {
   return std::hash<std::string_view>()(peer().substr(0, peer().rfind(':')));
 }
 
-void Connection::ReportHeld() {
-  const size_t held_bytes = held().total();
-  if (held_bytes == reported_held_bytes_ || !environment_.on_held) return;
+void Connection::ReportMemory() {
+  const size_t held_bytes = memory_usage().total();
+  if (held_bytes == reported_held_bytes_ || !environment_.on_memory_change) return;
   const size_t before = std::exchange(reported_held_bytes_, held_bytes);
-  environment_.on_held(static_cast<ptrdiff_t>(held_bytes) - static_cast<ptrdiff_t>(before));
+  environment_.on_memory_change(static_cast<ptrdiff_t>(held_bytes) -
+                                static_cast<ptrdiff_t>(before));
 }
 
 // Only moves the timer to an earlier time: a timer that fires too early costs less than setting it
@@ -303,16 +305,16 @@ void Connection::OnTimer() {
   Flush();
 }
 
-Session::Cut Connection::cut() const {
-  const Session::Cut cut = session_->cut();
-  return cut.word.empty() ? cut_ : cut;
+Session::CloseReason Connection::close_reason() const {
+  const Session::CloseReason close_reason = session_->close_reason();
+  return close_reason.word.empty() ? close_reason_ : close_reason;
 }
 
-Session::Held Connection::held() const {
+Session::MemoryUsage Connection::memory_usage() const {
   if (closed_) return {};
-  Session::Held held = session_->held();
-  held.answers_bytes += out_.size_bytes();
-  return held;
+  Session::MemoryUsage memory = session_->memory_usage();
+  memory.answers_bytes += out_.size_bytes();
+  return memory;
 }
 
 }  // namespace keel::net

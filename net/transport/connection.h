@@ -45,7 +45,7 @@ class Connection final : public SessionHost, private StreamOwner {
     std::function<void(const Status&)> on_closed;
     // Called with the change in bytes that are held for the peer since the last call. May be empty;
     // must not close the connection.
-    std::function<void(ptrdiff_t change_bytes)> on_held;
+    std::function<void(ptrdiff_t change_bytes)> on_memory_change;
     // Connections with long turns wait here. If it is null, they do not wait.
     TurnQueue* turns = nullptr;
     // A connection that has received too many wasteful frames waits here before its next read. May
@@ -67,13 +67,13 @@ class Connection final : public SessionHost, private StreamOwner {
   void StartDrain();
   // Delivers all input that has arrived, for an owner that is about to close the connection.
   void ReadAvailable();
-  // `cut` says what the peer did wrong, if anything.
-  void Close(const Status& reason, const Session::Cut& cut = {});
+  // `close_reason` says what the peer did wrong, if anything.
+  void Close(const Status& reason, const Session::CloseReason& close_reason = {});
 
   [[nodiscard]] Session* session() { return session_.get(); }
   // The memory held by the session, and the framed bytes that wait for the socket. Zero after the
   // connection has closed.
-  [[nodiscard]] Session::Held held() const;
+  [[nodiscard]] Session::MemoryUsage memory_usage() const;
   // True if the client has read nothing for a second although data is waiting for it.
   [[nodiscard]] bool IsStalled() const;
   // Returns a hash of the last user, or else of the host.
@@ -83,7 +83,7 @@ class Connection final : public SessionHost, private StreamOwner {
   // The verified certificate of the peer, or null.
   [[nodiscard]] const tls::PeerCertificate* certificate() const { return stream_->certificate(); }
   // The session's reason for closing, or else the one passed to Close.
-  [[nodiscard]] Session::Cut cut() const;
+  [[nodiscard]] Session::CloseReason close_reason() const;
 
  private:
   void OnReadable() override;
@@ -101,7 +101,7 @@ class Connection final : public SessionHost, private StreamOwner {
   void Flush();
   // Returns false when the socket is full.
   [[nodiscard]] bool WriteSome();
-  void ReportHeld();
+  void ReportMemory();
   void Arm();
   void OnTimer();
 
@@ -130,7 +130,7 @@ class Connection final : public SessionHost, private StreamOwner {
   bool reading_paused_ = false;  // until the session wants input again
   size_t reported_held_bytes_ = 0;
   size_t user_hash_ = 0;
-  Session::Cut cut_;
+  Session::CloseReason close_reason_;
   bool closed_ = false;
   LifetimeToken alive_;
 };

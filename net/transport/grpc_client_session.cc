@@ -65,7 +65,7 @@ void GrpcClientSession::StartDrain(uint64_t now_us) {
 }
 
 // Without a reason the connection would wait for a dead server to read the rest of the requests.
-Session::Cut GrpcClientSession::cut() const {
+Session::CloseReason GrpcClientSession::close_reason() const {
   if (http2_.failure().empty()) return {};
   return {.word = http2_.failure_reason(), .detail = http2_.failure()};
 }

@@ -51,7 +51,7 @@ class GrpcClientSession final : public Session, private Http2Events {
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override { return http2_.WantsClose(); }
-  [[nodiscard]] Cut cut() const override;
+  [[nodiscard]] CloseReason close_reason() const override;
   void OnTransportClosed(const Status& reason) override;
 
   // ---- calls ----

@@ -95,12 +95,12 @@ void GrpcServerSession::OnTransportClosed(const Status& reason) {
   EndDrive();
 }
 
-Session::Cut GrpcServerSession::cut() const {
+Session::CloseReason GrpcServerSession::close_reason() const {
   if (http2_.failure().empty()) return {};
   return {.word = http2_.failure_reason(), .detail = http2_.failure()};
 }
 
-Session::Held GrpcServerSession::held() const {
+Session::MemoryUsage GrpcServerSession::memory_usage() const {
   const size_t pages_bytes = pages_ == nullptr ? 0 : pages_->held_bytes();
   return {.requests_bytes = requests_bytes_ + http2_.held_bytes() + pages_bytes,
           .answers_bytes = http2_.queued_bytes() + handlers_bytes_,

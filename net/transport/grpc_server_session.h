@@ -86,8 +86,8 @@ class GrpcServerSession final : public Session, public CallSink, private Http2Ev
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override { return http2_.WantsClose(); }
   void OnTransportClosed(const Status& reason) override;
-  [[nodiscard]] Cut cut() const override;
-  [[nodiscard]] Held held() const override;
+  [[nodiscard]] CloseReason close_reason() const override;
+  [[nodiscard]] MemoryUsage memory_usage() const override;
 
   // ---- CallSink: responses of this connection's handlers ----
   [[nodiscard]] WriteResult Write(CallId call, Payload message) override;

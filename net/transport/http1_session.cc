@@ -21,7 +21,7 @@ namespace {
 std::string_view View(boost::beast::string_view text) { return {text.data(), text.size()}; }
 
 // Returns the reason for closing that belongs to the status of a refused request.
-Session::Cut CutOf(int status) {
+Session::CloseReason CloseReasonOf(int status) {
   if (status == 408) {
     return {.word = close_reasons::kRequestTimeout,
             .detail = "the client did not finish a request in time"};
@@ -124,7 +124,7 @@ void Http1Session::OnTransportClosed(const Status&) {
   if (stream_.on_gone) std::exchange(stream_.on_gone, nullptr)();
 }
 
-Session::Held Http1Session::held() const {
+Session::MemoryUsage Http1Session::memory_usage() const {
   const size_t body_bytes = parser_ == nullptr ? 0 : parser_->request.get().body().size();
   return {.requests_bytes = input_.size() + body_bytes,
           .answers_bytes = answer_.size() + handler_bytes_};
@@ -205,7 +205,7 @@ void Http1Session::Refuse(int status) {
   keep_alive_ = false;
   head_request_ = false;
   input_.clear();
-  cut_ = CutOf(status);
+  close_reason_ = CloseReasonOf(status);
   const auto reason = http::obsolete_reason(static_cast<http::status>(status));
   Format({.status = status, .body = std::string(View(reason)) + "\n"}, true);
   state_ = State::kClosing;

@@ -63,8 +63,8 @@ class Http1Session final : public Session, public HttpSink {
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override;
   void OnTransportClosed(const Status& reason) override;
-  [[nodiscard]] Cut cut() const override { return cut_; }
-  [[nodiscard]] Held held() const override;
+  [[nodiscard]] CloseReason close_reason() const override { return close_reason_; }
+  [[nodiscard]] MemoryUsage memory_usage() const override;
 
   // ---- HttpSink ----
   void Respond(CallId call, HttpResponse response) override;
@@ -119,7 +119,7 @@ class Http1Session final : public Session, public HttpSink {
   bool stream_wants_room_ = false;
   bool chunked_ = false;  // HTTP/1.0 knows no chunks: there the response ends with the connection
   std::string allowed_origin_;
-  Cut cut_;
+  CloseReason close_reason_;
   // Numbers the requests, so that a second response to one request is not sent for the next one.
   uint64_t request_number_ = 0;
   uint64_t since_us_;

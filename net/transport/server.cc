@@ -21,9 +21,9 @@ constexpr size_t kServerReceiveBytes = 16 * 1024;
 // This pause limits all connections that send wasteful frames to about 5% of the thread's time
 // together.
 constexpr uint64_t kSlowReadsPauseUs = 5'000;
-constexpr uint64_t kHeldPollUs = 20'000;
+constexpr uint64_t kMemoryPollUs = 20'000;
 // Most requests then touch no memory that other threads write.
-constexpr size_t kHeldStepBytes = 64 * 1024;
+constexpr size_t kMemoryStepBytes = 64 * 1024;
 // A connection without an open request counts as idle this long after its last one.
 constexpr uint64_t kIdleConnectionUs = 60'000'000;
 
@@ -136,10 +136,10 @@ void Server::StopAccepting() {
 Server::Counts Server::counts() const {
   Counts counts{.accepted = accepted_, .refused = refused_, .open = connections_.size()};
   for (const auto& [number, connection] : connections_) {
-    const Session::Held held = connection->held();
-    counts.held.requests_bytes += held.requests_bytes;
-    counts.held.answers_bytes += held.answers_bytes;
-    counts.held.overhead_bytes += held.overhead_bytes;
+    const Session::MemoryUsage memory = connection->memory_usage();
+    counts.memory.requests_bytes += memory.requests_bytes;
+    counts.memory.answers_bytes += memory.answers_bytes;
+    counts.memory.overhead_bytes += memory.overhead_bytes;
   }
   return counts;
 }
@@ -185,18 +185,18 @@ void Server::OnAccept(std::unique_ptr<ByteStream> stream) {
                                            executor_->clock().MonotonicUs());
   };
   connections_.emplace(
-      number,
-      std::make_unique<Connection>(
-          std::move(stream),
-          Connection::Environment{.executor = executor_,
-                                  .clock = &executor_->clock(),
-                                  .receive_buffer = receive_buffer_,
-                                  .on_closed = [this, number, ticket = slot_->ticket](
-                                                   const Status& why) { OnClosed(number, why); },
-                                  .on_held = [this](ptrdiff_t change) { OnHeld(change); },
-                                  .turns = &turns_,
-                                  .slow_reads = &slow_reads_},
-          make_session));
+      number, std::make_unique<Connection>(
+                  std::move(stream),
+                  Connection::Environment{
+                      .executor = executor_,
+                      .clock = &executor_->clock(),
+                      .receive_buffer = receive_buffer_,
+                      .on_closed = [this, number, ticket = slot_->ticket](
+                                       const Status& why) { OnClosed(number, why); },
+                      .on_memory_change = [this](ptrdiff_t change) { OnMemoryChange(change); },
+                      .turns = &turns_,
+                      .slow_reads = &slow_reads_},
+                  make_session));
 }
 
 void Server::OnClosed(uint64_t number, const Status& why) {
@@ -206,8 +206,8 @@ void Server::OnClosed(uint64_t number, const Status& why) {
     options_.on_closed(found->second->peer(), why);
   }
   if (options_.on_cut && found != connections_.end()) {
-    const Session::Cut cut = found->second->cut();
-    if (!cut.word.empty()) options_.on_cut(found->second->peer(), cut);
+    const Session::CloseReason close_reason = found->second->close_reason();
+    if (!close_reason.word.empty()) options_.on_cut(found->second->peer(), close_reason);
   }
   // The connection is still running, so a later task destroys it.
   executor_->Post(alive_.Guard([this, number] {
@@ -219,14 +219,15 @@ void Server::OnClosed(uint64_t number, const Status& why) {
   }));
 }
 
-void Server::OnHeld(ptrdiff_t change_bytes) {
+void Server::OnMemoryChange(ptrdiff_t change_bytes) {
   const size_t before_bytes = slot_->held_bytes;
   const size_t held_bytes = before_bytes + static_cast<size_t>(change_bytes);
   slot_->held_bytes.store(held_bytes, std::memory_order_relaxed);
-  const size_t steps = held_bytes / kHeldStepBytes - before_bytes / kHeldStepBytes;
+  const size_t steps = held_bytes / kMemoryStepBytes - before_bytes / kMemoryStepBytes;
   if (steps == 0) return;
-  if (options_.on_held) options_.on_held(static_cast<ptrdiff_t>(steps * kHeldStepBytes));
-  CheckHeld();
+  if (options_.on_memory_change)
+    options_.on_memory_change(static_cast<ptrdiff_t>(steps * kMemoryStepBytes));
+  CheckMemory();
 }
 
 bool Server::MustCut() const {
@@ -241,11 +242,11 @@ bool Server::MustCut() const {
 
 // The limit can fall, and the other servers do not report when they grow. So a server polls while
 // it holds much.
-void Server::CheckHeld() {
-  if (!std::exchange(is_polling_held_, true)) {
-    executor_->PostAfter(kHeldPollUs, alive_.Guard([this] {
-      is_polling_held_ = false;
-      if (slot_->held_bytes >= 16 * kHeldStepBytes) CheckHeld();
+void Server::CheckMemory() {
+  if (!std::exchange(is_polling_memory_, true)) {
+    executor_->PostAfter(kMemoryPollUs, alive_.Guard([this] {
+      is_polling_memory_ = false;
+      if (slot_->held_bytes >= 16 * kMemoryStepBytes) CheckMemory();
     }));
   }
   if (!MustCut() || std::exchange(cut_posted_, true)) return;

@@ -71,12 +71,12 @@ struct ServerOptions {
   // Most memory that the requests and responses of all connections may use together.
   SizeLimit held_bytes_max = size_t{1} << 30;
   // Called with the changes of that memory, in steps of 64 KiB. May be empty.
-  std::function<void(ptrdiff_t change_bytes)> on_held;
+  std::function<void(ptrdiff_t change_bytes)> on_memory_change;
   // Called each time accept fails, most likely because the process has no file descriptors left.
   // New clients wait, and the server tries again. May be empty.
   std::function<void(const Status&)> on_accept_failed;
   // Called for each connection that this side closed because of the peer's behaviour. May be empty.
-  std::function<void(std::string_view peer, const Session::Cut&)> on_cut;
+  std::function<void(std::string_view peer, const Session::CloseReason&)> on_cut;
   // Called for every connection, when it opens and when it closes. Both may be empty.
   std::function<void(std::string_view peer)> on_opened;
   std::function<void(std::string_view peer, const Status& why)> on_closed;
@@ -97,7 +97,7 @@ class Server {
     uint64_t refused = 0;  // closed because of connections_max
     size_t open = 0;
     // Totals of all open connections.
-    Session::Held held;
+    Session::MemoryUsage memory;
   };
 
   [[nodiscard]] static Result<std::unique_ptr<Server>> Start(EventLoop* executor,
@@ -122,10 +122,10 @@ class Server {
   void OnAccept(std::unique_ptr<ByteStream> stream);
   void MakeRoomFor(uint64_t number);
   void OnClosed(uint64_t number, const Status& why);
-  void OnHeld(ptrdiff_t change_bytes);
+  void OnMemoryChange(ptrdiff_t change_bytes);
   // Returns whether the group holds too much memory, and this server the most.
   [[nodiscard]] bool MustCut() const;
-  void CheckHeld();
+  void CheckMemory();
   // Closes the connections that hold the most memory until the total is within its bound.
   void CutLargest();
   void CutAll();
@@ -148,7 +148,7 @@ class Server {
   uint64_t accepted_ = 0;
   uint64_t refused_ = 0;
   bool cut_posted_ = false;
-  bool is_polling_held_ = false;
+  bool is_polling_memory_ = false;
   TimerId cut_timer_;
   std::function<void()> on_drained_;
   LifetimeToken alive_;

@@ -40,7 +40,7 @@ void ServerSession::Receive(std::string_view bytes, uint64_t now_us) {
   const Protocol protocol = ProtocolOf(first_bytes_);
   if (protocol == Protocol::kUndecided) return;
   if (protocol == Protocol::kTls) {
-    last_words_ = kAnswerToTls;
+    final_reply_ = kAnswerToTls;
     return End({.word = close_reasons::kTlsOnPlainPort,
                 .detail = "the client speaks TLS on a plain-text port: it must use http://"});
   }
@@ -71,7 +71,7 @@ void ServerSession::Choose(Protocol protocol, uint64_t now_us) {
 
 void ServerSession::Produce(OutputQueue* out) {
   if (chosen_ != nullptr) return chosen_->Produce(out);
-  out->Append(std::exchange(last_words_, {}));
+  out->Append(std::exchange(final_reply_, {}));
 }
 
 void ServerSession::OnTime(uint64_t now_us) {
@@ -81,9 +81,9 @@ void ServerSession::OnTime(uint64_t now_us) {
        .detail = "the client did not send the first bytes of a request in time"});
 }
 
-void ServerSession::End(const Cut& cut) {
+void ServerSession::End(const CloseReason& close_reason) {
   closing_ = true;
-  cut_ = cut;
+  close_reason_ = close_reason;
 }
 
 uint64_t ServerSession::NextWakeUs() const {
@@ -105,10 +105,13 @@ void ServerSession::OnTransportClosed(const Status& reason) {
   if (chosen_ != nullptr) chosen_->OnTransportClosed(reason);
 }
 
-Session::Cut ServerSession::cut() const { return chosen_ != nullptr ? chosen_->cut() : cut_; }
+Session::CloseReason ServerSession::close_reason() const {
+  return chosen_ != nullptr ? chosen_->close_reason() : close_reason_;
+}
 
-Session::Held ServerSession::held() const {
-  return chosen_ != nullptr ? chosen_->held() : Held{.requests_bytes = first_bytes_.size()};
+Session::MemoryUsage ServerSession::memory_usage() const {
+  return chosen_ != nullptr ? chosen_->memory_usage()
+                            : MemoryUsage{.requests_bytes = first_bytes_.size()};
 }
 
 }  // namespace keel::net

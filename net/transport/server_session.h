@@ -60,21 +60,21 @@ class ServerSession final : public Session {
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override;
   void OnTransportClosed(const Status& reason) override;
-  [[nodiscard]] Cut cut() const override;
-  [[nodiscard]] Held held() const override;
+  [[nodiscard]] CloseReason close_reason() const override;
+  [[nodiscard]] MemoryUsage memory_usage() const override;
 
  private:
   void Choose(Protocol protocol, uint64_t now_us);
-  void End(const Cut& cut);
+  void End(const CloseReason& close_reason);
 
   const ServerSessionOptions& options_;
   const Environment environment_;
   const uint64_t decide_by_us_;
   std::string first_bytes_;
   std::unique_ptr<Session> chosen_;
-  std::string_view last_words_;
+  std::string_view final_reply_;
   bool closing_ = false;
-  Cut cut_;
+  CloseReason close_reason_;
 };
 
 }  // namespace keel::net

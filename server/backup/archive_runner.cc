@@ -13,7 +13,7 @@
 #include "backup/s3/address.h"
 #include "base/coding.h"
 #include "kv/index/archive_records.h"
-#include "server/backup/archive_trial.h"
+#include "server/backup/archive_probe.h"
 #include "server/observe/log.h"
 #include "server/threads/allocator.h"
 
@@ -248,7 +248,7 @@ Status ArchiveRunner::Start(node::Node* node) {
 void ArchiveRunner::FollowSettings() {
   control_->executor()->PostAfter(kFollowSettingsEveryUs, [this] { FollowSettings(); });
   if (!node_->holds_state()) return;  // it may be replaying former addresses
-  ReportHandicap();
+  ReportDegraded();
   MutexLock lock(&mutex_);
   if (instance_ != nullptr && !instance_->IsOutdated()) return;
   lock.Unlock();
@@ -260,7 +260,7 @@ void ArchiveRunner::FollowSettings() {
 
 // Only the leader archives, so a host without the credentials, the key or the mount should not
 // lead. The check of access is rare, and a leader knows better whether its archive works.
-void ArchiveRunner::ReportHandicap() {
+void ArchiveRunner::ReportDegraded() {
   const ArchiveCounts now = counts();
   const node::NodeStatus status = node_->status();
   const uint64_t now_ms = clock_->MonotonicMs();
@@ -271,11 +271,10 @@ void ArchiveRunner::ReportHandicap() {
                          status.config != nullptr && status.config->HasVoterBesides(status.id);
   const MutexLock lock(&mutex_);
   if (instance_ == nullptr) return;
-  const bool is_handicapped =
+  const bool is_degraded =
       instance_->PauseIfEmpty(may_yield) ||
       (instance_->is_unwritable() && (!now.leader.is_active || now.leader.has_alarm));
-  if (std::exchange(is_handicapped_, is_handicapped) != is_handicapped)
-    node_->SetHandicap(is_handicapped);
+  if (std::exchange(is_degraded_, is_degraded) != is_degraded) node_->SetDegraded(is_degraded);
 }
 
 // An operator may be leaving a mount that hangs, so the wait for the old archiver has a limit. Like

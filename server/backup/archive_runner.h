@@ -51,7 +51,7 @@ class ArchiveRunner {
   class Instance;
 
   void FollowSettings();
-  void ReportHandicap();
+  void ReportDegraded();
   void Retire();
 
   const Config& config_;
@@ -63,7 +63,7 @@ class ArchiveRunner {
   mutable Mutex mutex_;
   std::unique_ptr<Instance> instance_ KEEL_GUARDED_BY(mutex_);  // null while it is replaced
   std::vector<std::future<void>> retirements_;  // belongs to `control_` while that runs
-  bool is_handicapped_ = false;                 // likewise
+  bool is_degraded_ = false;                    // likewise
   uint64_t followed_ms_ = 0;                    // likewise: when this member last did not lead
   std::unique_ptr<RoleThread> control_;
 };

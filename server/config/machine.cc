@@ -22,8 +22,8 @@ constexpr char kCgroupRoot[] = "/sys/fs/cgroup";
 // For the log, the archive, the peers, and the smallest limits of the side ports.
 constexpr uint64_t kOtherFiles = 512;
 // LevelDB accepts no limit outside this range.
-constexpr uint64_t kOpenTablesMin = 74;
-constexpr uint64_t kOpenTablesMax = 50'000;
+constexpr uint64_t kOpenSSTablesMin = 74;
+constexpr uint64_t kOpenSSTablesMax = 50'000;
 // A second store is open while a snapshot arrives, and during a rehearsal.
 constexpr uint64_t kOpenStores = 2;
 // The memory of a connection without calls.
@@ -66,18 +66,18 @@ std::vector<Cgroup> FindCgroups(const std::string& cgroups, const char* controll
 MachineLimits ShareMachine(const Machine& machine) {
   const auto [memory_bytes, files] = machine;
   const server_api::MemoryShares memory{.limit_bytes = memory_bytes};
-  const uint64_t tables =
-      std::clamp(std::min(files / 12, memory.open_tables_bytes / kv::kUsualOpenTableBytes),
-                 kOpenTablesMin, kOpenTablesMax);
+  const uint64_t sstables =
+      std::clamp(std::min(files / 12, memory.open_sstables_bytes / kv::kUsualOpenSSTableBytes),
+                 kOpenSSTablesMin, kOpenSSTablesMax);
   // Opening a value file again is cheap, because it has no index.
   const uint64_t value_files = files / 24;
   const uint64_t sockets =
-      files - std::min(files, kOtherFiles + kOpenStores * (tables + value_files));
+      files - std::min(files, kOtherFiles + kOpenStores * (sstables + value_files));
   // A fifth is for the side ports, and for the overflow areas (net/transport/connection_limit.h).
   const uint64_t connections = std::min(std::max(sockets / 5 * 4, files / 4),
                                         memory.idle_connections_bytes / kIdleConnectionBytes);
   return {.memory = memory,
-          .open_tables = static_cast<int>(tables),
+          .open_sstables = static_cast<int>(sstables),
           .open_value_files = value_files,
           .client_connections = connections,
           .side_port_connections = std::max<size_t>(connections / 20, 64)};
@@ -87,7 +87,7 @@ kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
   return {.cache_bytes = limits.memory.block_cache_bytes,
           .write_buffer_bytes = std::min<size_t>(kv::LevelOptions().write_buffer_bytes,
                                                  limits.memory.write_buffer_bytes_max),
-          .open_files_max = limits.open_tables,
+          .open_files_max = limits.open_sstables,
           .open_value_files_max = limits.open_value_files};
 }
 

@@ -30,7 +30,7 @@ struct Machine {
 // These are upper limits, and reserve no memory.
 struct MachineLimits {
   server_api::MemoryShares memory;
-  int open_tables = 0;
+  int open_sstables = 0;
   size_t open_value_files = 0;
   size_t client_connections = 0;     // on all client addresses together
   size_t side_port_connections = 0;  // on each port for metrics or peers

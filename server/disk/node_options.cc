@@ -82,7 +82,7 @@ kv::LevelOptions EngineOptionsOf(const Config& config, FileSystem* files, const 
         std::min<size_t>(options.write_buffer_bytes, shares.write_buffer_bytes);
     options.sync_every_bytes =
         std::min<size_t>(options.sync_every_bytes, shares.write_buffer_bytes / 4);
-    options.table_bytes = shares.table_bytes;
+    options.sstable_bytes = shares.sstable_bytes;
     options.value_file_bytes = shares.segment_bytes;
     options.defragment_bytes = 4 * shares.write_buffer_bytes;
   }

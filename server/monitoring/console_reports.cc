@@ -42,10 +42,10 @@ std::string ConsoleReports::Encode() const {
   report.set_is_damaged(status.health != raft::Health::kWhole);
   const auto view = environment_.node->view();
   report.set_quota_bytes(view->settings().NumberOr(kv::Setting::kQuotaBytes, config_.quota_bytes));
-  if (environment_.archive_trial != nullptr) {
-    const ArchiveTrial::Verdict verdict = environment_.archive_trial->verdict();
-    report.mutable_archive_trial()->set_id(verdict.id);
-    report.mutable_archive_trial()->set_error(verdict.error);
+  if (environment_.archive_probe != nullptr) {
+    const ArchiveProbe::Verdict verdict = environment_.archive_probe->verdict();
+    report.mutable_archive_probe()->set_id(verdict.id);
+    report.mutable_archive_probe()->set_error(verdict.error);
   }
   for (const peers::PeerCounts& counts : environment_.links()) {
     WriteLink(counts, environment_.node->core(), report.add_links());

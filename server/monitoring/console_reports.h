@@ -15,8 +15,8 @@
 #include "base/executor.h"
 #include "base/once_callback.h"
 #include "base/result.h"
+#include "server/backup/archive_probe.h"
 #include "server/backup/archive_runner.h"
-#include "server/backup/archive_trial.h"
 #include "server/config/config.h"
 #include "server/monitoring/load_sampler.h"
 #include "server/node/members/bootstrap.h"
@@ -33,7 +33,7 @@ class ConsoleReports {
     node::MemberProber* prober = nullptr;
     std::function<std::vector<peers::PeerCounts>()> links;
     const ArchiveRunner* archive = nullptr;
-    const ArchiveTrial* archive_trial = nullptr;  // may be null
+    const ArchiveProbe* archive_probe = nullptr;  // may be null
   };
   ConsoleReports(const Config& config, Environment environment)
       : config_(config), environment_(std::move(environment)) {}

@@ -100,21 +100,21 @@ void AddConnections(const ClientPort& port, size_t thread, admin::Page* page) {
     sum.accepted += counts.accepted;
     sum.refused += counts.refused;
     sum.open += counts.open;
-    sum.held.requests_bytes += counts.held.requests_bytes;
-    sum.held.answers_bytes += counts.held.answers_bytes;
-    sum.held.overhead_bytes += counts.held.overhead_bytes;
+    sum.memory.requests_bytes += counts.memory.requests_bytes;
+    sum.memory.answers_bytes += counts.memory.answers_bytes;
+    sum.memory.overhead_bytes += counts.memory.overhead_bytes;
   }
   page->Add({"keel_client_connections", "Open client connections."}, static_cast<double>(sum.open));
   page->Add({"keel_client_thread_connections", "Open connections of each client thread."},
             static_cast<double>(sum.open), {{"thread", std::to_string(thread)}});
   page->Add({"keel_client_requests_bytes",
              "Bytes of received requests that are not being processed yet."},
-            static_cast<double>(sum.held.requests_bytes));
+            static_cast<double>(sum.memory.requests_bytes));
   page->Add({"keel_client_answers_bytes", "Bytes of responses that wait to be sent."},
-            static_cast<double>(sum.held.answers_bytes));
+            static_cast<double>(sum.memory.answers_bytes));
   page->Add({"keel_client_overhead_bytes",
              "Approximate memory for open calls in bytes, without their requests and responses."},
-            static_cast<double>(sum.held.overhead_bytes));
+            static_cast<double>(sum.memory.overhead_bytes));
   page->Add(
       {"keel_client_connections_accepted_total", "Accepted client connections.", Kind::kCounter},
       static_cast<double>(sum.accepted));
@@ -271,7 +271,7 @@ void MetricsPage::AddLimits(admin::Page* page) const {
   page->Add(
       {"keel_forced_compactions_total",
        "Compactions of the history because of the quota or a nearly full disk.", Kind::kCounter},
-      static_cast<double>(sources_.space->forced_compactions()));
+      static_cast<double>(sources_.maintenance->forced_compactions()));
   page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
              Kind::kCounter},
             sources_.audit == nullptr ? 0 : static_cast<double>(sources_.audit->lost()));
@@ -287,7 +287,7 @@ void MetricsPage::AddShared(admin::Page* page) const {
   AddArchiveMetrics(config_, *sources_.archive, *sources_.node->view(), page);
   AddOverriddenFlags(config_, sources_.node->view()->settings(), page);
   sources_.tls->AddTo(page);
-  sources_.space->AddTo(page);
+  sources_.maintenance->AddTo(page);
   sources_.start_monitor->AddTo(page);
   page->Add({"keel_own_cas", "1 if this member has --ca-dir, as after keelctl cluster init."},
             config_.has_own_cas() ? 1 : 0);

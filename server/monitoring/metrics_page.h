@@ -17,7 +17,7 @@
 #include "server/peer/peer_transport.h"
 #include "server/ports/client_ports.h"
 #include "server/ports/tls_contexts.h"
-#include "server/space/space_keepers.h"
+#include "server/space/storage_maintenance.h"
 #include "server/start/start_monitor.h"
 #include "server/telemetry/trace_exporter.h"
 #include "server/threads/role_threads.h"
@@ -35,7 +35,7 @@ class MetricsPage {
     const peers::PeerTransport* transport = nullptr;
     const ClientPorts* clients = nullptr;
     const ArchiveRunner* archive = nullptr;
-    const SpaceKeepers* space = nullptr;
+    const StorageMaintenance* maintenance = nullptr;
     const TlsContexts* tls = nullptr;
     StartMonitor* start_monitor = nullptr;
     const AuditFile* audit = nullptr;       // may be null

@@ -202,10 +202,10 @@ class Node final : public TransportSink {
     Post([this, size_bytes] { retention_.SetRoom(size_bytes); });
   }
   // While this is set, the node leaves the leadership to the members for which it is not.
-  void SetHandicap(bool is_handicapped) {
-    Post([this, is_handicapped] {
-      disk_.SetOtherHandicap(is_handicapped);
-      steps_.Add(raft::Handicap{disk_.IsHandicapped()});
+  void SetDegraded(bool is_degraded) {
+    Post([this, is_degraded] {
+      disk_.SetOtherwiseDegraded(is_degraded);
+      steps_.Add(raft::Degraded{disk_.IsDegraded()});
     });
   }
   // Until the first call, this member's disk sets no limit.
@@ -213,7 +213,7 @@ class Node final : public TransportSink {
     Post([this, measured] {
       const bool has_changed = measured.is_low != disk_.report().is_low;
       disk_.OnMeasured(measured);
-      if (has_changed) steps_.Add(raft::Handicap{disk_.IsHandicapped()});
+      if (has_changed) steps_.Add(raft::Degraded{disk_.IsDegraded()});
     });
   }
 

@@ -92,8 +92,8 @@ void AcceptSession::OnTime(uint64_t now_us) {
 }
 
 // A silent peer will not read the rest of the output.
-net::Session::Cut AcceptSession::cut() const {
-  return has_timed_out_ ? Cut{.word = net::close_reasons::kKeepalive} : Cut{};
+net::Session::CloseReason AcceptSession::close_reason() const {
+  return has_timed_out_ ? CloseReason{.word = net::close_reasons::kKeepalive} : CloseReason{};
 }
 
 uint64_t AcceptSession::NextWakeUs() const { return closing_ ? kNever : end_by_us_; }

@@ -50,7 +50,7 @@ class AcceptSession final : public net::Session {
   [[nodiscard]] uint64_t NextWakeUs() const override;
   void StartDrain(uint64_t now_us) override;
   [[nodiscard]] bool WantsClose() const override { return closing_; }
-  [[nodiscard]] Cut cut() const override;
+  [[nodiscard]] CloseReason close_reason() const override;
   void OnTransportClosed(const Status& reason) override;
 
  private:

@@ -101,7 +101,7 @@ uint64_t DialSession::NextWakeUs() const {
 void DialSession::StartDrain(uint64_t /*now_us*/) { End(Cancelled("this member is stopping")); }
 
 // Only a connection that drains waits until its output is sent.
-net::Session::Cut DialSession::cut() const {
+net::Session::CloseReason DialSession::close_reason() const {
   if (reason_.ok() || reason_.code() == Code::kCancelled) return {};
   const bool is_silent = reason_.code() == Code::kDeadlineExceeded;
   return {.word = is_silent ? net::close_reasons::kKeepalive : net::close_reasons::kProtocolError};

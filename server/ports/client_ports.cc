@@ -40,7 +40,7 @@ server_api::ServiceOptions ServiceOptionsOf(const Config& config,
           .has_archive_key = !config.archive_key_file.empty(),
           .has_encryption_key =
               !config.encryption_key.file.empty() || !config.encryption_key.command.empty(),
-          .try_archive = std::bind_front(&ArchiveTrial::Run, environment.archive_trial),
+          .try_archive = std::bind_front(&ArchiveProbe::Run, environment.archive_probe),
           .admission = config.admission,
           .rate_limits = config.rate_limits,
           .audit_rules = config.audit_rules,
@@ -71,7 +71,7 @@ net::ServerOptions ClientServerOptionsOf(const Config& config,
   options.held_bytes_max = net::SizeLimit([budget, addresses] {
     return budget->LimitBytes(server_api::Account::kConnections) / addresses;
   });
-  options.on_held = std::bind_front(&server_api::MemoryBudget::CountConnections, budget);
+  options.on_memory_change = std::bind_front(&server_api::MemoryBudget::CountConnections, budget);
   return options;
 }
 
@@ -203,8 +203,8 @@ net::ServerOptions ClientPorts::ServerOptions(const net::Address& address) {
   options.tls.handshakes_max =
       std::clamp<size_t>(config_.limits.client_connections / 10, 10, 1'000);
   options.on_accept_failed = [this](const Status& why) { failures_.OnAcceptFailed(why); };
-  options.on_cut = [this](std::string_view peer, const net::Session::Cut& cut) {
-    failures_.OnCut(peer, cut);
+  options.on_cut = [this](std::string_view peer, const net::Session::CloseReason& close_reason) {
+    failures_.OnCut(peer, close_reason);
   };
   return options;
 }

@@ -20,7 +20,7 @@
 #include "server/api/audit/audit_file.h"
 #include "server/api/limits/memory_monitor.h"
 #include "server/api/services/console_service.h"
-#include "server/backup/archive_trial.h"
+#include "server/backup/archive_probe.h"
 #include "server/config/config.h"
 #include "server/node/node.h"
 #include "server/ports/client_port.h"
@@ -40,7 +40,7 @@ class ClientPorts {
     const Clock* clock = nullptr;
     RoleThreads* threads = nullptr;
     node::Node* node = nullptr;
-    ArchiveTrial* archive_trial = nullptr;
+    ArchiveProbe* archive_probe = nullptr;
     std::function<bool()> is_ready;
     net::tls::ContextSource* tls = nullptr;  // null without a certificate
     net::tls::ContextSource* peer_tls = nullptr;

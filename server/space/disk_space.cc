@@ -39,14 +39,14 @@ uint64_t EstimateDeleteBytes(kv::Engine* store, const DiskRoom& room) {
 }  // namespace
 
 // The free space must be enough for deletes (see node::DiskFloor), and for a
-// compaction of LevelDB, which writes new tables before it deletes the old ones. A compaction can
-// read twelve write buffers or 25 tables, so both sizes are small on a small disk. A starting
+// compaction of LevelDB, which writes new SSTables before it deletes the old ones. A compaction can
+// read twelve write buffers or 25 SSTables, so both sizes are small on a small disk. A starting
 // member also needs space for one log segment and one write buffer.
 DiskShares ShareDisk(uint64_t total_bytes) {
   return {.segment_bytes = std::clamp(total_bytes / 64 / kMiB, uint64_t{4}, uint64_t{64}) * kMiB,
           .log_kept_bytes_max = total_bytes / 8,
           .write_buffer_bytes = std::clamp(total_bytes / 512, kMiB, 16 * kMiB),
-          .table_bytes = std::clamp(total_bytes / 1024, kMiB, 4 * kMiB),
+          .sstable_bytes = std::clamp(total_bytes / 1024, kMiB, 4 * kMiB),
           .free_bytes_min =
               std::min(total_bytes / 4, std::clamp(total_bytes / 20, 256 * kMiB, 1024 * kMiB)),
           .start_reserve_bytes = std::min(total_bytes / 10, 128 * kMiB)};

@@ -20,7 +20,7 @@ struct DiskShares {
   uint64_t segment_bytes = 0;        // one segment of the log
   uint64_t log_kept_bytes_max = 0;   // the log that is kept for members that are down
   uint64_t write_buffer_bytes = 0;   // LevelDB's write buffer
-  uint64_t table_bytes = 0;          // one file of LevelDB
+  uint64_t sstable_bytes = 0;        // one file of LevelDB
   uint64_t free_bytes_min = 0;       // with less free space, the disk is nearly full
   uint64_t start_reserve_bytes = 0;  // the reserve file
 };

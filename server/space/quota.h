@@ -29,8 +29,8 @@ namespace keel::server {
 
 // The sizes of the state at which a member acts.
 struct SizeLimits {
-  // While space is being freed, data that moves from the engine's log to its tables counts twice in
-  // the size.
+  // While space is being freed, data that moves from the engine's log to its SSTables counts twice
+  // in the size.
   static constexpr uint64_t kBufferedBytesMax = uint64_t{64} << 20;
 
   // At this size the member compacts the history.

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "server/observe/log.h"
 
 namespace keel::server {
@@ -28,7 +28,7 @@ void ScrubLoop::Tick() {
   const std::shared_ptr<const kv::ReadView> view = options_.view();
   kv::Engine* const engine = view->engine();
   const uint64_t now_us = options_.clock->MonotonicUs();
-  if (options_.bytes_per_s == 0 || !engine->tables()->damage().ok()) {
+  if (options_.bytes_per_s == 0 || !engine->sstables()->damage().ok()) {
     step_due_us_ = now_us + kScrubTickUsMax;
   } else if (awaits_extent_) {
     step_due_us_ = std::max(step_due_us_, now_us + kScrubExtentPollUs);
@@ -37,7 +37,7 @@ void ScrubLoop::Tick() {
     const uint64_t cost_bytes = extent_.has_value() ? StepLog() : StepStore(engine);
     step_due_us_ += cost_bytes * kUsPerSecond / options_.bytes_per_s;
   }
-  const Status damage = engine->tables()->damage();
+  const Status damage = engine->sstables()->damage();
   if (!is_store_damaged_ && !damage.ok()) Save(engine);
   is_store_damaged_ = !damage.ok();
   if (now_us >= save_due_us_) Save(engine);
@@ -58,7 +58,7 @@ uint64_t ScrubLoop::StepStore(kv::Engine* engine) {
   if (step->has_repaired_manifest) {
     KEEL_LOG(kWarning, "manifest_repaired")
         .Text("reason",
-              "the store's list of its tables was damaged, and has been written anew; check this "
+              "the store's list of its SSTables was damaged, and has been written anew; check this "
               "member's disk");
   }
   findings_ += step->damaged_values + (step->has_repaired_manifest ? 1 : 0);
@@ -143,7 +143,7 @@ void ScrubLoop::AddTo(admin::Page* page) const {
              "Approximate part of the store that the scrubber's newest pass has verified."},
             progress_ratio_.load());
   page->Add(
-      {"keel_store_damaged", "1 if a table is damaged, so that the member needs a new store."},
+      {"keel_store_damaged", "1 if an SSTable is damaged, so that the member needs a new store."},
       is_store_damaged_ ? 1 : 0);
 }
 

@@ -30,15 +30,16 @@ void ConnectionFailures::OnTlsFailed(std::string_view peer, const Status& why) {
       .Number("omitted", *left_out);
 }
 
-void ConnectionFailures::OnCut(std::string_view peer, const net::Session::Cut& cut) {
+void ConnectionFailures::OnCut(std::string_view peer,
+                               const net::Session::CloseReason& close_reason) {
   const MutexLock lock(&mutex_);
-  ++cuts_[cut.word];
+  ++cuts_[close_reason.word];
   const std::optional<uint64_t> left_out = cut_log_throttle_.Allow(clock_->MonotonicUs());
   if (!left_out.has_value()) return;
   KEEL_LOG(kWarning, "client_cut")
       .Word("peer", peer)
-      .Word("reason", cut.word)
-      .Text("detail", cut.detail)
+      .Word("reason", close_reason.word)
+      .Text("detail", close_reason.detail)
       .Number("omitted", *left_out);
 }
 

@@ -23,7 +23,7 @@ class ConnectionFailures {
 
   void OnAcceptFailed(const Status& why);
   void OnTlsFailed(std::string_view peer, const Status& why);
-  void OnCut(std::string_view peer, const net::Session::Cut& cut);
+  void OnCut(std::string_view peer, const net::Session::CloseReason& close_reason);
 
   void AddTo(admin::Page* page) const;
 

@@ -56,7 +56,7 @@ RoleThreads::RoleThreads(const Clock* clock, size_t client_threads)
       renewals("keel-renewals", clock),
       metrics("keel-metrics", clock),
       memory("keel-memory", clock),
-      archive_trial("keel-arch-trial", clock),
+      archive_probe("keel-arch-probe", clock),
       bulk("keel-bulk", clock, RoleThread::kLowPriority) {
   for (size_t i = 0; i < client_threads; ++i) {
     clients.emplace_back(("keel-client-" + std::to_string(i)).c_str(), clock);
@@ -86,7 +86,7 @@ std::map<std::string, double> RoleThreads::CpuSeconds() const {
 void RoleThreads::Stop() {
   // The queued hashes could take a minute, and nobody waits for them any more.
   logins.executor()->Stop();
-  archive_trial.Stop();
+  archive_probe.Stop();
   memory.Stop();
   for (RoleThread& thread : clients) thread.Stop();
   for (RoleThread& thread : scans) thread.Stop();

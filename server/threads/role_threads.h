@@ -102,7 +102,7 @@ struct RoleThreads {
   RoleThread renewals;
   RoleThread metrics;
   RoleThread memory;
-  RoleThread archive_trial;
+  RoleThread archive_probe;
   RoleThread bulk;
   std::deque<RoleThread> scans;
 };

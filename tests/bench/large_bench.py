@@ -93,7 +93,7 @@ def print_usage(member):
     print_figures(f"{member.name}: resident MiB, now and at the peak", *(member.memory_bytes(kind) / 2**20 for kind in ("VmRSS", "VmHWM")))
     pathlib.Path(f"/proc/{member.process.pid}/clear_refs").write_text("5", encoding="ascii")
     disk_kib = int(subprocess.run(["du", "-sk", member.data_dir], capture_output=True, check=False).stdout.split()[0])
-    print_figures(f"{member.name}: MiB on the disk, and LevelDB's tables", disk_kib / 1024, len(list(member.data_dir.rglob("*.ldb"))))
+    print_figures(f"{member.name}: MiB on the disk, and LevelDB's SSTables", disk_kib / 1024, len(list(member.data_dir.rglob("*.ldb"))))
     print_figures(f"{member.name}: CPU s since its start", member.cpu_s())
 
 

@@ -163,10 +163,11 @@ def check_import_path(source):
 # Words that earlier names in this tree used, but that are not standard terms. CONTRIBUTING.md has
 # the glossary.
 PRIVATE_WORDS = set("""
-    applicant asked asker chore chores chronicle contender crowd crowds deed depot desk doorkeeper entomb
-    finale furniture gravity heed housekeep hurry introducer janitor lively mend narrate narrator
-    occasional office offices platter quarries quarry reign remark remarks sayings scout shunned
-    sight surroundings told upkeep wander waymark waypoint waypoints
+    applicant asked asker chore chores chronicle contender crowd crowds deed depot desk doorkeeper
+    entomb excuse excused excuses finale furniture gravity handicap handicapped heed housekeep hurry
+    introducer janitor keeper keepers lively mend narrate narrator occasional office offices platter
+    publisher quarries quarry reign remark remarks sayings scout shunned sight surroundings told upkeep
+    uptake wander waymark waypoint waypoints
 """.split())
 IDENTIFIER = re.compile(r"[A-Za-z_]\w*")
 PART_OF_IDENTIFIER = re.compile(r"[A-Z]?[a-z]+|[A-Z]+")

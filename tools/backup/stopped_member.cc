@@ -175,8 +175,8 @@ class DirectoryReader {
     return {};
   }
 
-  // An open store never changes its old tables and value files, but may delete their names. A
-  // table that is newer than LevelDB's logs may be left from a crash, and be written again.
+  // An open store never changes its old SSTables and value files, but may delete their names. An
+  // SSTable that is newer than LevelDB's logs may be left from a crash, and be written again.
   Status Mirror(const std::string& from, const std::string& to) {
     KEEL_ASSIGN_OR_RETURN(const auto names, disk_.List(from));
     KEEL_RETURN_IF_ERROR(disk_.CreateDirectory(to));
@@ -185,13 +185,13 @@ class DirectoryReader {
       if (name.ends_with(".log")) newest_log = std::max(newest_log, FileNumberOf(name));
     }
     for (const std::string& name : names) {
-      const bool is_old_table = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
+      const bool is_old_sstable = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
       const std::string source = from + "/" + name;
       const std::string copy = to + "/" + name;
       std::error_code error;
       if (name.starts_with("store-")) {
         KEEL_RETURN_IF_ERROR(Mirror(source, copy));
-      } else if (is_old_table || name.ends_with(".values")) {
+      } else if (is_old_sstable || name.ends_with(".values")) {
         fs::create_symlink(fs::absolute(source, error), copy, error);
       } else if (name != "lost+found" && fs::copy_file(source, copy, error)) {
         fs::permissions(copy, fs::perms::owner_write, fs::perm_options::add, error);

@@ -176,9 +176,9 @@ class LogDump {
     if (report.damage) {
       dump_.code = ExitCode::kDamaged;
       text->append("DAMAGED. ").append(report.damage->ToString()).append(".\n");
-    } else if (report.cut) {
+    } else if (report.torn_tail) {
       text->append("Valid. The member stopped in the middle of a write: ")
-          .append(report.cut->ToString())
+          .append(report.torn_tail->ToString())
           .append(
               ". Nothing in this write was acknowledged, unless the disk has lost data since "
               "then.\n");
@@ -197,7 +197,7 @@ class LogDump {
         Number{report.segments}, Number{report.records}, Number{report.entries},
         Number{report.base.index.value()}, Number{report.base.index.value() + 1},
         Number{report.last.index.value()}, Number{report.last.term.value()},
-        report.closed_cleanly ? 1 : 0, report.cut ? 1 : 0, report.damage ? 1 : 0);
+        report.closed_cleanly ? 1 : 0, report.torn_tail ? 1 : 0, report.damage ? 1 : 0);
   }
 
   FileSystem* files_;

@@ -46,7 +46,7 @@ struct ServiceOptions {
   std::map<kv::Setting, std::string> setting_flags;  // see server::Config
   bool has_archive_key = false;
   bool has_encryption_key = false;
-  // See server::ArchiveTrial::Run.
+  // See server::ArchiveProbe::Run.
   std::function<void(const std::string& address, OnceCallback<Result<std::vector<std::string>>>)>
       try_archive;
   AdmissionOptions admission;

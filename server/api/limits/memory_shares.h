@@ -50,7 +50,7 @@ struct MemoryShares {
   uint64_t block_cache_bytes = limit_bytes / 128;
   // LevelDB has up to two. The long keys in them are not yet measured, so they must be small.
   uint64_t write_buffer_bytes_max = limit_bytes / 32;
-  uint64_t open_tables_bytes = limit_bytes / 8;
+  uint64_t open_sstables_bytes = limit_bytes / 8;
   // Keys above 1 KiB are refused when kv::Engine::LongKeyBytes() has this size. More of them may
   // still be in the write buffer, and their deletion doubles it.
   uint64_t long_keys_bytes = std::max(limit_bytes, kLimitBytesMin) / 24 - 4 * kMebibyte;

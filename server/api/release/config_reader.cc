@@ -49,7 +49,7 @@ ConfigReader::ConfigReader(const kv::ReadView& view, Options options)
          state_.release_key = CopyEntry(entry, value);
          state_.release = ParseRecord<releases::Release>(value);
          if (!state_.release.has_value()) return Status();
-         uptake_.emplace(state_.prefix, *state_.release);
+         adoption_.emplace(state_.prefix, *state_.release);
          for (const auto& target : state_.release->targets) widened_.targets.push_back(target);
          return Status();
        }});
@@ -67,7 +67,7 @@ ConfigReader::ConfigReader(const kv::ReadView& view, Options options)
        {.keys = kv::PrefixRange(releases::ReportsPrefix(prefix))},
        std::bind_front(&ConfigReader::CountReport, this),
        [this] {
-         if (uptake_.has_value()) state_.uptake = uptake_->Finish();
+         if (adoption_.has_value()) state_.adoption = adoption_->Finish();
        }});
 }
 
@@ -106,10 +106,10 @@ Status ConfigReader::CountReport(const Entry& entry, std::string_view value) {
   ++state_.instances;
   if (options_.target.has_value() && widened_.Chooses(state_.prefix, report->instance))
     ++state_.chosen_with_target;
-  if (!uptake_.has_value()) return {};
+  if (!adoption_.has_value()) return {};
   const Result<bool> is_settled = IsSettled(entry.create);
   if (!is_settled.ok()) return ReadFailure(is_settled.status());
-  uptake_->Add(*report, *is_settled);
+  adoption_->Add(*report, *is_settled);
   return {};
 }
 

@@ -15,7 +15,7 @@
 #include "kv/read/range_reader.h"
 #include "kv/read/read_view.h"
 #include "releases/records.h"
-#include "server/api/release/uptake.h"
+#include "server/api/release/adoption.h"
 
 namespace keel::server_api {
 
@@ -46,7 +46,7 @@ struct ConfigState {
 
   uint64_t instances = 0;
   uint64_t chosen_with_target = 0;
-  std::optional<api::ReleaseUptake> uptake;
+  std::optional<api::ReleaseAdoption> adoption;
 };
 
 // Returns the keys of all releases that would share keys with one of this prefix.
@@ -98,7 +98,7 @@ class ConfigReader {
   ConfigState state_;
   std::deque<Range> ranges_;
   std::optional<kv::RangeReader> reader_;  // of the first range
-  std::optional<UptakeCounter> uptake_;
+  std::optional<AdoptionCounter> adoption_;
   releases::Release widened_;  // has the release's targets, and that of the options
 };
 

@@ -58,11 +58,11 @@ Result<ConfigValues> MergeValues(const ConfigState& state, const StepRequest& re
 // ---- transactions ----
 
 // No revision is below zero, so its condition never holds.
-kv::TxnOp MakeTrial(const ConfigState& state, const ConfigChanges& changes) {
-  StepTxn trial(state.revision);
-  trial.RequireNoPutSince(kv::PrefixRange(state.prefix), Revision());
-  trial.Change(state.prefix, changes);
-  return trial.Take();
+kv::TxnOp MakePrecheck(const ConfigState& state, const ConfigChanges& changes) {
+  StepTxn precheck(state.revision);
+  precheck.RequireNoPutSince(kv::PrefixRange(state.prefix), Revision());
+  precheck.Change(state.prefix, changes);
+  return precheck.Take();
 }
 
 template <class Record>
@@ -119,7 +119,7 @@ Status CheckAccepted(const ConfigState& state, const StepRequest& request) {
   KEEL_RETURN_IF_ERROR(CheckHasRelease(state));
   KEEL_RETURN_IF_ERROR(CheckSeen(request, state.release_key->mod));
   KEEL_RETURN_IF_ERROR(CheckRelease(state));
-  for (const api::ReleaseObjection& objection : state.uptake->objections()) {
+  for (const api::ReleaseObjection& objection : state.adoption->objections()) {
     if (std::ranges::count(request.overruled(), objection.kind()) != 0) continue;
     return FailedPrecondition("not all chosen instances are known to run the candidate: " +
                               objection.text());
@@ -180,7 +180,7 @@ class StepPlanner {
     // Versions are short enough for two configs to share one, and instances would not switch.
     if (response.version() == state_.promoted.version)
       return FailedPrecondition("the values have the version of the promoted keys: change any one");
-    plan_.trial = MakeTrial(state_, response.changes());
+    plan_.precheck = MakePrecheck(state_, response.changes());
     for (const kv::KeyRange& keys : ListOverlappingReleases(state_.prefix))
       txn_.RequireCount(keys, 0);
     txn_.RequireUnchanged(state_.promoted);
@@ -204,11 +204,11 @@ class StepPlanner {
     KEEL_RETURN_IF_ERROR(CheckAccepted(state_, request_));
     api::ReleaseStepResponse& response = plan_.response;
     response.set_version(state_.release->version);
-    response.set_chosen(state_.uptake->chosen());
+    response.set_chosen(state_.adoption->chosen());
     WriteTargets(*state_.release, response.mutable_targets());
     *response.mutable_changes() = DiffConfigs(state_.promoted.values, state_.candidate.values);
     plan_.note = MakePromotionNote(*state_.release, origin_.note);
-    if (request_.dry_run()) plan_.trial = MakeTrial(state_, response.changes());
+    if (request_.dry_run()) plan_.precheck = MakePrecheck(state_, response.changes());
     txn_.RequireUnchanged(*state_.release_key);
     txn_.RequireUnchanged(state_.promoted);
     txn_.RequireUnchanged(state_.candidate);
@@ -317,7 +317,7 @@ api::DescribeReleaseResponse DescribeRelease(const ConfigState& state) {
   release->set_releaser(record.releaser);
   *release->mutable_changes() = DiffConfigs(state.promoted.values, state.candidate.values);
   release->set_problem(std::string(CheckRelease(state).message()));
-  if (state.uptake.has_value()) *release->mutable_uptake() = *state.uptake;
+  if (state.adoption.has_value()) *release->mutable_adoption() = *state.adoption;
   release->set_start_revision(static_cast<int64_t>(state.release_key->create.value()));
   return response;
 }

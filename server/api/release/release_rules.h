@@ -22,7 +22,7 @@ namespace keel::server_api {
 
 struct ReleasePlan {
   // Writes nothing, but fails if the permissions or the limits on size would refuse the promotion.
-  std::optional<kv::TxnOp> trial;
+  std::optional<kv::TxnOp> precheck;
   std::optional<kv::TxnOp> txn;  // also for a dry run
   std::string note;
   api::ReleaseStepResponse response;

@@ -108,7 +108,7 @@ class ConsoleService : public std::enable_shared_from_this<ConsoleService> {
       for (api::GetClusterResponse::Member& member : *response->mutable_members()) {
         if (!member.has_report()) continue;
         member.mutable_report()->clear_slow_requests();
-        member.mutable_report()->clear_archive_trial();
+        member.mutable_report()->clear_archive_probe();
         auto* const samples = member.mutable_report()->mutable_samples();
         samples->DeleteSubrange(0, std::max(samples->size() - samples_max, 0));
       }

@@ -115,19 +115,20 @@ Status ExplainStepFailure(const Status& failure) {
       "release a part of it, with a longer prefix");
 }
 
-// Proposes the trial, then the transaction, and then replies.
+// Proposes the precheck, then the transaction, and then replies.
 void ContinueStep(const std::shared_ptr<RunningStep>& step) {
-  const bool is_trial = step->plan.trial.has_value();
-  std::optional<kv::TxnOp> txn = std::exchange(is_trial ? step->plan.trial : step->plan.txn, {});
+  const bool is_precheck = step->plan.precheck.has_value();
+  std::optional<kv::TxnOp> txn =
+      std::exchange(is_precheck ? step->plan.precheck : step->plan.txn, {});
   if (!txn.has_value()) return step->reply.Send(step->plan.response);
   if (!step->reply.IsWanted()) return step->reply.Fail(Cancelled("the client has left"));
   // A step that only deletes keys frees space, and an abort must pass under overload.
   const bool only_deletes = !kv::Puts(*txn);
   step->parts->proposer.Propose(
       {.command = {step->origin, *std::move(txn)}, .essential = only_deletes, .reply = step->reply},
-      [step, is_trial](const Result<node::Applied>& applied) {
+      [step, is_precheck](const Result<node::Applied>& applied) {
         if (!applied.ok()) return step->reply.Fail(ExplainStepFailure(applied.status()));
-        if (is_trial) return ContinueStep(step);
+        if (is_precheck) return ContinueStep(step);
         if (!std::get<kv::TxnResult>(applied->outcome.answer).succeeded)
           return step->reply.Fail(ChangedMeanwhile());
         *step->plan.response.mutable_header() = step->reply.Header(applied->outcome.revision);

@@ -116,7 +116,7 @@ void SetSetting(const PartsPtr& parts, const api::SetSettingRequest& message, co
   using Unreached = Result<std::vector<std::string>>;
   const auto finish = [parts, change, origin = caller.origin, reply](const Unreached& unreached) {
     if (!unreached.ok()) return reply.Fail(unreached.status());
-    if (!reply.IsWanted()) return reply.Fail(Cancelled("the client left during the trial"));
+    if (!reply.IsWanted()) return reply.Fail(Cancelled("the client left during the probe"));
     ChangeSetting(parts, change, origin, reply, *unreached);
   };
   parts->context->options().try_archive(change.text, [parts, finish](const Unreached& unreached) {

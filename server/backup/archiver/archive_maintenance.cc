@@ -38,7 +38,8 @@ uint64_t ArchiveMaintenance::GarbageKeptMs() const {
 void ArchiveMaintenance::Work(const std::weak_ptr<void>& owner) {
   if (recorder_->committed() == nullptr) return;
   const uint64_t now_ms = environment_.clock->MonotonicMs();
-  if (!is_marking_ && now_ms >= mark_due_ms_ && !recorder_->draft().left.empty()) MarkLeft(owner);
+  if (!is_marking_ && now_ms >= mark_due_ms_ && !recorder_->draft().former_addresses.empty())
+    MarkFormerAddress(owner);
   if (!is_checking_ && now_ms >= check_due_ms_ && recorder_->manifest() != nullptr) Check(owner);
 }
 
@@ -139,37 +140,37 @@ void ArchiveMaintenance::ReportOthers(const backup::CheckFindings& findings) {
 // ---- addresses that the cluster has left ----
 
 // A forgotten --restore-from must not bring back the state from before a move as the newest one.
-void ArchiveMaintenance::MarkLeft(const std::weak_ptr<void>& owner) {
+void ArchiveMaintenance::MarkFormerAddress(const std::weak_ptr<void>& owner) {
   is_marking_ = true;
   const backup::Catalogue& catalogue = *recorder_->committed();
-  const std::vector<backup::LeftAddress>& all = recorder_->draft().left;
-  const backup::LeftAddress left = all[marks_++ % all.size()];
-  const backup::ManifestId id{.record = {catalogue.timeline(), left.serial}, .has_left = true};
+  const std::vector<backup::FormerAddress>& all = recorder_->draft().former_addresses;
+  const backup::FormerAddress former = all[marks_++ % all.size()];
+  const backup::ManifestId id{.record = {catalogue.timeline(), former.serial}, .has_left = true};
   const std::string note = backup::EncodeManifest({.catalogue = {.cluster_id = catalogue.cluster_id,
                                                                  .address = catalogue.address,
                                                                  .timelines = catalogue.timelines}},
                                                   "");
-  environment_.mark_executor->Post([this, owner, environment = &environment_, left, id, note,
+  environment_.mark_executor->Post([this, owner, environment = &environment_, former, id, note,
                                     cluster_id = catalogue.cluster_id] {
-    const auto place = environment->open(left.address);
+    const auto place = environment->open(former.address);
     const Status stored = place.ok()
                               ? backup::FolderOfCluster(**place, cluster_id)->Put(id.Name(), note)
                               : place.status();
-    environment->executor->Post([this, owner, left, stored] {
-      if (!owner.expired()) OnMarked(left, stored);
+    environment->executor->Post([this, owner, former, stored] {
+      if (!owner.expired()) OnMarked(former, stored);
     });
   });
 }
 
-void ArchiveMaintenance::OnMarked(const backup::LeftAddress& left, const Status& status) {
+void ArchiveMaintenance::OnMarked(const backup::FormerAddress& former, const Status& status) {
   is_marking_ = false;
   if (status.code() == Code::kCancelled) return;
-  if (status.ok() || recorder_->draft().uptime_ms - left.uptime_ms >= kMarkTriedMsMax) {
-    std::erase_if(recorder_->Change()->left,
-                  [&left](const auto& one) { return one.serial == left.serial; });
+  if (status.ok() || recorder_->draft().uptime_ms - former.uptime_ms >= kMarkTriedMsMax) {
+    std::erase_if(recorder_->Change()->former_addresses,
+                  [&former](const auto& one) { return one.serial == former.serial; });
   }
   if (status.ok()) {
-    return environment_.log(false, LogEvent("archive_move_noted").Text("left", left.address));
+    return environment_.log(false, LogEvent("archive_move_noted").Text("left", former.address));
   }
   if (mark_pause_ms_ == 0)
     environment_.log(true, LogEvent("archive_move_not_noted").Text("reason", status.message()));

@@ -31,8 +31,8 @@ class ArchiveMaintenance {
   void OnChecked(const backup::CheckRequest& request, const Result<backup::CheckFindings>& found);
   void ReportLosses(const std::vector<backup::ObjectId>& lost);
   void ReportOthers(const backup::CheckFindings& findings);
-  void MarkLeft(const std::weak_ptr<void>& owner);
-  void OnMarked(const backup::LeftAddress& left, const Status& status);
+  void MarkFormerAddress(const std::weak_ptr<void>& owner);
+  void OnMarked(const backup::FormerAddress& former, const Status& status);
   [[nodiscard]] uint64_t GarbageKeptMs() const;
 
   const Archiver::Options& options_;

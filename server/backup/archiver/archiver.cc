@@ -92,7 +92,8 @@ Status Archiver::Begin(const ArchiveSource::SourceStatus& status) {
                                        .log_base = status.log_base},
                                       status.records->catalogue()));
   // Without an archive, only a move that is not noted yet needs records.
-  if (folder == nullptr && first.left.empty() && first.first_serial <= first.serial()) return {};
+  if (folder == nullptr && first.former_addresses.empty() && first.first_serial <= first.serial())
+    return {};
   if (first.is_cut_off) {
     const backup::Base& base = first.bases.back();
     const std::span<const backup::Run> runs = first.RunsAfter(base.at.index);

@@ -12,7 +12,7 @@ namespace {
 
 using backup::Catalogue;
 
-constexpr size_t kLeftAddressesMax = 8;
+constexpr size_t kFormerAddressesMax = 8;
 constexpr char kChooseAnotherAddress[] =
     "to change the key, choose another address with keelctl settings set archive";
 
@@ -42,10 +42,11 @@ Status Adopt(const NewTimeline& timeline, Catalogue* catalogue) {
 }
 
 Status Move(const NewTimeline& timeline, uint64_t serial, Catalogue* catalogue) {
-  std::vector<backup::LeftAddress>& left = catalogue->left;
-  std::erase_if(left, [&](const auto& one) { return one.address == timeline.address; });
-  if (!catalogue->bases.empty()) left.push_back({catalogue->address, serial, catalogue->uptime_ms});
-  if (left.size() > kLeftAddressesMax) left.erase(left.begin());
+  std::vector<backup::FormerAddress>& former = catalogue->former_addresses;
+  std::erase_if(former, [&](const auto& one) { return one.address == timeline.address; });
+  if (!catalogue->bases.empty())
+    former.push_back({catalogue->address, serial, catalogue->uptime_ms});
+  if (former.size() > kFormerAddressesMax) former.erase(former.begin());
   catalogue->address = timeline.address;
   catalogue->key_id = backup::KeyIdOf(timeline.key);
   catalogue->first_serial = serial;

@@ -59,7 +59,7 @@ function rejectionsCard(state) {
 }
 
 function releaseCard({ release, objections }, act, showChanges) {
-  const { problem: obstacle, uptake, targets = [] } = release;
+  const { problem: obstacle, adoption, targets = [] } = release;
   const actions = [
     act('abort', t('Abort'), askToAbort, { kind: 'caution' }),
     act('widen', t('Widen'), askToWiden, { isBlocked: obstacle }),
@@ -73,8 +73,8 @@ function releaseCard({ release, objections }, act, showChanges) {
     facts(
       [t('Candidate'), versionText(release.version ?? '')],
       [t('Targets'), [targets.slice(-GROUPS_SHOWN_MAX).map(drawTarget), andMore(targets.length - GROUPS_SHOWN_MAX)]],
-      uptake && [t('Chosen instances that run it'),
-        t('{left} of {all}', { left: formatCount(uptake.running), all: formatCount(uptake.chosen) })],
+      adoption && [t('Chosen instances that run it'),
+        t('{left} of {all}', { left: formatCount(adoption.running), all: formatCount(adoption.chosen) })],
       release.releaser && [t('Started by'), printable(release.releaser)],
       release.note && [t('Note'), printable(release.note, 1024)]),
     showChanges(release.changes))));

@@ -74,7 +74,7 @@ const OBJECTIONS = {
 // Returns the server's description of a config. Its release is missing if there is none.
 export async function describe(prefix, target, signal) {
   const reply = await call('keel/releases/describe', { prefix: btoa(prefix), target }, signal);
-  const objections = (reply.release?.uptake?.objections ?? [])
+  const objections = (reply.release?.adoption?.objections ?? [])
     .map((each) => ({ ...each, text: OBJECTIONS[each.kind]?.(formatCount(each.count)) ?? each.text }));
   return { ...reply, prefix, revision: number(reply.header.revision), release: toRelease(reply.release), objections };
 }

@@ -143,13 +143,13 @@ export async function askToWiden(prefix) {
 
 export async function askToPromote(prefix) {
   const config = await describeRelease(prefix);
-  const { problem, changes, uptake } = config.release;
+  const { problem, changes, adoption } = config.release;
   refuse(problem);
   const against = objectionFields(config);
   const content = [
     h('p', t('All instances, and all clients that read the keys directly, get these changes at once:')),
     fillWithDiff(h('div'), changes),
-    uptake && !uptake.running && note('neutral', t('No instance runs the candidate.')),
+    adoption && !adoption.running && note('neutral', t('No instance runs the candidate.')),
     against.element,
   ];
   const title = t('Promote the candidate of {name}', { name: escapeBytes(prefix) });

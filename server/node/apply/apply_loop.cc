@@ -5,7 +5,7 @@
 #include <span>
 #include <utility>
 
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 
 namespace keel::node {
 
@@ -155,7 +155,7 @@ void ApplyLoop::RetryLater(const Status& damage) {
   if (std::exchange(damage_, damage) != damage) retries_ = 0;
   if (++retries_ > kRepairRetriesMax) {
     const std::string_view message = damage.message();
-    return OnFailure(machine_->store().engine().tables()->NoteDamage(
+    return OnFailure(machine_->store().engine().sstables()->NoteDamage(
         std::string(message.substr(0, message.rfind(';'))) +
         ", and no peer has sent a copy of it. If no member has one, start with --void-entry=" +
         std::to_string(queue_.front().index.value()) + ":" +

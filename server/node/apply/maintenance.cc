@@ -15,7 +15,7 @@ constexpr uint64_t kMaintenancePauseUs = 1'000;
 constexpr uint64_t kHurriedTurnsPerCleanup = 4;
 // The writes have paused if this many periodic calls, about 100 ms, have found no new entry.
 constexpr uint64_t kIdleCallsBeforeFlush = 2;
-// Bursts of writes make at most one small table in this many calls.
+// Bursts of writes make at most one small SSTable in this many calls.
 constexpr uint64_t kCallsBetweenFlushes = 100;
 
 bool CanDeleteFiles(const kv::Store& store) {

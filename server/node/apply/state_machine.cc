@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "kv/store/compactor.h"
 
 namespace keel::node {
@@ -79,15 +79,15 @@ std::shared_ptr<kv::Store> StateMachine::ShareStore() const {
 }
 
 std::shared_ptr<const kv::ReadView> StateMachine::view() const {
-  struct Held {
+  struct PinnedView {
     std::shared_ptr<kv::Store> store;  // outlives the view
     std::shared_ptr<const kv::ReadView> view;
   };
-  auto held = std::make_shared<Held>();
-  held->store = ShareStore();
-  held->view = held->store->view();
-  const kv::ReadView* view = held->view.get();
-  return {std::move(held), view};
+  auto pinned = std::make_shared<PinnedView>();
+  pinned->store = ShareStore();
+  pinned->view = pinned->store->view();
+  const kv::ReadView* view = pinned->view.get();
+  return {std::move(pinned), view};
 }
 
 kv::Alarms::Raised StateMachine::alarms() const {
@@ -97,8 +97,8 @@ kv::Alarms::Raised StateMachine::alarms() const {
 
 Status StateMachine::damage() const {
   const std::shared_ptr<kv::Store> current = ShareStore();
-  const kv::TableFiles* const tables = current->engine().tables();
-  return tables == nullptr ? Status() : tables->damage();
+  const kv::SSTableFiles* const sstables = current->engine().sstables();
+  return sstables == nullptr ? Status() : sstables->damage();
 }
 
 Status StateMachine::Defragment(std::string* from) {

@@ -12,7 +12,7 @@ namespace keel::node {
 
 namespace {
 
-// The key of an index entry is stored twice, and once more while LevelDB moves it to a table.
+// The key of an index entry is stored twice, and once more while LevelDB moves it to an SSTable.
 constexpr uint64_t kCopiesOfIndexEntry = 3;
 
 // A table has up to eight indexes of three fields of 512 bytes.

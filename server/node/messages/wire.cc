@@ -75,7 +75,7 @@ void Write(const raft::HeartbeatReply& m, peer::CoreMessage* out) {
   to->set_is_disk_idle(m.is_disk_idle);
   to->set_disk_ms(m.disk_ms);
   to->set_state_health(static_cast<uint32_t>(m.state_health));
-  to->set_is_handicapped(m.is_handicapped);
+  to->set_is_degraded(m.is_degraded);
 }
 
 void Write(const raft::TimeoutNow& /*m*/, peer::CoreMessage* out) { out->mutable_timeout_now(); }

@@ -93,7 +93,7 @@ std::optional<raft::Body> Body(peer::HeartbeatReply* from) {
                           .is_disk_idle = from->is_disk_idle(),
                           .disk_ms = from->disk_ms(),
                           .state_health = static_cast<raft::StateHealth>(from->state_health()),
-                          .is_handicapped = from->is_handicapped()};
+                          .is_degraded = from->is_degraded()};
   if (!Read(from->health(), &to.health)) return std::nullopt;
   return to;
 }

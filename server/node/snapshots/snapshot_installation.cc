@@ -4,7 +4,7 @@
 #include <variant>
 
 #include "base/clock.h"
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 
 namespace keel::node {
 

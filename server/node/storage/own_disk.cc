@@ -96,7 +96,7 @@ void OwnDisk::CutOffRewrites(raft::AppendRequest* append) {
 
 bool OwnDisk::TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms) {
   if (now_ms < refuses_snapshots_until_ms_) return false;
-  snapshot_bytes_ += 2 * size_bytes;  // LevelDB writes them to its log and then to a table
+  snapshot_bytes_ += 2 * size_bytes;  // LevelDB writes them to its log and then to an SSTable
   if (snapshot_bytes_ <= report_.RoomAbove(DiskFloor::kLowest)) return true;
   report_.is_full = true;
   refuses_snapshots_until_ms_ = now_ms + kFullSnapshotPauseMs;

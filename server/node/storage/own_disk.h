@@ -28,9 +28,9 @@ class OwnDisk {
   [[nodiscard]] bool TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms);
   void OnSnapshotInstalled() { report_.is_full = false; }
 
-  // A member with a low disk leaves the leadership to others, as does one with another handicap.
-  void SetOtherHandicap(bool has_one) { has_other_handicap_ = has_one; }
-  [[nodiscard]] bool IsHandicapped() const { return report_.is_low || has_other_handicap_; }
+  // A member with a low disk is degraded, so it leaves the leadership to others.
+  void SetOtherwiseDegraded(bool is_degraded) { is_otherwise_degraded_ = is_degraded; }
+  [[nodiscard]] bool IsDegraded() const { return report_.is_low || is_otherwise_degraded_; }
 
   [[nodiscard]] const DiskReport& report() const { return report_; }
   [[nodiscard]] bool is_full() const { return report_.is_full; }
@@ -42,7 +42,7 @@ class OwnDisk {
   RewrittenBytes rewritten_;
   DiskReport report_;
   DiskNeed need_ = DiskNeed::kUnknown;
-  bool has_other_handicap_ = false;
+  bool is_otherwise_degraded_ = false;
   uint64_t snapshot_bytes_ = 0;  // taken since the measurement
   uint64_t drops_appends_until_ms_ = 0;
   uint64_t refuses_snapshots_until_ms_ = 0;

@@ -81,7 +81,7 @@ void KvWorkload::Record() {
       batch.payloads.push_back(kv::EncodeCommand(random.Next(
           {.revision = state.revision, .compacted = state.compacted, .term = Term(1)})));
     }
-    // A long key makes LevelDB rotate its logs and create tables.
+    // A long key makes LevelDB rotate its logs and create SSTables.
     if (i > 0) {
       batch.payloads.push_back(kv::EncodeCommand(
           {{}, kv::PutOp{.key = std::string(1'500, 'h'), .value = std::string(300, 'v')}}));

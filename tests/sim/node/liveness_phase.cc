@@ -68,7 +68,7 @@ uint64_t LivenessPhase::TimeoutsUs(uint64_t count) const {
 
 bool LivenessPhase::Await(uint64_t timeout_us, std::string_view rule,
                           const std::function<std::string()>& why_not,
-                          const std::function<bool()>& is_excused) {
+                          const std::function<bool()>& is_exempt) {
   constexpr uint64_t kPollUs = 20'000;
   const uint64_t settled_by_us = simulation_->now_us() + std::max(timeout_us, kSettleUs);
   uint64_t left_us = timeout_us;
@@ -82,8 +82,8 @@ bool LivenessPhase::Await(uint64_t timeout_us, std::string_view rule,
       return false;
     }
     if (!simulation_->RunFor(kPollUs)) return false;
-    if (is_excused && is_excused()) {
-      excused_us_ += kPollUs;
+    if (is_exempt && is_exempt()) {
+      exempt_us_ += kPollUs;
     } else {
       left_us -= std::min(left_us, kPollUs);
     }
@@ -92,9 +92,9 @@ bool LivenessPhase::Await(uint64_t timeout_us, std::string_view rule,
 
 bool LivenessPhase::AwaitSinceHealing(uint64_t limit_us, std::string_view rule,
                                       const std::function<std::string()>& why_not,
-                                      const std::function<bool()>& is_excused) {
-  const uint64_t used_us = simulation_->now_us() - healed_us_ - excused_us_;
-  return Await(limit_us - std::min(limit_us, used_us), rule, why_not, is_excused);
+                                      const std::function<bool()>& is_exempt) {
+  const uint64_t used_us = simulation_->now_us() - healed_us_ - exempt_us_;
+  return Await(limit_us - std::min(limit_us, used_us), rule, why_not, is_exempt);
 }
 
 // Returns whether the leader sends a snapshot. With chunks of 1 KiB, one at a time, that may take

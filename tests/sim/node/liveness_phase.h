@@ -29,14 +29,14 @@ class LivenessPhase {
   using MemberSlot = Simulation::MemberSlot;
   [[nodiscard]] uint64_t TimeoutsUs(uint64_t count) const;
   // Runs until `why_not` returns an empty string, and reports `rule` after `timeout_us`. Time in
-  // which `is_excused` returns true does not count, up to a fixed limit.
+  // which `is_exempt` returns true does not count, up to a fixed limit.
   bool Await(uint64_t timeout_us, std::string_view rule,
              const std::function<std::string()>& why_not,
-             const std::function<bool()>& is_excused = nullptr);
+             const std::function<bool()>& is_exempt = nullptr);
   // The same, but `limit_us` counts from the end of the faults.
   bool AwaitSinceHealing(uint64_t limit_us, std::string_view rule,
                          const std::function<std::string()>& why_not,
-                         const std::function<bool()>& is_excused);
+                         const std::function<bool()>& is_exempt);
   bool ServesAgain();
   [[nodiscard]] std::string ProbeMembers();
   [[nodiscard]] bool SendsSnapshot(bool to_voter);
@@ -52,7 +52,7 @@ class LivenessPhase {
   Nemesis* const nemesis_;
   double leader_after_timeouts_ = 0;
   uint64_t healed_us_ = 0;
-  uint64_t excused_us_ = 0;
+  uint64_t exempt_us_ = 0;
   enum class Probe : uint8_t { kDue, kSent, kAnswered };
   std::map<NodeId, Probe> probes_;
 };

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "tests/sim/node/nemesis.h"
 
 namespace keel::nodesim {
@@ -275,9 +275,9 @@ bool Nemesis::StartLostState() {
   if (slot == nullptr || !MayLoseDisk(*slot)) return false;
   simulation_->MarkDataLoss(*slot);
   Count(FaultKind::kLostState);
-  kv::TableFiles* const tables = slot->member->node().view()->engine()->tables();
-  if (tables != nullptr && prng_.OneIn(2)) {
-    (void)tables->NoteDamage("the nemesis has damaged a table");
+  kv::SSTableFiles* const sstables = slot->member->node().view()->engine()->sstables();
+  if (sstables != nullptr && prng_.OneIn(2)) {
+    (void)sstables->NoteDamage("the nemesis has damaged an SSTable");
     --slot->lost_data_at_start;  // the repair needs no restart
     return true;
   }

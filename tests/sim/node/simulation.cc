@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "kv/store/scrubber.h"
 #include "server/node/messages/envelope.h"
 

@@ -53,7 +53,7 @@ bool Network::Send(Micros now, Slot from, Slot to, Flight flight, Micros extra) 
 }
 
 void Network::Release(Micros now, const Lane& lane) {
-  Held& held = held_.at(lane);
+  HeldMessages& held = held_.at(lane);
   if (--held.holds > 0) return;
   Micros& last = last_arrival_[lane.from][lane.to];
   for (Flight& flight : held.flights) {

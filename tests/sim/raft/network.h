@@ -78,7 +78,7 @@ class Network {
   [[nodiscard]] uint64_t lost_count() const { return lost_count_; }
 
  private:
-  struct Held {
+  struct HeldMessages {
     size_t holds = 0;
     std::vector<Flight> flights;
   };
@@ -90,7 +90,7 @@ class Network {
   std::array<std::array<uint16_t, kSlotsMax>, kSlotsMax> cuts_{};
   std::array<std::array<uint16_t, kSlotsMax>, kSlotsMax> bulk_cuts_{};
   std::array<std::array<Micros, kSlotsMax>, kSlotsMax> last_arrival_{};
-  std::map<Lane, Held> held_;
+  std::map<Lane, HeldMessages> held_;
   std::vector<LinkFault> link_faults_;
   std::vector<Flight> flights_;
   std::vector<uint32_t> free_places_;

@@ -26,10 +26,10 @@ LevelOptions EngineWorld::options() {
           .directory = "/kv",
           .deterministic = true,
           .cache_bytes = size_t{256} << 10,
-          // The smallest size that LevelDB accepts, so that logs rotate and tables merge even in a
-          // short test.
+          // The smallest size that LevelDB accepts, so that logs rotate and SSTables merge even in
+          // a short test.
           .write_buffer_bytes = size_t{64} << 10,
-          .table_bytes = size_t{1} << 20,
+          .sstable_bytes = size_t{1} << 20,
           .sync_every_bytes = size_t{16} << 10,
           .small_batch_records_max = 5,
           .inline_bytes_max = 4,

@@ -118,7 +118,7 @@ class FailingEngine : public Engine {
   std::string_view Shown(std::string_view key, std::string_view record) {
     // The values of these records have no format, and a damaged key map is only built again.
     for (const Family family :
-         {Family::kDataEnd, Family::kFence, Family::kStops, Family::kKeyMap}) {
+         {Family::kDataEnd, Family::kSentinel, Family::kStops, Family::kKeyMap}) {
       if (key.starts_with(static_cast<char>(family))) return record;
     }
     if (fault_ && seen_.emplace(key).second) {

@@ -5,10 +5,10 @@
 
 namespace keel::kv {
 
-class MemoryEngine::Held final : public EngineSnapshot {
+class MemoryEngine::MemorySnapshot final : public EngineSnapshot {
  public:
-  Held(MemoryEngine* engine, uint64_t sequence) : engine_(engine), sequence_(sequence) {}
-  ~Held() override { engine_->Release(sequence_); }
+  MemorySnapshot(MemoryEngine* engine, uint64_t sequence) : engine_(engine), sequence_(sequence) {}
+  ~MemorySnapshot() override { engine_->Release(sequence_); }
 
   [[nodiscard]] uint64_t sequence() const { return sequence_; }
 
@@ -21,8 +21,8 @@ class MemoryEngine::Held final : public EngineSnapshot {
 // between.
 class MemoryEngine::Cursor final : public EngineIterator {
  public:
-  Cursor(MemoryEngine* engine, std::shared_ptr<const Held> held)
-      : engine_(engine), held_(std::move(held)) {}
+  Cursor(MemoryEngine* engine, std::shared_ptr<const MemorySnapshot> snapshot)
+      : engine_(engine), snapshot_(std::move(snapshot)) {}
 
   void Seek(std::string_view key) override {
     const std::lock_guard lock(engine_->mutex_);
@@ -50,7 +50,7 @@ class MemoryEngine::Cursor final : public EngineIterator {
   void Settle(auto at, auto end) {
     value_ = nullptr;
     for (; at != end; ++at) {
-      const Version* version = Visible(at->second, held_->sequence());
+      const Version* version = Visible(at->second, snapshot_->sequence());
       if (version == nullptr || version->value == nullptr) continue;
       key_ = at->first;
       value_ = version->value;
@@ -59,7 +59,7 @@ class MemoryEngine::Cursor final : public EngineIterator {
   }
 
   MemoryEngine* const engine_;
-  const std::shared_ptr<const Held> held_;
+  const std::shared_ptr<const MemorySnapshot> snapshot_;
   std::string key_;
   std::shared_ptr<const std::string> value_;
 };
@@ -83,7 +83,7 @@ Result<bool> MemoryEngine::Get(std::string_view key, std::string* value,
   const auto found = map_.find(key);
   if (found == map_.end()) return false;
   const uint64_t sequence =
-      snapshot == nullptr ? sequence_ : static_cast<const Held*>(snapshot)->sequence();
+      snapshot == nullptr ? sequence_ : static_cast<const MemorySnapshot*>(snapshot)->sequence();
   const Version* version = Visible(found->second, sequence);
   if (version == nullptr || version->value == nullptr) return false;
   *value = *version->value;
@@ -141,7 +141,7 @@ bool MemoryEngine::Prune(Versions* versions) {
 EngineSnapshotPtr MemoryEngine::Snapshot() {
   const std::lock_guard lock(mutex_);
   snapshots_.insert(sequence_);
-  return std::make_shared<const Held>(this, sequence_);
+  return std::make_shared<const MemorySnapshot>(this, sequence_);
 }
 
 void MemoryEngine::Release(uint64_t sequence) {
@@ -160,7 +160,7 @@ void MemoryEngine::Release(uint64_t sequence) {
 
 std::unique_ptr<EngineIterator> MemoryEngine::Iterate(const IterateOptions& options) {
   EngineSnapshotPtr snapshot = options.snapshot != nullptr ? options.snapshot : Snapshot();
-  return std::make_unique<Cursor>(this, std::static_pointer_cast<const Held>(snapshot));
+  return std::make_unique<Cursor>(this, std::static_pointer_cast<const MemorySnapshot>(snapshot));
 }
 
 Index MemoryEngine::durable() const {

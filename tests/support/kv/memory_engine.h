@@ -37,9 +37,9 @@ class MemoryEngine final : public Engine {
   [[nodiscard]] size_t version_count() const;
 
  private:
-  class Held;
+  class MemorySnapshot;
   class Cursor;
-  friend class Held;
+  friend class MemorySnapshot;
   friend class Cursor;
 
   struct Version {

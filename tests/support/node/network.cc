@@ -91,7 +91,7 @@ void Network::Send(NodeId from, NodeId to, node::Traffic lane, node::PeerMessage
 }
 
 void Network::Release(NodeId from, NodeId to, node::Traffic lane) {
-  Held& held = held_.at({{from, to}, lane});
+  HeldMessages& held = held_.at({{from, to}, lane});
   if (--held.holds > 0) return;
   uint64_t& last_us = last_due_us_[{{from, to}, lane}];
   last_us = std::max(last_us, world_->now_us());

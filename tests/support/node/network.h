@@ -98,11 +98,11 @@ class Network {
   std::set<std::pair<NodeId, NodeId>> cut_;
   std::set<std::pair<NodeId, NodeId>> cut_one_way_;
   std::set<std::pair<NodeId, NodeId>> cut_bulk_;
-  struct Held {
+  struct HeldMessages {
     size_t holds = 0;
     std::vector<std::pair<uint64_t, std::string>> messages;  // each with its epoch
   };
-  std::map<std::pair<std::pair<NodeId, NodeId>, node::Traffic>, Held> held_;
+  std::map<std::pair<std::pair<NodeId, NodeId>, node::Traffic>, HeldMessages> held_;
   LinkFaults link_faults_;
   std::function<void(const raft::Message&)> tap_;
   // Increased when a connection is lost; messages with an older number do not arrive.

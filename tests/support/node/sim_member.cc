@@ -18,14 +18,14 @@ simfs::Loss AnyLoss(Prng* prng) {
   return {.mode = kModes[prng->Below(std::size(kModes))], .seed = prng->Next()};
 }
 
-// These sizes are small, so that LevelDB writes and compacts tables within one seed.
+// These sizes are small, so that LevelDB writes and compacts SSTables within one seed.
 kv::LevelOptions LevelOptionsOf(FileSystem* files, const Clock* clock) {
   return {.files = files,
           .clock = clock,
           .deterministic = true,
           .cache_bytes = 256 << 10,
           .write_buffer_bytes = 64 << 10,
-          .table_bytes = 32 << 10,
+          .sstable_bytes = 32 << 10,
           .sync_every_bytes = 8 << 10,
           .small_batch_records_max = 5,
           .inline_bytes_max = 20,

@@ -171,7 +171,7 @@ class World {
         return peer.AnyMessageOfALeader();
       case 19:
         if (source_.Below(8) != 0) break;
-        if (source_.Below(2) == 0) return Handicap{source_.Below(2) == 0};
+        if (source_.Below(2) == 0) return Degraded{source_.Below(2) == 0};
         return StateDamaged{};
       default:
         break;

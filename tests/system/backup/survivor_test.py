@@ -183,7 +183,7 @@ def test_a_survivor_is_chosen_although_nobody_can_log_in(cluster):
 
 
 @pytest.mark.cluster(nodes=1)
-def test_a_table_that_a_crash_has_left_unfinished_is_not_overwritten(cluster):
+def test_an_sstable_that_a_crash_has_left_unfinished_is_not_overwritten(cluster):
     member = cluster.members[0]
     write_all(member, ["key"])
     member.kill()

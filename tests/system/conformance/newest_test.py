@@ -35,7 +35,7 @@ def test_a_listed_test_must_not_pass():
     assert verdict_of("PASS: TestA", "PASS: TestA/known_1") == "failed"
 
 
-def test_a_subtest_that_is_left_out_excuses_no_other():
+def test_a_subtest_that_is_left_out_exempts_no_other():
     exceptions = parse_exceptions("crashes: why\n    TestA/panic\n")
     for word, verdict in (("PASS", "differs"), ("FAIL", "failed")):
         assert judge("TestA", f"--- {word}: TestA\n--- {word}: TestA/other\n", exceptions)[0] == verdict

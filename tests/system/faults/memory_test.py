@@ -361,7 +361,7 @@ def test_a_backup_knows_the_memory_limit_of_members_that_never_changed(cluster):
 
 
 @pytest.mark.cluster(nodes=3, starts=False)
-def test_a_small_former_member_does_not_excuse_long_keys_that_cannot_fit(cluster):
+def test_a_small_former_member_is_no_reason_to_admit_long_keys_that_cannot_fit(cluster):
     _, small = shrink_a_member_that_is_behind(cluster, "4GiB", "256MiB")
     snapshot = cluster.directory / "snapshot"
     keelctl(cluster, "snapshot", "save", str(snapshot))

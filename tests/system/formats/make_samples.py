@@ -62,7 +62,7 @@ def add_members(sample):
 
 
 def write_old_part(sample):
-    """Writes data that end up in LevelDB's tables, and partly before the compaction."""
+    """Writes data that end up in LevelDB's SSTables, and partly before the compaction."""
     add_users(sample)
     sample.keelctl("history", "keep", "config/", "--for=36500d", "--versions=100")
     for limit in (1, 2):

@@ -140,5 +140,5 @@ def test_a_member_logs_the_limits_of_its_machine(cluster):
     cluster.start(client_threads=1)
     line = wait_for("the line in the log", lambda: re.search(r"event=limits (.*)\n", member.log()))[1]
     limits = {name: int(number) for name, number in re.findall(r"(\w+)=(\d+)", line)}
-    assert (limits["files"], limits["open_tables"], limits["open_value_files"]) == (2404, 200, 100)
+    assert (limits["files"], limits["open_sstables"], limits["open_value_files"]) == (2404, 200, 100)
     assert limits["key_cache_bytes"] == limits["memory_bytes"] // 8

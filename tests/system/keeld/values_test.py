@@ -83,10 +83,10 @@ def flip_bit(path, offset):
         os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
 
 
-def damage_table(member):
-    table = min(member.data_dir.glob("kv/*/*.ldb"))
-    flip_bit(table, table.stat().st_size - 1)  # no read needs the end of an open table again
-    wait_for("the log names the table", lambda: f'event=store_damaged reason="{table}' in member.log())
+def damage_sstable(member):
+    sstable = min(member.data_dir.glob("kv/*/*.ldb"))
+    flip_bit(sstable, sstable.stat().st_size - 1)  # no read needs the end of an open SSTable again
+    wait_for("the log names the SSTable", lambda: f'event=store_damaged reason="{sstable}' in member.log())
 
 
 def await_rebuild(cluster, member, pairs):
@@ -153,14 +153,14 @@ def test_the_scrubber_finds_damage_in_the_logs_of_all_members_and_stops_none(clu
 
 
 @pytest.mark.cluster(extra=FAST_SCRUB)
-def test_a_leader_with_a_damaged_table_hands_over_and_rebuilds_its_store(cluster):
+def test_a_leader_with_a_damaged_sstable_hands_over_and_rebuilds_its_store(cluster):
     pairs = write(cluster.leader(), 20)
     for member in cluster.members:
-        member.stop()  # writes a table
+        member.stop()  # writes an SSTable
         member.start()
         member.await_values(pairs)
     member = cluster.leader()
-    damage_table(member)
+    damage_sstable(member)
     await_rebuild(cluster, member, pairs)
     assert "this member's store is damaged\"" in member.log(), "the reason of the handover"
 
@@ -169,13 +169,13 @@ def test_a_leader_with_a_damaged_table_hands_over_and_rebuilds_its_store(cluster
 def test_a_rebuild_waits_until_a_second_store_fits(cluster):
     member = cluster.small
     pairs = write(member, 48, size=1_000_000)
-    member.stop()  # writes a table
+    member.stop()  # writes an SSTable
     member.start()
     member.await_values(pairs)
-    # With less than 48 MiB, the member would rewrite its tables to free space, and the damage would be gone.
+    # With less than 48 MiB, the member would rewrite its SSTables to free space, and the damage would be gone.
     with open(cluster.filler, "wb") as filler:
         os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(cluster.mount).free - (60 << 20))
-    damage_table(member)
+    damage_sstable(member)
     wait_for("the member says what it needs", lambda: "event=rebuild_waits" in member.log(), 60)
     cluster.make_room()
     await_rebuild(cluster, member, pairs)
@@ -187,27 +187,27 @@ def test_a_member_whose_store_does_not_open_serves_nothing_until_a_peer_has_sent
     member.stop()
     for other in cluster.others(member):
         other.kill()
-    table = min(member.data_dir.glob("kv/*/*.ldb"))
-    flip_bit(table, table.stat().st_size - 1)
+    sstable = min(member.data_dir.glob("kv/*/*.ldb"))
+    flip_bit(sstable, sstable.stat().st_size - 1)
     member.start()
     wait_for("the member runs without its state", lambda: member.metric("keel_raft_state_lost") == 1)
     with pytest.raises(grpc.RpcError) as refusal:
         member.call("/etcdserverpb.KV/Range", field(1, b"key/7") + SERIALIZABLE, 30)
     assert refusal.value.code() == grpc.StatusCode.UNAVAILABLE
-    assert table.exists(), "the damaged store is kept"
+    assert sstable.exists(), "the damaged store is kept"
     for other in cluster.others(member):
         other.start()
     await_rebuild(cluster, member, pairs)
 
 
 @pytest.mark.cluster(nodes=1, extra=FAST_SCRUB)
-def test_the_only_member_reports_a_damaged_table_and_serves_what_it_can(cluster):
+def test_the_only_member_reports_a_damaged_sstable_and_serves_what_it_can(cluster):
     member = cluster.members[0]
     pairs = write(member, 20)
-    member.stop()  # writes a table
+    member.stop()  # writes an SSTable
     member.start()
     member.await_values(pairs)
-    damage_table(member)
+    damage_sstable(member)
     wait_for("the health check says why it fails", lambda: "DAMAGED" in member.fetch("/health")[1])
     wait_for("the metric is set", lambda: member.metric("keel_store_damaged") == 1)
     assert b"delete nothing" in member.call("/etcdserverpb.Maintenance/Status", b"", 30)

@@ -29,7 +29,7 @@ bool Agree(const std::string& model, const Value& seen, const Value& actual) {
   return seen.IsNil() || seen == actual;
 }
 
-struct Trial {
+struct NaiveSearch {
   const std::string& model;
   std::span<const Operation> operations;
   std::vector<bool> taken;
@@ -106,10 +106,10 @@ std::optional<Value> NaiveObject::Do(const std::string& f, const Value& key, con
 }
 
 bool NaivelyLinearizable(const std::string& model, std::span<const Operation> operations) {
-  Trial trial{.model = model,
-              .operations = operations,
-              .taken = std::vector<bool>(operations.size(), false)};
-  return trial.Finish(NaiveObject(model));
+  NaiveSearch search{.model = model,
+                     .operations = operations,
+                     .taken = std::vector<bool>(operations.size(), false)};
+  return search.Finish(NaiveObject(model));
 }
 
 }  // namespace keel::jepsen

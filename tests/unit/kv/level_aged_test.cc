@@ -426,7 +426,7 @@ class OvertakenEngine final : public FailingEngine {
 
 TEST_F(AgedStoreTest, ALargeWriteDoesNotKeepPassingTheRecordsOfABackgroundSync) {
   constexpr int kKeys = 4'000;
-  // The restart makes a table. Without one, LevelDB passes records without comparing them.
+  // The restart makes an SSTable. Without one, LevelDB passes records without comparing them.
   Apply(PutOp{.key = "z", .value = "v"});
   store_.reset();
   engine_.reset();

@@ -13,7 +13,7 @@
 namespace keel::kv {
 namespace {
 
-constexpr uint64_t kWritesInTable = 30;
+constexpr uint64_t kWritesInSSTable = 30;
 constexpr uint64_t kWritesInAll = 50;
 
 // All bytes of files up to this size are changed, and this many random bytes of larger files.
@@ -30,8 +30,8 @@ class DamageTest : public testing::Test {
       batch.Put("key" + std::to_string(number),
                 values_.emplace_back(MakeValue(number, value_bytes)));
       KEEL_CHECK(world_.engine().Write(batch, Index(number)).ok());
-      // Reopening LevelDB moves the data from the log to a table.
-      if (number == kWritesInTable) KEEL_CHECK(world_.Reopen().ok());
+      // Reopening LevelDB moves the data from the log to an SSTable.
+      if (number == kWritesInSSTable) KEEL_CHECK(world_.Reopen().ok());
     }
     world_.Close();
   }
@@ -66,8 +66,8 @@ class DamageTest : public testing::Test {
     for (iterator->Seek(""); iterator->Valid(); iterator->Next()) ++count;
     KEEL_RETURN_IF_ERROR(iterator->status());
     if (count != (last == 0 ? 0 : last + 1)) *wrong = "an iterator finds missing or extra keys";
-    // The data in tables was durable, so it must not disappear like the torn end of a log.
-    if (last < kWritesInTable)
+    // The data in SSTables was durable, so it must not disappear like the torn end of a log.
+    if (last < kWritesInSSTable)
       *wrong = "the data went back to write " + std::to_string(last) + " without an error";
     return Status::Ok();
   }
@@ -139,9 +139,9 @@ TEST_F(DamageTest, ChangedByteOfALargeFileNeverCausesWrongData) {
   for (const auto& [path, bytes] : image.files) {
     if (bytes->size() > kSmallFileBytes) large.push_back(path);
   }
-  const auto is_table = [](const std::string& path) { return path.ends_with(".ldb"); };
-  ASSERT_TRUE(std::any_of(large.begin(), large.end(), is_table))
-      << "the test has written no large table";
+  const auto is_sstable = [](const std::string& path) { return path.ends_with(".ldb"); };
+  ASSERT_TRUE(std::any_of(large.begin(), large.end(), is_sstable))
+      << "the test has written no large SSTable";
   Prng prng(1);
   for (uint64_t sample = 0; sample < kSamplesOfLarge; ++sample) {
     const std::string& path = large[sample % large.size()];

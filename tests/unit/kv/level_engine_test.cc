@@ -90,7 +90,7 @@ TEST_F(LevelEngineTest, SizeIncludesDataThatIsOnlyInTheLog) {
   ASSERT_TRUE(Write(1).ok());
   const uint64_t one = world_.engine().SizeBytes();
   EXPECT_GT(one, 0u);
-  // The data is synced, but still only in the log and not in a table.
+  // The data is synced, but still only in the log and not in an SSTable.
   ASSERT_TRUE(world_.engine().Sync().ok());
   EXPECT_EQ(world_.engine().SizeBytes(), one);
   for (uint64_t number = 2; number <= 400; ++number) ASSERT_TRUE(Write(number).ok());
@@ -98,14 +98,14 @@ TEST_F(LevelEngineTest, SizeIncludesDataThatIsOnlyInTheLog) {
   for (const std::string& log : Files(".log")) {
     logs_bytes += world_.disk().SizeBytes(log).value();
   }
-  uint64_t tables_bytes = 0;
-  for (const std::string& table : Files(".ldb")) {
-    tables_bytes += world_.disk().SizeBytes(table).value();
+  uint64_t sstables_bytes = 0;
+  for (const std::string& sstable : Files(".ldb")) {
+    sstables_bytes += world_.disk().SizeBytes(sstable).value();
   }
-  EXPECT_GT(tables_bytes, 0u) << "the test must write enough data to create tables";
+  EXPECT_GT(sstables_bytes, 0u) << "the test must write enough data to create SSTables";
   EXPECT_GE(world_.engine().SizeBytes(), logs_bytes);
   EXPECT_LE(world_.engine().SizeBytes(),
-            logs_bytes + tables_bytes + world_.engine().tables()->manifest_bytes());
+            logs_bytes + sstables_bytes + world_.engine().sstables()->manifest_bytes());
 }
 
 TEST_F(LevelEngineTest, TornEndOfALogIsRemovedAndReported) {
@@ -138,12 +138,12 @@ TEST_F(LevelEngineTest, MissingCurrentFileIsReportedAsDamage) {
   EXPECT_NE(opened.message().find("CURRENT"), std::string_view::npos);
 }
 
-TEST_F(LevelEngineTest, FlippedBitInATableIsReportedWithItsFile) {
+TEST_F(LevelEngineTest, FlippedBitInAnSSTableIsReportedWithItsFile) {
   for (uint64_t number = 1; number <= 400; ++number) ASSERT_TRUE(Write(number).ok());
   ASSERT_FALSE(Files(".ldb").empty());
   world_.Close();
-  for (const std::string& table : Files(".ldb")) {
-    ASSERT_TRUE(world_.disk().FlipBit(table, 8 * 1000).ok());
+  for (const std::string& sstable : Files(".ldb")) {
+    ASSERT_TRUE(world_.disk().FlipBit(sstable, 8 * 1000).ok());
   }
   Status seen = world_.Reopen();
   std::string value;
@@ -175,8 +175,9 @@ TEST_F(LevelEngineTest, IteratorStopsAtADamagedBlock) {
 TEST_F(LevelEngineTest, IteratorStopsWhenItStepsIntoADamagedBlock) {
   for (uint64_t number = 100; number < 200; ++number) ASSERT_TRUE(Write(number).ok());
   ASSERT_TRUE(world_.Reopen().ok());
-  const std::string table = Files(".ldb").at(0);
-  ASSERT_TRUE(world_.disk().FlipBit(table, 8 * (world_.disk().SizeBytes(table).value() / 2)).ok());
+  const std::string sstable = Files(".ldb").at(0);
+  ASSERT_TRUE(
+      world_.disk().FlipBit(sstable, 8 * (world_.disk().SizeBytes(sstable).value() / 2)).ok());
   // This batch waits in memory. Its keys come after the damage, so they must not be shown either.
   WriteBatch batch;
   for (int i = 0; i < 20; ++i) batch.Put("later" + std::to_string(i), "v");
@@ -362,7 +363,7 @@ TEST(LevelLog, LargeBatchesAreReadAgainAndDamageIsFound) {
   }
 }
 
-// The engine deletes a key behind each end of a part, to make LevelDB rewrite the part's tables.
+// The engine deletes a key behind each end of a part, to make LevelDB rewrite the part's SSTables.
 TEST(LevelDefragmentation, KeepsTheKeysRightBehindTheEndsOfItsParts) {
   simfs::SimulatedFileSystem disk;
   const auto engine =
@@ -419,8 +420,8 @@ TEST(LevelDefragmentation, FreesRecordsThatAreOnlyInTheWriteBuffer) {
   EXPECT_LT(engine->SizeBytes(), 10'000U);
 }
 
-// The first two tables go to the last level. The third stays above, and overlaps only the second.
-TEST(LevelDefragmentation, FreesRecordsInATableThatNoOtherOverlaps) {
+// The first two SSTables go to the last level. The third stays above, and overlaps only the second.
+TEST(LevelDefragmentation, FreesRecordsInAnSSTableThatNoOtherOverlaps) {
   simfs::SimulatedFileSystem disk;
   const auto engine =
       LevelEngine::Open({.files = &disk, .directory = "/kv", .compress = false}).value();

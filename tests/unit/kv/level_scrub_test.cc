@@ -83,26 +83,26 @@ TEST_F(ScrubTest, AStartFindsUnrepairedDamageAtItsFirstStep) {
   EXPECT_EQ(scrubber_.Step(engine_.get())->damaged_values, 1u);
 }
 
-TEST_F(ScrubTest, ADamagedTableIsFoundBehindTheCachesAndAgainAfterARestart) {
+TEST_F(ScrubTest, ADamagedSSTableIsFoundBehindTheCachesAndAgainAfterARestart) {
   Load(2'000);
   Open();
   ASSERT_TRUE(store_->view()->Range({.keys = PrefixRange("")}).ok()) << "this fills the cache";
-  const std::string table = FindFile(".ldb");
-  ASSERT_TRUE(disk_.FlipBit(table, 8 * 9'000).ok());
+  const std::string sstable = FindFile(".ldb");
+  ASSERT_TRUE(disk_.FlipBit(sstable, 8 * 9'000).ok());
   ExpectSameKeys();
-  EXPECT_TRUE(FinishPass().status().message().starts_with(table + " near offset "));
+  EXPECT_TRUE(FinishPass().status().message().starts_with(sstable + " near offset "));
   EXPECT_NE(FindKnownDamage(engine_.get()).message().find("send it a new copy"), std::string::npos);
   Restart();
   EXPECT_EQ(scrubber_.Step(engine_.get()).status().code(), Code::kDataLoss);
   Put(999);  // the keys in the other blocks can still be written
 }
 
-TEST_F(ScrubTest, EveryFlippedByteOfATableIsFoundOrHarmless) {
+TEST_F(ScrubTest, EveryFlippedByteOfAnSSTableIsFoundOrHarmless) {
   Load(10);
   Open();
-  const std::string table = FindFile(".ldb");
+  const std::string sstable = FindFile(".ldb");
   const simfs::Image image = disk_.ImageNow();
-  const uint64_t size_bytes = image.files.at(table)->size();
+  const uint64_t size_bytes = image.files.at(sstable)->size();
   uint64_t found = 0;
   for (uint64_t at = 0; at < size_bytes; ++at) {
     store_.reset();
@@ -110,7 +110,7 @@ TEST_F(ScrubTest, EveryFlippedByteOfATableIsFoundOrHarmless) {
     disk_.Restore(image);
     Open();
     scrubber_ = {};
-    ASSERT_TRUE(disk_.FlipBit(table, 8 * at + at % 8).ok());
+    ASSERT_TRUE(disk_.FlipBit(sstable, 8 * at + at % 8).ok());
     if (!FinishPass().ok()) {
       ASSERT_FALSE(FindKnownDamage(engine_.get()).ok()) << at;
       ++found;
@@ -122,7 +122,7 @@ TEST_F(ScrubTest, EveryFlippedByteOfATableIsFoundOrHarmless) {
   EXPECT_GT(found, size_bytes / 2);
 }
 
-TEST_F(ScrubTest, ATableThatWasDeletedIsDamage) {
+TEST_F(ScrubTest, AnSSTableThatWasDeletedIsDamage) {
   Load(10);
   Open();
   ASSERT_TRUE(disk_.Remove(FindFile(".ldb")).ok());
@@ -189,7 +189,7 @@ TEST(StoreDirectory, AFlippedBitInActiveDeletesNoStore) {
   }
 }
 
-// Each write overwrites one of a few long keys, and makes a table.
+// Each write overwrites one of a few long keys, and makes an SSTable.
 class ManifestTest : public testing::Test {
  protected:
   static constexpr size_t kKeyBytes = 70'000;
@@ -226,7 +226,7 @@ TEST_F(ManifestTest, LongKeysDoNotMakeItGrowAndItCountsForTheQuota) {
   for (int number = 0; number < 200; ++number) {
     Write(number);
     ASSERT_LT(disk_.UsedBytes(), 60 * kKeyBytes) << number;
-    ASSERT_GE(engine_->SizeBytes(), engine_->tables()->manifest_bytes());
+    ASSERT_GE(engine_->SizeBytes(), engine_->sstables()->manifest_bytes());
   }
   engine_.reset();
   ExpectSyncedWrite(Open(&disk_).value().get());

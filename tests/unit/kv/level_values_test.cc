@@ -274,13 +274,13 @@ TEST_F(ValuesTest, OnlyTheBeginningOfALongRangeFillsTheCache) {
   Open();
   const RangeRequest request{.keys = PrefixRange("k")};
   const RangeResult expected = memory_.store().view()->Range(request).value();
-  const auto count_table_reads = [&] {
-    const uint64_t before = LevelEnv::TableAccesses();
+  const auto count_sstable_reads = [&] {
+    const uint64_t before = LevelEnv::SSTableAccesses();
     EXPECT_TRUE(store_->view()->Range(request).value() == expected);
-    return LevelEnv::TableAccesses() - before;
+    return LevelEnv::SSTableAccesses() - before;
   };
-  const uint64_t first_reads = count_table_reads();
-  const uint64_t second_reads = count_table_reads();
+  const uint64_t first_reads = count_sstable_reads();
+  const uint64_t second_reads = count_sstable_reads();
   EXPECT_GT(second_reads, 0u);
   EXPECT_LT(second_reads, first_reads / 10);
 }

@@ -50,14 +50,14 @@ TEST(Store, StopsAtACommandThatItCannotDecode) {
   }
 }
 
-// Without the fence key, a search in an empty family would scan the compacted entries after it.
-TEST(Store, EveryStoreHasAFenceKeyBeforeItsRevisions) {
+// Without the sentinel key, a search in an empty family would scan the compacted entries after it.
+TEST(Store, EveryStoreHasASentinelKeyBeforeItsRevisions) {
   StoreWorld world;
-  const std::string fence = layout::Prefix(Family::kFence);
+  const std::string sentinel = layout::Prefix(Family::kSentinel);
   const std::string revisions = layout::Prefix(Family::kRevisions);
-  EXPECT_LT(fence, revisions);
+  EXPECT_LT(sentinel, revisions);
   for (const Family family : {Family::kLeases, Family::kSessions, Family::kOutcomes}) {
-    EXPECT_LT(layout::Prefix(family), fence);
+    EXPECT_LT(layout::Prefix(family), sentinel);
   }
   world.Put("a", "1");
   const auto next = [&] {
@@ -65,14 +65,14 @@ TEST(Store, EveryStoreHasAFenceKeyBeforeItsRevisions) {
     iterator->Seek(layout::Prefix(Family::kOutcomes));
     return iterator->Valid() ? std::string(iterator->key()) : std::string();
   };
-  EXPECT_EQ(next(), fence);
-  // A store that lacks the fence key gets it when it is opened.
+  EXPECT_EQ(next(), sentinel);
+  // A store that lacks the sentinel key gets it when it is opened.
   WriteBatch batch;
-  batch.Delete(fence);
+  batch.Delete(sentinel);
   ASSERT_TRUE(world.engine().Write(batch, world.store().state().applied).ok());
   world.Restart();
   world.Put("a", "2");
-  EXPECT_EQ(next(), fence);
+  EXPECT_EQ(next(), sentinel);
 }
 
 TEST(Store, LogTimeStandsStillInsteadOfGoingBackALittle) {

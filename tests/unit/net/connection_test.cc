@@ -109,7 +109,7 @@ TEST_F(ConnectionTest, SendsTheResponsesOfManyStreamsInOneWrite) {
   EXPECT_EQ(line_.writes, 0) << "the connection wrote from inside Reply";
   executor_.Run();
   EXPECT_EQ(line_.writes, 1);
-  EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kData).size(), 50u);
+  EXPECT_EQ(frames::Of(frames::Parse(line_.outgoing), frames::kData).size(), 50u);
 }
 
 // The slow handler stands for the time that nghttp2 needs to look up streams whose ids collide.
@@ -152,7 +152,7 @@ TEST_F(ConnectionTest, RespondsBetweenTwoSlicesOfTheInput) {
   Connect(many.size() / 2 + 1);
   Arrive(many);
   EXPECT_EQ(line_.writes, 2);
-  EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kData).size(), 2u);
+  EXPECT_EQ(frames::Of(frames::Parse(line_.outgoing), frames::kData).size(), 2u);
 }
 
 TEST_F(ConnectionTest, WaitsWhileTheSocketIsFull) {
@@ -162,7 +162,7 @@ TEST_F(ConnectionTest, WaitsWhileTheSocketIsFull) {
   EXPECT_TRUE(line_.waits_writable);
   EXPECT_EQ(line_.outgoing, "");
   while (line_.waits_writable) Writable(7);
-  EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kData).size(), 1u);
+  EXPECT_EQ(frames::Of(frames::Parse(line_.outgoing), frames::kData).size(), 1u);
   EXPECT_TRUE(line_.waits_readable) << "the connection must keep reading while its socket is full";
 }
 
@@ -182,8 +182,8 @@ TEST_F(ConnectionTest, PipelinedHttpRequestsWaitInTheSocketWhileTheClientReadsNo
   line_.writable_bytes = 0;
   for (size_t i = 0; i < count; ++i) {
     Arrive(request);
-    const Session::Held held = connection_->held();
-    ASSERT_LE(held.requests_bytes + held.answers_bytes, 200'000u) << "after " << i;
+    const Session::MemoryUsage memory = connection_->memory_usage();
+    ASSERT_LE(memory.requests_bytes + memory.answers_bytes, 200'000u) << "after " << i;
   }
   // When the client reads again, it gets every response.
   while (line_.waits_writable || !line_.incoming.empty()) {
@@ -358,7 +358,7 @@ TEST_F(ConnectionTest, ARequestThatArrivedInTimeButIsReadLateIsServed) {
 TEST_F(ConnectionTest, ClosesWhenThePeerDoesNotAnswerAPing) {
   Arrive(frames::Preface());
   executor_.Pass(options_.grpc.http2.keepalive_interval_us);
-  EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kPing).size(), 1u);
+  EXPECT_EQ(frames::Of(frames::Parse(line_.outgoing), frames::kPing).size(), 1u);
   executor_.Pass(options_.grpc.http2.keepalive_timeout_us);
   EXPECT_FALSE(closed_.ok());
   EXPECT_TRUE(line_.closed);
@@ -454,7 +454,7 @@ TEST_F(ConnectionTest, SendsAGoAwayAndCloses) {
   std::string pings;
   for (int i = 0; i < 10; ++i) pings += frames::Ping();
   Arrive(pings);
-  EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kGoAway).size(), 1u);
+  EXPECT_EQ(frames::Of(frames::Parse(line_.outgoing), frames::kGoAway).size(), 1u);
   EXPECT_FALSE(closed_.ok());
 }
 
@@ -466,7 +466,7 @@ TEST_F(ConnectionTest, ADrainClosesAfterTheLastCall) {
   log_.waiting.at(0).Reply(Payload::Of("done"));
   executor_.Run();
   EXPECT_FALSE(closed_.ok());
-  EXPECT_EQ(frames::Of(frames::Cut(line_.outgoing), frames::kData).size(), 1u);
+  EXPECT_EQ(frames::Of(frames::Parse(line_.outgoing), frames::kData).size(), 1u);
 }
 
 TEST_F(ConnectionTest, MayBeDestroyedWhileItsTasksWait) {

@@ -78,7 +78,7 @@ std::string Unary(uint32_t stream, std::string_view path, std::string_view body)
   return Headers(stream, GrpcRequest(path)) + Data(stream, Message(body), kEndStream);
 }
 
-std::vector<Frame> Cut(std::string_view bytes) {
+std::vector<Frame> Parse(std::string_view bytes) {
   constexpr size_t kHeadBytes = 9;
   std::vector<Frame> frames;
   while (!bytes.empty()) {

@@ -59,7 +59,7 @@ struct Frame {
 // ---- receiving ----
 // Splits the output of a server or a client, without preface, into frames. The last frame must be
 // complete.
-[[nodiscard]] std::vector<Frame> Cut(std::string_view bytes);
+[[nodiscard]] std::vector<Frame> Parse(std::string_view bytes);
 [[nodiscard]] std::vector<Frame> Of(const std::vector<Frame>& all, uint8_t type);
 
 // Decodes the header blocks of one connection, in order.

@@ -75,7 +75,7 @@ TEST_F(GrpcClientSessionTest, SendsTheHeadersOfTheProtocol) {
   const StreamId stream = Begin(&log, std::move(options), kClientNowUs + 1'500'000);
   EXPECT_EQ(session_.Write(stream, Payload::Of("q")), WriteResult::kMore);
   session_.CloseWrites(stream);
-  const std::vector<frames::Frame> sent = frames::Cut(Take(&session_));
+  const std::vector<frames::Frame> sent = frames::Parse(Take(&session_));
   ASSERT_EQ(sent.size(), 2u);
   const Metadata fields = frames::Inflater().Decode(sent[0].payload);
   EXPECT_EQ(fields.Find(":method"), "POST");
@@ -190,7 +190,7 @@ TEST_F(GrpcClientSessionTest, ACallThatIsCancelledBeforeItWasSentSendsNothing) {
   const StreamId stream = Begin(&log);
   session_.Cancel(stream);
   session_.Cancel(stream);
-  EXPECT_TRUE(frames::Cut(Take(&session_)).empty());
+  EXPECT_TRUE(frames::Parse(Take(&session_)).empty());
   EXPECT_EQ(log.done, 1);
   EXPECT_EQ(session_.http2().streams(), 0u);
 }
@@ -230,7 +230,7 @@ TEST_F(GrpcClientSessionTest, ACallDoesNotSeeTheDataOfAnEarlierOne) {
   const StreamId stream = Begin(&second);
   EXPECT_EQ(session_.Write(stream, Payload::Of(std::string(4096, 'x'))), WriteResult::kMore);
   session_.CloseWrites(stream);
-  ASSERT_FALSE(frames::Of(frames::Cut(Take(&session_)), frames::kData).empty());
+  ASSERT_FALSE(frames::Of(frames::Parse(Take(&session_)), frames::kData).empty());
   session_.OnTime(kClientNowUs + 2'000);
   EXPECT_EQ(second.done, 0) << "the deadline of the first call ended the second one";
   session_.Receive(frames::Headers(3, kOkHeaders) + frames::Data(3, frames::Message("answer")) +

@@ -77,16 +77,16 @@ TEST_F(GrpcServerSessionTest, ALargeResponseIsNotCompressed) {
               frames::Data(1, frames::Message("q"), frames::kEndStream));
   EXPECT_TRUE(log_.waiting.at(0).TakesParts());
   log_.waiting[0].Reply(Payload::Of(std::string(1'000'000, 'a')));
-  EXPECT_GT(session_->held().answers_bytes, 1'000'000u);
+  EXPECT_GT(session_->memory_usage().answers_bytes, 1'000'000u);
 }
 
 TEST_F(GrpcServerSessionTest, TheMemoryOfAHandlerCountsUntilItsCallEnds) {
   SendRequest(frames::Unary(1, "/keel.test.Echo/Never", "q"));
   log_.waiting.at(0).SetHandlerBytes(9'000);
   log_.waiting[0].SetHandlerBytes(5'000);
-  EXPECT_EQ(session_->held().answers_bytes, 5'000u);
+  EXPECT_EQ(session_->memory_usage().answers_bytes, 5'000u);
   log_.waiting[0].Finish(Status());
-  EXPECT_EQ(session_->held().answers_bytes, 0u);
+  EXPECT_EQ(session_->memory_usage().answers_bytes, 0u);
 }
 
 TEST_F(GrpcServerSessionTest, LastMessagesAreSentAlthoughTheQueueIsFull) {
@@ -130,16 +130,16 @@ TEST_F(GrpcServerSessionTest, UnfinishedRequestsAreBounded) {
   // The announced sizes of three requests fit, so these three can always be completed.
   EXPECT_EQ(answers_[7].Status(), "8 too many requests on this connection are incomplete");
   EXPECT_EQ(session_->calls(), 3u);
-  EXPECT_EQ(session_->held().requests_bytes, 30'000u);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 30'000u);
   for (const uint32_t stream : {5, 1}) {
     session_->Receive(frames::Data(stream, message.substr(10'000, 10'000)), kNowUs);
     session_->Receive(frames::Data(stream, message.substr(20'000), frames::kEndStream), kNowUs);
     Collect();
     EXPECT_EQ(answers_[stream].Status(), "0 ");
   }
-  EXPECT_EQ(session_->held().requests_bytes, 10'000u);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 10'000u);
   session_->Receive(frames::RstStream(3, 8), kNowUs);
-  EXPECT_EQ(session_->held().requests_bytes, 0u);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 0u);
   SendRequest(frames::Unary(41, "/keel.test.Echo/Unary", "there is room again"), 41);
   EXPECT_EQ(answers_[41].Status(), "0 ");
 }
@@ -154,24 +154,24 @@ TEST_F(GrpcServerSessionTest, UnfinishedMessagesOfStreamsAreBounded) {
   }
   Collect();
   EXPECT_EQ(answers_[7].Status(), "8 too many requests on this connection are incomplete");
-  EXPECT_EQ(session_->held().requests_bytes, 30'000u);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 30'000u);
   session_->Receive(frames::Data(1, message.substr(10'000)) + frames::RstStream(3, 8), kNowUs);
-  EXPECT_EQ(session_->held().requests_bytes, 10'000u);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 10'000u);
 }
 
 TEST_F(GrpcServerSessionTest, CountsTheHeadersOfOpenCalls) {
   Open();
-  EXPECT_EQ(session_->held().total(), 0u);
+  EXPECT_EQ(session_->memory_usage().total(), 0u);
   const std::string long_value(10'000, 'x');
   std::vector<Metadata::Field> fields = frames::GrpcRequest("/keel.test.Echo/Unary");
   fields.push_back({"x-long", long_value});
   for (uint32_t i = 0; i < 100; ++i) {
     session_->Receive(frames::Headers(1 + 2 * i, fields), kNowUs);
   }
-  EXPECT_GE(session_->held().total(), 1'000'000u);
+  EXPECT_GE(session_->memory_usage().total(), 1'000'000u);
   for (uint32_t i = 0; i < 100; ++i) session_->Receive(frames::RstStream(1 + 2 * i, 8), kNowUs);
   Collect();
-  EXPECT_EQ(session_->held().total(), 0u);
+  EXPECT_EQ(session_->memory_usage().total(), 0u);
 }
 
 TEST_F(GrpcServerSessionTest, RefusesMoreBytesThanAUnaryRequestAnnounced) {

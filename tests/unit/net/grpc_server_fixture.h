@@ -46,7 +46,7 @@ class GrpcServerSessionTest : public testing::Test {
 
   // Reads all output of the session, and sorts it by stream.
   void Collect() {
-    for (const frames::Frame& frame : frames::Cut(Take(session_.get()))) {
+    for (const frames::Frame& frame : frames::Parse(Take(session_.get()))) {
       Answer& answer = answers_[frame.stream];
       if (frame.type == frames::kHeaders) {
         Metadata fields = inflater_.Decode(frame.payload);

@@ -29,7 +29,7 @@ TEST_F(GrpcServerSessionTest, RespondsTheSameForEverySplitOfTheInput) {
     session.Receive(std::string_view(input).substr(split), kNowUs);
     output += Take(&session);
     std::map<uint32_t, std::string> data;
-    for (const frames::Frame& frame : frames::Of(frames::Cut(output), frames::kData)) {
+    for (const frames::Frame& frame : frames::Of(frames::Parse(output), frames::kData)) {
       data[frame.stream] += frame.payload;
     }
     ASSERT_EQ(data[1], frames::Message("hello")) << split;
@@ -105,7 +105,7 @@ TEST_F(GrpcServerSessionTest, DoesNotRunAWholeRequestWithTheWrongContentLength) 
   EXPECT_EQ(log_.waiting.size(), 0u);
   EXPECT_FALSE(SendRequest(request(3, "10"), 3).reset);
   EXPECT_EQ(log_.waiting.size(), 1u);
-  EXPECT_EQ(session_->held().requests_bytes, 0u);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 0u);
 }
 
 TEST_F(GrpcServerSessionTest, RefusesALargeMessageBeforeItHasArrived) {

@@ -100,7 +100,7 @@ TEST_F(Http1SessionTest, RefusesMalformedRequestsAndCloses) {
   for (const std::string& input : bad) {
     EXPECT_EQ(StatusOf(input), "400") << input;
     EXPECT_TRUE(session_->WantsClose()) << input;
-    EXPECT_EQ(session_->cut().word, "bad_request") << input;
+    EXPECT_EQ(session_->close_reason().word, "bad_request") << input;
     EXPECT_EQ(SendRequest(kHealth), "") << "the session served a request after it had closed";
   }
   EXPECT_EQ(StatusOf("GET /health HTTP/2.0\r\nHost: me\r\n\r\n"), "505");
@@ -110,9 +110,9 @@ TEST_F(Http1SessionTest, RefusesMalformedRequestsAndCloses) {
 
 TEST_F(Http1SessionTest, LimitsHeadersAndBodies) {
   EXPECT_EQ(StatusOf("GET /health HTTP/1.1\r\nHost: me\r\nX: " + std::string(9000, 'x')), "431");
-  EXPECT_EQ(session_->cut().word, "request_too_large");
+  EXPECT_EQ(session_->close_reason().word, "request_too_large");
   EXPECT_EQ(StatusOf("POST /echo HTTP/1.1\r\nHost: me\r\nContent-Length: 3000000\r\n\r\n"), "413");
-  EXPECT_EQ(session_->cut().word, "request_too_large");
+  EXPECT_EQ(session_->close_reason().word, "request_too_large");
 }
 
 TEST_F(Http1SessionTest, LimitsChunkExtensionsAndTrailers) {
@@ -171,13 +171,14 @@ TEST_F(Http1SessionTest, ClosesAfterItsTimeouts) {
   EXPECT_EQ(session_->NextWakeUs(), kHttp1NowUs + 1000);
   session_->OnTime(kHttp1NowUs + 1000);
   EXPECT_TRUE(session_->WantsClose());
-  EXPECT_EQ(session_->cut().word, "") << "an idle connection is not an error of the client";
+  EXPECT_EQ(session_->close_reason().word, "")
+      << "an idle connection is not an error of the client";
   Open({.request_timeout_us = 100, .idle_timeout_us = 1000});
   EXPECT_EQ(SendRequest("GET /hea"), "");
   EXPECT_EQ(session_->NextWakeUs(), kHttp1NowUs + 100);
   session_->OnTime(kHttp1NowUs + 100);
   EXPECT_TRUE(Take(session_.get()).starts_with("HTTP/1.1 408 "));
-  EXPECT_EQ(session_->cut().word, "request_timeout");
+  EXPECT_EQ(session_->close_reason().word, "request_timeout");
   EXPECT_TRUE(session_->WantsClose());
 }
 
@@ -254,9 +255,9 @@ TEST_F(Http1SessionTest, TellsAHandlerThatItsClientHasLeftBeforeTheResponse) {
 TEST_F(Http1SessionTest, CountsAnUnfinishedBodyAsHeldMemory) {
   SendRequest("POST /echo HTTP/1.1\r\nHost: me\r\nContent-Length: 50001\r\n\r\n" +
               std::string(50'000, 'x'));
-  EXPECT_EQ(session_->held().requests_bytes, 50'000U);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 50'000U);
   SendRequest("x");
-  EXPECT_EQ(session_->held().requests_bytes, 0U);
+  EXPECT_EQ(session_->memory_usage().requests_bytes, 0U);
 }
 
 TEST_F(Http1SessionTest, RefusesALongBodyOfTinyChunks) {

@@ -182,7 +182,8 @@ TEST(Http2Settings, AClientKeepsToTheLimitOfStreams) {
   const auto opened_after = [&](const std::string& input) {
     client.Receive(input, kNowUs);
     std::vector<uint32_t> opened;
-    for (const auto& frame : frames::Of(frames::Cut(frames::Produced(&client)), frames::kHeaders)) {
+    for (const auto& frame :
+         frames::Of(frames::Parse(frames::Produced(&client)), frames::kHeaders)) {
       opened.push_back(frame.stream);
     }
     return opened;

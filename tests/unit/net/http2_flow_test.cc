@@ -101,10 +101,10 @@ TEST(Http2Flow, AClientsStreamsTakeTurnsWhileTheWindowOpensInSteps) {
     const StreamId stream = *client.Request(frames::GrpcRequest("/a.B/C"));
     (void)client.Send(stream, {.body = Payload::Of(std::string(200'000, 'l'))});
   }
-  EXPECT_EQ(BytesOf(frames::Cut(Produced(&client)), 1), 32'768u);
+  EXPECT_EQ(BytesOf(frames::Parse(Produced(&client)), 1), 32'768u);
   for (const uint32_t stream : {1, 3, 1, 3}) {
     client.Receive(frames::WindowUpdate(0, 1000), kNowUs);
-    EXPECT_EQ(BytesOf(frames::Cut(Produced(&client)), stream), 1000u);
+    EXPECT_EQ(BytesOf(frames::Parse(Produced(&client)), stream), 1000u);
   }
 }
 

@@ -65,7 +65,7 @@ struct Server {
     session.Receive(Preface(), kNowUs);
     (void)Produced(&session);
   }
-  std::vector<Frame> Frames() { return Cut(Produced(&session)); }
+  std::vector<Frame> Frames() { return Parse(Produced(&session)); }
 
   Recorder events;
   Http2Session session;

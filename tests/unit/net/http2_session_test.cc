@@ -278,7 +278,7 @@ TEST(Http2Session, ADrainingClientSendsItsGoAwayAfterItsLastRequest) {
   for (int i = 0; i < 2; ++i) client.End(*client.Request(frames::GrpcRequest("/a.B/C")), {});
   client.StartDrain(kNowUs);
   for (const uint32_t stream : {1, 3}) {
-    const std::vector<frames::Frame> sent = frames::Cut(Produced(&client));
+    const std::vector<frames::Frame> sent = frames::Parse(Produced(&client));
     EXPECT_EQ(frames::Of(sent, frames::kHeaders).size(), 1u);
     EXPECT_EQ(frames::Of(sent, frames::kGoAway).size(), stream == 3 ? 1u : 0u);
     EXPECT_FALSE(client.WantsClose());

@@ -54,7 +54,7 @@ TEST_F(ServerSessionTest, ServesGrpc) {
   for (const char byte : frames::Preface() + frames::Unary(1, "/keel.test.Echo/Unary", "hi")) {
     session_.Receive({&byte, 1}, kServerNowUs);
   }
-  const std::vector<frames::Frame> data = frames::Of(frames::Cut(Take(&session_)), frames::kData);
+  const std::vector<frames::Frame> data = frames::Of(frames::Parse(Take(&session_)), frames::kData);
   ASSERT_EQ(data.size(), 1u);
   EXPECT_EQ(data[0].payload, frames::Message("hi"));
 }
@@ -76,7 +76,7 @@ TEST_F(ServerSessionTest, ServesPagesOverHttp2) {
                        frames::Data(9, half) + frames::Data(9, half),
                    kServerNowUs);
   std::map<uint32_t, std::string> bodies;
-  for (const frames::Frame& frame : frames::Of(frames::Cut(Take(&session_)), frames::kData)) {
+  for (const frames::Frame& frame : frames::Of(frames::Parse(Take(&session_)), frames::kData)) {
     bodies[frame.stream] += frame.payload;
   }
   EXPECT_EQ(bodies[1], R"({"health":"true","reason":""})");

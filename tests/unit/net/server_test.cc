@@ -161,7 +161,7 @@ TEST_F(ServerGroupTest, APartlySentReplyCountsWithAllItsMemory) {
   AddCaller();
   log_.waiting[0].Reply(Payload::Of(std::string(70'000, 'x')));
   RunBothUntil([&] { return clients_[0]->received.size() > 65'535; });
-  EXPECT_GT(server_->counts().held.total(), 70'000u);
+  EXPECT_GT(server_->counts().memory.total(), 70'000u);
 }
 
 TEST_F(ServerGroupTest, AServerMayUseTheMemoryOfAnotherUntilThatNeedsIt) {
@@ -247,9 +247,10 @@ TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
   constexpr size_t kHeldBytesMax = 8'000'000;
   constexpr size_t kClients = 20;
   std::vector<std::string> cuts;
-  StartServer(
-      {.held_bytes_max = kHeldBytesMax,
-       .on_cut = [&](std::string_view, const Session::Cut& cut) { cuts.emplace_back(cut.word); }});
+  StartServer({.held_bytes_max = kHeldBytesMax,
+               .on_cut = [&](std::string_view, const Session::CloseReason& close_reason) {
+                 cuts.emplace_back(close_reason.word);
+               }});
   std::vector<std::unique_ptr<RawClient>> clients;
   for (size_t i = 0; i < kClients; ++i) {
     clients.push_back(std::make_unique<RawClient>(
@@ -262,7 +263,7 @@ TEST_F(ServerTest, ClosesTheLargestConnectionsWhenAllHoldTooMuchMemory) {
   }
   const auto channel = Dial();
   EXPECT_EQ(SendRequest(channel.get(), Unary(), "beside").response, "beside");
-  EXPECT_LE(server_->counts().held.total(), kHeldBytesMax);
+  EXPECT_LE(server_->counts().memory.total(), kHeldBytesMax);
   EXPECT_EQ(cuts, std::vector<std::string>(8, "memory_limit"))
       << "only as many connections are closed as necessary, and only large ones";
 }
@@ -271,7 +272,7 @@ TEST_F(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
   constexpr size_t kHeldBytesMax = 30'000'000;
   size_t cuts = 0;
   StartServer({.held_bytes_max = kHeldBytesMax,
-               .on_cut = [&](std::string_view, const Session::Cut&) { ++cuts; }});
+               .on_cut = [&](std::string_view, const Session::CloseReason&) { ++cuts; }});
   // This client opens its window for the response but does not read it, so its socket fills up.
   const std::string room =
       frames::WindowUpdate(0, 100'000'000) + frames::WindowUpdate(1, 100'000'000);
@@ -297,7 +298,7 @@ TEST_F(ServerTest, ClosesFurtherClientsAfterOneThatReadsNothing) {
   }
   const auto channel = Dial();
   EXPECT_EQ(SendRequest(channel.get(), Unary(), "beside").response, "beside");
-  EXPECT_LE(server_->counts().held.total(), kHeldBytesMax);
+  EXPECT_LE(server_->counts().memory.total(), kHeldBytesMax);
   EXPECT_GE(cuts, 6u);
 }
 
@@ -327,10 +328,11 @@ TEST_F(ServerTest, ReportsThatAcceptFailedAndTriesAgain) {
 
 TEST_F(ServerTest, ReportsWhichClientsItClosesAndWhy) {
   std::vector<std::string> cuts;
-  StartServer({.on_cut = [&](std::string_view peer, const Session::Cut& cut) {
+  StartServer({.on_cut = [&](std::string_view peer, const Session::CloseReason& close_reason) {
     EXPECT_TRUE(peer.starts_with("127.0.0.1:")) << peer;
-    cuts.emplace_back(cut.word);
-    EXPECT_EQ(std::count(std::begin(close_reasons::kAll), std::end(close_reasons::kAll), cut.word),
+    cuts.emplace_back(close_reason.word);
+    EXPECT_EQ(std::count(std::begin(close_reasons::kAll), std::end(close_reasons::kAll),
+                         close_reason.word),
               1);
   }});
   std::string pings = frames::Preface();

@@ -44,21 +44,21 @@ TEST_F(FitnessTest, APreferredMemberLeadsAgainOnlyWithANewState) {
   EXPECT_EQ(cluster_->leader(), 1_node);
 }
 
-TEST_F(FitnessTest, AHandicapCountsMoreThanPriority) {
+TEST_F(FitnessTest, BeingDegradedCountsMoreThanPriority) {
   Prefer(1_node);
-  for (const NodeId id : Ids({1, 2})) cluster_->Step(id, Handicap{true});
+  for (const NodeId id : Ids({1, 2})) cluster_->Step(id, Degraded{true});
   EXPECT_EQ(TermAfterWrite(), 2_term);
   EXPECT_EQ(cluster_->leader(), 3_node);
-  cluster_->Step(1_node, Handicap{false});
+  cluster_->Step(1_node, Degraded{false});
   EXPECT_EQ(TermAfterWrite(), 3_term);
   EXPECT_EQ(cluster_->leader(), 1_node);
 }
 
-TEST_F(FitnessTest, AHandicapOfAllMembersMovesNothing) {
+TEST_F(FitnessTest, NothingMovesIfAllMembersAreDegraded) {
   for (const bool begins : {true, false}) {
     cluster_->Advance(30'000);
     for (const NodeId id : begins ? Ids({1, 2, 3}) : Ids({3, 2, 1})) {
-      cluster_->Step(id, Handicap{begins});
+      cluster_->Step(id, Degraded{begins});
       cluster_->Advance(1'000);
     }
   }

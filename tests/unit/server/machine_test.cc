@@ -54,20 +54,20 @@ TEST(ShareMachine, TwoStoresAndAllPortsFitIntoTheOpenFiles) {
   for (const uint64_t files : {1'024, 2'048, 4'096, 20'000, 65'536, 524'288, 1 << 30}) {
     for (const uint64_t memory_mib : {256, 2'048, 65'536, 1 << 20}) {
       const MachineLimits limits = ShareMachine({.memory_bytes = memory_mib << 20, .files = files});
-      const uint64_t store = limits.open_tables + limits.open_value_files;
+      const uint64_t store = limits.open_sstables + limits.open_value_files;
       const uint64_t ports = limits.client_connections + 2 * limits.side_port_connections;
       EXPECT_LE(2 * store + ports * 9 / 8 + 200, files) << memory_mib << " MiB";
     }
   }
 }
 
-TEST(ShareMachine, TheMemoryLimitsConnectionsAndTablesIfFilesArePlenty) {
+TEST(ShareMachine, TheMemoryLimitsConnectionsAndSSTablesIfFilesArePlenty) {
   const MachineLimits small = ShareMachine({.memory_bytes = uint64_t{512} << 20, .files = 524'288});
   EXPECT_EQ(small.client_connections, 4'096u);
-  EXPECT_LT(small.open_tables, 300);
+  EXPECT_LT(small.open_sstables, 300);
   const MachineLimits large = ShareMachine({.memory_bytes = uint64_t{16} << 30, .files = 524'288});
   EXPECT_EQ(large.client_connections, 131'072u);
-  EXPECT_GT(large.open_tables, 5'000);
+  EXPECT_GT(large.open_sstables, 5'000);
 }
 
 TEST(ShareMachine, GivesClientsAQuarterOfALowLimit) {

@@ -83,11 +83,11 @@ TEST(Settings, ChangeOnAStandbyAndUnderAlarmsAndFences) {
 TEST(Settings, ARestoreKeepsNoAddress) {
   kv::StoreWorld world;
   world.Apply(SetTo(Setting::kArchive, "/a"));
-  world.Apply(SetTo(Setting::kArchiveTrial, "1 /b"));
+  world.Apply(SetTo(Setting::kArchiveProbe, "1 /b"));
   ASSERT_TRUE(kv::MakeRestored(&world.engine(), {.applied = world.store().state().applied}).ok());
   world.Restart();
   EXPECT_EQ(world.store().view()->settings().Find(Setting::kArchive), nullptr);
-  EXPECT_EQ(world.store().view()->settings().Find(Setting::kArchiveTrial), nullptr);
+  EXPECT_EQ(world.store().view()->settings().Find(Setting::kArchiveProbe), nullptr);
 }
 
 // One follower has stopped applying its log.

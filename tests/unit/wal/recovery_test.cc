@@ -1,5 +1,5 @@
 // Tests of the recovery of logs that are torn, damaged or lack files. The recovery must report
-// every loss, either as a cut at the end of the log or as damage.
+// every loss, either as a torn tail at the end of the log or as damage.
 #include "wal/recovery.h"
 
 #include <gmock/gmock.h>
@@ -34,24 +34,25 @@ class RecoveryTest : public LogFixture {
   uint64_t second_batch_ = 0;
 };
 
-TEST_F(RecoveryTest, DamagedRecordInTheLastBatchIsReportedAsACut) {
+TEST_F(RecoveryTest, DamagedRecordInTheLastBatchIsReportedAsATornTail) {
   WriteTwoBatches();
   Flip(second_batch_ + kMarkBytes + RecordBytes(20) + 45);  // in entry 7
   const Recovered recovered = RecoverIt();
   EXPECT_FALSE(recovered.report.damage.has_value());
-  ASSERT_TRUE(recovered.report.cut.has_value());
-  EXPECT_EQ(recovered.report.cut->offset, second_batch_ + kMarkBytes + RecordBytes(20));
-  EXPECT_EQ(recovered.report.cut->bytes, 4 * RecordBytes(20));
+  ASSERT_TRUE(recovered.report.torn_tail.has_value());
+  EXPECT_EQ(recovered.report.torn_tail->offset, second_batch_ + kMarkBytes + RecordBytes(20));
+  EXPECT_EQ(recovered.report.torn_tail->bytes, 4 * RecordBytes(20));
   EXPECT_EQ(recovered.report.last, At(6, 1));
-  EXPECT_THAT(recovered.report.cut->ToString(), HasSubstr(SegmentPath(1) + ": cut at offset"));
+  EXPECT_THAT(recovered.report.torn_tail->ToString(),
+              HasSubstr(SegmentPath(1) + ": cut at offset"));
 }
 
-TEST_F(RecoveryTest, DamagedMarkOfTheLastBatchIsReportedAsACut) {
+TEST_F(RecoveryTest, DamagedMarkOfTheLastBatchIsReportedAsATornTail) {
   WriteTwoBatches();
   Flip(second_batch_ + 8);  // flips the incarnation number
   const Recovered recovered = RecoverIt();
   EXPECT_FALSE(recovered.report.damage.has_value());
-  ASSERT_TRUE(recovered.report.cut.has_value());
+  ASSERT_TRUE(recovered.report.torn_tail.has_value());
   EXPECT_EQ(recovered.report.last, At(5, 1));
 }
 
@@ -289,7 +290,7 @@ TEST_F(RecoveryTest, EveryBitFlipIsReported) {
       if (!report.skipped.empty() && found_.base.index < whole.base.index)
         found_.DropTo(whole.base);
       if (found_ == whole) continue;
-      ASSERT_TRUE(report.cut.has_value())
+      ASSERT_TRUE(report.torn_tail.has_value())
           << path << " offset " << offset << " lost entries without a report";
       ASSERT_GE(found_.Last().index, proven) << path << " offset " << offset;
     }

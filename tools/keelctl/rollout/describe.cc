@@ -101,15 +101,15 @@ std::string DescribeObjection(const api::ReleaseObjection& objection) {
   return is_whole ? text : text + "\n  keelctl instances shows the others";
 }
 
-std::string DescribeObjections(const api::ReleaseUptake& uptake) {
+std::string DescribeObjections(const api::ReleaseAdoption& adoption) {
   std::string text;
-  for (const auto& objection : uptake.objections()) text += DescribeObjection(objection) + "\n";
+  for (const auto& objection : adoption.objections()) text += DescribeObjection(objection) + "\n";
   return text;
 }
 
-JsonObject UptakeJson(const api::ReleaseUptake& uptake) {
+JsonObject AdoptionJson(const api::ReleaseAdoption& adoption) {
   JsonArray rejections;
-  for (const api::ReleaseObjection& objection : uptake.objections()) {
+  for (const api::ReleaseObjection& objection : adoption.objections()) {
     if (objection.kind() != api::ReleaseObjection::REJECTED) continue;
     for (const auto& instance : objection.instances()) {
       rejections.Add(
@@ -117,12 +117,12 @@ JsonObject UptakeJson(const api::ReleaseUptake& uptake) {
     }
   }
   return JsonObject()
-      .Unsigned("chosen", uptake.chosen())
-      .Unsigned("running", uptake.running())
-      .Unsigned("waiting", uptake.waiting())
-      .Unsigned("needing_restart", uptake.needing_restart())
-      .Unsigned("starting", uptake.starting())
-      .Unsigned("stopped", uptake.stopped())
+      .Unsigned("chosen", adoption.chosen())
+      .Unsigned("running", adoption.running())
+      .Unsigned("waiting", adoption.waiting())
+      .Unsigned("needing_restart", adoption.needing_restart())
+      .Unsigned("starting", adoption.starting())
+      .Unsigned("stopped", adoption.stopped())
       .Raw("rejections", rejections.End());
 }
 

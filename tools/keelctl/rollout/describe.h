@@ -38,7 +38,7 @@ namespace keel::ctl {
 // Returns its text with the names of some instances. Each of their reasons takes a further line.
 [[nodiscard]] std::string DescribeObjection(const api::ReleaseObjection& objection);
 // Ends each objection with a line break.
-[[nodiscard]] std::string DescribeObjections(const api::ReleaseUptake& uptake);
-[[nodiscard]] JsonObject UptakeJson(const api::ReleaseUptake& uptake);
+[[nodiscard]] std::string DescribeObjections(const api::ReleaseAdoption& adoption);
+[[nodiscard]] JsonObject AdoptionJson(const api::ReleaseAdoption& adoption);
 
 }  // namespace keel::ctl

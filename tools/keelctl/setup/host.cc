@@ -232,16 +232,16 @@ Status Host::ChooseMember(const net::Address* cluster) {
 // not known yet.
 Status Host::CheckOperatorsFlags() const {
   if (extra_flags_.empty() && std::ranges::none_of(flags_, IsOperatorsFlag)) return {};
-  const std::string trial = PathOf("trial");
+  const std::string scratch = PathOf("flags-check");
   std::error_code ignored;  // the writes report it
-  std::filesystem::create_directories(trial + "/ca", ignored);
+  std::filesystem::create_directories(scratch + "/ca", ignored);
   KEEL_ASSIGN_OR_RETURN(const api::Cas cas, MakeCas());
-  KEEL_RETURN_IF_ERROR(WriteCas(cas, trial));
+  KEEL_RETURN_IF_ERROR(WriteCas(cas, scratch));
   KEEL_RETURN_IF_ERROR(
-      WriteFile(trial + "/" + kStagedFlagsFile,
-                FormatFlags({.cas = cas, .token = "trial", .cert_validity_s = 3'600})));
-  Status checked = CheckFlags(trial);
-  std::filesystem::remove_all(trial, ignored);
+      WriteFile(scratch + "/" + kStagedFlagsFile,
+                FormatFlags({.cas = cas, .token = "sample", .cert_validity_s = 3'600})));
+  Status checked = CheckFlags(scratch);
+  std::filesystem::remove_all(scratch, ignored);
   return checked;
 }
 

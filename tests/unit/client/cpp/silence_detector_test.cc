@@ -236,7 +236,7 @@ TEST_F(SilenceDetectorTest, AMemberIsSilentOnlyWhenItsLargeReplyStopsArriving) {
   EXPECT_FALSE(detector_.IsTransferring(At(0)));
 }
 
-TEST_F(SilenceDetectorTest, OnlyRepliesThatAreAheadOfTheProbeExcuseIt) {
+TEST_F(SilenceDetectorTest, OnlyRepliesThatAreAheadOfTheProbeGiveItMoreTime) {
   peers_[0].answers_from_ms = kNeverMs;
   StartCall();
   RepeatForMs(1'000, 10, [&] { detector_.OnReplyData(At(0), call_us_, Message::kComplete); });
@@ -255,7 +255,7 @@ TEST_F(SilenceDetectorTest, AWatchStaysWhileALargeEventArrives) {
   EXPECT_EQ(changes_ + moves_, 0);
 }
 
-TEST_F(SilenceDetectorTest, ASteadyStreamOfEventsExcusesTheProbeForTwoSeconds) {
+TEST_F(SilenceDetectorTest, ASteadyStreamOfEventsGivesTheProbeUpToTwoSeconds) {
   peers_[0].answers_from_ms = kNeverMs;
   Watch(this);
   const auto event = [&] { detector_.OnStreamData(At(0), Message::kComplete); };

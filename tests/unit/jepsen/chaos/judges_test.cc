@@ -87,7 +87,7 @@ TEST(JudgeRenewals, ALeaseThatIsRenewedOnTimeMustNotEnd) {
   EXPECT_EQ(JudgeLoss({0, 1, 4}, {}), Verdict::kLinearizable);
 }
 
-TEST(JudgeRenewals, OnlyAFaultThatKeepsRenewalsFromTheLeaderExcusesALoss) {
+TEST(JudgeRenewals, OnlyAFaultThatKeepsRenewalsFromTheLeaderAllowsALoss) {
   const auto judge = [](const std::string& kind, int64_t begin_s) {
     return JudgeLoss({0, 1, 2, 3, 4},
                      {{.f = "start-" + kind, .time_ns = begin_s * kSecondNs},
@@ -302,7 +302,7 @@ TEST(JudgeExpiry, AWriteWithoutAReplyMayHaveTakenEffectOrNot) {
   EXPECT_EQ(JudgeTtl(renewal + KeysLeft("1 nil")), "lost-deadline");
 }
 
-TEST(JudgeExpiry, OnlyWrongClocksAtThatTimeExcuseAWrongTime) {
+TEST(JudgeExpiry, OnlyWrongClocksAtThatTimeAllowAWrongTime) {
   for (const std::string& calls : {OnKey(10'500, "check", ":gone"), KeysLeft("1 900000")}) {
     EXPECT_EQ(JudgeTtl(calls, FaultUntil("clock-jump", 11)), "good");
     EXPECT_EQ(JudgeTtl(calls, FaultUntil("clock-drift", 8)), "good");

@@ -49,7 +49,9 @@ class TlsServerTest : public testing::Test {
     options.tls = {.contexts = contexts, .on_failed = [this](std::string_view, const Status& why) {
                      said_ = std::string(why.message());
                    }};
-    options.on_cut = [this](std::string_view, const Session::Cut& cut) { cut_ = cut.word; };
+    options.on_cut = [this](std::string_view, const Session::CloseReason& close_reason) {
+      close_reason_ = close_reason.word;
+    };
     server_.reset();
     auto server = Server::Start(&executor_, std::move(options), {&methods_, &pages_});
     ASSERT_TRUE(server.ok()) << server.status();
@@ -91,7 +93,7 @@ class TlsServerTest : public testing::Test {
   std::unique_ptr<ContextSource> server_contexts_;
   std::unique_ptr<Server> server_;
   std::string said_;
-  std::string cut_;
+  std::string close_reason_;
 };
 
 TEST_F(TlsServerTest, HandlersKnowTheNameOfTheClientsCertificate) {
@@ -211,7 +213,7 @@ TEST_F(TlsServerTest, AClientWithTlsHearsThatThePortHasNone) {
   const UnaryResult result = CallOnce(trust_.ClientOptions());
   EXPECT_THAT(std::string(result.status.message()),
               HasSubstr("the server does not speak TLS on this port: use http://"));
-  EXPECT_EQ(cut_, close_reasons::kTlsOnPlainPort);
+  EXPECT_EQ(close_reason_, close_reasons::kTlsOnPlainPort);
 }
 
 TEST_F(TlsServerTest, ARevokedClientCannotGoOnWithAnOldSession) {

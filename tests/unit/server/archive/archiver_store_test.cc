@@ -254,7 +254,7 @@ TEST_F(ArchiverTest, AnOldAddressThatHangsDelaysNeitherWritesNorChecks) {
   leader().mark.SetStalled(true);
   PutFor(5'000);
   world_.RunFor(1'000 * kMs);
-  EXPECT_THAT(log_.catalogue().left, testing::SizeIs(1));
+  EXPECT_THAT(log_.catalogue().former_addresses, testing::SizeIs(1));
   EXPECT_GT(leader().counts().checks, 0u);
   EXPECT_EQ(RestoreNewest("/other"), "all");
 }
@@ -271,7 +271,7 @@ TEST_F(ArchiverTest, AMoveIsNotedEvenIfTheOldAddressFailsAndTheLeaderChanges) {
     Lead(1 - log_.leader);
     world_.RunFor(3'000 * kMs);
     EXPECT_THAT(RestoreNewest(), HasSubstr("the cluster has left this archive"));
-    EXPECT_THAT(log_.catalogue().left, IsEmpty());
+    EXPECT_THAT(log_.catalogue().former_addresses, IsEmpty());
   }
 }
 

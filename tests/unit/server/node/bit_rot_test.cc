@@ -12,7 +12,7 @@
 #include <utility>
 #include <variant>
 
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "kv/read/hash_keys.h"
 #include "kv/store/scrubber.h"
 #include "tests/support/node/sim_cluster.h"
@@ -27,7 +27,7 @@ class RottingCluster {
   explicit RottingCluster(size_t members)
       : cluster_({.seed = 5, .members = members, .level_engine = true}) {
     Put(0, 60);
-    member().KillProcess();  // the next start makes a table
+    member().KillProcess();  // the next start makes an SSTable
     EXPECT_TRUE(member().Start().ok());
     Put(60, 30);
     Apply(kv::CompactOp{Revision(80)});
@@ -66,7 +66,7 @@ class RottingCluster {
     if (health.ok()) {
       ExpectAllData();
       const bool is_new =
-          member().node().view()->engine()->tables()->directory() != "/data/kv/store-1";
+          member().node().view()->engine()->sstables()->directory() != "/data/kv/store-1";
       EXPECT_FALSE(is_new && path.ends_with(".values")) << "peers repair single values";
       return is_new ? "rebuilt" : "whole";
     }

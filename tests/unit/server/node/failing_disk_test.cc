@@ -129,7 +129,7 @@ class FailingDiskTest : public testing::TestWithParam<Code> {
     while (&cluster_->at(i) == follower || &cluster_->at(i) == cluster_->Leader()) ++i;
     return &cluster_->at(i);
   }
-  // Afterwards the member has its records in a table, and nothing in its caches.
+  // Afterwards the member has its records in an SSTable, and nothing in its caches.
   void Restart(SimMember* member) {
     ASSERT_TRUE(cluster_->RunUntilEqual());
     ASSERT_EQ(member->StopCleanly(), Status::Ok());

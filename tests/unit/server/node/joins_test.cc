@@ -10,8 +10,8 @@
 #include <variant>
 #include <vector>
 
+#include "server/node/member_registration.h"
 #include "server/node/members/join_plan.h"
-#include "server/node/publisher.h"
 #include "tests/support/node/sim_cluster.h"
 #include "tests/support/node/workload.h"
 
@@ -51,7 +51,7 @@ class JoinSimulation {
     SimMember* member = nullptr;
     bool is_admitted = false;
     std::unique_ptr<SimExecutor> role = nullptr;
-    std::unique_ptr<node::Publisher> publisher = nullptr;
+    std::unique_ptr<node::MemberRegistration> registration = nullptr;
   };
 
   void AddHost(node::Joiner joiner) {
@@ -63,11 +63,11 @@ class JoinSimulation {
     if (!host->is_admitted) return Request(host);
     ASSERT_TRUE(host->member->Start().ok());
     host->role = std::make_unique<SimExecutor>(&cluster_.world(), SimExecutor::Pace{});
-    host->publisher = std::make_unique<node::Publisher>(
-        node::Publisher::Options{.node = &host->member->node(),
-                                 .role = host->role.get(),
-                                 .self = {.name = host->joiner.name}});
-    host->publisher->Start();
+    host->registration = std::make_unique<node::MemberRegistration>(
+        node::MemberRegistration::Options{.node = &host->member->node(),
+                                          .role = host->role.get(),
+                                          .self = {.name = host->joiner.name}});
+    host->registration->Start();
   }
 
   // Each request has a new id, and may be planned on an old list of members.

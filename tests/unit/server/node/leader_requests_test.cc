@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "kv/command/command.h"
-#include "server/node/publisher.h"
+#include "server/node/member_registration.h"
 #include "tests/support/node/sim_cluster.h"
 
 namespace keel::node_test {
@@ -263,11 +263,12 @@ TEST(LeaderRequests, AnAddedMemberVotesOnceItHasPublishedItsName) {
   EXPECT_EQ(joiner.node().core().applied(), cluster.Leader()->node().core().applied());
   EXPECT_FALSE(joiner.node().core().config().IsVoter(joiner.id()));
   SimExecutor role(&cluster.world(), {});
-  node::Publisher publisher({.node = &joiner.node(),
-                             .role = &role,
-                             .self = {.name = "new", .client_urls = {"http://new:2379"}}});
-  publisher.Start();
-  ASSERT_TRUE(cluster.world().RunUntil([&] { return publisher.done(); }, 5'000'000));
+  node::MemberRegistration registration(
+      {.node = &joiner.node(),
+       .role = &role,
+       .self = {.name = "new", .client_urls = {"http://new:2379"}}});
+  registration.Start();
+  ASSERT_TRUE(cluster.world().RunUntil([&] { return registration.done(); }, 5'000'000));
   ASSERT_TRUE(cluster.world().RunUntil(
       [&] { return joiner.node().core().config().IsVoter(joiner.id()); }, 5'000'000));
   const node::MemberInfo self = *joiner.node().status().membership->Find(joiner.id());

@@ -8,7 +8,7 @@
 #include <utility>
 #include <variant>
 
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 #include "kv/read/hash_keys.h"
 #include "kv/store/scrubber.h"
 #include "tests/support/node/sim_cluster.h"
@@ -21,7 +21,7 @@ class StoreRebuildTest : public testing::Test {
   static constexpr uint64_t kTimeoutUs = 60'000'000;
   static constexpr char kCurrent[] = "/data/kv/store-1/CURRENT";
 
-  // Each member gets a table that none of its caches has.
+  // Each member gets an SSTable that none of its caches has.
   void MakeCluster(size_t members, uint64_t snapshot_bytes_per_s = 10'000'000) {
     SimCluster::Options options{.members = members, .level_engine = true};
     options.node.key_cache_bytes_max = 0;
@@ -55,7 +55,7 @@ class StoreRebuildTest : public testing::Test {
   }
   static kv::Operation DeleteAll() { return kv::DeleteRangeOp{.keys = kv::PrefixRange("k")}; }
 
-  static void BreakTables(SimMember& member) {
+  static void BreakSSTables(SimMember& member) {
     member.files().SetHook([](const simfs::Operation& operation) -> simfs::Fault {
       const bool fails = operation.kind == simfs::OperationKind::kRead &&
                          operation.path.starts_with("/data/kv/store-1/") &&
@@ -65,7 +65,8 @@ class StoreRebuildTest : public testing::Test {
     });
   }
   static void NoteDamage(SimMember& member) {
-    (void)member.node().view()->engine()->tables()->NoteDamage("the scrubber has found something");
+    (void)member.node().view()->engine()->sstables()->NoteDamage(
+        "the scrubber has found something");
   }
   static void StopAndFlip(SimMember& member, const std::string& path) {
     member.KillProcess();
@@ -102,7 +103,7 @@ TEST_F(StoreRebuildTest, AFailedReadStartsIt) {
   MakeCluster(3);
   SimMember& member = Follower();
   const raft::Vote vote = member.node().core().vote();
-  BreakTables(member);
+  BreakSSTables(member);
   EXPECT_EQ(kv::HashKeys(*member.node().view(), {}).status().code(), Code::kDataLoss);
   ExpectRebuilt(member);
   EXPECT_EQ(member.node().core().vote(), vote);
@@ -111,7 +112,7 @@ TEST_F(StoreRebuildTest, AFailedReadStartsIt) {
 TEST_F(StoreRebuildTest, ALeaderThatCannotApplyRefusesClientsUntilItHasANewStore) {
   MakeCluster(3);
   SimMember& member = *cluster_->Leader();
-  BreakTables(member);
+  BreakSSTables(member);
   Propose(DeleteAll());
   ASSERT_TRUE(Await([&] { return !member.node().holds_state(); }));
   ExpectRebuilt(member);
@@ -124,7 +125,7 @@ TEST_F(StoreRebuildTest, ACompactionThatMeetsTheDamageGoesOnInTheNewStore) {
   member.SetPoolStalled(true);
   Apply(kv::CompactOp{Revision(2)});
   ASSERT_TRUE(cluster_->RunUntilEqual());
-  BreakTables(member);
+  BreakSSTables(member);
   member.SetPoolStalled(false);
   ExpectRebuilt(member);
   std::optional<Status> compacted;
@@ -164,7 +165,7 @@ TEST_F(StoreRebuildTest, TheOnlyMemberStopsAtOnceAndKeepsItsFiles) {
   NoteDamage(member);
   cluster_->world().RunFor(kTimeoutUs);
   Apply(kv::PutOp{.key = "z", .value = "it serves what it can"});
-  BreakTables(member);
+  BreakSSTables(member);
   Propose(DeleteAll());
   cluster_->world().RunFor(100'000);
   EXPECT_TRUE(kv::IsStoreDamage(member.failure())) << member.failure();

@@ -67,7 +67,7 @@ class NodeValuesTest : public testing::Test {
 
 TEST_F(NodeValuesTest, AReadOfAnIdleMemberDoesNotPassTheRecordsOfItsLastSync) {
   constexpr int kKeys = 60;  // a larger write would sync the store at once
-  // The restart makes a table. Without one, LevelDB passes records without comparing them.
+  // The restart makes an SSTable. Without one, LevelDB passes records without comparing them.
   SimMember& member = Follower();
   ASSERT_TRUE(Apply(kv::PutOp{.key = "z", .value = "v"}));
   ASSERT_TRUE(cluster_.RunUntilEqual());

@@ -13,20 +13,20 @@ constexpr NodeId kStranger(9);
 class HandshakeTest : public testing::Test {
  protected:
   void SetUp() override {
-    keeper_.SetSelf({.member = kSelf, .cluster_id = 5, .boot = raft::BootId(1)});
+    checker_.SetSelf({.member = kSelf, .cluster_id = 5, .boot = raft::BootId(1)});
     const raft::Config all = raft::Config::OfVoters({kSelf, kOther, kGone});
     const auto without = all.Apply({{.kind = raft::ConfigOpKind::kRemove, .id = kGone}},
                                    [](NodeId) { return true; });
     ASSERT_EQ(without.refusal, raft::ConfigRefusal::kNone);
     const auto config = without.config->IsJoint() ? without.config->LeaveJoint() : without.config;
-    keeper_.SetMembers(std::make_shared<const node::Membership>(
-                           std::vector<node::MemberInfo>{{.id = kSelf}, {.id = kOther}}),
-                       config);
+    checker_.SetMembers(std::make_shared<const node::Membership>(
+                            std::vector<node::MemberInfo>{{.id = kSelf}, {.id = kOther}}),
+                        config);
   }
-  Refusal CheckHello(Hello hello) { return keeper_.CheckHello(hello, Index(100)).refusal; }
+  Refusal CheckHello(Hello hello) { return checker_.CheckHello(hello, Index(100)).refusal; }
 
   const Hello good_{.cluster_id = 5, .from = kOther, .to = kSelf, .boot = raft::BootId(4)};
-  HandshakeChecker keeper_;
+  HandshakeChecker checker_;
 };
 
 TEST_F(HandshakeTest, AcceptsAMember) { EXPECT_EQ(CheckHello(good_), Refusal::kNone); }

@@ -225,7 +225,8 @@ TEST(PeerSession, SendingMessagesDoesNotKeepASilentConnection) {
     pair.Pass(100'000);
   }
   EXPECT_EQ(pair.dial->reason().code(), Code::kDeadlineExceeded);
-  EXPECT_FALSE(pair.dial->cut().word.empty()) << "the connection must not wait for its output";
+  EXPECT_FALSE(pair.dial->close_reason().word.empty())
+      << "the connection must not wait for its output";
 }
 
 // The ping waits behind the message for much longer than its timeout.

@@ -17,8 +17,8 @@ def describe(directory):
         entry = log.entries[index]
         yield "entry %d %d %d %s" % (index, entry.term, entry.kind, entry.payload.hex())
     yield "closed %d" % log.closed
-    if log.cut:
-        yield "cut %s %d %d" % log.cut
+    if log.torn_tail:
+        yield "cut %s %d %d" % log.torn_tail
     if log.damage:
         yield "damage %s %d %d %d" % tuple(log.damage)
     yield "vote %d %d %d %d" % read_vote(os.path.join(directory, "vote"))

@@ -69,10 +69,10 @@ class Sample {
                   Hex(entry.payload).c_str());
     }
     std::printf("closed %d\n", report.closed_cleanly ? 1 : 0);
-    if (report.cut) {
-      std::printf("cut %s %llu %llu\n", NameOf(report.cut->path).c_str(),
-                  static_cast<unsigned long long>(report.cut->offset),
-                  static_cast<unsigned long long>(report.cut->bytes));
+    if (report.torn_tail) {
+      std::printf("cut %s %llu %llu\n", NameOf(report.torn_tail->path).c_str(),
+                  static_cast<unsigned long long>(report.torn_tail->offset),
+                  static_cast<unsigned long long>(report.torn_tail->bytes));
     }
     if (report.damage) {
       std::printf("damage %s %llu %llu %llu\n", NameOf(report.damage->path).c_str(),

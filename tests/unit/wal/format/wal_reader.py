@@ -118,7 +118,7 @@ class Log:
         self.entries = {}
         self.last = 0
         self.closed = False
-        self.cut = None
+        self.torn_tail = None
         self.damage = None
         chain = self.chain()
         if not chain:
@@ -187,7 +187,7 @@ class Log:
         if remains.proof:
             self.note(segment.name, at, remains)
         elif batch_end > at or remains.trace:
-            self.cut = (segment.name, at, max(batch_end - at, 0))
+            self.torn_tail = (segment.name, at, max(batch_end - at, 0))
         return missing_up_to
 
     def set_base(self, index, term):

@@ -1,4 +1,4 @@
-// Implements cert, which creates CAs and certificates for trials and small clusters.
+// Implements cert, which creates CAs and certificates for experiments and small clusters.
 //
 // The peer port has a CA of its own, because a certificate that it accepts gives access to all
 // data.
@@ -38,8 +38,8 @@ Result<KeyPair> ReadCa(const std::string& path) {
   }
   KeyPair ca{.certificate = *certificate, .key = *key};
   // A CA that cannot sign must be found before any certificate is replaced.
-  const auto trial = net::tls::IssueCertificate({.common_name = "trial"}, &ca);
-  if (!trial.ok()) return trial.status().WithContext(path + ".pem and " + path + ".key");
+  const auto sample = net::tls::IssueCertificate({.common_name = "sample"}, &ca);
+  if (!sample.ok()) return sample.status().WithContext(path + ".pem and " + path + ".key");
   return ca;
 }
 

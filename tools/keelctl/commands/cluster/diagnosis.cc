@@ -333,7 +333,7 @@ void CheckDamage(const Case& c) {
     }
     if (each.metrics.ValueOr("keel_store_damaged", 0) >= 1) {
       c.Find({.name = "store-damaged",
-              .what = "member " + each.name() + " has a damaged table in its store",
+              .what = "member " + each.name() + " has a damaged SSTable in its store",
               .meaning = "it is no complete copy of the data until a healthy leader sends one",
               .advice = "check its disk, and see docs/reference/recovery.md, A damaged store"});
     }

@@ -12,7 +12,7 @@ constexpr double kSegmentBytes = 64.0 * 1024 * 1024;
 // The reserve also grows by twice the size of the records, because a delete writes them again.
 constexpr double kReserveBytesMin = 256.0 * 1024 * 1024;
 constexpr double kReserveBytesMax = 1024.0 * 1024 * 1024;
-// Each put is written to the log, to LevelDB's log, to a table, and again by compactions.
+// Each put is written to the log, to LevelDB's log, to an SSTable, and again by compactions.
 constexpr double kWriteAmplification = 8;
 constexpr double kMemoryFixedBytes = 40.0 * 1024 * 1024;
 // The buffers grow with the data up to their limits.

@@ -12,8 +12,8 @@
 namespace keel::ctl {
 namespace {
 
-// The members give up the trial of an archive sooner.
-constexpr uint64_t kArchiveTrialTimeoutUs = 70'000'000;
+// The members give up the probe of an archive sooner.
+constexpr uint64_t kArchiveProbeTimeoutUs = 70'000'000;
 
 // Shows the setting that the command names, or else all.
 ExitCode CallSettings(CommandContext& context, std::string_view path, const Calls::Message& request,
@@ -74,7 +74,7 @@ ExitCode RunSettingsSet(CommandContext& context) {
   if (request.name() == "archive") {
     if (const Status led = context.calls().AwaitLeader(); !led.ok()) return context.Fail(led);
     limits.timeout_us =
-        std::max(kArchiveTrialTimeoutUs, context.calls().options().command_timeout_us);
+        std::max(kArchiveProbeTimeoutUs, context.calls().options().command_timeout_us);
   }
   return CallSettings(context, method::kSetSetting, request, limits);
 }

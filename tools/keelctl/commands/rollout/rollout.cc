@@ -72,7 +72,7 @@ Result<StepResponse> TakeStep(CommandContext& context, const StepRequest& reques
 
 // ---- waiting ----
 
-struct UptakeWait {
+struct AdoptionWait {
   int64_t seen_revision = 0;  // the release had started by then
   RolloutClock::duration timeout;
   RolloutClock::duration soak = {};  // counts from the first time that all run the candidate
@@ -98,30 +98,30 @@ class Disruptions {
 };
 
 // Returns whether waiting is pointless, because an objection will stay or the candidate has failed.
-bool IsDecided(const api::ReleaseUptake& uptake, bool allows_restarts) {
+bool IsDecided(const api::ReleaseAdoption& adoption, bool allows_restarts) {
   const auto has_failed = [&](const Objection& objection) {
     return objection.kind() == Objection::REJECTED ||
            (objection.kind() == Objection::STOPPED &&
             !(objection.is_temporary() && allows_restarts));
   };
-  const auto& all = uptake.objections();
+  const auto& all = adoption.objections();
   return std::ranges::any_of(all, has_failed) ||
          (!all.empty() && std::ranges::none_of(all, &Objection::is_temporary));
 }
 
-Result<api::ReleaseUptake> FindUptake(const api::DescribeReleaseResponse& config,
-                                      int64_t seen_revision) {
+Result<api::ReleaseAdoption> FindAdoption(const api::DescribeReleaseResponse& config,
+                                          int64_t seen_revision) {
   if (!config.has_release() || config.release().start_revision() > seen_revision)
     return FailedPrecondition("somebody else has ended the release");
   if (!config.release().problem().empty()) return FailedPrecondition(config.release().problem());
-  if (config.release().has_uptake()) return config.release().uptake();
+  if (config.release().has_adoption()) return config.release().adoption();
   return PermissionDenied("you may not read the reports of the instances");
 }
 
 // Asks the server until the candidate has passed or failed. It outlasts failures of the cluster
 // within the timeout.
-Result<api::ReleaseUptake> AwaitUptake(CommandContext& context, const std::string& prefix,
-                                       UptakeWait wait) {
+Result<api::ReleaseAdoption> AwaitAdoption(CommandContext& context, const std::string& prefix,
+                                           AdoptionWait wait) {
   const auto start = RolloutClock::now();
   std::optional<RolloutClock::time_point> soak_end;
   auto deadline = start + wait.timeout;
@@ -136,9 +136,9 @@ Result<api::ReleaseUptake> AwaitUptake(CommandContext& context, const std::strin
     if (config.ok()) {
       const RolloutClock::duration gap = now - std::exchange(last_read, now);
       wait.allows_restarts |= gap > kHarmlessOutageMax;
-      KEEL_ASSIGN_OR_RETURN(const auto uptake, FindUptake(*config, wait.seen_revision));
-      const bool is_accepted = uptake.objections().empty();
-      if (IsDecided(uptake, wait.allows_restarts) || (is_over && !is_accepted)) return uptake;
+      KEEL_ASSIGN_OR_RETURN(const auto adoption, FindAdoption(*config, wait.seen_revision));
+      const bool is_accepted = adoption.objections().empty();
+      if (IsDecided(adoption, wait.allows_restarts) || (is_over && !is_accepted)) return adoption;
       const auto settled = now + std::min<RolloutClock::duration>(wait.soak, kSilenceMax);
       const Term term(config->header().raft_term());
       if (disruptions.OnRead(term, gap) && soak_end.has_value() && *soak_end < settled) {
@@ -156,9 +156,9 @@ Result<api::ReleaseUptake> AwaitUptake(CommandContext& context, const std::strin
           soak_end = now + wait.soak;
           deadline = *soak_end + wait.timeout;
         }
-        if (now >= *soak_end) return uptake;
+        if (now >= *soak_end) return adoption;
       } else if (now - start > std::chrono::seconds(1) && !std::exchange(has_printed, true)) {
-        context.terminal().Note("Waiting, because " + DescribeObjection(uptake.objections(0)));
+        context.terminal().Note("Waiting, because " + DescribeObjection(adoption.objections(0)));
       }
     } else if (is_over || config.status().code() == Code::kPermissionDenied ||
                config.status().code() == Code::kFailedPrecondition) {
@@ -173,9 +173,9 @@ Result<api::ReleaseUptake> AwaitUptake(CommandContext& context, const std::strin
 }
 
 // Too few instances have stopped for an objection, but they may be the first.
-void WarnOfRestarts(const CommandContext& context, const api::ReleaseUptake& uptake) {
-  if (uptake.stopped() == 0) return;
-  context.terminal().Note("Warning: " + CountInstances(uptake.stopped()) +
+void WarnOfRestarts(const CommandContext& context, const api::ReleaseAdoption& adoption) {
+  if (adoption.stopped() == 0) return;
+  context.terminal().Note("Warning: " + CountInstances(adoption.stopped()) +
                           " stopped since the last step: see keelctl instances.");
 }
 
@@ -189,19 +189,20 @@ Result<StepResponse> TakeStepIfAccepted(CommandContext& context, StepRequest req
   KEEL_ASSIGN_OR_RETURN(const auto config, DescribeConfig(context, request.prefix()));
   request.set_seen_revision(config.header().revision());
   if (!config.has_release()) return TakeStep(context, request);  // for its error
-  KEEL_ASSIGN_OR_RETURN(const api::ReleaseUptake uptake,
-                        AwaitUptake(context, request.prefix(),
-                                    {.seen_revision = request.seen_revision(),
-                                     .timeout = kAcceptanceWaitMax,
-                                     .allows_restarts = true}));
-  if (!uptake.objections().empty()) {
-    return FailedPrecondition(DescribeObjections(uptake) + "Nothing was written. " +
-                              (uptake.needing_restart() > 0 ? "Restart those instances, a" : "A") +
-                              "bort the release, or add --force.");
+  KEEL_ASSIGN_OR_RETURN(const api::ReleaseAdoption adoption,
+                        AwaitAdoption(context, request.prefix(),
+                                      {.seen_revision = request.seen_revision(),
+                                       .timeout = kAcceptanceWaitMax,
+                                       .allows_restarts = true}));
+  if (!adoption.objections().empty()) {
+    return FailedPrecondition(
+        DescribeObjections(adoption) + "Nothing was written. " +
+        (adoption.needing_restart() > 0 ? "Restart those instances, a" : "A") +
+        "bort the release, or add --force.");
   }
-  if (uptake.chosen() == 0)
+  if (adoption.chosen() == 0)
     context.terminal().Note("Warning: no running instance has tried the candidate.");
-  WarnOfRestarts(context, uptake);
+  WarnOfRestarts(context, adoption);
   return TakeStep(context, request);
 }
 
@@ -269,33 +270,33 @@ Status FinishStep(CommandContext& context, const StepRequest& request, const Ste
   }
   if (!WantsJson(context)) context.Out(text + "\n");
   const int64_t revision = step.header().revision();
-  const Result<api::ReleaseUptake> uptake =
-      AwaitUptake(context, request.prefix(),
-                  {.seen_revision = revision,
-                   .timeout = ToMilliseconds(context.flags().DurationUs("timeout")),
-                   .soak = ToMilliseconds(context.flags().DurationUs("soak"))});
-  if (!uptake.ok()) {
+  const Result<api::ReleaseAdoption> adoption =
+      AwaitAdoption(context, request.prefix(),
+                    {.seen_revision = revision,
+                     .timeout = ToMilliseconds(context.flags().DurationUs("timeout")),
+                     .soak = ToMilliseconds(context.flags().DurationUs("soak"))});
+  if (!adoption.ok()) {
     context.terminal().Note(
         "This command has not aborted the release: see keelctl rollout status.");
-    return uptake.status();
+    return adoption.status();
   }
-  json.Raw("instances", UptakeJson(*uptake).End());
-  if (uptake->objections().empty()) {
-    WarnOfRestarts(context, *uptake);
+  json.Raw("instances", AdoptionJson(*adoption).End());
+  if (adoption->objections().empty()) {
+    WarnOfRestarts(context, *adoption);
     PrintStep(context,
-              "It runs on " + CountInstances(uptake->running()) + ", and none has rejected it.",
+              "It runs on " + CountInstances(adoption->running()) + ", and none has rejected it.",
               json.Bool("aborted", false));
     return {};
   }
   // An abort would take the candidate away before the instances can try it.
-  const bool needs_only_restarts = uptake->objections(0).kind() == Objection::NEEDS_RESTART;
+  const bool needs_only_restarts = adoption->objections(0).kind() == Objection::NEEDS_RESTART;
   bool is_aborted = false;
   const std::string ending =
       needs_only_restarts
           ? "The release goes on. Restart those instances, and then widen or promote it."
           : AbortFailed(context, request.prefix(), revision, &is_aborted);
   if (WantsJson(context)) PrintStep(context, "", json.Bool("aborted", is_aborted));
-  return FailedPrecondition(DescribeObjections(*uptake) + ending);
+  return FailedPrecondition(DescribeObjections(*adoption) + ending);
 }
 
 Status StartRelease(CommandContext& context, const StepRequest& request) {

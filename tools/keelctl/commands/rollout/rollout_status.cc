@@ -60,14 +60,14 @@ void AddVersions(const api::DescribeReleaseResponse& config,
 void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Release& release,
                 ConfigScreen* screen) {
   const std::vector<client::Change> changes = ToChanges(screen->prefix, release.changes());
-  const api::ReleaseUptake& uptake = release.uptake();
+  const api::ReleaseAdoption& adoption = release.adoption();
   const std::vector<releases::Release::Target> targets = ToTargets(release.targets());
   screen->text += "\nThe candidate " + Printable(release.version()) + " goes to " +
                   DescribeTargets(targets) + ".\n" + DescribeField("note", release.note()) +
                   DescribeField("released by", release.releaser()) + DiffText(terminal, changes) +
-                  "It runs on " + std::to_string(uptake.running()) + " of the " +
-                  std::to_string(uptake.chosen()) + " chosen instances.\n";
-  for (const api::ReleaseObjection& objection : uptake.objections())
+                  "It runs on " + std::to_string(adoption.running()) + " of the " +
+                  std::to_string(adoption.chosen()) + " chosen instances.\n";
+  for (const api::ReleaseObjection& objection : adoption.objections())
     screen->text += DescribeProblem(terminal, DescribeObjection(objection));
   screen->text += DescribeProblem(terminal, release.problem());
   screen->json
@@ -78,7 +78,7 @@ void AddRelease(const Terminal& terminal, const api::DescribeReleaseResponse::Re
                           .Text("releaser", release.releaser())
                           .End())
       .Raw("changes", ChangesJson(changes))
-      .Raw("instances", UptakeJson(uptake).End())
+      .Raw("instances", AdoptionJson(adoption).End())
       .Text("problem", release.problem());
 }
 

@@ -25,13 +25,13 @@ final class BeanCheck {
   private static final Logger LOG = LoggerFactory.getLogger(BeanCheck.class);
 
   final List<PropertiesBean> propertiesBeans = new ArrayList<>();
-  final TrialBinder trial;
+  final DryRunBinder dryRun;
   private final List<ValuePoint> valuePoints = new ArrayList<>();
   private final ConfigurableApplicationContext context;
 
   BeanCheck(ConfigurableApplicationContext context, BeanDefaults defaults) {
     this.context = context;
-    trial = new TrialBinder(context);
+    dryRun = new DryRunBinder(context);
     ConfigurableListableBeanFactory beans = context.getBeanFactory();
     for (String name : beans.getBeanDefinitionNames()) {
       BeanDefinition definition = beans.getBeanDefinition(name);
@@ -70,12 +70,12 @@ final class BeanCheck {
 
   private Set<Problem> findProblems(KeelImport changed, PropertySet properties) {
     ConfigurableEnvironment environment = newEnvironment(changed, properties);
-    Binder binder = trial.newBinder(environment);
+    Binder binder = dryRun.newBinder(environment);
     Set<Problem> problems = new LinkedHashSet<>();
     for (PropertiesBean bean : propertiesBeans) {
       // Spring has dozens of such beans, and most configs concern none of them.
       if (!isOfSpring(bean.type()) || properties.hasKeysUnder(bean.prefix())) {
-        problems.addAll(bean.findProblems(binder, trial));
+        problems.addAll(bean.findProblems(binder, dryRun));
       }
     }
     var converter = context.getBeanFactory().getTypeConverter();
@@ -91,7 +91,7 @@ final class BeanCheck {
         environment.getPropertySources().addLast(source);
       }
     }
-    // The other imports get spare sources too, so that the reads of a trial are not recorded.
+    // The other imports get spare sources too, so that the reads of a dry run are not recorded.
     for (KeelImport each : KeelImport.findAll(context.getEnvironment())) {
       PropertySet version = each == changed ? properties : each.source.get();
       var spare = new KeelPropertySource(each.source.getName(), each, version, new SettingReads());

@@ -158,7 +158,7 @@ public final class KeelConfig
 
   /**
    * Loads each import with a version that has no problems at all. A problem may also come from
-   * another import's preview, or from a trial that differs from the real bean. So if no import can
+   * another import's preview, or a dry run that differs from the real bean. So if no import can
    * be loaded, one may ignore the problems that the application has without its keys too.
    */
   private void loadAll() {

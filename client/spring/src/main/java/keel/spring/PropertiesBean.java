@@ -68,8 +68,8 @@ record PropertiesBean(
   }
 
   /** Binds and validates a copy, and returns what is wrong with it. */
-  List<Problem> findProblems(Binder binder, TrialBinder trial) {
-    List<Validator> validators = trial.findValidators(isValidated);
+  List<Problem> findProblems(Binder binder, DryRunBinder dryRun) {
+    List<Validator> validators = dryRun.findValidators(isValidated);
     if (Validator.class.isAssignableFrom(type)) {
       validators.add(
           Validator.forInstanceOf(

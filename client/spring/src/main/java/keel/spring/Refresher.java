@@ -96,7 +96,7 @@ final class Refresher {
    * would then still run a part of an aborted candidate.
    */
   private void resetRemoved(KeelImport changed, List<ConfigurationPropertyName> removed) {
-    Binder binder = check.trial.newBinder(context.getEnvironment());
+    Binder binder = check.dryRun.newBinder(context.getEnvironment());
     for (PropertiesBean bean : check.propertiesBeans) {
       var names = removed.stream().filter(bean.prefix()::isAncestorOf).toList();
       Object live = context.getBeanFactory().getSingleton(bean.name());

@@ -17,7 +17,7 @@ struct Period {
   int64_t end_ns = std::numeric_limits<int64_t>::max();
 };
 
-class Excuses {
+class FaultPeriods {
  public:
   // Adds each fault of this kind among the events of the nemesis, and `after_ns` after its end.
   void Add(std::span<const Event> faults, const std::string& kind, int64_t after_ns);

@@ -1,4 +1,4 @@
-#include "kv/engine/table_indexes.h"
+#include "kv/engine/sstable_indexes.h"
 
 #include <leveldb/options.h>
 
@@ -14,8 +14,8 @@ namespace keel::kv {
 
 namespace {
 
-// A table ends with its index and a footer. Each block ends with its compression and a checksum.
-constexpr size_t kTableFooterBytes = 48;
+// An SSTable ends with its index and a footer. Each block ends with its compression and a checksum.
+constexpr size_t kSSTableFooterBytes = 48;
 constexpr size_t kBlockTrailerBytes = 5;
 
 // Snappy begins with the full size.
@@ -24,23 +24,23 @@ uint64_t UncompressedBytes(std::string_view head, char compression, uint64_t sto
   return stored_bytes;
 }
 
-// By how much the index of a table is larger than usual.
+// By how much the index of an SSTable is larger than usual.
 struct Excess {
   uint64_t bytes = 0;
-  uint64_t table_bytes = 0;  // at most that of a full table
+  uint64_t sstable_bytes = 0;  // at most that of a full SSTable
 
   [[nodiscard]] double Density() const {
-    return static_cast<double>(bytes) / static_cast<double>(table_bytes);
+    return static_cast<double>(bytes) / static_cast<double>(sstable_bytes);
   }
 };
 
-// Returns the sum for the tables at the front that have this size together.
+// Returns the sum for the SSTables at the front that have this size together.
 uint64_t SumFirst(std::span<const Excess> excesses, uint64_t room_bytes) {
   uint64_t sum_bytes = 0;
   for (const Excess& each : excesses) {
-    if (each.table_bytes > room_bytes)
-      return sum_bytes + each.bytes * room_bytes / each.table_bytes;
-    room_bytes -= each.table_bytes;
+    if (each.sstable_bytes > room_bytes)
+      return sum_bytes + each.bytes * room_bytes / each.sstable_bytes;
+    room_bytes -= each.sstable_bytes;
     sum_bytes += each.bytes;
   }
   return sum_bytes;
@@ -48,7 +48,7 @@ uint64_t SumFirst(std::span<const Excess> excesses, uint64_t room_bytes) {
 
 }  // namespace
 
-uint64_t TableIndexes::OnOpened(const std::string& path, std::string_view block) {
+uint64_t SSTableIndexes::OnOpened(const std::string& path, std::string_view block) {
   if (block.size() < kBlockTrailerBytes) return 0;
   const size_t stored_bytes = block.size() - kBlockTrailerBytes;
   const uint64_t index_bytes = UncompressedBytes(block, block[stored_bytes], stored_bytes);
@@ -57,8 +57,8 @@ uint64_t TableIndexes::OnOpened(const std::string& path, std::string_view block)
   return index_bytes;
 }
 
-void TableIndexes::Measure(FileSystem* files, const std::string& path, uint64_t size_bytes) {
-  std::string tail(kBlockTrailerBytes + kTableFooterBytes, '\0');
+void SSTableIndexes::Measure(FileSystem* files, const std::string& path, uint64_t size_bytes) {
+  std::string tail(kBlockTrailerBytes + kSSTableFooterBytes, '\0');
   std::string head(kBlockTrailerBytes, '\0');
   const auto file = files->OpenReadable(path, AccessPattern::kMixed);
   if (!file.ok() || size_bytes < tail.size()) return;
@@ -76,7 +76,7 @@ void TableIndexes::Measure(FileSystem* files, const std::string& path, uint64_t 
   Note(path, UncompressedBytes(head, tail.front(), stored_bytes));
 }
 
-void TableIndexes::Note(const std::string& path, uint64_t index_bytes) {
+void SSTableIndexes::Note(const std::string& path, uint64_t index_bytes) {
   const std::string_view name = std::string_view(path).substr(path.rfind('/') + 1);
   // LevelDB gives all its files different numbers.
   const uint64_t number = ParseNumber<uint64_t>(name.substr(0, name.find('.'))).value_or(0);
@@ -88,20 +88,21 @@ void TableIndexes::Note(const std::string& path, uint64_t index_bytes) {
   }
 }
 
-void TableIndexes::OnManifestChanged(const Manifest& manifest) {
+void SSTableIndexes::OnManifestChanged(const Manifest& manifest) {
   const MutexLock lock(&mutex_);
   std::vector<Excess> excesses;
   for (const auto& [number, index_bytes] : index_sizes_) {
-    const auto table = manifest.tables.find(number);
-    if (table == manifest.tables.end()) continue;
-    const uint64_t size_bytes = std::clamp<uint64_t>(table->second.size_bytes, 1, kFullTableBytes);
-    const uint64_t usual_bytes = kUsualOpenTableBytes * size_bytes / kFullTableBytes;
+    const auto sstable = manifest.sstables.find(number);
+    if (sstable == manifest.sstables.end()) continue;
+    const uint64_t size_bytes =
+        std::clamp<uint64_t>(sstable->second.size_bytes, 1, kFullSSTableBytes);
+    const uint64_t usual_bytes = kUsualOpenSSTableBytes * size_bytes / kFullSSTableBytes;
     if (index_bytes > usual_bytes) excesses.push_back({index_bytes - usual_bytes, size_bytes});
   }
   std::ranges::sort(excesses, std::greater(), &Excess::Density);
-  const uint64_t room_bytes = open_tables_max_ * kFullTableBytes;
+  const uint64_t room_bytes = open_sstables_max_ * kFullSSTableBytes;
   excess_bytes_ = SumFirst(excesses, room_bytes);
-  // A deletion writes each key again, and a compaction both versions. But no more tables are open.
+  // A deletion writes each key again, and a compaction both versions. No more SSTables are open.
   constexpr uint64_t kCopies = 4;
   peak_bytes_ = kCopies * SumFirst(excesses, room_bytes / kCopies);
 }

@@ -23,7 +23,7 @@
 
 namespace keel::server {
 
-class SpaceKeepers {
+class StorageMaintenance {
  public:
   struct Environment {
     node::Node* node = nullptr;
@@ -34,10 +34,10 @@ class SpaceKeepers {
     FileSystem* disk = nullptr;
     std::vector<std::string> disk_directories;
   };
-  SpaceKeepers(const Config& config, Environment environment)
+  StorageMaintenance(const Config& config, Environment environment)
       : config_(config), environment_(std::move(environment)) {}
-  SpaceKeepers(const SpaceKeepers&) = delete;
-  SpaceKeepers& operator=(const SpaceKeepers&) = delete;
+  StorageMaintenance(const StorageMaintenance&) = delete;
+  StorageMaintenance& operator=(const StorageMaintenance&) = delete;
 
   void Start();
 

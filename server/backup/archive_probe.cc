@@ -1,4 +1,4 @@
-#include "server/backup/archive_trial.h"
+#include "server/backup/archive_probe.h"
 
 #include <chrono>
 #include <future>
@@ -18,24 +18,24 @@ namespace keel::server {
 
 namespace {
 
-constexpr uint64_t kTrialPollUs = 250'000;
+constexpr uint64_t kProbePollUs = 250'000;
 // This outlasts the retries of a request to S3, so that the operator sees their error.
-constexpr uint64_t kTrialTimeoutMs = 50'000;
-constexpr std::chrono::milliseconds kTrialPause(100);
-constexpr size_t kTrialErrorBytesMax = 1'000;
+constexpr uint64_t kProbeTimeoutMs = 50'000;
+constexpr std::chrono::milliseconds kProbePause(100);
+constexpr size_t kProbeErrorBytesMax = 1'000;
 
-Status TrialIsBusy() {
+Status ProbeIsBusy() {
   return FailedPrecondition(
       "another address is being tried: repeat the command in a minute. If this lasts, the mount of "
       "that address hangs");
 }
 
-std::string ExplainTrialFailure(const Status& why) {
+std::string ExplainProbeFailure(const Status& why) {
   if (why.code() == Code::kCancelled) return "the address did not answer in time";
-  return std::string(why.message().substr(0, kTrialErrorBytesMax));
+  return std::string(why.message().substr(0, kProbeErrorBytesMax));
 }
 
-Status MemberFailedTrial(const std::string& name, const std::string& why) {
+Status MemberFailedProbe(const std::string& name, const std::string& why) {
   return FailedPrecondition("member " + name + " cannot use this archive: " + why);
 }
 
@@ -45,7 +45,7 @@ Value AwaitCallback(const std::atomic<bool>& is_stopping, const Start& start) {
   const auto promise = std::make_shared<std::promise<Value>>();
   std::future<Value> future = promise->get_future();
   start([promise](Value value) { promise->set_value(std::move(value)); });
-  while (future.wait_for(kTrialPause) != std::future_status::ready) {
+  while (future.wait_for(kProbePause) != std::future_status::ready) {
     if (is_stopping) return Cancelled("the member is stopping");
   }
   return future.get();
@@ -61,27 +61,27 @@ Status CheckArchiveWritable(backup::ObjectStore* archive, NodeId member, const C
   return {};
 }
 
-void ArchiveTrial::Start(Environment environment) {
+void ArchiveProbe::Start(Environment environment) {
   environment_ = std::move(environment);
   environment_.executor->Post([this] { Poll(); });
 }
 
-ArchiveTrial::Verdict ArchiveTrial::verdict() const {
+ArchiveProbe::Verdict ArchiveProbe::verdict() const {
   const MutexLock lock(&mutex_);
   return verdict_;
 }
 
-bool ArchiveTrial::IsOver() const {
+bool ArchiveProbe::IsOver() const {
   return is_stopping_ || environment_.clock->MonotonicMs() >= deadline_ms_;
 }
 
-std::string ArchiveTrial::Announced() const {
-  return environment_.node->view()->settings().TextOr(kv::Setting::kArchiveTrial, "");
+std::string ArchiveProbe::Announced() const {
+  return environment_.node->view()->settings().TextOr(kv::Setting::kArchiveProbe, "");
 }
 
 // After a disaster, --restore-from looks at its own address and at that of --archive. From there,
 // the note of a move leads on, but a cluster leaves one only where it has a base.
-Status ArchiveTrial::CheckRestoreFinds(const std::string& address) const {
+Status ArchiveProbe::CheckRestoreFinds(const std::string& address) const {
   const std::string& source = environment_.restore_from_flag;
   if (source.empty() || backup::IsSameAddress(address, source) ||
       backup::IsSameAddress(address, environment_.archive_flag) ||
@@ -94,8 +94,8 @@ Status ArchiveTrial::CheckRestoreFinds(const std::string& address) const {
 }
 
 // The listing comes before the write, because some servers create a missing bucket for a write.
-Result<std::unique_ptr<backup::ObjectStore>> ArchiveTrial::OpenAndCheck(const Trial& trial) {
-  KEEL_RETURN_IF_ERROR(CheckRestoreFinds(trial.address));
+Result<std::unique_ptr<backup::ObjectStore>> ArchiveProbe::OpenAndCheck(const Probe& probe) {
+  KEEL_RETURN_IF_ERROR(CheckRestoreFinds(probe.address));
   const auto view = environment_.node->view();
   if (environment_.key.empty() && view->settings().TextOr(kv::Setting::kArchive, "").empty() &&
       !view->settings().TextOr(kv::Setting::kArchiveEncrypted, "").empty()) {
@@ -103,10 +103,10 @@ Result<std::unique_ptr<backup::ObjectStore>> ArchiveTrial::OpenAndCheck(const Tr
         "the cluster's earlier backups were encrypted: give all members --archive-key-file. To go "
         "on without encryption, run `keelctl settings reset archive` first");
   }
-  deadline_ms_ = environment_.clock->MonotonicMs() + kTrialTimeoutMs;
+  deadline_ms_ = environment_.clock->MonotonicMs() + kProbeTimeoutMs;
   const backup::StoreEnvironment access{environment_.disk, environment_.clock,
                                         [this] { return IsOver(); }};
-  KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(trial.address, access));
+  KEEL_ASSIGN_OR_RETURN(const auto place, backup::OpenStore(probe.address, access));
   auto archive = backup::FolderOfCluster(*place, environment_.node->cluster_id());
   KEEL_RETURN_IF_ERROR(archive->Prepare());
   KEEL_ASSIGN_OR_RETURN(const backup::Histories found,
@@ -120,46 +120,46 @@ Result<std::unique_ptr<backup::ObjectStore>> ArchiveTrial::OpenAndCheck(const Tr
   return archive;
 }
 
-// ---- the trial of another member ----
+// ---- the probe of another member ----
 
-void ArchiveTrial::Poll() {
-  environment_.executor->PostAfter(kTrialPollUs, [this] { Poll(); });
+void ArchiveProbe::Poll() {
+  environment_.executor->PostAfter(kProbePollUs, [this] { Poll(); });
   const std::string text = Announced();
   const size_t space = text.find(' ');
   if (space == std::string::npos || !environment_.node->holds_state()) return;
-  const Trial trial{.id = text.substr(0, space), .address = text.substr(space + 1)};
-  if (trial.id == verdict().id) return;
-  const Status joined = Join(trial);
+  const Probe probe{.id = text.substr(0, space), .address = text.substr(space + 1)};
+  if (probe.id == verdict().id) return;
+  const Status joined = Join(probe);
   const MutexLock lock(&mutex_);
-  verdict_ = {.id = trial.id, .error = joined.ok() ? "" : ExplainTrialFailure(joined)};
+  verdict_ = {.id = probe.id, .error = joined.ok() ? "" : ExplainProbeFailure(joined)};
 }
 
-Status ArchiveTrial::Join(const Trial& trial) {
-  KEEL_ASSIGN_OR_RETURN(const auto archive, OpenAndCheck(trial));
-  const Result<std::string> marker = archive->Get(trial.marker());
+Status ArchiveProbe::Join(const Probe& probe) {
+  KEEL_ASSIGN_OR_RETURN(const auto archive, OpenAndCheck(probe));
+  const Result<std::string> marker = archive->Get(probe.marker());
   if (marker.status().code() == Code::kNotFound) {
     return NotFound(
         "it does not see a file that another member has written there: all members must mount the "
         "same directory, or use the same AWS_ENDPOINT_URL");
   }
   KEEL_RETURN_IF_ERROR(marker.status());
-  if (*marker == backup::Hmac(environment_.key, trial.marker())) return {};
+  if (*marker == backup::Hmac(environment_.key, probe.marker())) return {};
   return FailedPrecondition(
       std::string("all members need the same --archive-key-file, and this one has ") +
       (environment_.key.empty() ? "none" : "another key than the member that asks") +
       "; a member reads the file at its start");
 }
 
-// ---- this member's own trial ----
+// ---- this member's own probe ----
 
-void ArchiveTrial::Run(const std::string& address, OnceCallback<Result<Names>> done) {
+void ArchiveProbe::Run(const std::string& address, OnceCallback<Result<Names>> done) {
   if (!backup::IsUrl(address) && !address.starts_with('/')) {
     return std::move(done)(
         InvalidArgument("invalid address: want s3://BUCKET/PREFIX, or the absolute path of a "
                         "shared directory; `keelctl settings reset archive` ends the backups"));
   }
   if (Status bad = backup::CheckAddress(address); !bad.ok()) return std::move(done)(std::move(bad));
-  if (is_busy_.exchange(true)) return std::move(done)(TrialIsBusy());
+  if (is_busy_.exchange(true)) return std::move(done)(ProbeIsBusy());
   environment_.executor->Post([this, address, done = std::move(done)]() mutable {
     Result<Names> unreached = Lead(address);
     is_busy_ = false;
@@ -167,23 +167,23 @@ void ArchiveTrial::Run(const std::string& address, OnceCallback<Result<Names>> d
   });
 }
 
-Result<ArchiveTrial::Names> ArchiveTrial::Lead(const std::string& address) {
+Result<ArchiveProbe::Names> ArchiveProbe::Lead(const std::string& address) {
   KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(sizeof(uint64_t)));
-  const Trial trial{.id = HexNumber(DecodeFixed64(random.data())), .address = address};
-  const std::string marker = trial.marker();
-  const auto archive = OpenAndCheck(trial);
+  const Probe probe{.id = HexNumber(DecodeFixed64(random.data())), .address = address};
+  const std::string marker = probe.marker();
+  const auto archive = OpenAndCheck(probe);
   const Status marked = archive.ok()
                             ? (*archive)->Put(marker, backup::Hmac(environment_.key, marker))
                             : archive.status();
-  if (!marked.ok()) return MemberFailedTrial(environment_.name, ExplainTrialFailure(marked));
-  Result<Names> unreached = AskVoters(trial);
-  if (Announced().starts_with(trial.id)) (void)Announce("");
+  if (!marked.ok()) return MemberFailedProbe(environment_.name, ExplainProbeFailure(marked));
+  Result<Names> unreached = AskVoters(probe);
+  if (Announced().starts_with(probe.id)) (void)Announce("");
   (void)(*archive)->Remove({&marker, 1});
   return unreached;
 }
 
-Status ArchiveTrial::Announce(const std::string& text) {
-  const kv::SettingsOp op{{{kv::Setting::kArchiveTrial, kv::SettingAction::kSet, text}}};
+Status ArchiveProbe::Announce(const std::string& text) {
+  const kv::SettingsOp op{{{kv::Setting::kArchiveProbe, kv::SettingAction::kSet, text}}};
   return AwaitCallback<Status>(is_stopping_, [&](const auto& done) {
     environment_.node->Propose(
         {.command = Payload::Of(kv::EncodeClusterCommand(op)),
@@ -196,34 +196,34 @@ Status ArchiveTrial::Announce(const std::string& text) {
   });
 }
 
-Result<ArchiveTrial::Names> ArchiveTrial::AskVoters(const Trial& trial) {
-  KEEL_RETURN_IF_ERROR(Announce(trial.id + ' ' + trial.address));
+Result<ArchiveProbe::Names> ArchiveProbe::AskVoters(const Probe& probe) {
+  KEEL_RETURN_IF_ERROR(Announce(probe.id + ' ' + probe.address));
   const node::NodeStatus status = environment_.node->status();
   Names unreached;
   for (const node::MemberInfo& member : status.membership->members()) {
     if (member.id == status.id || !status.config->IsVoter(member.id)) continue;
-    KEEL_ASSIGN_OR_RETURN(const bool is_reached, AwaitVoter(member, trial));
+    KEEL_ASSIGN_OR_RETURN(const bool is_reached, AwaitVoter(member, probe));
     if (!is_reached) unreached.push_back(member.name);
   }
   return unreached;
 }
 
-Result<bool> ArchiveTrial::AwaitVoter(const node::MemberInfo& voter, const Trial& trial) {
+Result<bool> ArchiveProbe::AwaitVoter(const node::MemberInfo& voter, const Probe& probe) {
   // A busy member may miss one probe.
   constexpr int kMissedProbesMax = 3;
-  for (int missed = 0; !IsOver(); std::this_thread::sleep_for(kTrialPause)) {
+  for (int missed = 0; !IsOver(); std::this_thread::sleep_for(kProbePause)) {
     if (missed == kMissedProbesMax) return false;
-    if (!Announced().starts_with(trial.id)) return TrialIsBusy();
+    if (!Announced().starts_with(probe.id)) return ProbeIsBusy();
     const auto encoded = AwaitCallback<Result<std::string>>(
         is_stopping_, [&](const auto& done) { environment_.fetch_report(voter, done); });
     missed = encoded.ok() ? 0 : missed + 1;
     api::MemberReport report;
     if (!encoded.ok() || !report.ParseFromString(*encoded)) continue;
-    if (report.archive_trial().id() != trial.id) continue;
-    if (report.archive_trial().error().empty()) return true;
-    return MemberFailedTrial(voter.name, report.archive_trial().error());
+    if (report.archive_probe().id() != probe.id) continue;
+    if (report.archive_probe().error().empty()) return true;
+    return MemberFailedProbe(voter.name, report.archive_probe().error());
   }
-  return MemberFailedTrial(voter.name,
+  return MemberFailedProbe(voter.name,
                            "it gave no result in time: check its way to the address, and that it "
                            "has caught up");
 }

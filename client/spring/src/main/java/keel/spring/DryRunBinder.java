@@ -24,9 +24,9 @@ import org.springframework.validation.beanvalidation.OptionalValidatorFactoryBea
 
 /**
  * Has the converters and validators with which Spring Boot binds {@code @ConfigurationProperties},
- * so that a trial has the same result as the real binding. One thread at a time may use it.
+ * so that a dry run has the same result as the real binding. One thread at a time may use it.
  */
-final class TrialBinder {
+final class DryRunBinder {
   private static final String QUALIFIER = ConfigurationPropertiesBinding.VALUE;
 
   private final ConfigurableApplicationContext context;
@@ -34,7 +34,7 @@ final class TrialBinder {
   private final List<ConversionService> converters = new ArrayList<>();
   private Validator annotationValidator;
 
-  TrialBinder(ConfigurableApplicationContext context) {
+  DryRunBinder(ConfigurableApplicationContext context) {
     this.context = context;
     beans = context.getBeanFactory();
     String custom = ConfigurableApplicationContext.CONVERSION_SERVICE_BEAN_NAME;

@@ -1,4 +1,4 @@
-#include "server/space/space_keepers.h"
+#include "server/space/storage_maintenance.h"
 
 #include <functional>
 #include <limits>
@@ -7,7 +7,7 @@
 
 namespace keel::server {
 
-void SpaceKeepers::Start() {
+void StorageMaintenance::Start() {
   auto_compaction_ = std::make_unique<AutoCompaction>(
       CompactionPlan::Options{.mode = config_.compaction_mode,
                               .retention_ms = config_.compaction_retention_ms,
@@ -34,7 +34,7 @@ void SpaceKeepers::Start() {
   scrub_loop_->Start();
 }
 
-void SpaceKeepers::AddTo(admin::Page* page) const {
+void StorageMaintenance::AddTo(admin::Page* page) const {
   scrub_loop_->AddTo(page);
   const uint64_t quota_bytes = quota_->BytesIn(*environment_.node->view());
   // Without a quota the metric is infinite, so that etcd's alerts, which divide the size by the

@@ -1,18 +1,18 @@
-#include "server/node/publisher.h"
+#include "server/node/member_registration.h"
 
 #include <utility>
 
 namespace keel::node {
 
-void Publisher::Start() {
+void MemberRegistration::Start() {
   options_.role->Post([this] { Poll(); });
 }
 
-void Publisher::PollLater() {
+void MemberRegistration::PollLater() {
   options_.role->PostAfter(options_.retry_us, [this] { Poll(); });
 }
 
-void Publisher::Poll() {
+void MemberRegistration::Poll() {
   const NodeStatus status = options_.node->status();
   const MemberInfo* known = status.membership->Find(status.id);
   // Only a config entry brings the founders' version and memory limits into the state, and so into
@@ -39,7 +39,7 @@ void Publisher::Poll() {
   Publish(std::move(self), /*claims=*/known->name.empty());
 }
 
-void Publisher::PublishPriority(const NodeStatus& status) {
+void MemberRegistration::PublishPriority(const NodeStatus& status) {
   const raft::Member* self = status.committed_config->Find(status.id);
   if (self == nullptr) return;
   // A member that has just started may not know yet that a later change is committed.
@@ -51,7 +51,7 @@ void Publisher::PublishPriority(const NodeStatus& status) {
   options_.node->ChangeMembers(std::move(change), [this](const ProposalOutcome&) { PollLater(); });
 }
 
-void Publisher::Publish(MemberInfo self, bool claims) {
+void MemberRegistration::Publish(MemberInfo self, bool claims) {
   MemberChange change;
   change.claims = claims;
   if (std::exchange(self.votes_once_started, false)) {

@@ -1,4 +1,4 @@
-#include "server/api/release/uptake.h"
+#include "server/api/release/adoption.h"
 
 #include <algorithm>
 
@@ -19,7 +19,7 @@ std::string CountInstances(uint64_t count, const std::string& kind = "") {
 
 }  // namespace
 
-void UptakeCounter::Add(const releases::InstanceReport& report, bool is_settled) {
+void AdoptionCounter::Add(const releases::InstanceReport& report, bool is_settled) {
   const std::string& name = report.instance.name;
   const bool rejects = report.rejected.has_value() && report.rejected->version == release_.version;
   if (rejects) Object(Objection::REJECTED, name, report.rejected->reason);
@@ -34,8 +34,8 @@ void UptakeCounter::Add(const releases::InstanceReport& report, bool is_settled)
   ++running_;
 }
 
-void UptakeCounter::Object(Objection::Kind kind, const std::string& name,
-                           const std::string& detail) {
+void AdoptionCounter::Object(Objection::Kind kind, const std::string& name,
+                             const std::string& detail) {
   Objection& objection = objections_[kind];
   objection.set_count(objection.count() + 1);
   if (objection.instances_size() == kNamedInstancesMax) return;
@@ -44,7 +44,7 @@ void UptakeCounter::Object(Objection::Kind kind, const std::string& name,
   instance->set_detail(releases::CutText(detail, releases::InstanceReport::kReasonBytesMax));
 }
 
-api::ReleaseUptake UptakeCounter::Finish() const {
+api::ReleaseAdoption AdoptionCounter::Finish() const {
   // An instance that crashes cannot report a rejection. A few may stop for other reasons.
   const auto are_too_few = [&](uint64_t left) {
     return release_.chosen > 0 && left <= release_.chosen / 2;
@@ -54,21 +54,22 @@ api::ReleaseUptake UptakeCounter::Finish() const {
   if (are_too_few(settled_))
     objections[Objection::STOPPED].set_count(static_cast<int64_t>(stopped));
 
-  api::ReleaseUptake uptake;
+  api::ReleaseAdoption adoption;
   // The reports of a program that keeps crashing pile up before the first one has ended. A few new
   // ones are normal in a large fleet.
   if (const auto starting = objections.find(Objection::STARTING); starting != objections.end()) {
-    uptake.set_starting(starting->second.count());
-    if (2 * static_cast<uint64_t>(uptake.starting()) < release_.chosen) objections.erase(starting);
+    adoption.set_starting(starting->second.count());
+    if (2 * static_cast<uint64_t>(adoption.starting()) < release_.chosen)
+      objections.erase(starting);
   }
-  uptake.set_chosen(static_cast<int64_t>(chosen_));
-  uptake.set_running(static_cast<int64_t>(running_));
-  uptake.set_stopped(static_cast<int64_t>(stopped));
+  adoption.set_chosen(static_cast<int64_t>(chosen_));
+  adoption.set_running(static_cast<int64_t>(running_));
+  adoption.set_stopped(static_cast<int64_t>(stopped));
   for (auto& [kind, objection] : objections) {
     const auto count = static_cast<uint64_t>(objection.count());
     std::string text;
     if (kind == Objection::REJECTED) {
-      uptake.set_rejecting(objection.count());
+      adoption.set_rejecting(objection.count());
       text = CountInstances(count) + " rejected the candidate";
     } else if (kind == Objection::STOPPED) {
       objection.set_is_temporary(!are_too_few(chosen_));
@@ -80,18 +81,18 @@ api::ReleaseUptake UptakeCounter::Finish() const {
       text = CountInstances(count, "new ") + " must first run for " +
              std::to_string(kSettledReportAgeMs / 1'000) + " seconds";
     } else if (kind == Objection::WAITING) {
-      uptake.set_waiting(objection.count());
+      adoption.set_waiting(objection.count());
       objection.set_is_temporary(true);
       text = "the candidate does not run yet on " + CountInstances(count, "chosen ");
     } else {
-      uptake.set_needing_restart(objection.count());
+      adoption.set_needing_restart(objection.count());
       text = CountInstances(count, "chosen ") + " can run the candidate only after a restart";
     }
     objection.set_kind(kind);
     objection.set_text(text);
-    *uptake.add_objections() = std::move(objection);
+    *adoption.add_objections() = std::move(objection);
   }
-  return uptake;
+  return adoption;
 }
 
 }  // namespace keel::server_api

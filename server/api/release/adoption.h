@@ -16,14 +16,14 @@ namespace keel::server_api {
 // ten seconds, or twenty with a failover.
 inline constexpr uint64_t kSettledReportAgeMs = 30'000;
 
-class UptakeCounter {
+class AdoptionCounter {
  public:
-  UptakeCounter(std::string prefix, releases::Release release)
+  AdoptionCounter(std::string prefix, releases::Release release)
       : prefix_(std::move(prefix)), release_(std::move(release)) {}
 
   // `is_settled` says that the report is older than the last step, or than kSettledReportAgeMs.
   void Add(const releases::InstanceReport& report, bool is_settled);
-  [[nodiscard]] api::ReleaseUptake Finish() const;
+  [[nodiscard]] api::ReleaseAdoption Finish() const;
 
  private:
   void Object(api::ReleaseObjection::Kind kind, const std::string& name, const std::string& detail);

@@ -1,10 +1,10 @@
 // Reports this member's name, client URLs, memory limit and priority to the cluster.
 //
-// The publisher retries until the membership contains them, and then stops. A new member without a
-// name claims its id in this way: the log accepts only one claim (MemberChange), and the
-// member is promoted only after it. So if a member loses its directory before the claim, it has
-// never voted, and if it loses it later, its id is already taken (pitfall 54). The publisher
-// belongs to the node role.
+// The registration retries until the membership contains them, and then stops. A new member without
+// a name claims its id in this way: the log accepts only one claim (MemberChange), and the member
+// is promoted only after it. So if a member loses its directory before the claim, it has never
+// voted, and if it loses it later, its id is already taken (pitfall 54). The registration belongs
+// to the node role.
 #pragma once
 
 #include <functional>
@@ -14,7 +14,7 @@
 
 namespace keel::node {
 
-class Publisher {
+class MemberRegistration {
  public:
   struct Options {
     Node* node = nullptr;
@@ -25,7 +25,7 @@ class Publisher {
     // Called if another process has claimed this member's id. This member must stop.
     std::function<void()> on_taken;
   };
-  explicit Publisher(Options options) : options_(std::move(options)) {}
+  explicit MemberRegistration(Options options) : options_(std::move(options)) {}
 
   // Any thread may call this.
   void Start();

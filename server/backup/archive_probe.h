@@ -3,7 +3,7 @@
 //
 // The member that serves the operator tries the address first, and leaves a marker there. It then
 // announces the address through the log. Each other member must find that marker, which shows that
-// all see the same place and have the same key, and puts its result into its report. A trial
+// all see the same place and have the same key, and puts its result into its report. A probe
 // changes no setting that counts, so it may end at any step.
 //
 // The work blocks `executor`. Any thread may call the methods.
@@ -26,7 +26,7 @@ namespace keel::server {
 [[nodiscard]] Status CheckArchiveWritable(backup::ObjectStore* archive, NodeId member,
                                           const Clock& clock);
 
-class ArchiveTrial {
+class ArchiveProbe {
  public:
   struct Environment {
     const Clock* clock = nullptr;
@@ -48,7 +48,7 @@ class ArchiveTrial {
   using Names = std::vector<std::string>;
   void Run(const std::string& address, OnceCallback<Result<Names>> done);
 
-  // This member's result for the newest trial of another member.
+  // This member's result for the newest probe of another member.
   struct Verdict {
     std::string id;
     std::string error;
@@ -56,21 +56,21 @@ class ArchiveTrial {
   [[nodiscard]] Verdict verdict() const;
 
  private:
-  struct Trial {
+  struct Probe {
     std::string id;
     std::string address;
 
     [[nodiscard]] std::string marker() const { return ".check-" + id; }
   };
   void Poll();
-  [[nodiscard]] Status Join(const Trial& trial);
+  [[nodiscard]] Status Join(const Probe& probe);
   [[nodiscard]] Result<Names> Lead(const std::string& address);
-  [[nodiscard]] Result<Names> AskVoters(const Trial& trial);
+  [[nodiscard]] Result<Names> AskVoters(const Probe& probe);
   // Returns false if the voter cannot be reached.
-  [[nodiscard]] Result<bool> AwaitVoter(const node::MemberInfo& voter, const Trial& trial);
+  [[nodiscard]] Result<bool> AwaitVoter(const node::MemberInfo& voter, const Probe& probe);
   [[nodiscard]] Status Announce(const std::string& text);
   [[nodiscard]] std::string Announced() const;
-  [[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenAndCheck(const Trial& trial);
+  [[nodiscard]] Result<std::unique_ptr<backup::ObjectStore>> OpenAndCheck(const Probe& probe);
   [[nodiscard]] Status CheckRestoreFinds(const std::string& address) const;
   [[nodiscard]] bool IsOver() const;
 

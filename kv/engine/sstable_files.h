@@ -1,9 +1,9 @@
-// LevelDB's tables, and the MANIFEST that lists them.
+// LevelDB's SSTables, and the MANIFEST that lists them.
 //
-// LevelDB appends every change of its tables to the MANIFEST, with their first and last keys, and
-// shortens it only at a start. With long keys it would grow as fast as the tables are written. So
+// LevelDB appends every change of its SSTables to the MANIFEST, with their first and last keys, and
+// shortens it only at a start. With long keys it would grow as fast as the SSTables are written. So
 // this class writes the file for LevelDB, and replaces it by one record when most of it is out of
-// date. It thereby knows the tables in use, and can verify them on the disk.
+// date. It thereby knows the SSTables in use, and can verify them on the disk.
 //
 // The engine owns it. Any thread may use it.
 #pragma once
@@ -33,7 +33,7 @@ inline constexpr std::string_view kManifestDraftName = "MANIFEST.new";
 // Returns whether the failure comes from StoreDamage, and not, for example, from a failed write.
 [[nodiscard]] bool IsStoreDamage(const Status& failure);
 
-class TableFiles {
+class SSTableFiles {
  public:
   struct Options {
     FileSystem* files = nullptr;
@@ -42,7 +42,7 @@ class TableFiles {
     uint64_t manifest_slack_bytes = 0;
     std::function<void(const Manifest&)> on_changed = nullptr;  // it must not call this object
   };
-  explicit TableFiles(Options options) : options_(std::move(options)) {}
+  explicit SSTableFiles(Options options) : options_(std::move(options)) {}
   [[nodiscard]] FileSystem* files() const { return options_.files; }
   [[nodiscard]] const std::string& directory() const { return options_.directory; }
 
@@ -55,28 +55,28 @@ class TableFiles {
   // Reads the MANIFEST from the disk, and writes it anew if it is damaged. Returns whether it was.
   [[nodiscard]] Result<bool> VerifyManifest();
 
-  // ---- the tables ----
-  struct Table {
+  // ---- the SSTables ----
+  struct SSTable {
     uint64_t number = 0;
     uint64_t size_bytes = 0;
   };
-  // Returns the table in use with the lowest number from `number` on.
-  [[nodiscard]] std::optional<Table> FindFrom(uint64_t number) const;
-  // Returns a number that is higher than those of all tables in use.
+  // Returns the SSTable in use with the lowest number from `number` on.
+  [[nodiscard]] std::optional<SSTable> FindFrom(uint64_t number) const;
+  // Returns a number that is higher than those of all SSTables in use.
   [[nodiscard]] uint64_t EndNumber() const;
   struct Overlap {
     uint64_t deepest_level = 0;
     std::vector<std::string> first_keys;  // of those that begin within the range
-    // The parts of the range that tables with Manifest::Table::is_moved cover.
+    // The parts of the range that SSTables with Manifest::SSTable::is_moved cover.
     std::vector<std::pair<std::string, std::string>> moved;
   };
-  // Describes the tables in use that overlap a range, which includes its end. An empty end is none.
+  // Describes the live SSTables that overlap a range, which includes its end. An empty end is none.
   [[nodiscard]] Overlap FindOverlap(std::string_view begin, std::string_view end) const;
-  // Reads the table from the disk. A table that is no longer in use passes.
-  Status Verify(const Table& table);
+  // Reads the SSTable from the disk. An SSTable that is no longer in use passes.
+  Status Verify(const SSTable& sstable);
 
   // Records that the store is damaged, and returns StoreDamage(description). Peers have other
-  // tables, so none can send a copy of one.
+  // SSTables, so none can send a copy of one.
   Status NoteDamage(const std::string& description);
   // Returns the first result of NoteDamage, or OK.
   [[nodiscard]] Status damage() const;

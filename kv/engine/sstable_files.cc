@@ -1,4 +1,4 @@
-#include "kv/engine/table_files.h"
+#include "kv/engine/sstable_files.h"
 
 #include <leveldb/env.h>
 #include <leveldb/iterator.h>
@@ -14,20 +14,20 @@ namespace keel::kv {
 
 namespace {
 
-constexpr size_t kTableWindowBytes = size_t{256} << 10;
+constexpr size_t kSSTableWindowBytes = size_t{256} << 10;
 
 // Serves LevelDB's reads of small blocks from large reads, because the kernel does not read ahead
 // in a file that bypasses its cache.
-class WindowedTable final : public leveldb::RandomAccessFile {
+class WindowedSSTable final : public leveldb::RandomAccessFile {
  public:
-  explicit WindowedTable(const ReadableFile* file) : file_(file) {}
+  explicit WindowedSSTable(const ReadableFile* file) : file_(file) {}
 
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result,
                        char* scratch) const override {
     last_offset_ = offset;
     if (offset < window_offset_ || offset - window_offset_ + n > window_.size()) {
       window_offset_ = offset;
-      window_.resize(std::max(n, kTableWindowBytes));
+      window_.resize(std::max(n, kSSTableWindowBytes));
       const Result<size_t> read = file_->ReadAt(offset, std::span(window_));
       window_.resize(read.ok() ? *read : 0);
       if (!read.ok()) {
@@ -50,17 +50,17 @@ class WindowedTable final : public leveldb::RandomAccessFile {
 };
 
 // Reads the index and all data blocks. LevelDB does without a filter whose checksum is wrong.
-Status ReadWholeTable(FileSystem* files, const std::string& path, uint64_t size_bytes) {
+Status ReadWholeSSTable(FileSystem* files, const std::string& path, uint64_t size_bytes) {
   KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenReadable(path, AccessPattern::kUncached));
-  WindowedTable window(file.get());
+  WindowedSSTable window(file.get());
   leveldb::Options options;
   options.paranoid_checks = true;
   leveldb::Table* opened = nullptr;
   leveldb::Status status = leveldb::Table::Open(options, &window, size_bytes, &opened);
-  if (const std::unique_ptr<leveldb::Table> table(opened); status.ok()) {
+  if (const std::unique_ptr<leveldb::Table> sstable(opened); status.ok()) {
     leveldb::ReadOptions read;
     read.verify_checksums = true;
-    const std::unique_ptr<leveldb::Iterator> at(table->NewIterator(read));
+    const std::unique_ptr<leveldb::Iterator> at(sstable->NewIterator(read));
     at->SeekToFirst();
     while (at->Valid() && at->status().ok()) at->Next();
     status = at->status();
@@ -90,7 +90,7 @@ bool IsStoreDamage(const Status& failure) {
   return failure.code() == Code::kDataLoss && failure.message().ends_with(kStoreDamageAdvice);
 }
 
-void TableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile> file) {
+void SSTableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile> file) {
   const MutexLock file_lock(&file_mutex_);
   path_ = std::move(path);
   file_ = std::move(file);
@@ -99,7 +99,7 @@ void TableFiles::BeginManifest(std::string path, std::unique_ptr<AppendableFile>
   manifest_ = {};
 }
 
-Status TableFiles::AddEdits(const std::vector<std::string>& records) {
+Status SSTableFiles::AddEdits(const std::vector<std::string>& records) {
   const MutexLock file_lock(&file_mutex_);
   KEEL_RETURN_IF_ERROR(failure_);
   std::string bytes;
@@ -122,7 +122,7 @@ Status TableFiles::AddEdits(const std::vector<std::string>& records) {
 }
 
 // The content is one record, because the start would take a damaged second one for a torn write.
-Status TableFiles::RewriteManifest() {
+Status SSTableFiles::RewriteManifest() {
   const std::string draft = options_.directory + "/" + std::string(kManifestDraftName);
   const std::string bytes = FrameLevelRecord(manifest().Encode(), 0);
   auto file = options_.files->OpenAppendable(draft, OpenMode::kCreateOrEmpty);
@@ -140,7 +140,7 @@ Status TableFiles::RewriteManifest() {
   return {};
 }
 
-Result<bool> TableFiles::VerifyManifest() {
+Result<bool> SSTableFiles::VerifyManifest() {
   const MutexLock file_lock(&file_mutex_);
   KEEL_RETURN_IF_ERROR(failure_);
   std::string bytes(manifest_bytes_.load(), '\0');
@@ -153,49 +153,50 @@ Result<bool> TableFiles::VerifyManifest() {
   return true;
 }
 
-std::optional<TableFiles::Table> TableFiles::FindFrom(uint64_t number) const {
+std::optional<SSTableFiles::SSTable> SSTableFiles::FindFrom(uint64_t number) const {
   const MutexLock lock(&mutex_);
-  const auto found = manifest_.tables.lower_bound(number);
-  if (found == manifest_.tables.end()) return std::nullopt;
-  return Table{.number = found->first, .size_bytes = found->second.size_bytes};
+  const auto found = manifest_.sstables.lower_bound(number);
+  if (found == manifest_.sstables.end()) return std::nullopt;
+  return SSTable{.number = found->first, .size_bytes = found->second.size_bytes};
 }
 
-uint64_t TableFiles::EndNumber() const {
+uint64_t SSTableFiles::EndNumber() const {
   const MutexLock lock(&mutex_);
   return manifest_.next_file_number;
 }
 
-TableFiles::Overlap TableFiles::FindOverlap(std::string_view begin, std::string_view end) const {
+SSTableFiles::Overlap SSTableFiles::FindOverlap(std::string_view begin,
+                                                std::string_view end) const {
   const MutexLock lock(&mutex_);
   Overlap overlap;
-  for (const auto& [number, table] : manifest_.tables) {
-    const Manifest::Table::Place place = table.DecodePlace();
+  for (const auto& [number, sstable] : manifest_.sstables) {
+    const Manifest::SSTable::Place place = sstable.DecodePlace();
     if (place.last_key < begin || (!end.empty() && place.first_key > end)) continue;
     overlap.deepest_level = std::max(overlap.deepest_level, place.level);
     if (place.first_key > begin) overlap.first_keys.emplace_back(place.first_key);
-    if (!table.is_moved) continue;
+    if (!sstable.is_moved) continue;
     overlap.moved.emplace_back(std::max(place.first_key, begin),
                                end.empty() ? place.last_key : std::min(place.last_key, end));
   }
   return overlap;
 }
 
-Status TableFiles::Verify(const Table& table) {
-  Status read = ReadWholeTable(options_.files, options_.directory + "/" + TableName(table.number),
-                               table.size_bytes);
+Status SSTableFiles::Verify(const SSTable& sstable) {
+  Status read = ReadWholeSSTable(
+      options_.files, options_.directory + "/" + SSTableName(sstable.number), sstable.size_bytes);
   if (!MeansDamage(read)) return read;
-  if (FindFrom(table.number).value_or(Table()).number != table.number) return {};
+  if (FindFrom(sstable.number).value_or(SSTable()).number != sstable.number) return {};
   return NoteDamage(std::string(read.message()));
 }
 
-Status TableFiles::NoteDamage(const std::string& description) {
+Status SSTableFiles::NoteDamage(const std::string& description) {
   Status damage = StoreDamage(description);
   const MutexLock lock(&mutex_);
   if (damage_.ok()) damage_ = damage;
   return damage;
 }
 
-Status TableFiles::damage() const {
+Status SSTableFiles::damage() const {
   const MutexLock lock(&mutex_);
   return damage_;
 }

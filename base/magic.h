@@ -1,4 +1,5 @@
-// The magic numbers of Keel's formats, and the refusal of data from before the first release.
+// The magic numbers of Keel's formats, and the refusal of data from before the first published
+// version.
 //
 // Each format has a magic number and a version, which starts at 1. Development builds used other
 // formats, whose magic numbers mostly began with "KEEL". A reader recognises those before it looks
@@ -42,10 +43,10 @@ inline constexpr std::string_view kPrereleasePeerFrames[] = {"keel.net", "keel.n
 [[nodiscard]] inline Status RefusePrerelease(std::string_view subject) {
   return FailedPrecondition(
       std::string(subject) +
-      " has a format from before Keel's first release, which this build does not read; nothing was "
-      "changed. To keep the data, run a cluster on it with the build that wrote it, save it with "
-      "`etcdctl snapshot save`, and restore that file with this build's `keelctl snapshot "
-      "restore`");
+      " has a format from before Keel's first published version, which this build does not read; "
+      "nothing was changed. To keep the data, run a cluster on it with the build that wrote it, "
+      "save it with `etcdctl snapshot save`, and restore that file with this build's `keelctl "
+      "snapshot restore`");
 }
 
 }  // namespace keel::magic

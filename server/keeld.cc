@@ -118,7 +118,7 @@ int Fail(const Status& why) {
 
 int Run(Config config, const ConfigReader& read_config, uint64_t file_limit, Inbox* inbox) {
   KEEL_LOG(kInfo, "starting")
-      .Word("version", config.release.name)
+      .Word("version", config.program_version.name)
       .Word("name", config.name)
       .Word("data_dir", config.data_dir)
       .Number("pid", ::getpid());
@@ -157,7 +157,8 @@ int Run(Config config, const ConfigReader& read_config, uint64_t file_limit, Inb
   return ExitSoon(member.needs_operator() ? kExitUsage : code);
 }
 
-Result<Config> ReadConfig(const std::vector<std::string>& arguments, const node::Release& release) {
+Result<Config> ReadConfig(const std::vector<std::string>& arguments,
+                          const node::ProgramVersion& program_version) {
   const gflags::FlagSaver defaults;  // for the next call
   Environment environment;
   for (char** entry = environ; *entry != nullptr; ++entry) {
@@ -166,7 +167,7 @@ Result<Config> ReadConfig(const std::vector<std::string>& arguments, const node:
     if (equals != std::string::npos) environment[text.substr(0, equals)] = text.substr(equals + 1);
   }
   Result<Config> config = ParseFlags(arguments, environment);
-  if (config.ok()) config->release = release;
+  if (config.ok()) config->program_version = program_version;
   if (!config.ok() || config->initial_cluster_status.ok()) return config;
   // An existing data directory already contains the list of members.
   std::error_code error;
@@ -176,11 +177,11 @@ Result<Config> ReadConfig(const std::vector<std::string>& arguments, const node:
 
 }  // namespace
 
-int Main(int count, char** arguments, const node::Release& release) {
+int Main(int count, char** arguments, const node::ProgramVersion& program_version) {
   // Only the command line can ask for the check. In a file, it would keep the service from running.
   std::vector<std::string> flags(arguments + 1, arguments + count);
   const bool only_checks = std::erase(flags, "--check") > 0;
-  const ConfigReader read_config = [&] { return ReadConfig(flags, release); };
+  const ConfigReader read_config = [&] { return ReadConfig(flags, program_version); };
   Result<Config> config = read_config();
   if (!config.ok()) {
     std::fprintf(stderr, "keeld: %s\n", std::string(config.status().message()).c_str());

@@ -8,6 +8,6 @@ namespace keel::server {
 
 // Exit codes: 0 after a requested stop, 1 if the member could not start or continue, 2 for invalid
 // flags.
-[[nodiscard]] int Main(int count, char** arguments, const node::Release& release);
+[[nodiscard]] int Main(int count, char** arguments, const node::ProgramVersion& program_version);
 
 }  // namespace keel::server

@@ -62,7 +62,7 @@ struct HeaderCopies {
   bool both_valid = false;
 };
 // Decodes the header from the first bytes of a file, which may be too few. Returns
-// FAILED_PRECONDITION if they have a newer format, or one from before the first release.
+// FAILED_PRECONDITION if they have a newer format, or one from before the first published version.
 [[nodiscard]] Result<HeaderCopies> DecodeSegmentHeader(std::string_view bytes);
 
 enum class RecordType : uint8_t {

@@ -30,7 +30,7 @@ Status ParseRecord(std::string_view bytes, google::protobuf::Message* message) {
 kv::Permission ToPermission(const authpb::Permission& permission) {
   kv::Permission converted{.kind = static_cast<kv::PermissionKind>(permission.permtype()),
                            .keys = {permission.key(), permission.range_end()}};
-  // Old releases wrote the beginning of all keys as the empty key.
+  // Old versions wrote the beginning of all keys as the empty key.
   if (converted.keys.begin.empty() && !converted.keys.IsSingle()) converted.keys.begin.assign(1, 0);
   return converted;
 }
@@ -139,7 +139,7 @@ Status EtcdDatabase::ReadLeasesAndAlarms() {
   });
 }
 
-// Old releases accepted ranges without keys and roles that do not exist. Neither permits anything.
+// Old versions accepted ranges without keys and roles that do not exist. Neither permits anything.
 Status EtcdDatabase::ReadAuth() {
   using Action = kv::AuthAction;
   std::vector<kv::AuthOp>& ops = facts_.auth.ops;

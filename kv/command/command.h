@@ -376,7 +376,7 @@ inline constexpr int kNestingMax = 16;
 [[nodiscard]] std::string EncodeCommand(const Command& command);
 // Encodes a command that a member sends by itself; it needs no permission.
 [[nodiscard]] std::string EncodeClusterCommand(Operation operation);
-// Returns the version of an encoded command, even of one that this release cannot decode.
+// Returns the version of an encoded command, even of one that this program cannot decode.
 [[nodiscard]] inline uint32_t VersionOf(std::string_view command) {
   return command.empty() ? 0 : static_cast<uint8_t>(command.front());
 }

@@ -48,8 +48,8 @@ Status UnknownCommand(const LogEntry& entry) {
                             std::to_string(entry.term.value()) +
                             " has a command of cluster version " +
                             std::to_string(VersionOf(entry.payload)) +
-                            " that this release does not understand: install the newest release "
-                            "that another member runs; no data is lost");
+                            " that this program does not understand: install the newest Keel "
+                            "version that another member runs; no data is lost");
 }
 
 Store::Store(StoreOptions options, const StoreState& state)

@@ -438,7 +438,7 @@ void Metrics::AddFromClient(Page* page) const {
   page->Add({"keel_cluster_version", "The cluster version, as far as this member has applied it."},
             Of(environment_.node->status().membership->version().number));
   page->Add({"keel_cluster_version_max", "The newest cluster version that this member supports."},
-            Of(environment_.node->release().version_max));
+            Of(environment_.node->program_version().version_max));
   page->Add(
       {"keel_catching_up", "1 while this member serves no keys after a crash or as a new one."},
       environment_.node->holds_state() ? 0 : 1);

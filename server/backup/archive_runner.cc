@@ -172,7 +172,7 @@ Status ArchiveRunner::Instance::Open() {
       .must_stop = must_stop,
       .data_dir = config.data_dir,
       .is_encrypted = !config.encryption_key.file.empty() || !config.encryption_key.command.empty(),
-      .version_max = config.release.version_max,
+      .version_max = config.program_version.version_max,
       .engine = std::move(engine)});
   threads_->rehearsal.executor()->Post([this] { CheckAccess(kFirstAccessPauseUs); });
   rehearsal_->Start();

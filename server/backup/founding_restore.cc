@@ -91,7 +91,7 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .is_read_only = config_.setting_flags.contains(kv::Setting::kReadOnly) &&
                               config_.setting_flags.at(kv::Setting::kReadOnly) == "true",
               .encryption_key = encryption_key,
-              .version_max = config_.release.version_max,
+              .version_max = config_.program_version.version_max,
               .engine = EngineLimitsOf(config_.limits)};
   options_.engine.check_long_keys = std::bind_front(CheckMemory, config_.limits);
   if (!config_.archive_key_file.empty()) {

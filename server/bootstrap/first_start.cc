@@ -106,7 +106,7 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
   node::Bootstrap::Options options;
   options.roles = environment_.roles;
   options.name = config_.name;
-  options.release = config_.release;
+  options.program_version = config_.program_version;
   options.initial = members;
   for (node::MemberInfo& member : options.initial) {
     if (member.name == config_.name)
@@ -237,7 +237,7 @@ Result<Identity> FirstStart::TryFindIdentity(const std::vector<node::MemberInfo>
       continue;
     }
     KEEL_RETURN_IF_ERROR(
-        node::CheckVersion(description->config, config_.release.version_max).status());
+        node::CheckVersion(description->config, config_.program_version.version_max).status());
     Result<Identity> found = FindSelf(*description, Self());
     if (found.ok() || found.status().code() != Code::kUnavailable) return found;
     why = found.status();

@@ -37,7 +37,7 @@ namespace keel::server {
 inline constexpr uint64_t kRequestBytesMax = uint64_t{16} << 20;
 
 struct Config {
-  node::Release release;
+  node::ProgramVersion program_version;
   std::string text_to_print;  // if not empty: print this, the help or the version, and exit
 
   // ---- this member ----

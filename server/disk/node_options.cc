@@ -40,7 +40,7 @@ void LimitMemory(const server_api::MemoryShares& shares, node::NodeOptions* opti
 node::NodeOptions NodeOptionsOf(const Config& config, FileSystem* disk, const Clock* clock) {
   node::NodeOptions options;
   options.directory = config.data_dir;
-  options.release = config.release;
+  options.program_version = config.program_version;
   options.raft.heartbeat_ms = config.heartbeat_ms;
   options.raft.election_timeout_ms = config.election_ms;
   options.raft.suspicion_ms_min = config.election_ms_min;

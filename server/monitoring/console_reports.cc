@@ -36,7 +36,7 @@ void ConsoleReports::StartSampling(LoadSampler::Environment sampling) {
 std::string ConsoleReports::Encode() const {
   const node::NodeStatus status = environment_.node->status();
   api::MemberReport report;
-  report.set_version(config_.release.name);
+  report.set_version(config_.program_version.name);
   report.set_leader(status.leader.value());
   report.set_applied_index(status.applied.value());
   report.set_is_damaged(status.health != raft::Health::kWhole);

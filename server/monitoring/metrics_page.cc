@@ -177,7 +177,7 @@ admin::Metrics::Environment MetricsPage::MetricsEnvironment() const {
       .add_from_client = [this](admin::Page* page) { AddShared(page); },
       .add_from_each_client = [this](size_t thread, admin::Page* page) { AddPort(thread, page); },
       .add_from_printer = [node = sources_.node](admin::Page* page) { AddTables(*node, page); },
-      .version = config_.release.name};
+      .version = config_.program_version.name};
 }
 
 // keelctl needs these to choose a survivor and to print commands, also while nobody can log in.

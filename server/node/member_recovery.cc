@@ -159,7 +159,7 @@ Status MemberRecovery::OpenMachine(Result<std::unique_ptr<kv::Engine>> engine) {
   KEEL_ASSIGN_OR_RETURN(member_->machine,
                         StateMachine::Open({.self = options_.raft.id,
                                             .boot = options_.raft.boot,
-                                            .version_max = options_.release.version_max,
+                                            .version_max = options_.program_version.version_max,
                                             .watches = options_.watches,
                                             .key_cache_bytes_max = options_.key_cache_bytes_max,
                                             .key_cache_secret = options_.key_cache_secret,
@@ -330,7 +330,8 @@ Result<RecoveredMember> RecoverMember(NodeOptions options, const RecoverySources
   if (const std::string wrong = options.raft.Validate(); !wrong.empty()) {
     return InvalidArgument(wrong);
   }
-  KEEL_RETURN_IF_ERROR(CheckVersion(files->record().config, options.release.version_max).status());
+  KEEL_RETURN_IF_ERROR(
+      CheckVersion(files->record().config, options.program_version.version_max).status());
   RecoveredMember member{.options = std::move(options), .files = std::move(files)};
   KEEL_RETURN_IF_ERROR(MemberRecovery(sources, &member).Run());
   return member;

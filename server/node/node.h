@@ -140,7 +140,7 @@ class Node final : public TransportSink {
   [[nodiscard]] NodeId id() const { return options_.raft.id; }
   [[nodiscard]] uint64_t cluster_id() const { return status_.cluster_id(); }
   [[nodiscard]] Term term() const { return status_.term(); }
-  [[nodiscard]] const Release& release() const { return options_.release; }
+  [[nodiscard]] const ProgramVersion& program_version() const { return options_.program_version; }
   // Returns whether view() has everything that this member may ever have shown to a client. A crash
   // loses the newest part of the state, and a new member has none. Such a member must first apply
   // what a leader has confirmed as committed. The result is also false while damage has made

@@ -135,7 +135,7 @@ Outbox::Options Node::OutboxOptions() {
           .clock = &cluster_clock_,
           .voided = &voided_,
           .retention = &retention_,
-          .version_max = options_.release.version_max,
+          .version_max = options_.program_version.version_max,
           .on_persisted =
               [this](raft::PersistId id) {
                 if (environment_.on_persisted) environment_.on_persisted(core_, id);
@@ -146,7 +146,7 @@ Outbox::Options Node::OutboxOptions() {
 
 MembershipManager::Options Node::MembershipOptions() {
   return {.boot = options_.raft.boot,
-          .release = options_.release,
+          .program_version = options_.program_version,
           .rules = options_.reconfig,
           .core = &core_,
           .transport = environment_.transport,
@@ -156,7 +156,7 @@ MembershipManager::Options Node::MembershipOptions() {
 
 ProposalRouter::Options Node::ProposalOptions() {
   const auto cluster_version = [this] {
-    return std::min(members_.newest_version(), options_.release.version_max);
+    return std::min(members_.newest_version(), options_.program_version.version_max);
   };
   return {.pending = {.self = options_.raft.id,
                       .boot = options_.raft.boot,

@@ -20,7 +20,7 @@ namespace keel::node {
 
 struct NodeOptions {
   std::string directory;  // the member's data directory
-  Release release;
+  ProgramVersion program_version;
   // RecoverMember() fills in the id, boot and seed.
   raft::Options raft;
   uint64_t seed = 0;  // combined with the member's id and boot into the seed of the core

@@ -105,8 +105,8 @@ Status FrameReader::ReadBody(std::string_view* bytes) {
     }
     if (is_prerelease) {
       return FailedPrecondition(
-          "the peer runs a build from before Keel's first release, with another protocol: install "
-          "the same release on all members");
+          "the peer runs a build from before Keel's first published version, with another "
+          "protocol: install the same version on all members");
     }
     return DataLoss("the peer sent a frame with a wrong checksum");
   }

@@ -92,7 +92,7 @@ HelloReply HandshakeChecker::CheckHello(const Hello& hello, Index commit) {
                                          std::to_string(self_.version_max) + ", the other one " +
                                          std::to_string(hello.version_min) + " to " +
                                          std::to_string(hello.version_max) +
-                                         ": upgrade by one release at a time");
+                                         ": upgrade Keel by one minor version at a time");
   }
   if (hello.cluster_id != self_.cluster_id) {
     return refuse(Refusal::kCluster, "this is cluster " + HexNumber(self_.cluster_id) + ", not " +

@@ -61,7 +61,7 @@ std::vector<node::MemberInfo> PeerPort::EarlyCallers() const {
 Status PeerPort::PrepareToForce(const node::MemberRecord& record,
                                 const node::ConfigAndMembers& cluster) {
   node::MemberDescription leaving =
-      node::DescribeMember(record, MemberInfoOf(config_), config_.release);
+      node::DescribeMember(record, MemberInfoOf(config_), config_.program_version);
   leaving.cluster_id = 0;
   RunOn(environment_.core, [&] { leaving_description_ = node::EncodeMemberDescription(leaving); });
   return CheckClusterIsLost({.id = record.member,
@@ -75,12 +75,12 @@ void PeerPort::Join(node::MemberRecord record, raft::BootId boot,
                     std::function<std::string()> encode_report) {
   RunOn(environment_.core, [&] {
     record.cluster_id = node_->cluster_id();  // --force-new-cluster changes it when the node opens
-    description_ = node::DescribeMember(record, MemberInfoOf(config_), config_.release);
+    description_ = node::DescribeMember(record, MemberInfoOf(config_), config_.program_version);
     encode_report_ = std::move(encode_report);
     transport_->Join({.member = record.member,
                       .cluster_id = record.cluster_id,
                       .boot = boot,
-                      .version_max = config_.release.version_max},
+                      .version_max = config_.program_version.version_max},
                      node_);
   });
 }

@@ -150,7 +150,8 @@ Status CheckMemberFiles(const Config& config, const Config* running) {
     return FailedPrecondition(config.data_dir +
                               " does not hold the data of the running member: correct --data-dir");
   }
-  KEEL_RETURN_IF_ERROR(node::CheckVersion(record->config, config.release.version_max).status());
+  KEEL_RETURN_IF_ERROR(
+      node::CheckVersion(record->config, config.program_version.version_max).status());
   // The record of a member that has joined may not have its name yet.
   const node::MemberInfo known{.name = running == nullptr ? "" : running->name};
   KEEL_RETURN_IF_ERROR(CheckMemberName(config, &known));

@@ -56,7 +56,7 @@ namespace keel::server_api {
   X(kInvalidDowngradeTarget, kInvalidArgument, "invalid downgrade target version")              \
   X(kNoInflightDowngrade, kFailedPrecondition, "no inflight downgrade job")                     \
   X(kNeedsUpgrade, kFailedPrecondition,                                                         \
-    "the cluster version is too old for this request: install the new release on all members, " \
+    "the cluster version is too old for this request: install the new keeld on all members, "   \
     "then run keelctl cluster upgrade")                                                         \
   X(kTimeUnknown, kUnavailable,                                                                 \
     "a TTL cannot begin, because the clocks of a majority do not agree: correct the clocks "    \

@@ -33,14 +33,14 @@ constexpr char kWhyBehind[] =
 }  // namespace
 
 MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self,
-                                 const Release& release) {
+                                 const ProgramVersion& program_version) {
   return {.cluster_token = record.cluster_token,
           .cluster_id = record.cluster_id,
           .member = record.member,
           .name = self.name,
           .phase = record.phase,
           .client_urls = self.client_urls,
-          .version_max = release.version_max,
+          .version_max = program_version.version_max,
           .memory_limit_mib = self.memory_limit_mib};
 }
 
@@ -115,7 +115,7 @@ MemberInfo Bootstrap::Self() const {
 }
 
 MemberDescription Bootstrap::DescribeSelf() const {
-  MemberDescription description = DescribeMember(record_, Self(), options_.release);
+  MemberDescription description = DescribeMember(record_, Self(), options_.program_version);
   description.restore_plan = options_.restore_plan;
   return description;
 }
@@ -272,7 +272,8 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
   std::vector<MemberInfo> members = options_.initial;
   std::vector<NodeId> ids;
   std::string identity = record_.cluster_token;
-  ClusterVersion version{.number = options_.release.version_max, .release = options_.release.name};
+  ClusterVersion version{.number = options_.program_version.version_max,
+                         .program_version = options_.program_version.name};
   for (MemberInfo& member : members) {
     const auto reply = replies_.find(member.name);
     if (reply != replies_.end()) {

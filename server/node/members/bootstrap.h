@@ -49,7 +49,7 @@ struct MemberDescription {
   friend bool operator==(const MemberDescription&, const MemberDescription&) = default;
 };
 [[nodiscard]] MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& self,
-                                               const Release& release);
+                                               const ProgramVersion& program_version);
 [[nodiscard]] std::string EncodeMemberDescription(const MemberDescription& description);
 [[nodiscard]] std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes);
 
@@ -74,7 +74,7 @@ class Bootstrap {
   struct Options {
     Roles roles;
     std::string name;  // the name of this member
-    Release release;
+    ProgramVersion program_version;
     // The names and peer addresses of all initial members, this one included, without ids. The
     // members report their client URLs themselves.
     std::vector<MemberInfo> initial;

@@ -15,9 +15,9 @@ Result<ClusterVersion> CheckVersion(std::string_view config_entry, uint32_t vers
   if (version.number <= version_max || KEEL_MUTANT(kSkipsNewerEntries87)) return version;
   return FailedPrecondition(
       "the data has cluster version " + std::to_string(version.number) +
-      ", but this release supports only versions up to " + std::to_string(version_max) +
-      ": install " +
-      (version.release.empty() ? "a later release" : "Keel " + version.release + " or later") +
+      ", but this program supports only those up to " + std::to_string(version_max) + ": install " +
+      (version.program_version.empty() ? "a later version of Keel"
+                                       : "Keel " + version.program_version + " or later") +
       " and try again; no data is lost");
 }
 

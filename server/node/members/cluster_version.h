@@ -18,26 +18,27 @@ class Engine;
 
 namespace keel::node {
 
-// The oldest and the newest cluster version in which this release can work.
+// The oldest and the newest cluster version in which this program can work.
 inline constexpr uint32_t kClusterVersionMin = 1;
 inline constexpr uint32_t kClusterVersionMax = 1;
 
-// The release that a member runs. Only tests choose another version_max.
-struct Release {
+// The version of Keel that a member runs, and the newest cluster version that it supports. Only
+// tests choose another version_max.
+struct ProgramVersion {
   std::string name;  // such as "0.1.0"
   uint32_t version_max = kClusterVersionMax;
 };
 
 struct ClusterVersion {
   uint32_t number = kClusterVersionMin;
-  // A release that supports this version, so that older ones can name it. May be empty.
-  std::string release;
+  // A Keel version that supports this one, so that older ones can name it. May be empty.
+  std::string program_version;
 
   friend bool operator==(const ClusterVersion&, const ClusterVersion&) = default;
 };
 
 // Returns the version in the payload of a config entry, or the default if it has none. Returns
-// FAILED_PRECONDITION, with the release that is needed, for a version above `version_max`.
+// FAILED_PRECONDITION, with the Keel version that is needed, for one above `version_max`.
 [[nodiscard]] Result<ClusterVersion> CheckVersion(std::string_view config_entry,
                                                   uint32_t version_max);
 // The same for a state. It reads one record, because the others may have unknown formats.

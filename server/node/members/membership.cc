@@ -34,10 +34,10 @@ bool ReadStrings(ByteReader* reader, std::vector<std::string>* strings) {
 
 bool ReadVersion(ByteReader* reader, ClusterVersion* version) {
   uint8_t number = 0;
-  std::string_view release;
+  std::string_view program_version;
   if (!reader->ReadByte(&number)) return false;
-  if (number > 1 && !reader->ReadLengthPrefixed(&release)) return false;
-  *version = {.number = number, .release = std::string(release)};
+  if (number > 1 && !reader->ReadLengthPrefixed(&program_version)) return false;
+  *version = {.number = number, .program_version = std::string(program_version)};
   return number != 0;
 }
 
@@ -111,8 +111,8 @@ void Membership::Prune(const raft::Config& config) {
 
 std::string Membership::Encode() const {
   std::string bytes(1, static_cast<char>(version_.number));
-  // No release is too old for the first version, so none must be named.
-  if (version_.number > 1) AppendLengthPrefixed(&bytes, version_.release);
+  // No program is too old for the first cluster version, so none must be named.
+  if (version_.number > 1) AppendLengthPrefixed(&bytes, version_.program_version);
   AppendVarint64(&bytes, members_.size());
   for (const MemberInfo& member : members_) {
     AppendVarint64(&bytes, member.id.value());

@@ -64,7 +64,7 @@ class Membership {
 
   [[nodiscard]] std::string Encode() const;
   [[nodiscard]] static std::optional<Membership> Decode(std::string_view bytes);
-  // Decodes only the version, which comes first in every format, also in those of later releases.
+  // Decodes only the version, which comes first in every format, also in future ones.
   [[nodiscard]] static std::optional<ClusterVersion> DecodeVersion(std::string_view bytes);
 
   friend bool operator==(const Membership&, const Membership&) = default;

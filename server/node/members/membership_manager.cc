@@ -125,7 +125,8 @@ void MembershipManager::Propose(MemberChange change, ProposalDone done) {
       return std::move(done)(
           Dropped{DropReason::kConfigRefused, raft::ConfigRefusal::kVersionUnsupported});
     }
-    membership.set_version({.number = change.version, .release = options_.release.name});
+    membership.set_version(
+        {.number = change.version, .program_version = options_.program_version.name});
   }
   for (MemberInfo& member : change.members) {
     const MemberInfo* known = membership.Find(member.id);
@@ -155,9 +156,9 @@ bool MembershipManager::IsHealthy(NodeId member) const {
   return found->liveness.IsRecentlyActive() && found->IsWhole();
 }
 
-// Only a running process counts: a member that is down may come back with an older release.
+// Only a running process counts: a member that is down may come back with an older program.
 bool MembershipManager::AllSupport(uint32_t version) const {
-  return version <= options_.release.version_max &&
+  return version <= options_.program_version.version_max &&
          std::ranges::all_of(options_.core->peers(), [&](const raft::Progress& peer) {
            const auto known = versions_max_.find(peer.id);
            return peer.liveness.IsRecentlyActive() && known != versions_max_.end() &&

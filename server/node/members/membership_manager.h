@@ -42,7 +42,7 @@ class MembershipManager {
  public:
   struct Options {
     raft::BootId boot;
-    Release release;
+    ProgramVersion program_version;
     ReconfigRules rules;
     const raft::Raft* core = nullptr;
     Transport* transport = nullptr;
@@ -71,7 +71,7 @@ class MembershipManager {
 
   // Notes the newest cluster version that the running process of a peer supports.
   void SetVersionMax(NodeId peer, uint32_t version) { versions_max_[peer] = version; }
-  // The peer may come back with another release.
+  // The peer may come back with another version of Keel.
   void ForgetVersionMax(NodeId peer) { versions_max_.erase(peer); }
 
   void Change(MemberChange change, ProposalDone done);

@@ -16,7 +16,7 @@ namespace keel::node {
 
 class CommandGate {
  public:
-  // `version` is the newest one that both the cluster and this member's release allow.
+  // `version` is the newest one that both the cluster and this member's program allow.
   [[nodiscard]] Rejection Check(std::string_view command, uint32_t version);
   // Returns RewrittenBytesMax of the last command that has passed.
   [[nodiscard]] uint64_t rewritten_bytes() const { return rewritten_bytes_; }

@@ -194,7 +194,7 @@ void Simulation::StartLater(MemberSlot& slot, uint64_t delay_us) {
 void Simulation::Start(MemberSlot& slot) {
   slot.is_starting = false;
   if (slot.is_retired || slot.member->IsUp()) return;
-  slot.member->SetRelease(upgrades_.PickRelease());
+  slot.member->SetProgramVersion(upgrades_.PickProgramVersion());
   const Status started = slot.member->Start();
   if (started.ok()) return JudgeShownState(slot);
   Log("member " + std::to_string(slot.member->id().value()) +

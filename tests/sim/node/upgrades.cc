@@ -11,7 +11,7 @@ namespace keel::nodesim {
 namespace {
 
 constexpr uint8_t kNextVersion = node::kClusterVersionMax + 1;
-constexpr char kNextRelease[] = "9.9.9";
+constexpr char kNextProgramVersion[] = "9.9.9";
 
 }  // namespace
 
@@ -23,9 +23,9 @@ void Upgrades::Start() {
   });
 }
 
-node::Release Upgrades::PickRelease() {
+node::ProgramVersion Upgrades::PickProgramVersion() {
   if (!is_on_ || prng_.OneIn(4)) return {};
-  return {.name = kNextRelease, .version_max = kNextVersion};
+  return {.name = kNextProgramVersion, .version_max = kNextVersion};
 }
 
 void Upgrades::Act() {
@@ -35,7 +35,7 @@ void Upgrades::Act() {
     return member->node().ChangeMembers({.version = kNextVersion},
                                         [](const node::ProposalOutcome&) {});
   }
-  if (member->release().version_max < kNextVersion) return;
+  if (member->program_version().version_max < kNextVersion) return;
   // The key does not exist, so the other checks need not know of this command.
   kv::Command command{.operation = kv::DeleteRangeOp{.keys = {.begin = "upgrade/none"}},
                       .version = kNextVersion};
@@ -60,14 +60,14 @@ void Upgrades::OnCommitted(std::span<const raft::Entry> entries) {
 }
 
 void Upgrades::Check(node_test::SimMember* member) {
-  if (upgraded_.IsNone() || member->release().version_max == kNextVersion) return;
+  if (upgraded_.IsNone() || member->program_version().version_max == kNextVersion) return;
   if (member->node().view()->applied() < upgraded_) return;
-  tracker_->Report("versions", "a member of the old release has applied the upgrade");
+  tracker_->Report("versions", "a member with the old program has applied the upgrade");
 }
 
 bool Upgrades::Explains(const node_test::SimMember& member, const Status& failure) const {
-  return !upgraded_.IsNone() && member.release().version_max < kNextVersion &&
-         failure.message().find(kNextRelease) != std::string_view::npos;
+  return !upgraded_.IsNone() && member.program_version().version_max < kNextVersion &&
+         failure.message().find(kNextProgramVersion) != std::string_view::npos;
 }
 
 }  // namespace keel::nodesim

@@ -128,7 +128,7 @@ Status SimMember::OpenNode() {
   if (options_.on_environment) options_.on_environment(this, &environment);
   node::NodeOptions node_options = options_.node;
   node_options.directory = kDirectory;
-  node_options.release = release_;
+  node_options.program_version = program_version_;
   node_options.force_new_cluster = forces_new_cluster_;
   node_options.void_entry = void_entry_;
   node_options.seed = prng_.Next();
@@ -148,7 +148,7 @@ void SimMember::MakeTransport(const node::MemberFiles& files,
       TcpTransport::Options{.self = {.member = id_,
                                      .cluster_id = kClusterId,
                                      .boot = raft::BootId(files.vote().boot),
-                                     .version_max = release_.version_max},
+                                     .version_max = program_version_.version_max},
                             .executor = node_role_.get(),
                             .clock = &clock_,
                             .network = options_.network,

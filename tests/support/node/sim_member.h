@@ -59,9 +59,11 @@ class SimMember {
   void SetForcesNewCluster(bool forces) { forces_new_cluster_ = forces; }
   // Sets node::NodeOptions::void_entry for all later starts.
   void SetVoidEntry(std::optional<raft::Position> entry) { void_entry_ = entry; }
-  // Sets the release for all later starts.
-  void SetRelease(node::Release release) { release_ = std::move(release); }
-  [[nodiscard]] const node::Release& release() const { return release_; }
+  // Sets the program version for all later starts.
+  void SetProgramVersion(node::ProgramVersion program_version) {
+    program_version_ = std::move(program_version);
+  }
+  [[nodiscard]] const node::ProgramVersion& program_version() const { return program_version_; }
   // Simulates a power failure of this member's machine, with a random loss of unsynced data.
   void Kill();
   // Simulates a power failure with the given loss.
@@ -117,7 +119,7 @@ class SimMember {
   bool is_paused_ = false;
   bool forces_new_cluster_ = false;
   std::optional<raft::Position> void_entry_;
-  node::Release release_;
+  node::ProgramVersion program_version_;
   bool has_stopped_ = false;
   Status stopped_with_;
   uint64_t starts_ = 0;

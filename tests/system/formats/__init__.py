@@ -1,1 +1,1 @@
-"""Every build must open the files that each release has written."""
+"""Every build must open the files that each version of Keel has written."""

@@ -2,7 +2,7 @@
 // records about members and rehearsals, and of the protocol between members, each as a name and its
 // bytes in hexadecimal.
 //
-// frozen_test.py checks that the lines of each release are still among them. So add samples for
+// frozen_test.py checks that the lines of each version are still among them. So add samples for
 // new commands and fields, and leave the old ones as they are. The numbers of a sample differ, so
 // that two fields cannot change places unnoticed.
 #include <cstdio>
@@ -189,7 +189,7 @@ void PrintMembership() {
        {.id = NodeId(2), .peer_urls = {"q"}, .votes_once_started = true, .reserved_name = "b"},
        {.id = NodeId(3), .name = "r", .is_read_replica = true},
        {.id = NodeId(4), .joins_restored = true}},
-      {.number = 5, .release = "v"});
+      {.number = 5, .program_version = "v"});
   Print("membership", membership.Encode());
   Print("member-description", node::EncodeMemberDescription({.cluster_token = "t",
                                                              .cluster_id = 2,

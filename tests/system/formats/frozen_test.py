@@ -1,4 +1,4 @@
-"""Opens the data directories, snapshots and archives that each release has written (make_samples.py). This build
+"""Opens the data directories, snapshots and archives that each version of Keel has written (make_samples.py). This build
 must show the same contents and the same hash, and go on writing.
 
 If a case fails, the build has broken a promise to users: mend the build, and leave the samples as they are."""
@@ -15,7 +15,7 @@ from tests.support.settings import program_path
 from tests.system.formats.samples import FOLDER, KINDS, PASSWORD, Sample, printed_bytes
 
 pytestmark = pytest.mark.cluster(nodes=1, starts=False)
-RELEASES = sorted(path.parent for path in FOLDER.glob("*/bytes.txt"))
+VERSIONS = sorted(path.parent for path in FOLDER.glob("*/bytes.txt"))
 
 
 def expect_same(got, want, where):
@@ -51,7 +51,7 @@ def expect_writes(sample, **flags):
     assert sample.keys() == keys
 
 
-@pytest.fixture(params=[f"{release.name}/{kind}" for release in RELEASES for kind in KINDS])
+@pytest.fixture(params=[f"{version.name}/{kind}" for version in VERSIONS for kind in KINDS])
 def sample_path(request):
     return FOLDER / request.param
 
@@ -65,7 +65,7 @@ def sample(cluster, sample_path):
 
 @pytest.fixture
 def expected(sample_path):
-    """The contents of the sample, as its release has shown them."""
+    """The contents of the sample, as its version of Keel has shown them."""
     return json.loads(sample_path.with_suffix(".json").read_text())
 
 
@@ -116,8 +116,8 @@ def test_an_archive_is_restored(sample, expected):
 
 
 def test_commands_and_messages_keep_their_bytes():
-    assert RELEASES, f"{FOLDER} has no samples"
+    assert VERSIONS, f"{FOLDER} has no samples"
     printed = printed_bytes()
-    for release in RELEASES:
-        changed = [line for line in (release / "bytes.txt").read_text().splitlines() if line not in printed]
-        assert changed == [], f"the lines of {release.name}/bytes.txt that format-bytes no longer prints"
+    for version in VERSIONS:
+        changed = [line for line in (version / "bytes.txt").read_text().splitlines() if line not in printed]
+        assert changed == [], f"the lines of {version.name}/bytes.txt that format-bytes no longer prints"

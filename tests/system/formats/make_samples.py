@@ -1,12 +1,12 @@
-"""Writes the samples of a release, which frozen_test.py opens with every later build.
+"""Writes the samples of a version of Keel, which frozen_test.py opens with every later build.
 
     ./run build keeld keelctl format-bytes && /usr/bin/python3 -m tests.system.formats.make_samples 0.1.0
 
-Run it once for each release that has a new format, and commit the new folder. Never replace the samples of a
-release that is published. The folder gets these files:
+Run it once for each version that has a new format, and commit the new folder. Never replace the samples of a
+version that is published. The folder gets these files:
 
     plain.tar.gz, encrypted.tar.gz   a data directory, a snapshot, an archive, and their keys
-    plain.json, encrypted.json       their contents, as the release has shown them
+    plain.json, encrypted.json       their contents, as the version has shown them
     bytes.txt                        the output of format-bytes: commands, and messages between members"""
 
 import argparse
@@ -21,7 +21,7 @@ from tests.support.cluster import Cluster
 from tests.support.settings import program_path
 from tests.system.formats.samples import FOLDER, KINDS, PASSWORD, Sample, printed_bytes
 
-# No lease and no key of a sample may expire while later releases read it.
+# No lease and no key of a sample may expire while later versions read it.
 CENTURY_S = 100 * 365 * 86_400
 ORDER = """value("stock/1") = "7"
 
@@ -144,11 +144,11 @@ def pack(sample, target):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("release", help="the name of the folder, such as 0.1.0")
+    parser.add_argument("version", help="the name of the folder, such as 0.1.0")
     options = parser.parse_args()
-    if not re.fullmatch(r"\d+\.\d+\.\d+", options.release):
-        parser.error(f"invalid release {options.release}: want three numbers, such as 0.1.0")
-    folder = FOLDER / options.release
+    if not re.fullmatch(r"\d+\.\d+\.\d+", options.version):
+        parser.error(f"invalid version {options.version}: want three numbers, such as 0.1.0")
+    folder = FOLDER / options.version
     folder.mkdir(exist_ok=True)
     for kind in KINDS:
         with Cluster(program_path("keeld"), nodes=1, starts=False) as cluster:

@@ -378,7 +378,7 @@ def test_foreign_directories_are_refused(cluster):
         pass
     refused(member, r'contains a \"b\" and no VERSION')
     (member.data_dir / "VERSION").write_text("keel 3\n")
-    refused(member, "has a format from before Keel's first release")
+    refused(member, "has a format from before Keel's first published version")
     assert sorted(os.listdir(member.data_dir)) == ["VERSION", 'a "b"'], "the directory is unchanged"
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.settings import program_path
-from tests.system.keeld.releases import expect_refused_start, expect_version, keelctl, start
+from tests.system.keeld.versions import expect_refused_start, expect_version, keelctl, start
 
 pytestmark = pytest.mark.heavy
 SEED = 1
@@ -52,7 +52,7 @@ class Program:
 
 
 class Operator:
-    """Installs releases while two kinds of clients work: libkeel, and those of keel-jepsen, which record histories."""
+    """Installs versions of Keel while two kinds of clients work: libkeel, and those of keel-jepsen, which record histories."""
 
     def __init__(self, cluster, libkeel, checker):
         self.cluster = cluster
@@ -91,26 +91,26 @@ class Operator:
         """Kills or freezes one member, often the leader, until the others have served the clients without it."""
         victim = self.choose.choice([self.cluster.leader(), *self.cluster.members])
         freezes = self.choose.random() < 0.5
-        release = pathlib.Path(victim.process.args[0]).name
+        program = pathlib.Path(victim.process.args[0]).name
         (victim.freeze if freezes else victim.kill)()
         self.await_libkeel(self.cluster.others(victim)[0])
         if freezes:
             victim.wake()
         else:
-            start(victim, release)
+            start(victim, program)
         self.await_load(victim)
 
-    def install(self, members, release):
-        """Every other member crashes instead of stopping, so that each release recovers the files of the other."""
+    def install(self, members, program):
+        """Every other member crashes instead of stopping, so that each program recovers the files of the other."""
         for number, member in enumerate(members):
             if number % 2 == 0:
                 member.kill()
-            start(member, release)
+            start(member, program)
             self.await_load(member)
             self.disturb()
 
     def expect_refused_command(self, member):
-        """Sends the new command to a member of the new release, under a leader of each release."""
+        """Sends the new command to a member with the new program, under a leader with each program."""
         for leader in self.cluster.members:
             wait_for(f"{leader.name} leads", lambda leader=leader: leader.leads() or self.move_leader(leader))
             wait_for("the new command is refused",
@@ -170,12 +170,12 @@ def test_clients_of_five_members_notice_none_of_several_ways_back(cluster):
 
 
 @pytest.mark.slow
-def test_mixed_releases_survive_partitions_and_failing_disks(tmp_path):
-    """Each member of keel-jepsen's own cluster changes its release at each start. Only n2 begins with the new one, so
+def test_mixed_versions_survive_partitions_and_failing_disks(tmp_path):
+    """Each member of keel-jepsen's own cluster changes its program at each start. Only n2 begins with the new one, so
     the cluster stays at the old version. The files are encrypted."""
     key = tmp_path / "key"
     key.write_text("0" * 64)
-    server = tmp_path / "either-release"
+    server = tmp_path / "either-program"
     server.write_text(f"""#!/bin/sh
 marker="{tmp_path}/$1"
 set -- "$@" --encryption-key-file="{key}"
@@ -190,4 +190,4 @@ exec "{program_path("keeld")}" "$@"
                  f"--faults={faults}", f"--out={tmp_path / 'chaos'}") as chaos:
         chaos.expect_success()
     log = (tmp_path / "chaos" / "n1.log").read_text()
-    assert len(set(re.findall(r"event=starting version=(\S+)", log))) == 2, "the number of releases that n1 has run"
+    assert len(set(re.findall(r"event=starting version=(\S+)", log))) == 2, "the number of Keel versions that n1 has run"

@@ -24,7 +24,7 @@ from tests.support.fetch import fetch_from_pypi
 from tests.support.h2load import h2load
 from tests.support.tls_cluster import PASSWORD, USER, AuthCluster
 
-# The last release that works with Debian's Protobuf.
+# The last version that works with Debian's Protobuf.
 PROTOS = "opentelemetry-proto==1.27.0"
 PRINT_PROTOS = """
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2

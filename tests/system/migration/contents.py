@@ -112,7 +112,7 @@ class Client:
             "leases": [(lease.ID, lease.grantedTTL, sorted(lease.keys)) for lease in leases],
             "users": [(name, list(self.call("UserGet", name=name).roles)) for name in self.call("UserList").users],
             "roles": [(name, [each.SerializeToString() for each in self.call("RoleGet", role=name).perm])
-                      for name in self.call("RoleList").roles if name != "root"],  # only new releases list root's rights
+                      for name in self.call("RoleList").roles if name != "root"],  # only new versions list root's rights
             "needs a login": bool(self.metadata)}
 
 

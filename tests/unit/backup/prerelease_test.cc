@@ -1,5 +1,5 @@
-// Data of the development builds before the first release is refused with advice. It must not be
-// taken for damage, and then be repaired, cut or replaced.
+// Data of the development builds before the first published version is refused with advice. It must
+// not be taken for damage, and then be repaired, cut or replaced.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -41,7 +41,7 @@ class PrereleaseTest : public testing::Test {
     EXPECT_EQ(status.code(), Code::kFailedPrecondition) << status;
     EXPECT_THAT(std::string(status.message()),
                 testing::AllOf(testing::HasSubstr(subject),
-                               testing::HasSubstr("before Keel's first release"),
+                               testing::HasSubstr("before Keel's first published version"),
                                testing::HasSubstr("keelctl snapshot restore")));
     if (written_ == 0) return;
     EXPECT_EQ(files_.ImageNow().Hash(), written_) << "a file has changed";
@@ -112,7 +112,8 @@ TEST_F(PrereleaseTest, APeerIsRefusedAtItsFirstFrame) {
   reader.Append(bytes + body);
   peers::FrameReader::Frame frame;
   EXPECT_EQ(reader.Next(&frame), peers::FrameReader::Outcome::kBroken);
-  EXPECT_THAT(std::string(reader.reason().message()), testing::HasSubstr("first release"));
+  EXPECT_THAT(std::string(reader.reason().message()),
+              testing::HasSubstr("first published version"));
 }
 
 }  // namespace

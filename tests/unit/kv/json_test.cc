@@ -10,7 +10,7 @@
 namespace keel::kv {
 namespace {
 
-// Members of different releases apply the same log, so none of these may ever change.
+// Members of different Keel versions apply the same log, so none of these may ever change.
 TEST(JsonTest, WhatItAcceptsIsFrozen) {
   const auto nested = [](size_t lists) {
     return std::string(lists, '[') + std::string(lists, ']');

@@ -15,7 +15,7 @@ using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 using google::protobuf::OneofDescriptor;
 
-// Fields that were added after release 3.5 of etcd. The clients of that release do not print them.
+// Fields that were added after etcd 3.5. The clients of that version do not print them.
 constexpr std::array<std::string_view, 5> kLaterFields = {
     "etcdserverpb.StatusResponse.storageVersion", "etcdserverpb.StatusResponse.dbSizeQuota",
     "etcdserverpb.StatusResponse.downgradeInfo", "etcdserverpb.HashKVResponse.hash_revision",

@@ -2,7 +2,7 @@
 //
 // Fields have the names and the order of the .proto files. Zero values are omitted; numbers and
 // enumerations are numbers; bytes are base64; a oneof is an object under its own name in camel
-// case. Fields that clients of release 3.5 do not know are omitted, so that the output is the same
+// case. Fields that clients of etcd 3.5 do not know are omitted, so that the output is the same
 // as theirs, byte for byte. Pure functions; any thread may call them.
 #pragma once
 

@@ -279,7 +279,7 @@ class WatchStream:
 
     def _on_events(self, subscription: Subscription, reply: pb.WatchResponse, size: int) -> None:
         self._failures = self._refusals = 0
-        # Old releases of etcd report progress before they have sent the events up to it.
+        # Old versions of etcd report progress before they have sent the events up to it.
         last = subscription.delivered_revision
         subscription.pieces += [event for event in reply.events if event.kv.mod_revision > last]
         subscription.pieces_bytes += size if subscription.pieces else 0

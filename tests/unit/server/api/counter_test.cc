@@ -78,7 +78,7 @@ TEST(KeelTxn, RefusesWhatItDoesNotUnderstand) {
                                   PutText("a") + "compare { key: 'a' target: 1999 }"}) {
     EXPECT_EQ(CallTxn(&cluster, text).status.code(), Code::kInvalidArgument) << text;
   }
-  // An operation of a later release must not be skipped.
+  // An operation of a later Keel version must not be skipped.
   api::TxnRequest newer = ParseTxn(PutText("a"));
   ASSERT_TRUE(newer.add_success()->ParseFromString(std::string("\xfa\x7c\x00", 3)));  // field 1999
   EXPECT_FALSE(cluster.Call<api::TxnResponse>(kKeelTxn, newer).status.ok());

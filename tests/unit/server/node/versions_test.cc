@@ -1,4 +1,4 @@
-// Tests of the cluster version, with members of two releases.
+// Tests of the cluster version, with members of two Keel versions.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -17,19 +17,19 @@ using ::testing::HasSubstr;
 class Versions : public ::testing::Test {
  protected:
   static constexpr uint8_t kNext = node::kClusterVersionMax + 1;
-  const node::Release old_release_{.name = "1.0.0"};
-  const node::Release new_release_{.name = "1.1.0", .version_max = kNext};
+  const node::ProgramVersion old_program_{.name = "1.0.0"};
+  const node::ProgramVersion new_program_{.name = "1.1.0", .version_max = kNext};
 
   void SetUp() override { ASSERT_TRUE(cluster_.RunUntilEqual()); }
 
-  Status Restart(SimMember& member, const node::Release& release) {
+  Status Restart(SimMember& member, const node::ProgramVersion& program_version) {
     if (member.IsUp()) KEEL_RETURN_IF_ERROR(member.StopCleanly());
-    member.SetRelease(release);
+    member.SetProgramVersion(program_version);
     return member.Start();
   }
-  void InstallEverywhere(const node::Release& release) {
+  void InstallEverywhere(const node::ProgramVersion& program_version) {
     for (size_t i = 0; i < cluster_.size(); ++i) {
-      ASSERT_TRUE(Restart(cluster_.at(i), release).ok());
+      ASSERT_TRUE(Restart(cluster_.at(i), program_version).ok());
       ASSERT_TRUE(cluster_.RunUntilEqual());
     }
     cluster_.world().RunFor(100'000);  // the leader hears from all members
@@ -85,7 +85,7 @@ constexpr char kUnsupported[] = "not all members support the cluster version";
 
 TEST_F(Versions, AnOldLeaderRefusesANewCommandThatIsForwarded) {
   SimMember& upgraded = Follower();
-  ASSERT_TRUE(Restart(upgraded, new_release_).ok());
+  ASSERT_TRUE(Restart(upgraded, new_program_).ok());
   ASSERT_TRUE(cluster_.RunUntilEqual());
   EXPECT_EQ(Propose(upgraded, Put(kNext)), kTooEarly);
   EXPECT_EQ(Upgrade(upgraded), kUnsupported);
@@ -93,44 +93,44 @@ TEST_F(Versions, AnOldLeaderRefusesANewCommandThatIsForwarded) {
 }
 
 TEST_F(Versions, MembersCanGoBackUntilTheOperatorUpgrades) {
-  InstallEverywhere(new_release_);
+  InstallEverywhere(new_program_);
   EXPECT_EQ(Propose(*cluster_.Leader(), Put(kNext)), kTooEarly);
   EXPECT_EQ(Propose(Follower(), Put(kNext)), kTooEarly);
   EXPECT_EQ(Propose(Follower(), Put(1)), "applied");
-  InstallEverywhere(old_release_);
+  InstallEverywhere(old_program_);
   EXPECT_EQ(Propose(Follower(), Put(1)), "applied");
   EXPECT_EQ(VersionAt(Follower()), node::kClusterVersionMax);
 }
 
-TEST_F(Versions, AnUpgradeNeedsEveryMemberRunningTheNewRelease) {
-  InstallEverywhere(new_release_);
+TEST_F(Versions, AnUpgradeNeedsEveryMemberRunningTheNewProgram) {
+  InstallEverywhere(new_program_);
   SimMember& member = Follower();
   EXPECT_EQ(Upgrade(member, kNext + 1), kUnsupported);
   member.KillProcess();
   cluster_.world().RunFor(20'000);
   EXPECT_EQ(Upgrade(*cluster_.Leader()), kUnsupported);
-  ASSERT_TRUE(Restart(member, old_release_).ok());
+  ASSERT_TRUE(Restart(member, old_program_).ok());
   cluster_.world().RunFor(1'000'000);
   EXPECT_EQ(Upgrade(*cluster_.Leader()), kUnsupported);
-  InstallEverywhere(new_release_);
+  InstallEverywhere(new_program_);
   EXPECT_EQ(Upgrade(Follower()), "applied");
   EXPECT_EQ(Propose(Follower(), Put(kNext)), "applied");
   EXPECT_EQ(Upgrade(Follower(), 1), "applied");
   EXPECT_EQ(VersionAt(*cluster_.Leader()), kNext) << "the version never falls";
 }
 
-TEST_F(Versions, AnOldReleaseDoesNotStartAfterTheUpgrade) {
-  InstallEverywhere(new_release_);
+TEST_F(Versions, AnOldProgramDoesNotStartAfterTheUpgrade) {
+  InstallEverywhere(new_program_);
   ASSERT_EQ(Upgrade(Follower()), "applied");
   ASSERT_TRUE(cluster_.RunUntilEqual());
   SimMember& member = Follower();
-  EXPECT_THAT(Restart(member, old_release_).ToString(), HasSubstr("install Keel 1.1.0 or later"));
-  ASSERT_TRUE(Restart(member, new_release_).ok());
+  EXPECT_THAT(Restart(member, old_program_).ToString(), HasSubstr("install Keel 1.1.0 or later"));
+  ASSERT_TRUE(Restart(member, new_program_).ok());
   EXPECT_TRUE(cluster_.RunUntilEqual());
 }
 
-TEST_F(Versions, AnOldReleaseStopsAtTheUpgradeInTheLogOrInASnapshot) {
-  InstallEverywhere(new_release_);
+TEST_F(Versions, AnOldProgramStopsAtTheUpgradeInTheLogOrInASnapshot) {
+  InstallEverywhere(new_program_);
   SimMember& member = Follower();
   ASSERT_EQ(Upgrade(member), "applied");
   for (const int puts : {0, 200}) {
@@ -138,15 +138,15 @@ TEST_F(Versions, AnOldReleaseStopsAtTheUpgradeInTheLogOrInASnapshot) {
     ASSERT_TRUE(member.LoseState().ok());
     for (int i = 0; i < puts; ++i) ASSERT_EQ(Propose(*cluster_.Leader(), Put(1, 1'000)), "applied");
     cluster_.world().RunFor(1'000'000);
-    ASSERT_TRUE(Restart(member, old_release_).ok());
+    ASSERT_TRUE(Restart(member, old_program_).ok());
     ExpectStop(member);
   }
-  ASSERT_TRUE(Restart(member, new_release_).ok());
+  ASSERT_TRUE(Restart(member, new_program_).ok());
   EXPECT_TRUE(cluster_.RunUntilEqual());
 }
 
 TEST_F(Versions, ANewClusterFromOneSurvivorKeepsTheVersion) {
-  InstallEverywhere(new_release_);
+  InstallEverywhere(new_program_);
   ASSERT_EQ(Upgrade(Follower()), "applied");
   ASSERT_TRUE(cluster_.RunUntilEqual());
   for (size_t i = 0; i < cluster_.size(); ++i) cluster_.at(i).KillProcess();

@@ -39,7 +39,7 @@ TEST_F(HandshakeTest, IsNotReadyBeforeThisMemberHasJoined) {
 TEST_F(HandshakeTest, RefusesAnotherVersionClusterOrMember) {
   Hello hello = good_;
   hello.version_max = node::kClusterVersionMax + 1;
-  EXPECT_EQ(CheckHello(hello), Refusal::kNone) << "the next release supports this version too";
+  EXPECT_EQ(CheckHello(hello), Refusal::kNone) << "the next keeld supports this version too";
   hello.version_min = hello.version_max;
   EXPECT_EQ(CheckHello(hello), Refusal::kVersion);
   hello = good_;

@@ -11,17 +11,17 @@ namespace {
 
 ExitCode PrintProgress(CommandContext& context, const UpgradeProgress& progress) {
   const auto as_json = [&] {
-    JsonObject releases;
-    auto groups = progress.releases;
+    JsonObject program_versions;
+    auto groups = progress.program_versions;
     if (!progress.unknown.empty()) groups["unknown"] = progress.unknown;
-    for (const auto& [release, names] : groups) {
+    for (const auto& [program_version, names] : groups) {
       JsonArray members;
       for (const std::string& name : names) members.Add(JsonString(name));
-      releases.Raw(release, members.End());
+      program_versions.Raw(program_version, members.End());
     }
     return JsonObject()
                .Unsigned("clusterVersion", progress.version)
-               .Raw("releases", releases.End())
+               .Raw("programVersions", program_versions.End())
                .Bool("ready",
                      progress.has_next && progress.obstacles.empty() && progress.unknown.empty())
                .Text("nextStep", progress.NextStep())
@@ -75,20 +75,20 @@ ExitCode RunClusterUpgrade(CommandContext& context) {
   if (!reply.ok()) return context.Fail(reply.status());
   return PrintVersion(context, reply->version(),
                       "The cluster version is now " + std::to_string(reply->version()) +
-                          ". Releases that support only version " + std::to_string(current) +
+                          ". Programs that support only version " + std::to_string(current) +
                           " can no longer run in this cluster.");
 }
 
 constexpr Flag kClusterUpgradeFlags[] = {
     {"dry-run", 0, FlagKind::kSwitch, "false",
-     "show the members' releases, the next step and the way back, but change nothing"}};
+     "show the members' versions, the next step and the way back, but change nothing"}};
 constexpr std::string_view kClusterUpgradeDetails =
     "Until then the cluster uses no new command or format, and members can go back to the old\n"
-    "release. Afterwards they cannot, so save a snapshot first. All members must be running.\n";
+    "program. Afterwards they cannot, so save a snapshot first. All members must be running.\n";
 
 const Registration kClusterUpgradeCommand(
     heading::kMembers, 50,
-    {{"cluster upgrade", "", "Raises the cluster version, once all members run a new release",
+    {{"cluster upgrade", "", "Raises the cluster version, once all members run a new keeld",
       RunClusterUpgrade, kClusterUpgradeDetails, kClusterUpgradeFlags}});
 
 }  // namespace

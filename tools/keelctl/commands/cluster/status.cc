@@ -150,7 +150,7 @@ std::string AsJson(const Survey& survey) {
                     .Text("name", each.name())
                     .Text("endpoint", each.endpoint)
                     .Text("role", RoleOf(survey, each))
-                    .Text("version", ReleaseOf(each))
+                    .Text("version", ProgramVersionOf(each))
                     .Unsigned("clusterVersionMax", each.version_max())
                     .Unsigned("raftTerm", each.status.raftterm())
                     .Unsigned("raftAppliedIndex", each.status.raftappliedindex())
@@ -195,15 +195,15 @@ std::string StatusScreen(const Terminal& terminal, const Survey& survey) {
   for (const SurveyedMember& each : survey.members) {
     const std::string role = RoleOf(survey, each);
     const bool up = each.answers;
-    table.rows.push_back({each.name(), Hex(each.member.id()), each.endpoint,
-                          terminal.Paint(ColourOf(role), role), LagOf(survey, each),
-                          up ? std::to_string(each.status.raftterm()) : "-",
-                          up ? std::to_string(each.status.raftappliedindex()) : "-",
-                          up ? HumanEstimate(static_cast<double>(each.status.dbsize()) +
-                                             each.metrics.ValueOr("keel_log_size_bytes", 0))
-                             : "-",
-                          MetricOf(each, "process_resident_memory_bytes", HumanEstimate),
-                          up ? Fixed(each.answered_in_ms, 1) + " ms" : "-", ReleaseOf(each)});
+    table.rows.push_back(
+        {each.name(), Hex(each.member.id()), each.endpoint, terminal.Paint(ColourOf(role), role),
+         LagOf(survey, each), up ? std::to_string(each.status.raftterm()) : "-",
+         up ? std::to_string(each.status.raftappliedindex()) : "-",
+         up ? HumanEstimate(static_cast<double>(each.status.dbsize()) +
+                            each.metrics.ValueOr("keel_log_size_bytes", 0))
+            : "-",
+         MetricOf(each, "process_resident_memory_bytes", HumanEstimate),
+         up ? Fixed(each.answered_in_ms, 1) + " ms" : "-", ProgramVersionOf(each)});
     if (!up) silent += each.name() + " does not answer: " + each.reason + "\n";
   }
   out += table.DrawWithin(terminal.width(), {"TERM", "VERSION", "ID", "MEMORY", "APPLIED", "DISK"});

@@ -4,7 +4,7 @@
 
 namespace keel::ctl {
 
-std::string ReleaseOf(const SurveyedMember& member) {
+std::string ProgramVersionOf(const SurveyedMember& member) {
   if (!member.answers) return "-";
   const auto builds = member.metrics.ByLabel("keel_build_info", "version");
   return builds.empty() ? "etcd " + member.status.version() : "keel " + builds.begin()->first;
@@ -13,7 +13,7 @@ std::string ReleaseOf(const SurveyedMember& member) {
 UpgradeProgress UpgradeProgress::Of(const Survey& survey) {
   UpgradeProgress progress{.version = survey.ClusterVersion()};
   for (const SurveyedMember& each : survey.members) {
-    (each.version_max() == 0 ? progress.unknown : progress.releases[ReleaseOf(each)])
+    (each.version_max() == 0 ? progress.unknown : progress.program_versions[ProgramVersionOf(each)])
         .push_back(each.name());
     if (!survey.IsUp(each)) {
       progress.obstacles.push_back(each.name() +
@@ -23,7 +23,7 @@ UpgradeProgress UpgradeProgress::Of(const Survey& survey) {
     } else if (each.version_max() != 0) {
       progress.obstacles.push_back(each.name() + " supports only version " +
                                    std::to_string(each.version_max()) +
-                                   ": install the new release on it");
+                                   ": install the new keeld on it");
     }
   }
   return progress;
@@ -34,12 +34,12 @@ std::string UpgradeProgress::NextStep() const {
                       std::to_string(version + 1) + ": keelctl cluster upgrade";
   if (has_next && !obstacles.empty()) return Join(obstacles, "; ");
   if (!unknown.empty()) {
-    return "check the release on " + Join(unknown, ", ") +
+    return "check the Keel version on " + Join(unknown, ", ") +
            ", whose metrics cannot be read from here" + (has_next ? "; " + raise : "");
   }
   if (!has_next) {
-    return releases.size() > 1 ? "install the same release on all members"
-                               : "none: no running member supports a later cluster version";
+    return program_versions.size() > 1 ? "install the same Keel version on all members"
+                                       : "none: no running member supports a later cluster version";
   }
   return raise;
 }
@@ -47,18 +47,18 @@ std::string UpgradeProgress::NextStep() const {
 std::string UpgradeProgress::WayBack() const {
   const std::string number = std::to_string(version);
   if (has_next) return "open until the cluster version rises above " + number;
-  if (version > 1 && releases.size() <= 1) {
-    return "closed to releases that do not support cluster version " + number;
+  if (version > 1 && program_versions.size() <= 1) {
+    return "closed to programs that do not support cluster version " + number;
   }
-  return "open to every release that supports cluster version " + number;
+  return "open to every program that supports cluster version " + number;
 }
 
 std::string UpgradeProgress::Describe() const {
   std::vector<std::string> groups;
-  for (const auto& [release, names] : releases)
-    groups.push_back(release + " on " + Join(names, ", "));
+  for (const auto& [program_version, names] : program_versions)
+    groups.push_back(program_version + " on " + Join(names, ", "));
   if (!unknown.empty()) groups.push_back("unknown on " + Join(unknown, ", "));
-  return "  releases    " + Join(groups, "; ") + "\n  next step   " + NextStep() +
+  return "  programs    " + Join(groups, "; ") + "\n  next step   " + NextStep() +
          "\n  way back    " + WayBack() + "\n";
 }
 

@@ -1,21 +1,21 @@
-"""Switches members between keeld and keeld-next, which stands in for the next release."""
+"""Switches members between keeld and keeld-next, which stands in for the next version of Keel."""
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
 from tests.support.cluster import PATIENT_CLIENT
 from tests.support.settings import program_path
 
-NEEDS_NEW_RELEASE = "install Keel 99.0.0 or later"
+NEEDS_NEW_PROGRAM = "install Keel 99.0.0 or later"
 
 
 def keelctl(cluster, *arguments):
     return cluster.run_client(program_path("keelctl"), *PATIENT_CLIENT, *arguments)
 
 
-def start(member, release):
-    """Starts the member with the program `release`, after stopping it if it runs."""
+def start(member, program):
+    """Starts the member with `program`, after stopping it if it runs."""
     if member.is_running():
         assert member.stop() == 0
-    member.cluster.program = program_path(release)
+    member.cluster.program = program_path(program)
     member.start()
 
 
@@ -26,4 +26,4 @@ def expect_version(cluster, version):
 
 def expect_refused_start(member):
     assert wait_for_end(member.process, 30) == 1
-    assert NEEDS_NEW_RELEASE in member.log().splitlines()[-1], member.log()[-500:]
+    assert NEEDS_NEW_PROGRAM in member.log().splitlines()[-1], member.log()[-500:]

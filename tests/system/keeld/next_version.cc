@@ -1,4 +1,4 @@
-// keeld as the next release would be: it supports one more cluster version, and has a command that
+// keeld as its next version would be: it supports one more cluster version, and has a command that
 // needs it. The tests of upgrades run it beside the real one.
 //
 // The new command is a put below "next/". Like every new command, it carries its version in its
@@ -9,7 +9,7 @@
 #include "kv/command/command.h"
 #include "server/keeld.h"
 
-namespace keel::next_release {
+namespace keel::next_version {
 
 constexpr uint32_t kVersion = node::kClusterVersionMax + 1;
 
@@ -28,9 +28,9 @@ std::string EncodeWithVersion(const kv::Command& command) {
   return EncodeAsBefore(newer);
 }
 
-}  // namespace keel::next_release
+}  // namespace keel::next_version
 
 int main(int count, char** arguments) {
   return keel::server::Main(count, arguments,
-                            {.name = "99.0.0", .version_max = keel::next_release::kVersion});
+                            {.name = "99.0.0", .version_max = keel::next_version::kVersion});
 }

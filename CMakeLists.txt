@@ -1,10 +1,10 @@
 # Keel's build. Every folder is one target with a CMakeLists.txt of its own; the helper functions
-# that describe a target are in cmake/. Includes are rooted here: "base/ids.h", "raft/raft.h".
+# that describe a target are in scripts/cmake/. Includes are rooted here, as in "raft/raft.h".
 cmake_minimum_required(VERSION 3.25)
 # `./run version NEW` changes the version, here and in the files that must repeat it.
 project(keel VERSION 0.1.0 LANGUAGES CXX)
 
-list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
+list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
 include(keel_toolchain)
 include(keel_pch)
 include(keel_targets)
@@ -12,7 +12,7 @@ include(keel_targets)
 option(BUILD_TESTING "Build the tests, which need GoogleTest" ON)
 
 # The layers, lowest first (docs/design/architecture.md).
-foreach(folder base api raft wal kv net schema releases backup encryption server client/cpp tools jepsen examples)
+foreach(folder base api raft wal kv net server client/cpp tools jepsen examples)
   add_subdirectory(${folder})
 endforeach()
 if(BUILD_TESTING)

@@ -1,4 +1,4 @@
-# Layer 0: the public API and the format of messages between members, in Protobuf. protoc turns
+# The public API and the format of messages between members, in Protobuf. protoc turns
 # api/etcdserverpb/kv.proto into "api/etcdserverpb/kv.pb.h".
 find_package(Protobuf REQUIRED)
 
@@ -89,3 +89,5 @@ keel_protos(api DEPS grpc_api PROTOS
 
 # This target is for tools that read the code without building it.
 add_custom_target(generated_headers DEPENDS peer_api_headers otlp_api_headers grpc_api_headers api_headers)
+
+add_subdirectory(releases)

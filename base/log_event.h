@@ -2,7 +2,7 @@
 //
 // The same event can be written as key=value for people, or as JSON, in which numbers and Booleans
 // stay what they are. A plain value that needs no logging library, so any layer may build one and
-// pass it up; server/observe/log.h writes it.
+// pass it up; server/log/log.h writes it.
 #pragma once
 
 #include <cstdint>

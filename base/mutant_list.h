@@ -144,7 +144,7 @@
   X(kVoteSamePair56, "each vote overwrites the pair of slots that has the last one")               \
   X(kVoteUnsynced, "a vote is granted without a sync")
 
-// The bugs of the continuous archive, in backup/archive and server/backup/archiver. They break
+// The bugs of the continuous archive, in server/backup. They break
 // guarantees of Keel.
 #define KEEL_ARCHIVE_MUTANT_LIST(X)                                                               \
   X(kArchiveBytesUnsynced, "an archived file gets its name before its bytes are synced")          \

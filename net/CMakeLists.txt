@@ -1,12 +1,10 @@
-# Layer 1: HTTP/2, gRPC and HTTP/1.1 as sessions without I/O, and the event loop that connects them to
+# HTTP/2, gRPC and HTTP/1.1 as sessions without I/O, and the event loop that connects them to
 # sockets. This folder does not depend on raft, wal or kv. Only its .cc files include Asio, Beast and
 # nghttp2.
 find_library(KEEL_NGHTTP2 nghttp2 REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(Boost 1.74 REQUIRED CONFIG)
 add_subdirectory(tls)
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
-     *.cc http2/*.cc io/*.cc rpc/*.cc transport/*.cc)
-keel_library(net SOURCES ${sources} DEPS base net_tls
+keel_library(net DEPS base net_tls
              LINKS ${KEEL_NGHTTP2} ZLIB::ZLIB Boost::headers MUTANTS)
 add_subdirectory(services)

@@ -1,2 +1,2 @@
-# Layer 1: the consensus core. It does no I/O and depends only on base/.
+# The consensus core. It does no I/O and depends only on base/.
 keel_library(raft DEPS base MUTANTS)

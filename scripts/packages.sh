@@ -181,7 +181,7 @@ unpack() {
   )
 }
 
-# Unpacks the arm64 variant of each library of the build, for cmake/keel_arm64.cmake.
+# Unpacks the arm64 variant of each library of the build, for scripts/cmake/keel_arm64.cmake.
 unpack_arm64_libraries() {
   local package
   local -a libraries=(libstdc++6)

@@ -69,7 +69,7 @@ soak_sanitizers() {
 
 # These unit tests cover checksums, encryption, the log, the store, backups and the messages between members.
 soak_arm64() {
-  local -a tests=(base_test wal_test kv_test backup_test peer_test schema_test)
+  local -a tests=(base_test wal_test kv_test backup_test peer_test document_test)
   build arm64 "${tests[@]}"
   run_ctest arm64 --tests-regex "^($(IFS='|' && say "${tests[*]}"))\$"
 }

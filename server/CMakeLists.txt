@@ -1,19 +1,16 @@
-# The folders of the server, lowest layer first.
-foreach(folder auth observe node backup/archiver backup/restore peer api admin console)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
+# The folders of the server that are libraries of their own, lowest layer first.
+foreach(folder node auth console log metrics peer storage/encryption backup api)
+  add_subdirectory(${folder})
 endforeach()
 
-# Layer 5: the program keeld, which combines the layers below.
+# The program keeld, which has the other folders too.
 find_library(KEEL_GFLAGS gflags REQUIRED)
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
-     *.cc backup/*.cc bootstrap/*.cc config/*.cc disk/*.cc monitoring/*.cc ports/*.cc
-     settings/*.cc space/*.cc start/*.cc telemetry/*.cc threads/*.cc)
+keel_find_sources(sources *.cc)
+file(GLOB rehearsal RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS backup/rehearsal/*.cc)
 list(REMOVE_ITEM sources main.cc)
-keel_library(keeld_parts SOURCES ${sources}
-             DEPS base base_fs net backup backup_s3 encryption node archiver restore peer server_api admin console
-                  observe otlp_api schema
+keel_library(keeld_parts SOURCES ${rehearsal} ${sources}
+             DEPS base document base_fs net backup backup_s3 encryption node archiver restore peer server_api
+                  server_log metrics console
              LINKS ${KEEL_GFLAGS} MUTANTS)
 keel_program(keeld SOURCES main.cc DEPS keeld_parts)
 keel_link_allocator(keeld)

@@ -24,14 +24,14 @@
 #include "server/config/flags.h"
 #include "server/config/free_ports.h"
 #include "server/config/machine.h"
+#include "server/log/async_log.h"
+#include "server/log/crash_report.h"
+#include "server/log/log.h"
 #include "server/member.h"
-#include "server/observe/async_log.h"
-#include "server/observe/crash_report.h"
-#include "server/observe/log.h"
-#include "server/space/disk_space.h"
-#include "server/start/start_check.h"
-#include "server/start/start_monitor.h"
-#include "server/threads/inbox.h"
+#include "server/process/start/start_check.h"
+#include "server/process/start/start_monitor.h"
+#include "server/process/threads/inbox.h"
+#include "server/storage/disk_space.h"
 
 extern char** environ;
 

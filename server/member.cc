@@ -11,13 +11,13 @@
 
 #include "base/run_on.h"
 #include "net/transport/refusing_listener.h"
-#include "server/bootstrap/first_start.h"
 #include "server/config/free_ports.h"
-#include "server/disk/node_options.h"
-#include "server/observe/log.h"
-#include "server/space/disk_space.h"
-#include "server/telemetry/endpoints_file.h"
-#include "server/telemetry/recovery_log.h"
+#include "server/config/node_options.h"
+#include "server/log/log.h"
+#include "server/log/recovery_log.h"
+#include "server/process/endpoints_file.h"
+#include "server/process/start/first_start.h"
+#include "server/storage/disk_space.h"
 
 namespace keel::server {
 

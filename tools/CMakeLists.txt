@@ -1,3 +1,3 @@
-foreach(folder flags backup keelctl waldump)
+foreach(folder flags etcd_import libkeel_archive keelctl waldump)
   add_subdirectory(${folder})
 endforeach()

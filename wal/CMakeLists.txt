@@ -1,2 +1,2 @@
-# Layer 1: the log of one member on disk, and its vote. It depends only on base.
+# The log of one member on disk, and its vote. It depends only on base.
 keel_library(wal DEPS base MUTANTS)

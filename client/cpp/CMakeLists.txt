@@ -1,4 +1,4 @@
-# libkeel, the C++ SDK. It depends only on base, net, api and releases. Its public headers are
+# libkeel, the C++ SDK. It depends only on base, api and net. Its public headers are
 # in include/keel, and include nothing from core/ or live/.
 file(GLOB sources CONFIGURE_DEPENDS *.cc core/*.cc)
 file(GLOB live_sources CONFIGURE_DEPENDS live/*.cc)

@@ -17,7 +17,7 @@ import (
 
 const timeout = 5 * time.Minute
 
-// A call has its argument, and its result unless the outcome is unknown. jepsen/judge/judges.h
+// A call has its argument, and its result unless the outcome is unknown. jepsen/checker/workloads/judges.h
 // describes both.
 type call struct {
 	f                string

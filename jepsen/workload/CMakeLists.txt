@@ -1,3 +1,3 @@
 # This library contains the workloads: the operations that clients run.
-keel_library(jepsen_workload DEPS jepsen_cluster jepsen_judge jepsen_checker jepsen_history
+keel_library(jepsen_workload DEPS jepsen_cluster jepsen_checker jepsen_history
              keel_client net api base)

@@ -2,7 +2,7 @@
 // return the same value, until a compaction removes the revision; after that all reads must fail.
 #include <deque>
 
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

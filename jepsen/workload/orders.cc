@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "api/keel/kv.pb.h"
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

@@ -2,7 +2,7 @@
 // has one client for each node and renews through all of them, so its renewals reach every majority
 // that has a leader.
 #include "api/etcdserverpb/lease.pb.h"
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

@@ -2,7 +2,7 @@
 // stays with one node, and sends requests that the node answers from its own state: serializable
 // reads and Status.
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

@@ -9,7 +9,7 @@
 #include <map>
 
 #include "api/keel/session.pb.h"
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

@@ -18,7 +18,7 @@
 #include "api/keel/kv.pb.h"
 #include "api/keel/tables.pb.h"
 #include "base/table_prefixes.h"
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 #include "jepsen/workload/workload.h"
 
 namespace keel::jepsen {

@@ -1,5 +1,5 @@
 // The records of the archive in the replicated state. The store keeps them in order, and does not
-// look into them; backup/archive/catalogue.h says what they mean.
+// look into them; server/backup/archive/catalogue.h says what they mean.
 //
 // ArchiveRecords is a plain value. Views share it, so each change makes a new one.
 #pragma once

@@ -1,4 +1,4 @@
-# Layer 2: passwords and tokens, by which clients prove who they are.
+# Passwords and tokens, by which clients prove who they are.
 find_package(OpenSSL REQUIRED)
 find_package(Protobuf REQUIRED)
 find_library(KEEL_CRYPT crypt REQUIRED)

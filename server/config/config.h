@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "base/status.h"
-#include "encryption/master_key.h"
 #include "kv/index/settings.h"
 #include "net/io/tcp.h"
 #include "net/rpc/http.h"
@@ -20,15 +19,16 @@
 #include "raft/types.h"
 #include "server/api/audit/audit.h"
 #include "server/api/audit/audit_file.h"
+#include "server/api/audit/otlp.h"
 #include "server/api/limits/admission.h"
 #include "server/api/limits/rate_limits.h"
 #include "server/auth/jwt.h"
 #include "server/backup/restore/target.h"
 #include "server/config/machine.h"
+#include "server/log/log_line.h"
 #include "server/node/members/membership.h"
-#include "server/observe/log_line.h"
-#include "server/space/auto_compaction.h"
-#include "server/telemetry/otlp.h"
+#include "server/storage/auto_compaction.h"
+#include "server/storage/encryption/master_key.h"
 
 namespace keel::server {
 

@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "api/version.h"
+#include "base/document/yaml.h"
 #include "base/result.h"
 #include "base/text.h"
-#include "schema/yaml.h"
 #include "server/config/config.h"
 #include "server/config/flags.h"
 
@@ -302,26 +302,27 @@ Status ReadEnvironment(const Environment& environment, Notes* notes) {
   return {};
 }
 
-std::string TextOf(const schema::Value& scalar) {
-  return scalar.kind == schema::Value::Kind::kNull ? "" : scalar.text;
+std::string TextOf(const document::Value& scalar) {
+  return scalar.kind == document::Value::Kind::kNull ? "" : scalar.text;
 }
 
 // Sets the flags of one section of the file. A flag's name is `prefix` followed by the key.
-Status ReadYaml(const schema::Value& map, const std::string& path, const std::string& prefix,
+Status ReadYaml(const document::Value& map, const std::string& path, const std::string& prefix,
                 Notes* notes) {
   for (const auto& [flag, node, line] : map.members) {
     const std::string key = prefix + flag;
     const std::string origin = path + ", line " + std::to_string(line) + ": " + key;
-    const bool is_map = node.kind == schema::Value::Kind::kMap;
+    const bool is_map = node.kind == document::Value::Kind::kMap;
     if (is_map && (key == "client-transport-security" || key == "peer-transport-security")) {
       KEEL_RETURN_IF_ERROR(ReadYaml(node, path, key.starts_with("peer") ? "peer-" : "", notes));
       continue;
     }
     if (is_map && key == "discovery-config") return RefuseFlag(key, "").WithContext(origin);
-    if (is_map || !std::ranges::all_of(node.items, &schema::Value::is_scalar))
+    if (is_map || !std::ranges::all_of(node.items, &document::Value::is_scalar))
       return InvalidArgument(origin + ": want a value or a list of values");
     std::string value = node.is_scalar() ? TextOf(node) : "";
-    for (const schema::Value& item : node.items) value += (value.empty() ? "" : ",") + TextOf(item);
+    for (const document::Value& item : node.items)
+      value += (value.empty() ? "" : ",") + TextOf(item);
     if (value.empty()) continue;
     if (key == "config-file") return InvalidArgument(origin + ": a file cannot include another");
     const std::string name = NormalizeName(key);
@@ -350,11 +351,11 @@ Status ReadConfigFile(const std::string& path, const Environment& environment, N
   }
   const Result<std::string> text = ReadTextFile(path);
   if (!text.ok()) return text.status().WithContext("--config-file");
-  const auto documents = schema::ParseYaml(*text, {});
+  const auto documents = document::ParseYaml(*text, {});
   if (!documents.ok())
     return InvalidArgument(path + ", " + std::string(documents.status().message()));
-  if (documents->empty() || documents->front().kind == schema::Value::Kind::kNull) return {};
-  if (documents->front().kind == schema::Value::Kind::kMap)
+  if (documents->empty() || documents->front().kind == document::Value::Kind::kNull) return {};
+  if (documents->front().kind == document::Value::Kind::kMap)
     return ReadYaml(documents->front(), path, "", notes);
   return InvalidArgument(path + ": want one flag per line, as \"name: default\"");
 }

@@ -9,11 +9,11 @@
 #include <string_view>
 #include <vector>
 
-#include "backup/s3/address.h"
 #include "base/numbers.h"
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "server/auth/tokens.h"
+#include "server/backup/s3/address.h"
 
 namespace keel::server {
 

@@ -1,4 +1,4 @@
-# Layer 3: the files of the web console, which are compiled into keeld and keelctl.
+# The files of the web console, which are compiled into keeld and keelctl.
 file(GLOB pages CONFIGURE_DEPENDS pages/*)
 # The editor is CodeMirror 5. The console serves its files under their own names.
 find_path(KEEL_CODEMIRROR lib/codemirror.js PATHS /usr/share/javascript/codemirror NO_DEFAULT_PATH)

@@ -1,2 +1,2 @@
-# Layer 2: one complete member of the cluster, without sockets and threads.
-keel_library(node WITH_SUBFOLDERS DEPS base peer_api raft wal kv MUTANTS)
+# One complete member of the cluster, without sockets and threads.
+keel_library(node DEPS base peer_api raft wal kv MUTANTS)

@@ -1,6 +1,6 @@
 #include "server/peer/link_log.h"
 
-#include "server/observe/log.h"
+#include "server/log/log.h"
 
 namespace keel::peers {
 

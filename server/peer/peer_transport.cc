@@ -6,8 +6,8 @@
 #include "base/check.h"
 #include "base/mutant.h"
 #include "net/io/url.h"
+#include "server/log/log.h"
 #include "server/node/messages/wire.h"
-#include "server/observe/log.h"
 #include "server/peer/identity_probe.h"
 #include "server/peer/link_log.h"
 

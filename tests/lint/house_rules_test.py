@@ -74,7 +74,7 @@ def test_a_folder_may_include_lower_layers():
             ("server/peer/link.cc", "server/node/node.h"), ("server/main.cc", "server/api/kv.h"),
             ("client/cpp/client.cc", "net/rpc/channel.h"), ("tools/waldump.cc", "wal/log.h"),
             ("jepsen/nemesis.cc", "keel/client.h"), ("tests/sim/raft/world.cc", "raft/raft.h"),
-            ("examples/three.cc", "raft/raft.h")):
+            ("tools/keelctl/a.cc", "server/backup/blocks.h")):
         assert_arrow(path, included, allowed=True)
 
 
@@ -88,21 +88,21 @@ def test_including_a_higher_layer_fails():
     for path, included in (
             ("base/ids.cc", "raft/types.h"), ("raft/raft.cc", "server/node/node.h"),
             ("server/node/node.cc", "server/peer/link.h"), ("server/api/kv.cc", "server/config/config.h"),
-            ("kv/store.cc", "server/node/node.h")):
+            ("kv/store.cc", "server/node/node.h"), ("base/ids.cc", "api/kv.pb.h"), ("server/process/a.cc", "server/member.h")):
         assert_arrow(path, included, allowed=False)
 
 
 def test_including_the_same_layer_fails():
     for path, included in (
             ("raft/raft.cc", "wal/log.h"), ("kv/store.cc", "net/rpc/channel.h"),
-            ("base/ids.cc", "api/kv.pb.h"), ("server/api/kv.cc", "server/peer/link.h")):
+            ("server/keeld.cc", "keel/client.h"), ("server/metrics/page.cc", "server/peer/link.h")):
         assert_arrow(path, included, allowed=False)
 
 
-def test_folders_outside_the_layers_may_include_only_listed_folders():
+def test_a_folder_may_include_only_the_lower_folders_that_are_listed():
     for path, included in (
             ("client/cpp/client.cc", "raft/raft.h"), ("client/cpp/client.cc", "kv/store.h"),
-            ("tools/waldump.cc", "server/node/node.h"), ("tools/waldump.cc", "raft/raft.h"),
+            ("kv/store.cc", "api/kv.pb.h"), ("examples/three.cc", "raft/raft.h"),
             ("jepsen/model.cc", "server/config/config.h"), ("raft/raft.cc", "keel/client.h"),
             ("examples/a.cc", "server/config/config.h")):
         assert_arrow(path, included, allowed=False)
@@ -121,6 +121,7 @@ def test_the_complaint_names_the_line_and_both_folders():
 
 def test_a_folder_without_a_layer_fails():
     assert "shed/a.cc:1" in complaints({"shed/a.cc": "int x;\n"})
+    assert "server/shed/a.cc:1" in complaints({"server/shed/a.cc": "int x;\n"})
     assert "a.cc:1" in complaints({"a.cc": "int x;\n"})
 
 

@@ -1,51 +1,29 @@
-"""Checks which folders may include which. Each folder belongs to a layer.
-
-A file may include only files of its own folder and of lower layers. docs/design/architecture.md shows the layers.
-"""
+"""Checks which folders may include which. docs/design/architecture.md shows the layers."""
 
 import functools
 import re
 
 from tests.lint.source import Complaint
 
-# The layer of each folder. Folders of the same layer must not include each other.
-LAYERS = {
-    "base": 0,
-    "api": 0,
-    "raft": 1,
-    "wal": 1,
-    "kv": 1,
-    "net": 1,
-    "schema": 1,
-    "releases": 1,
-    "backup": 2,
-    "server/auth": 2,
-    "server/node": 2,
-    "server/observe": 2,
-    "encryption": 3,
-    "server/backup/archiver": 3,
-    "server/peer": 3,
-    "server/api": 3,
-    "server/admin": 3,
-    "server/console": 3,
-    "server/backup/restore": 4,
-    "server": 5,
+# The top folders, lowest first, each with all the others that it may include.
+TOP_FOLDERS = {
+    "base": "",
+    "api": "base",
+    "raft": "base",
+    "wal": "base",
+    "kv": "base",
+    "net": "base api",
+    "client": "base api net",
+    "server": "base api net raft wal kv",
+    "tools": "base api net raft wal kv client server",
+    "examples": "base api net client",
+    "jepsen": "base api net wal kv client tools",
+    "tests": "base api net raft wal kv client server tools examples jepsen",
 }
-
-# Folders outside the layers, each with the complete list of folders that it may include.
-VISITORS = {
-    "client": {"base", "api", "net", "releases"},
-    "tools": {"base", "api", "net", "schema", "releases", "client", "wal", "kv", "backup", "encryption", "tools/flags",
-              "tools/backup", "server/backup/restore", "server/auth", "server/console"},
-    "tools/flags": {"base"},
-    # A restore creates the data directory of a member with the node's own code, and translates etcd's requests.
-    "tools/backup": {"base", "api", "net", "client", "raft", "wal", "kv", "backup", "encryption", "server/node", "server/api",
-                      "server/backup/restore"},
-    "jepsen": {"base", "api", "net", "client", "wal", "kv", "tools/flags"},
-    "examples": {"base", "api", "net", "client", "raft", "examples"},
-    # Tests may include everything, but no other folder may include tests.
-    "tests": set(LAYERS) | {"client", "tools", "tools/flags", "tools/backup", "jepsen", "examples", "tests"},
-}
+# The layers within server/, lowest first. A folder may include only the layers before its own.
+SERVER_LAYERS = ("node auth console", "log", "metrics peer", "storage", "backup", "api", "config", "process")
+SERVER_LAYER_OF = {f"server/{name}": number for number, names in enumerate(SERVER_LAYERS) for name in names.split()}
+SERVER_LAYER_OF["server"] = len(SERVER_LAYERS)
 
 # Headers that would give the core a clock, a thread, randomness or a library. The core's outputs
 # must depend only on its inputs. A name that ends in a slash stands for everything in that folder.
@@ -63,31 +41,27 @@ BANNED_CALLS_IN_CORE = re.compile(
 
 # Only code from server/ up may use logging and flags. Lower layers report by Status and by CHECK.
 BANNED_BELOW_SERVER = ("glog/", "gflags/")
-BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "schema", "releases", "backup", "encryption", "client")
+BELOW_SERVER = ("base", "api", "raft", "wal", "kv", "net", "client")
 
 INCLUDE = re.compile(r'\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
 
 @functools.cache
 def folder_of(path):
-    """Returns the innermost folder from the tables above that contains `path`, or None."""
-    if path.startswith("keel/"):
+    """Returns the folder from the tables above that contains `path`, or None."""
+    top, *rest = path.split("/")
+    if top == "keel":
         return "client"  # a public header of the SDK
-    known = set(LAYERS) | set(VISITORS)
-    parts = path.split("/")[:-1]
-    for length in range(len(parts), 0, -1):
-        folder = "/".join(parts[:length])
-        if folder in known:
-            return folder
-    return None
+    folder = f"server/{rest[0]}" if top == "server" and len(rest) > 1 else top
+    return folder if folder in TOP_FOLDERS or folder in SERVER_LAYER_OF else None
 
 
 def may_see(folder, target):
     if folder == target:
         return True
-    if folder in VISITORS:
-        return target in VISITORS[folder]
-    return target in LAYERS and LAYERS[target] < LAYERS[folder]
+    if folder in SERVER_LAYER_OF and target in SERVER_LAYER_OF:
+        return SERVER_LAYER_OF[target] < SERVER_LAYER_OF[folder]
+    return target.partition("/")[0] in TOP_FOLDERS[folder.partition("/")[0]].split()
 
 
 def includes_of(source):

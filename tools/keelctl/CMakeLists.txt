@@ -1,11 +1,9 @@
 # keelctl, the command line. Its code is a library, so that tests can use it.
-file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cc)
-list(REMOVE_ITEM sources main.cc)
 find_library(KEEL_TOML tomlplusplus REQUIRED)
 keel_library(keelctl_lib LINKS ${KEEL_TOML}
-             DEPS keel_client schema net api kv base_fs base_process archive_history backup backup_s3 restore etcd_restore stopped_member
+             DEPS keel_client document net api kv base_fs base_process archive_history backup backup_s3 restore etcd_restore
                   auth console net_services
-             SOURCES ${sources})
+             EXCLUDE main.cc)
 target_compile_definitions(keelctl_lib PRIVATE KEEL_VERSION="${PROJECT_VERSION}")
 # `cluster init` installs the same unit as the packages.
 file(READ ${PROJECT_SOURCE_DIR}/deploy/keeld.service keeld_unit)

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "encryption/master_key.h"
+#include "server/storage/encryption/master_key.h"
 
 namespace keel::waldump {
 

@@ -9,8 +9,8 @@
 
 #include "base/bytes.h"
 #include "base/magic.h"
-#include "encryption/data_directory.h"
-#include "encryption/encrypted_files.h"
+#include "server/storage/encryption/data_directory.h"
+#include "server/storage/encryption/encrypted_files.h"
 #include "wal/format.h"
 #include "wal/record_scanner.h"
 #include "wal/recovery.h"

@@ -2,11 +2,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/releases/json_object.h"
 #include "base/bytes.h"
 #include "base/text.h"
 #include "client/cpp/live/kept_key.h"
 #include "keel/services.h"
-#include "releases/json_object.h"
 
 namespace keel::client {
 

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "base/timestamp.h"
-#include "server/observe/log.h"
+#include "server/log/log.h"
 
 namespace keel::server {
 

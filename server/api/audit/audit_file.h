@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/log_throttle.h"
 #include "base/result.h"
-#include "server/observe/line_writer.h"
+#include "server/log/line_writer.h"
 
 namespace keel::server {
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "api/keel/releases.pb.h"
-#include "releases/records.h"
+#include "api/releases/records.h"
 
 namespace keel::server_api {
 

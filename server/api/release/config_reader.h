@@ -12,9 +12,9 @@
 #include <string_view>
 #include <vector>
 
+#include "api/releases/records.h"
 #include "kv/read/range_reader.h"
 #include "kv/read/read_view.h"
-#include "releases/records.h"
 #include "server/api/release/adoption.h"
 
 namespace keel::server_api {

@@ -7,8 +7,8 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/kv.pb.h"
 #include "api/keel/releases.pb.h"
+#include "api/releases/records.h"
 #include "base/numbers.h"
-#include "releases/records.h"
 
 namespace keel::server_api {
 

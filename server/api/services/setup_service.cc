@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "api/keel/setup.pb.h"
-#include "backup/crypt.h"
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "base/timestamp.h"
 #include "kv/index/layout.h"
 #include "server/api/services/add_services.h"
@@ -56,12 +56,11 @@ api::Cas CurrentCas(const PartsPtr& parts) {
 // The hash begins with the id of the token, which keelctl can compute. New CAs end all tokens,
 // because the thief of the old ones may have made some.
 std::string HashJoinSecret(const PartsPtr& parts, const std::string& secret) {
-  return backup::Sha256Of(secret).substr(0, kJoinTokenIdBytes) +
-         backup::Hmac(CurrentCas(parts).ca(), secret);
+  return Sha256Of(secret).substr(0, kJoinTokenIdBytes) + Hmac(CurrentCas(parts).ca(), secret);
 }
 
 bool HasCurrentCas(const PartsPtr& parts, const api::SealedCas& sealed) {
-  return sealed.fingerprint() == backup::Sha256Of(CurrentCas(parts).SerializeAsString());
+  return sealed.fingerprint() == Sha256Of(CurrentCas(parts).SerializeAsString());
 }
 
 template <class Response>

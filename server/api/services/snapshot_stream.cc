@@ -11,15 +11,15 @@
 
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/version.h"
-#include "backup/crypt.h"
-#include "backup/etcd/database_writer.h"
 #include "base/coding.h"
+#include "base/crypto/crypt.h"
 #include "kv/snapshot/snapshot_format.h"
 #include "kv/snapshot/snapshot_reader.h"
 #include "net/services/proto_call.h"
 #include "server/api/scan/piece_stream.h"
 #include "server/api/services/add_services.h"
 #include "server/api/translate/errors.h"
+#include "server/backup/etcd/database_writer.h"
 
 namespace keel::server_api {
 
@@ -28,7 +28,7 @@ namespace pb = etcdserverpb;
 namespace {
 
 constexpr size_t kBlobBytes = size_t{32} << 10;
-using backup::kSumBytes;
+using kSumBytes;
 // The Protobuf tag of the blob: field number and wire type "length-delimited".
 constexpr char kBlobTag = pb::SnapshotResponse::kBlobFieldNumber << 3 | 2;
 
@@ -94,7 +94,7 @@ class EtcdSource final : public SnapshotSource {
   }
 
   backup::EtcdDatabaseWriter writer_;
-  backup::Sha256 sum_;
+  Sha256 sum_;
 };
 
 class ChunkedSource final : public SnapshotSource {

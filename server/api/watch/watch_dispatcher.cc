@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/observe/log.h"
+#include "server/log/log.h"
 
 namespace keel::server_api {
 

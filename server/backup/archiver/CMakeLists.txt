@@ -1,2 +1,2 @@
-# Layer 3: the continuous archive of a node, without threads and flags.
+# The continuous archive of a node, without threads and flags.
 keel_library(archiver DEPS base backup node MUTANTS)

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/archive/find.h"
+#include "server/backup/archive/find.h"
 
 namespace keel::server {
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <optional>
 
-#include "backup/archive/check.h"
+#include "server/backup/archive/check.h"
 #include "server/backup/archiver/archiver.h"
 #include "server/backup/archiver/catalogue_recorder.h"
 

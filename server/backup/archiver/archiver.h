@@ -21,9 +21,6 @@
 #include <string_view>
 #include <vector>
 
-#include "backup/archive/manifest.h"
-#include "backup/archive/retention.h"
-#include "backup/store/object_store.h"
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/log_event.h"
@@ -33,6 +30,9 @@
 #include "kv/index/archive_records.h"
 #include "kv/read/read_view.h"
 #include "raft/types.h"
+#include "server/backup/archive/manifest.h"
+#include "server/backup/archive/retention.h"
+#include "server/backup/store/object_store.h"
 
 namespace keel::server {
 

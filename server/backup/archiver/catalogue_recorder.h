@@ -11,8 +11,8 @@
 #include <string>
 #include <utility>
 
-#include "backup/archive/manifest.h"
-#include "backup/store/object_store.h"
+#include "server/backup/archive/manifest.h"
+#include "server/backup/store/object_store.h"
 
 namespace keel::server {
 

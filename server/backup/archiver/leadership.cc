@@ -4,8 +4,8 @@
 #include <utility>
 #include <variant>
 
-#include "backup/archive/find.h"
 #include "base/mutant.h"
+#include "server/backup/archive/find.h"
 #include "server/backup/archiver/new_timeline.h"
 #include "server/node/messages/envelope.h"
 

@@ -9,8 +9,8 @@
 #include <optional>
 #include <vector>
 
-#include "backup/archive/base_writer.h"
-#include "backup/archive/segment_writer.h"
+#include "server/backup/archive/base_writer.h"
+#include "server/backup/archive/segment_writer.h"
 #include "server/backup/archiver/archive_maintenance.h"
 #include "server/backup/archiver/archiver.h"
 #include "server/backup/archiver/catalogue_recorder.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/archive/find.h"
 #include "base/mutant.h"
+#include "server/backup/archive/find.h"
 
 namespace keel::server {
 

@@ -7,9 +7,9 @@
 #include <cstdint>
 #include <string>
 
-#include "backup/archive/catalogue.h"
-#include "backup/archive/retention.h"
-#include "backup/store/object_store.h"
+#include "server/backup/archive/catalogue.h"
+#include "server/backup/archive/retention.h"
+#include "server/backup/store/object_store.h"
 
 namespace keel::server {
 

@@ -1,2 +1,2 @@
-# Layer 4: builds states and data directories from snapshots and archives.
-keel_library(restore DEPS base raft wal kv backup encryption node MUTANTS)
+# Builds states and data directories from snapshots and archives, and reads those of stopped members.
+keel_library(restore DEPS base base_fs raft wal kv backup encryption node MUTANTS)

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "backup/archive/verify.h"
+#include "server/backup/archive/verify.h"
 #include "server/backup/restore/parts.h"
 #include "server/backup/restore/replay.h"
 #include "server/node/apply/state_machine.h"

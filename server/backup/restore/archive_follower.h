@@ -8,8 +8,8 @@
 #include <optional>
 #include <string>
 
-#include "backup/archive/archive_reader.h"
 #include "kv/store/store.h"
+#include "server/backup/archive/archive_reader.h"
 #include "server/backup/restore/restore.h"
 #include "server/backup/restore/space_reclaimer.h"
 

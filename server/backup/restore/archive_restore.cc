@@ -5,11 +5,11 @@
 #include <memory>
 #include <utility>
 
-#include "backup/archive/archive_reader.h"
-#include "backup/archive/check.h"
-#include "backup/archive/verify.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
+#include "server/backup/archive/archive_reader.h"
+#include "server/backup/archive/check.h"
+#include "server/backup/archive/verify.h"
 #include "server/backup/restore/replay.h"
 #include "server/backup/restore/staging_directory.h"
 

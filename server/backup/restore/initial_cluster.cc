@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/crypt.h"
 #include "base/coding.h"
+#include "base/crypto/crypt.h"
 #include "raft/config.h"
 
 namespace keel::restore {
@@ -12,7 +12,7 @@ namespace keel::restore {
 namespace {
 
 uint64_t Draw(std::string_view what, std::string_view seed) {
-  backup::Sha256 sum;
+  Sha256 sum;
   sum.Add(what);
   sum.Add(seed);
   const uint64_t drawn = DecodeFixed64(sum.Finish().data());

@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/crypt.h"
-#include "encryption/data_directory.h"
-#include "encryption/encrypted_files.h"
+#include "base/crypto/crypt.h"
 #include "kv/auth/auth_state.h"
 #include "kv/engine/level_engine.h"
 #include "kv/index/archive_records.h"
@@ -13,6 +11,8 @@
 #include "kv/index/state.h"
 #include "kv/snapshot/store_directory.h"
 #include "server/backup/restore/staging_directory.h"
+#include "server/storage/encryption/data_directory.h"
+#include "server/storage/encryption/encrypted_files.h"
 
 namespace keel::restore {
 
@@ -82,7 +82,7 @@ Result<NewCluster> FoundCluster(const RestoreOptions& options, const OldState& o
   KEEL_ASSIGN_OR_RETURN(auto members, ParseInitialCluster(options.initial_cluster));
   Origin origin{options.token, old.sum, options.bump_revision, options.mark_compacted};
   if (options.is_alone) {
-    KEEL_ASSIGN_OR_RETURN(origin.snapshot_sum, backup::RandomBytes(backup::kSumBytes));
+    KEEL_ASSIGN_OR_RETURN(origin.snapshot_sum, RandomBytes(kSumBytes));
   }
   NewCluster cluster = GenerateCluster(std::move(members), origin);
   for (node::MemberInfo& member : cluster.members) {

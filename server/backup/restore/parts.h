@@ -7,15 +7,15 @@
 #include <memory>
 #include <string>
 
-#include "backup/snapshot_check.h"
-#include "backup/snapshot_reader.h"
-#include "encryption/key_ring.h"
 #include "kv/engine/engine.h"
 #include "kv/snapshot/snapshot_installer.h"
 #include "raft/types.h"
 #include "server/backup/restore/initial_cluster.h"
 #include "server/backup/restore/restore.h"
+#include "server/backup/snapshot_check.h"
+#include "server/backup/snapshot_reader.h"
 #include "server/node/storage/member_files.h"
+#include "server/storage/encryption/key_ring.h"
 
 namespace keel::restore {
 

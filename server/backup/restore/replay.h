@@ -11,9 +11,9 @@
 #include <span>
 #include <vector>
 
-#include "backup/archive/archive_reader.h"
 #include "kv/engine/engine.h"
 #include "kv/index/state.h"
+#include "server/backup/archive/archive_reader.h"
 #include "server/backup/restore/target.h"
 #include "server/node/members/cluster_version.h"
 

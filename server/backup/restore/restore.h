@@ -12,13 +12,13 @@
 #include <string>
 #include <vector>
 
-#include "backup/archive/find.h"
-#include "backup/snapshot_check.h"
-#include "backup/snapshot_reader.h"
 #include "base/clock.h"
 #include "base/file_system.h"
 #include "base/result.h"
 #include "kv/engine/level_engine.h"
+#include "server/backup/archive/find.h"
+#include "server/backup/snapshot_check.h"
+#include "server/backup/snapshot_reader.h"
 #include "server/node/members/cluster_version.h"
 #include "server/node/members/membership.h"
 

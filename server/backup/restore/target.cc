@@ -6,11 +6,11 @@
 #include <utility>
 #include <variant>
 
-#include "backup/archive/archive_reader.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
 #include "kv/command/command.h"
 #include "raft/types.h"
+#include "server/backup/archive/archive_reader.h"
 #include "server/node/messages/envelope.h"
 
 namespace keel::restore {

@@ -10,12 +10,12 @@
 #include <span>
 #include <vector>
 
-#include "backup/archive/find.h"
-#include "backup/archive/segment_format.h"
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "kv/index/state.h"
+#include "server/backup/archive/find.h"
+#include "server/backup/archive/segment_format.h"
 
 namespace keel::restore {
 

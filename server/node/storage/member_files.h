@@ -11,9 +11,9 @@
 //   restoring/
 //             what an unfinished restore has built so far; it moves VERSION to its place last
 //   rehearsal/
-//             the scratch copy of a running rehearsal (server/backup/rehearsal.h)
+//             the scratch copy of a running rehearsal (server/backup/rehearsal/rehearsal.h)
 //   start_reserve
-//             disk space for a start on a full disk (server/space/disk_space.h)
+//             disk space for a start on a full disk (server/storage/disk_space.h)
 //
 // The member's id is drawn at random when the directory is created, and exists only there. If the
 // directory is lost, the member must be replaced by one with a new id (pitfall 54). Every error

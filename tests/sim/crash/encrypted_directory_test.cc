@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "encryption/data_directory.h"
-#include "encryption/encrypted_files.h"
-#include "encryption/master_key.h"
 #include "kv/engine/level_engine.h"
+#include "server/storage/encryption/data_directory.h"
+#include "server/storage/encryption/encrypted_files.h"
+#include "server/storage/encryption/master_key.h"
 #include "tests/sim/crash/enumerator.h"
 #include "tests/sim/crash/wal_check.h"
 #include "tests/unit/wal/log_contents.h"

@@ -1,6 +1,6 @@
 // Tests EncryptedFiles on the simulated disk: against a plain model, with damaged headers, and
 // below the workload of the log.
-#include "encryption/encrypted_files.h"
+#include "server/storage/encryption/encrypted_files.h"
 
 #include <gtest/gtest.h>
 

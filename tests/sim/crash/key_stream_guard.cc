@@ -4,7 +4,7 @@
 #include <span>
 #include <utility>
 
-#include "encryption/file_cipher.h"
+#include "server/storage/encryption/file_cipher.h"
 
 namespace keel::crash {
 

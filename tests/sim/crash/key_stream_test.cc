@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "base/prng.h"
-#include "encryption/encrypted_files.h"
 #include "kv/engine/level_engine.h"
 #include "kv/store/store.h"
+#include "server/storage/encryption/encrypted_files.h"
 #include "tests/sim/crash/key_stream_guard.h"
 #include "tests/support/simfs/simulated_file_system.h"
 

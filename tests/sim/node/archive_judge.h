@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
-#include "backup/archive/archive_reader.h"
-#include "backup/archive/verify.h"
+#include "server/backup/archive/archive_reader.h"
+#include "server/backup/archive/verify.h"
 #include "tests/sim/node/revision_history.h"
 #include "tests/sim/node/shared_archive.h"
 #include "tests/support/backup/restored_state.h"

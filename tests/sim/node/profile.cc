@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "backup/crypt.h"
+#include "base/crypto/crypt.h"
 #include "tests/sim/node/chart.h"
 #include "tests/support/node/sim_cluster.h"
 
@@ -56,7 +56,7 @@ ArchiveProfile PickArchive(uint64_t seed, Prng& prng) {
   ArchiveProfile archive;
   const std::vector<sim::Cell> aims = sim::AimsOf(seed, NodeChart());
   archive.is_on = prng.OneIn(2) || std::any_of(aims.begin(), aims.end(), &IsOfArchive);
-  if (prng.OneIn(4)) archive.key = std::string(backup::kKeyBytes, 'k');
+  if (prng.OneIn(4)) archive.key = std::string(kKeyBytes, 'k');
   archive.interval_ms = prng.OneIn(2) ? 250 : prng.Between(20, 100);
   archive.segment_bytes_max = prng.OneIn(2) ? prng.Between(4'000, 16'000) : size_t{1} << 20;
   archive.base_interval_ms = prng.Between(3'000, 20'000);

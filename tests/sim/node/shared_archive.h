@@ -14,9 +14,9 @@
 #include <optional>
 #include <string>
 
-#include "backup/store/directory_store.h"
 #include "server/backup/archiver/archive_source.h"
 #include "server/backup/archiver/archiver.h"
+#include "server/backup/store/directory_store.h"
 #include "tests/sim/node/profile.h"
 #include "tests/sim/node/timeline.h"
 #include "tests/sim/raft/phases.h"

@@ -15,8 +15,8 @@
 #include <utility>
 #include <vector>
 
-#include "backup/store/object_store.h"
 #include "base/checksum.h"
+#include "server/backup/store/object_store.h"
 
 namespace keel::backup {
 

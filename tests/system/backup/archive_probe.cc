@@ -9,12 +9,12 @@
 #include <iostream>
 #include <string>
 
-#include "backup/archive/archive_reader.h"
-#include "backup/archive/find.h"
-#include "backup/store/directory_store.h"
 #include "base/fs/posix_file_system.h"
 #include "base/numbers.h"
 #include "net/io/system_clock.h"
+#include "server/backup/archive/archive_reader.h"
+#include "server/backup/archive/find.h"
+#include "server/backup/store/directory_store.h"
 #include "tests/support/backup/restored_state.h"
 
 namespace keel {

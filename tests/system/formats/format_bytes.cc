@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "backup/archive/catalogue.h"
 #include "kv/command/command.h"
 #include "kv/command/outcome.h"
 #include "kv/table/table.h"
+#include "server/backup/archive/catalogue.h"
 #include "server/node/members/bootstrap.h"
 #include "server/node/members/membership.h"
 #include "server/node/messages/envelope.h"

@@ -9,12 +9,12 @@
 #include <string>
 #include <vector>
 
-#include "backup/archive/verify.h"
-#include "backup/store/directory_store.h"
 #include "base/fs/posix_file_system.h"
+#include "server/backup/archive/verify.h"
 #include "server/backup/archiver/archive_source.h"
 #include "server/backup/archiver/archiver.h"
 #include "server/backup/restore/archive_restore.h"
+#include "server/backup/store/directory_store.h"
 #include "server/node/messages/envelope.h"
 #include "tests/support/backup/restored_state.h"
 #include "tests/support/backup/sim_archiver.h"

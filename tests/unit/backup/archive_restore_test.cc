@@ -6,10 +6,10 @@
 #include <filesystem>
 #include <string>
 
-#include "backup/archive/retention.h"
 #include "base/fs/posix_file_system.h"
 #include "base/prng.h"
-#include "encryption/data_directory.h"
+#include "server/backup/archive/retention.h"
+#include "server/storage/encryption/data_directory.h"
 #include "tests/support/backup/restored_state.h"
 #include "tests/unit/backup/archive_world.h"
 #include "tests/unit/backup/backup_world.h"
@@ -225,7 +225,7 @@ TEST_F(ArchiveRestoreTest, WithAKeyNoPlainByteReachesTheDisk) {
     }
     return count;
   };
-  for (const std::string& key : {std::string(), std::string(backup::kKeyBytes, 'M')}) {
+  for (const std::string& key : {std::string(), std::string(kKeyBytes, 'M')}) {
     std::filesystem::remove_all(root_ + "/a");
     RestoreOptions options = Options();
     options.encryption_key = key;
@@ -366,7 +366,7 @@ TEST_F(ArchiveRestoreTest, BeforeTheRetentionOnlyDailyBasesCanBeRestored) {
 }
 
 TEST_F(ArchiveRestoreTest, UsesAnOlderBaseInsteadOfADamagedOne) {
-  for (const std::string& key : {std::string(), std::string(backup::kKeyBytes, 'K')}) {
+  for (const std::string& key : {std::string(), std::string(kKeyBytes, 'K')}) {
     std::filesystem::remove_all(root_ + "/archive");
     archive_ = std::make_unique<ArchiveWorld>(&files_, root_ + "/archive", key);
     FillSmall();

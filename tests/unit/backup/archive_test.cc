@@ -4,9 +4,9 @@
 #include <set>
 #include <string>
 
-#include "backup/archive/archive_reader.h"
-#include "backup/blocks.h"
-#include "backup/crypt.h"
+#include "base/crypto/crypt.h"
+#include "server/backup/archive/archive_reader.h"
+#include "server/backup/blocks.h"
 #include "tests/support/backup/unreliable_store.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/archive_world.h"

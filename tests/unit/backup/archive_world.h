@@ -9,14 +9,14 @@
 #include <utility>
 #include <vector>
 
-#include "backup/archive/base_writer.h"
-#include "backup/archive/find.h"
-#include "backup/archive/retention.h"
-#include "backup/archive/segment_writer.h"
-#include "backup/archive/verify.h"
-#include "backup/store/directory_store.h"
 #include "base/check.h"
 #include "raft/types.h"
+#include "server/backup/archive/base_writer.h"
+#include "server/backup/archive/find.h"
+#include "server/backup/archive/retention.h"
+#include "server/backup/archive/segment_writer.h"
+#include "server/backup/archive/verify.h"
+#include "server/backup/store/directory_store.h"
 #include "server/node/messages/envelope.h"
 #include "tests/support/kv/store_world.h"
 

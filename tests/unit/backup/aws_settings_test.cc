@@ -1,5 +1,5 @@
 // Tests addresses, and the settings and credentials that need no network.
-#include "backup/s3/aws_settings.h"
+#include "server/backup/s3/aws_settings.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,9 +7,9 @@
 #include <map>
 #include <string>
 
-#include "backup/s3/address.h"
-#include "backup/s3/credentials.h"
 #include "base/timestamp.h"
+#include "server/backup/s3/address.h"
+#include "server/backup/s3/credentials.h"
 #include "tests/support/node/world.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/backup_world.h"

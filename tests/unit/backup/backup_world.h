@@ -6,13 +6,13 @@
 #include <string_view>
 #include <vector>
 
-#include "backup/crypt.h"
-#include "backup/part_file.h"
-#include "backup/snapshot_check.h"
-#include "backup/snapshot_reader.h"
-#include "backup/snapshot_writer.h"
 #include "base/check.h"
+#include "base/crypto/crypt.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "server/backup/part_file.h"
+#include "server/backup/snapshot_check.h"
+#include "server/backup/snapshot_reader.h"
+#include "server/backup/snapshot_writer.h"
 #include "tests/support/kv/store_world.h"
 
 namespace keel::backup {

@@ -6,13 +6,13 @@
 #include <string>
 #include <vector>
 
-#include "backup/etcd/database.h"
-#include "backup/etcd/database_writer.h"
 #include "base/prng.h"
 #include "kv/watch/history_cache.h"
+#include "server/backup/etcd/database.h"
+#include "server/backup/etcd/database_writer.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/backup_world.h"
-#include "tools/backup/store_image.h"
+#include "tools/etcd_import/store_image.h"
 
 namespace keel::backup {
 namespace {

@@ -6,17 +6,17 @@
 #include <string>
 #include <string_view>
 
-#include "backup/archive/segment.h"
-#include "backup/snapshot_reader.h"
 #include "base/checksum.h"
 #include "base/coding.h"
-#include "encryption/data_directory.h"
 #include "kv/engine/level_engine.h"
 #include "kv/engine/level_log.h"
 #include "kv/snapshot/snapshot_format.h"
+#include "server/backup/archive/segment.h"
+#include "server/backup/snapshot_reader.h"
 #include "server/node/storage/log_reader.h"
 #include "server/node/storage/member_files.h"
 #include "server/peer/framing.h"
+#include "server/storage/encryption/data_directory.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/backup_world.h"
 #include "wal/format.h"

@@ -1,12 +1,12 @@
 // Tests which promises the retention takes back, and what a check then deletes or misses.
-#include "backup/archive/retention.h"
+#include "server/backup/archive/retention.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "backup/archive/check.h"
+#include "server/backup/archive/check.h"
 #include "tests/support/backup/unreliable_store.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/backup/archive_world.h"

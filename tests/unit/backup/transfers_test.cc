@@ -1,4 +1,4 @@
-#include "backup/s3/transfers.h"
+#include "server/backup/s3/transfers.h"
 
 #include <gtest/gtest.h>
 

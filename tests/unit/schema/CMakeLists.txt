@@ -1,1 +1,1 @@
-keel_test(schema_test SOURCES readers_test.cc DEPS schema)
+keel_test(document_test SOURCES readers_test.cc DEPS document)

@@ -4,10 +4,10 @@
 
 #include <string>
 
-#include "schema/value.h"
-#include "schema/yaml.h"
+#include "base/document/value.h"
+#include "base/document/yaml.h"
 
-namespace keel::schema {
+namespace keel::document {
 namespace {
 
 using testing::HasSubstr;
@@ -88,4 +88,4 @@ TEST(JsonAndYaml, AnErrorNamesThePlaceButNotTheValue) {
 }
 
 }  // namespace
-}  // namespace keel::schema
+}  // namespace keel::document

@@ -1,4 +1,4 @@
-#include "server/observe/crash_report.h"
+#include "server/log/crash_report.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/run_on.h"
 #include "net/io/system_clock.h"
-#include "server/threads/role_threads.h"
+#include "server/process/threads/role_threads.h"
 
 namespace keel::server {
 namespace {

@@ -1,5 +1,5 @@
 // Tests the probes of a member whose apply role is in the middle of a long command, or hangs.
-#include "server/admin/health.h"
+#include "server/metrics/health.h"
 
 #include <gtest/gtest.h>
 
@@ -18,7 +18,7 @@ class HealthTest : public testing::Test {
   void SetUp() override {
     ASSERT_TRUE(cluster_.RunUntilSettled() && cluster_.RunUntilEqual());
     member_ = cluster_.Leader();
-    health_.emplace(admin::Health::Environment{
+    health_.emplace(metrics::Health::Environment{
         .node = &member_->node(), .executor = &thread_, .reader = &thread_, .is_ready = [] {
           return true;
         }});
@@ -47,7 +47,7 @@ class HealthTest : public testing::Test {
   node_test::SimCluster cluster_{node_test::SimCluster::Options()};
   node_test::SimExecutor thread_{&cluster_.world(), {}};
   node_test::SimMember* member_ = nullptr;
-  std::optional<admin::Health> health_;
+  std::optional<metrics::Health> health_;
   net::HttpTable pages_;
   enum class Work : uint8_t { kNone, kShortCommands, kLongCommand };
   Work work_ = Work::kNone;

@@ -1,5 +1,5 @@
-#include "server/observe/log_line.h"
-#include "server/observe/log.h"
+#include "server/log/log_line.h"
+#include "server/log/log.h"
 
 #include <gflags/gflags.h>
 #include <gmock/gmock.h>
@@ -12,7 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "server/observe/async_log.h"
+#include "server/log/async_log.h"
 
 namespace keel::server {
 namespace {

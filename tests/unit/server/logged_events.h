@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/observe/log.h"
+#include "server/log/log.h"
 
 namespace keel::server {
 

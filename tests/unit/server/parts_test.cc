@@ -1,11 +1,11 @@
 #include <gtest/gtest.h>
 
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "server/admin/call_metrics.h"
-#include "server/admin/health.h"
-#include "server/admin/metrics.h"
-#include "server/bootstrap/join.h"
-#include "server/space/auto_compaction.h"
+#include "server/metrics/call_metrics.h"
+#include "server/metrics/health.h"
+#include "server/metrics/metrics.h"
+#include "server/process/start/join.h"
+#include "server/storage/auto_compaction.h"
 
 namespace keel::server {
 namespace {
@@ -93,87 +93,87 @@ TEST(CompactionPlan, ZeroRetentionDisablesCompaction) {
   EXPECT_EQ(CompactionPlan({.mode = CompactionMode::kRevision}).PeriodMs(), 0u);
 }
 
-constexpr admin::Finding kWell{.reads = true, .reads_locally = true, .has_leader = true};
+constexpr metrics::Finding kWell{.reads = true, .reads_locally = true, .has_leader = true};
 
 TEST(Health, ReportsProblemsWithTheTextsOfEtcd) {
-  EXPECT_EQ(admin::HealthResponse(kWell, "").body, R"({"health":"true","reason":""})");
-  admin::Finding finding = kWell;
+  EXPECT_EQ(metrics::HealthResponse(kWell, "").body, R"({"health":"true","reason":""})");
+  metrics::Finding finding = kWell;
   finding.is_full = true;
-  EXPECT_EQ(admin::HealthResponse(finding, "").status, 503);
-  EXPECT_EQ(admin::HealthResponse(finding, "").body,
+  EXPECT_EQ(metrics::HealthResponse(finding, "").status, 503);
+  EXPECT_EQ(metrics::HealthResponse(finding, "").body,
             R"({"health":"false","reason":"ALARM NOSPACE"})");
-  EXPECT_EQ(admin::HealthResponse(finding, "exclude=NOSPACE").status, 200);
+  EXPECT_EQ(metrics::HealthResponse(finding, "exclude=NOSPACE").status, 200);
   finding.has_leader = false;
-  EXPECT_EQ(admin::HealthResponse(finding, "").body,
+  EXPECT_EQ(metrics::HealthResponse(finding, "").body,
             R"({"health":"false","reason":"RAFT NO LEADER"})");
 }
 
 TEST(Health, AMemberThatRefusesClientsUntilItVotesIsAliveButNotHealthy) {
-  admin::Finding finding = kWell;
+  metrics::Finding finding = kWell;
   finding.is_unready = true;
-  EXPECT_EQ(admin::ReadyResponse(finding, "").status, 503);
-  EXPECT_EQ(admin::HealthResponse(finding, "").status, 503);
-  EXPECT_EQ(admin::HealthResponse(finding, "serializable=true").status, 200);
+  EXPECT_EQ(metrics::ReadyResponse(finding, "").status, 503);
+  EXPECT_EQ(metrics::HealthResponse(finding, "").status, 503);
+  EXPECT_EQ(metrics::HealthResponse(finding, "serializable=true").status, 200);
 }
 
 // kubeadm uses this as its liveness probe. Kubernetes must not restart a member only because it has
 // no quorum.
 TEST(Health, SerializableCheckNeedsOnlyThisMember) {
-  const admin::Finding alone{.reads_locally = true};
-  EXPECT_EQ(admin::HealthResponse(alone, "exclude=NOSPACE&serializable=true").status, 200);
-  EXPECT_EQ(admin::HealthResponse(alone, "serializable=false").status, 503);
-  EXPECT_EQ(admin::HealthResponse({.has_leader = true}, "serializable=true").status, 503);
-  admin::Finding corrupt = alone;
+  const metrics::Finding alone{.reads_locally = true};
+  EXPECT_EQ(metrics::HealthResponse(alone, "exclude=NOSPACE&serializable=true").status, 200);
+  EXPECT_EQ(metrics::HealthResponse(alone, "serializable=false").status, 503);
+  EXPECT_EQ(metrics::HealthResponse({.has_leader = true}, "serializable=true").status, 503);
+  metrics::Finding corrupt = alone;
   corrupt.is_corrupt = true;
-  EXPECT_EQ(admin::HealthResponse(corrupt, "serializable=true").status, 503);
+  EXPECT_EQ(metrics::HealthResponse(corrupt, "serializable=true").status, 503);
 }
 
 TEST(Health, ADamagedMemberIsAliveButNeitherHealthyNorReady) {
-  admin::Finding damaged = kWell;
+  metrics::Finding damaged = kWell;
   damaged.is_damaged = true;
-  EXPECT_EQ(admin::HealthResponse(damaged, "").status, 503);
-  EXPECT_EQ(admin::HealthResponse(damaged, "exclude=DAMAGED").status, 200);
-  EXPECT_EQ(admin::HealthResponse(damaged, "serializable=true").status, 200);
-  EXPECT_EQ(admin::ReadyResponse(damaged, "").status, 503);
-  EXPECT_EQ(admin::LiveResponse(damaged, "").status, 200);
+  EXPECT_EQ(metrics::HealthResponse(damaged, "").status, 503);
+  EXPECT_EQ(metrics::HealthResponse(damaged, "exclude=DAMAGED").status, 200);
+  EXPECT_EQ(metrics::HealthResponse(damaged, "serializable=true").status, 200);
+  EXPECT_EQ(metrics::ReadyResponse(damaged, "").status, 503);
+  EXPECT_EQ(metrics::LiveResponse(damaged, "").status, 200);
 }
 
 TEST(Health, ReadinessNamesEachCheck) {
-  EXPECT_EQ(admin::ReadyResponse(kWell, "").body, "ok\n");
-  EXPECT_EQ(admin::ReadyResponse(kWell, "verbose").body,
+  EXPECT_EQ(metrics::ReadyResponse(kWell, "").body, "ok\n");
+  EXPECT_EQ(metrics::ReadyResponse(kWell, "verbose").body,
             "[+]leader ok\n[+]linearizable_read ok\n[+]serializable_read ok\n"
             "[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced ok\n[+]not_damaged ok\n"
             "[+]serving ok\nok\n");
-  const admin::Finding no_quorum{.reads_locally = true, .has_leader = true};
-  const net::HttpResponse bad = admin::ReadyResponse(no_quorum, "");
+  const metrics::Finding no_quorum{.reads_locally = true, .has_leader = true};
+  const net::HttpResponse bad = metrics::ReadyResponse(no_quorum, "");
   EXPECT_EQ(bad.status, 503);
   EXPECT_EQ(bad.body,
             "[+]leader ok\n[-]linearizable_read failed: no majority confirmed a read in time\n"
             "[+]serializable_read ok\n[+]data_corruption ok\n[+]non_learner ok\n[+]not_fenced "
             "ok\n[+]not_damaged ok\n[+]serving ok\n");
-  EXPECT_EQ(admin::ReadyResponse(no_quorum, "exclude=linearizable_read").status, 200);
-  EXPECT_EQ(admin::ReadyResponse(no_quorum, "exclude=linearizable_reads").status, 503);
-  EXPECT_EQ(admin::ReadyResponse(no_quorum, "", "serializable_read").status, 200);
-  EXPECT_EQ(admin::ReadyResponse(no_quorum, "", "linearizable_read").status, 503);
-  admin::Finding learner = kWell;
+  EXPECT_EQ(metrics::ReadyResponse(no_quorum, "exclude=linearizable_read").status, 200);
+  EXPECT_EQ(metrics::ReadyResponse(no_quorum, "exclude=linearizable_reads").status, 503);
+  EXPECT_EQ(metrics::ReadyResponse(no_quorum, "", "serializable_read").status, 200);
+  EXPECT_EQ(metrics::ReadyResponse(no_quorum, "", "linearizable_read").status, 503);
+  metrics::Finding learner = kWell;
   learner.is_learner = true;
-  EXPECT_EQ(admin::ReadyResponse(learner, "", "non_learner").body,
+  EXPECT_EQ(metrics::ReadyResponse(learner, "", "non_learner").body,
             "[-]non_learner failed: this member is a learner\n");
 }
 
 TEST(Health, LivenessNeedsALocalRead) {
-  EXPECT_EQ(admin::LiveResponse({.reads_locally = true}, "").body, "ok\n");
-  EXPECT_EQ(admin::LiveResponse({.reads_locally = true}, "a=b&verbose").body,
+  EXPECT_EQ(metrics::LiveResponse({.reads_locally = true}, "").body, "ok\n");
+  EXPECT_EQ(metrics::LiveResponse({.reads_locally = true}, "a=b&verbose").body,
             "[+]serializable_read ok\nok\n");
-  EXPECT_EQ(admin::LiveResponse(kWell, "").status, 200);
-  EXPECT_EQ(admin::LiveResponse({.reads = true, .has_leader = true}, "").status, 503);
+  EXPECT_EQ(metrics::LiveResponse(kWell, "").status, 200);
+  EXPECT_EQ(metrics::LiveResponse({.reads = true, .has_leader = true}, "").status, 503);
 }
 
 TEST(Health, SplitsQueriesAtAmpersands) {
   const std::string query = "exclude=a&verbose&exclude=b";
-  EXPECT_EQ(admin::QueryValues(query, "exclude"), (std::vector<std::string>{"a", "b"}));
-  EXPECT_EQ(admin::QueryValues(query, "verbose"), std::vector<std::string>{""});
-  EXPECT_TRUE(admin::QueryValues(query, "verb").empty());
+  EXPECT_EQ(metrics::QueryValues(query, "exclude"), (std::vector<std::string>{"a", "b"}));
+  EXPECT_EQ(metrics::QueryValues(query, "verbose"), std::vector<std::string>{""});
+  EXPECT_TRUE(metrics::QueryValues(query, "verb").empty());
 }
 
 TEST(Metrics, PageHasThePrometheusFormat) {
@@ -181,7 +181,7 @@ TEST(Metrics, PageHasThePrometheusFormat) {
   histogram.Add(100);
   histogram.Add(2'000);
   histogram.Add(uint64_t{100} << 30);
-  admin::Page page;
+  metrics::Page page;
   page.Add({"keel_a", "An a."}, 1, {{"To", "x"}});
   page.Add({"keel_a", "An a."}, 2, {{"To", "y"}});
   page.Add({"keel_h_seconds", "An h."}, histogram);
@@ -213,8 +213,8 @@ TEST(Metrics, CountsCallsByMethodAndCode) {
   calls.End(calls.Begin(methods.Find("/etcdserverpb.KV/Put"), {}), Code::kResourceExhausted);
   calls.End(calls.Begin(nullptr, {}), Code::kUnimplemented);
   (void)calls.Begin(methods.Find("/etcdserverpb.Watch/Watch"), fields);
-  admin::Page page;
-  admin::AddCalls(calls, methods, &page);
+  metrics::Page page;
+  metrics::AddCalls(calls, methods, &page);
   const std::string text = page.ToString();
   const std::string of_put =
       R"(grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary")";
@@ -238,7 +238,7 @@ TEST(Metrics, CountsCallsByMethodAndCode) {
         std::string("etcd_network_client_grpc_sent_bytes_total 20\n")}) {
     EXPECT_NE(text.find(line), std::string::npos) << line << '\n' << text;
   }
-  EXPECT_EQ(admin::CodeLabel(Code::kCancelled), "Canceled");
+  EXPECT_EQ(metrics::CodeLabel(Code::kCancelled), "Canceled");
 }
 
 class HandClock final : public Clock {
@@ -264,8 +264,8 @@ TEST(Metrics, MeasuresCallsByMethodAndSuccess) {
   call("/etcdserverpb.KV/Compact", 1'500, Code::kOk);
   call("/etcdserverpb.KV/Compact", 300'000, Code::kOutOfRange);
   call("/etcdserverpb.Maintenance/Status", 10, Code::kOk);
-  admin::Page page;
-  admin::AddRequestTimes(calls, methods, &page);
+  metrics::Page page;
+  metrics::AddRequestTimes(calls, methods, &page);
   const std::string times = page.ToString();
   const std::string name = "etcd_server_request_duration_seconds";
   for (const std::string& line :
@@ -277,8 +277,8 @@ TEST(Metrics, MeasuresCallsByMethodAndSuccess) {
   }
   EXPECT_EQ(times.find("Status"), std::string::npos)
       << "etcd measures only requests about keys and leases";
-  admin::Page every_method;
-  admin::AddHandlingTimes(calls, methods, &every_method);
+  metrics::Page every_method;
+  metrics::AddHandlingTimes(calls, methods, &every_method);
   const std::string handling = every_method.ToString();
   for (const char* const line :
        {R"(grpc_method="Compact",grpc_service="etcdserverpb.KV",grpc_type="unary"} 2)",
@@ -304,7 +304,7 @@ TEST(Metrics, LimitsTheSeriesForClientVersions) {
 }
 
 TEST(Metrics, CountsHeartbeatsAfterTwoIntervalsAsLate) {
-  admin::CoreCounts counts;
+  metrics::CoreCounts counts;
   for (const uint64_t at_ms : {1'000, 1'100, 1'300, 1'501, 1'601}) counts.OnHeartbeat(at_ms, 100);
   EXPECT_EQ(counts.late_heartbeats, 1u);
   // A member that does not lead sends no heartbeats, so the time between two leaderships does not
@@ -315,7 +315,7 @@ TEST(Metrics, CountsHeartbeatsAfterTwoIntervalsAsLate) {
 }
 
 TEST(Metrics, CountsEachNewLeader) {
-  admin::CoreCounts counts;
+  metrics::CoreCounts counts;
   // The first leader is only suspected at first.
   for (const uint64_t leader : {0, 1, 1, 0, 1, 0, 2}) counts.OnStep(NodeId(leader), Term(leader));
   counts.OnStep(NodeId(1), Term(3));

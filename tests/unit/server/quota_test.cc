@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "server/space/disk_space.h"
-#include "server/space/quota.h"
+#include "server/storage/disk_space.h"
+#include "server/storage/quota.h"
 #include "tests/support/simfs/simulated_file_system.h"
 
 namespace keel::server {

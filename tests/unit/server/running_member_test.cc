@@ -7,11 +7,11 @@
 #include "api/keel/console.pb.h"
 #include "base/numbers.h"
 #include "net/close_reasons.h"
-#include "server/backup/archive_metrics.h"
-#include "server/monitoring/console_reports.h"
-#include "server/telemetry/connection_failures.h"
-#include "server/telemetry/node_log.h"
-#include "server/telemetry/readiness.h"
+#include "server/metrics/connection_failures.h"
+#include "server/process/archive_metrics.h"
+#include "server/process/console_reports.h"
+#include "server/process/node_log.h"
+#include "server/process/readiness.h"
 #include "tests/support/node/sim_cluster.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "tests/unit/server/logged_events.h"
@@ -67,7 +67,7 @@ TEST_F(ArchiveRunnerTest, WithoutAnArchiveItReportsAnEmptyOne) {
   ASSERT_TRUE(archive.Start(&cluster_.at(0).node()).ok());
   EXPECT_FALSE(archive.is_enabled());
   EXPECT_EQ(archive.List(), "");
-  admin::Page page;
+  metrics::Page page;
   AddArchiveMetrics(config_, archive, *cluster_.at(0).node().view(), &page);
   EXPECT_NE(page.ToString().find("\nkeel_archive_alarm 0\n"), std::string::npos);
 }
@@ -157,7 +157,7 @@ TEST(ConnectionFailures, CountsEveryFailureButLogsFew) {
   world.RunFor(LogThrottle::kEveryUs);
   failures.OnCut("peer", {.word = net::close_reasons::kKeepalive});
   EXPECT_TRUE(events.Named("client_cut").back().ends_with("omitted=2"));
-  admin::Page page;
+  metrics::Page page;
   failures.AddTo(&page);
   for (const char* line :
        {"tls_failures_total 3\n", "{reason=\"keepalive\"} 4\n", "{reason=\"frame_flood\"} 0\n"}) {

@@ -1,4 +1,4 @@
-#include "server/threads/scheduling.h"
+#include "server/process/threads/scheduling.h"
 
 #include <gtest/gtest.h>
 #include <sched.h>

@@ -1,4 +1,4 @@
-#include "server/space/scrub_loop.h"
+#include "server/storage/scrub_loop.h"
 
 #include <gtest/gtest.h>
 

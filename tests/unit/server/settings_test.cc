@@ -10,8 +10,8 @@
 
 #include "kv/snapshot/snapshot_installer.h"
 #include "server/backup/archiver/archive_source.h"
-#include "server/space/auto_compaction.h"
-#include "server/space/quota.h"
+#include "server/storage/auto_compaction.h"
+#include "server/storage/quota.h"
 #include "tests/support/kv/store_world.h"
 #include "tests/support/node/sim_cluster.h"
 #include "tests/support/simfs/simulated_file_system.h"

@@ -10,13 +10,13 @@
 
 #include "base/process/temp_directory.h"
 #include "net/io/system_clock.h"
-#include "server/bootstrap/first_start.h"
 #include "server/config/free_ports.h"
-#include "server/disk/data_directory.h"
-#include "server/disk/node_options.h"
-#include "server/ports/client_ports.h"
-#include "server/ports/peer_port.h"
-#include "server/threads/role_threads.h"
+#include "server/config/node_options.h"
+#include "server/process/client_ports.h"
+#include "server/process/peer_port.h"
+#include "server/process/start/data_directory.h"
+#include "server/process/start/first_start.h"
+#include "server/process/threads/role_threads.h"
 #include "tests/support/simfs/simulated_file_system.h"
 
 namespace keel::server {

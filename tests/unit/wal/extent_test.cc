@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "encryption/encrypted_files.h"
+#include "server/storage/encryption/encrypted_files.h"
 #include "tests/support/simfs/simulated_file_system.h"
 #include "wal/log.h"
 

@@ -4,8 +4,8 @@
 #include <chrono>
 #include <utility>
 
-#include "backup/etcd/bolt_reader.h"
 #include "keel/raw.h"
+#include "server/backup/etcd/bolt_reader.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/progress.h"

@@ -11,9 +11,9 @@
 #include <string>
 
 #include "api/etcdserverpb/maintenance.pb.h"
-#include "backup/etcd/stream_sum.h"
-#include "backup/snapshot_writer.h"
 #include "base/clock.h"
+#include "server/backup/etcd/stream_sum.h"
+#include "server/backup/snapshot_writer.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
 

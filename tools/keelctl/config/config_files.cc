@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "base/document/yaml.h"
 #include "base/fs/read_file.h"
 #include "base/text.h"
-#include "schema/yaml.h"
 #include "tools/keelctl/config/formats.h"
 #include "tools/keelctl/text/go_text.h"
 
@@ -29,16 +29,16 @@ std::string FormatOfFile(const std::string& path) {
 }
 
 // Only YAML can have several documents, or none.
-Result<std::vector<schema::Value>> ParseDocuments(const std::string& format,
-                                                  std::string_view text) {
+Result<std::vector<document::Value>> ParseDocuments(const std::string& format,
+                                                    std::string_view text) {
   if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
-  if (format == "yaml") return schema::ParseYaml(text, kFileLimits);
-  Result<schema::Value> document =
+  if (format == "yaml") return document::ParseYaml(text, kFileLimits);
+  Result<document::Value> document =
       InvalidArgument("unknown format: set --format to yaml, json, toml or properties");
-  if (format == "json") document = schema::ParseJson(text, kFileLimits);
+  if (format == "json") document = document::ParseJson(text, kFileLimits);
   if (format == "toml") document = ParseToml(text);
   if (format == "properties") document = ParseProperties(text);
-  std::vector<schema::Value> documents;
+  std::vector<document::Value> documents;
   KEEL_ASSIGN_OR_RETURN(documents.emplace_back(), std::move(document));
   return documents;
 }
@@ -89,7 +89,7 @@ Status ConfigFiles::AddDirectory(const std::string& path, const Names& names) {
     const std::string format = FormatOfFile(file.path);
     if (!format.empty()) inner.back() = entry.stem();
     KEEL_RETURN_IF_ERROR(format.empty()
-                             ? AddValue(file.path, schema::Value::String(file.text), &inner)
+                             ? AddValue(file.path, document::Value::String(file.text), &inner)
                              : AddDocuments(file, format, inner));
   }
   return {};
@@ -99,15 +99,15 @@ Status ConfigFiles::AddDocuments(const File& file, const std::string& format, Na
   const auto documents = ParseDocuments(format, file.text);
   if (!documents.ok()) return documents.status().WithContext(file.path);
   // TOML and properties read an empty text as an empty map.
-  const auto is_blank = [&](const schema::Value& document) {
+  const auto is_blank = [&](const document::Value& document) {
     return format == "yaml" || format == "json" ? document.as_string != nullptr
                                                 : document.members.empty();
   };
   if (options_.refuses_empty && std::ranges::all_of(*documents, is_blank)) {
     return EmptyInputError(file.path);
   }
-  for (const schema::Value& document : *documents) {
-    const bool is_map = document.kind == schema::Value::Kind::kMap;
+  for (const document::Value& document : *documents) {
+    const bool is_map = document.kind == document::Value::Kind::kMap;
     const bool is_spread = is_map && names.size() < options_.depth;
     if (document.as_string != nullptr || (is_spread && document.members.empty())) continue;
     if (names.empty() && !is_map) {
@@ -118,9 +118,9 @@ Status ConfigFiles::AddDocuments(const File& file, const std::string& format, Na
   return {};
 }
 
-Status ConfigFiles::AddValue(const std::string& path, const schema::Value& value, Names* names) {
+Status ConfigFiles::AddValue(const std::string& path, const document::Value& value, Names* names) {
   if (!value.members.empty() && names->size() < options_.depth) {
-    for (const schema::Member& member : value.members) {
+    for (const document::Member& member : value.members) {
       names->push_back(member.name);
       KEEL_RETURN_IF_ERROR(AddValue(path, member.value, names));
       names->pop_back();
@@ -130,7 +130,7 @@ Status ConfigFiles::AddValue(const std::string& path, const schema::Value& value
   const std::string key = Join(*names, "/");
   std::string text = value.as_string != nullptr ? value.as_string->text
                      : value.is_scalar()        ? value.text
-                                                : schema::ToJson(value);
+                                                : document::ToJson(value);
   if (!value.is_scalar() && !IsUtf8(text)) {
     return InvalidArgument(path + ": " + Quote(key) +
                            " is stored as JSON, which cannot hold binary data");

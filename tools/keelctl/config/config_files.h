@@ -1,4 +1,4 @@
-// Turns config files and directories into keys. It is the inverse of schema::BuildTree, and
+// Turns config files and directories into keys. It is the inverse of document::BuildTree, and
 // docs/guides/config.md has the rules. One thread may use an object.
 #pragma once
 
@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/document/tree.h"
 #include "base/result.h"
-#include "schema/tree.h"
 
 namespace keel::ctl {
 
@@ -37,7 +37,7 @@ class ConfigFiles {
   };
   Status AddFile(const File& file);
 
-  [[nodiscard]] const schema::Keys& keys() const { return keys_; }
+  [[nodiscard]] const document::Keys& keys() const { return keys_; }
 
  private:
   // The names on the way to a value.
@@ -45,10 +45,10 @@ class ConfigFiles {
 
   Status AddDirectory(const std::string& path, const Names& names);
   Status AddDocuments(const File& file, const std::string& format, Names names);
-  Status AddValue(const std::string& path, const schema::Value& value, Names* names);
+  Status AddValue(const std::string& path, const document::Value& value, Names* names);
 
   const Options options_;
-  schema::Keys keys_;
+  document::Keys keys_;
   std::map<std::string, std::string> path_by_key_;
 };
 

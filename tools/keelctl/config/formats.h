@@ -8,19 +8,19 @@
 #include <string_view>
 #include <vector>
 
+#include "base/document/value.h"
 #include "base/result.h"
-#include "schema/value.h"
 
 namespace keel::ctl {
 
 // A file may be larger and deeper than the value of one key.
-inline constexpr schema::JsonLimits kFileLimits = {.depth_max = 128, .values_max = 2'000'000};
+inline constexpr document::JsonLimits kFileLimits = {.depth_max = 128, .values_max = 2'000'000};
 
-[[nodiscard]] Result<schema::Value> ParseToml(std::string_view text);
+[[nodiscard]] Result<document::Value> ParseToml(std::string_view text);
 // Reads Java's format, in UTF-8. Returns a map of strings, with "/" for each dot of a name.
-[[nodiscard]] Result<schema::Value> ParseProperties(std::string_view text);
+[[nodiscard]] Result<document::Value> ParseProperties(std::string_view text);
 
 // Writes YAML that ParseYaml reads as the same value. Strings that are not UTF-8 become !!binary.
-[[nodiscard]] std::string ToYaml(const schema::Value& value);
+[[nodiscard]] std::string ToYaml(const document::Value& value);
 
 }  // namespace keel::ctl

@@ -65,19 +65,19 @@ Result<std::string> TakePropertyText(std::string_view* text, bool is_name) {
   return out;
 }
 
-Result<schema::Member> ReadProperty(std::string_view line) {
+Result<document::Member> ReadProperty(std::string_view line) {
   KEEL_ASSIGN_OR_RETURN(std::string name, TakePropertyText(&line, true));
   SkipBlanks(&line);
   if (line.starts_with('=') || line.starts_with(':')) line.remove_prefix(1);
   SkipBlanks(&line);
   KEEL_ASSIGN_OR_RETURN(std::string value, TakePropertyText(&line, false));
-  return schema::Member{std::move(name), schema::Value::String(std::move(value))};
+  return document::Member{std::move(name), document::Value::String(std::move(value))};
 }
 
 }  // namespace
 
-Result<schema::Value> ParseProperties(std::string_view text) {
-  std::vector<schema::Member> members;
+Result<document::Value> ParseProperties(std::string_view text) {
+  std::vector<document::Member> members;
   for (size_t number = 1; !text.empty(); ++number) {
     std::string line(TakePropertyLine(&text));
     if (line.empty() || line[0] == '#' || line[0] == '!') continue;
@@ -86,11 +86,11 @@ Result<schema::Value> ParseProperties(std::string_view text) {
       line.pop_back();
       line += TakePropertyLine(&text);
     }
-    Result<schema::Member> member = ReadProperty(line);
+    Result<document::Member> member = ReadProperty(line);
     if (!member.ok()) return member.status().WithContext("line " + std::to_string(number));
     members.push_back(*std::move(member));
   }
-  return schema::Value::Map(std::move(members));
+  return document::Value::Map(std::move(members));
 }
 
 }  // namespace keel::ctl

@@ -13,18 +13,19 @@ namespace keel::ctl {
 namespace {
 
 // JSON has no infinity and no NaN, so they become strings.
-schema::Value FromTomlFloat(double number) {
+document::Value FromTomlFloat(double number) {
   char digits[32];
   const std::string text(digits, std::to_chars(digits, std::end(digits), number).ptr);
-  if (!std::isfinite(number)) return schema::Value::String(text);
-  return schema::Value::Number(text.find_first_of(".e") == std::string::npos ? text + ".0" : text);
+  if (!std::isfinite(number)) return document::Value::String(text);
+  return document::Value::Number(text.find_first_of(".e") == std::string::npos ? text + ".0"
+                                                                               : text);
 }
 
-Result<schema::Value> FromToml(const toml::node& node, size_t depth) {
-  using schema::Value;
+Result<document::Value> FromToml(const toml::node& node, size_t depth) {
+  using document::Value;
   if (depth > kFileLimits.depth_max) return InvalidArgument("too many levels of nesting");
   if (const auto* table = node.as_table()) {
-    std::vector<schema::Member> members;
+    std::vector<document::Member> members;
     for (const auto& [name, child] : *table) {
       members.push_back({.name = std::string(name.str())});
       KEEL_ASSIGN_OR_RETURN(members.back().value, FromToml(child, depth + 1));
@@ -51,7 +52,7 @@ Result<schema::Value> FromToml(const toml::node& node, size_t depth) {
 
 }  // namespace
 
-Result<schema::Value> ParseToml(std::string_view text) {
+Result<document::Value> ParseToml(std::string_view text) {
   try {
     return FromToml(toml::parse(text), 0);
   } catch (const toml::parse_error& error) {

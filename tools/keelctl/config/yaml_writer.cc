@@ -66,8 +66,8 @@ YamlString ToYamlString(const std::string& text) {
 }
 
 // `out` ends where the value begins. Its further lines start with `indent`.
-void AppendYaml(const schema::Value& value, const std::string& indent, std::string* out) {
-  if (value.kind == schema::Value::Kind::kString) {
+void AppendYaml(const document::Value& value, const std::string& indent, std::string* out) {
+  if (value.kind == document::Value::Kind::kString) {
     const YamlString text = ToYamlString(value.text);
     if (!text.may_be_block || indent.empty()) return void(*out += text.line + "\n");
     const bool ends_line = value.text.ends_with('\n');
@@ -79,12 +79,12 @@ void AppendYaml(const schema::Value& value, const std::string& indent, std::stri
     }
     return;
   }
-  if (value.items.empty() && value.members.empty()) *out += schema::ToJson(value) + "\n";
-  for (const schema::Value& item : value.items) {
+  if (value.items.empty() && value.members.empty()) *out += document::ToJson(value) + "\n";
+  for (const document::Value& item : value.items) {
     *out += (&item == value.items.data() ? "" : indent) + "- ";
     AppendYaml(item, indent + "  ", out);
   }
-  for (const schema::Member& member : value.members) {
+  for (const document::Member& member : value.members) {
     const std::string name = ToYamlString(member.name).line;
     *out += &member == value.members.data() ? "" : indent;
     *out += name.size() <= kSimpleNameBytesMax ? name + ":" : "? " + name + "\n" + indent + ":";
@@ -96,7 +96,7 @@ void AppendYaml(const schema::Value& value, const std::string& indent, std::stri
 
 }  // namespace
 
-std::string ToYaml(const schema::Value& value) {
+std::string ToYaml(const document::Value& value) {
   std::string out;
   AppendYaml(value, "", &out);
   return out;

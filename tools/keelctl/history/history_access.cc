@@ -2,10 +2,10 @@
 
 #include <utility>
 
+#include "api/releases/records.h"
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "keel/archive.h"
-#include "releases/records.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/units.h"

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "api/keel/releases.pb.h"
+#include "api/releases/records.h"
 #include "base/result.h"
 #include "keel/changes.h"
-#include "releases/records.h"
 #include "tools/keelctl/output/json.h"
 
 namespace keel::client {

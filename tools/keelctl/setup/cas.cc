@@ -2,8 +2,8 @@
 
 #include <vector>
 
-#include "backup/crypt.h"
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "base/text.h"
 
 namespace keel::ctl {
@@ -15,7 +15,7 @@ constexpr char kJoinTokenPrefix[] = "keel1";
 
 // The random name tells the CAs of different clusters apart in a list of trusted ones.
 Result<net::tls::KeyPair> MakeClusterCa(const std::string& name) {
-  KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(4));
+  KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(4));
   return net::tls::IssueCertificate({.common_name = name + " " + keel::Hex(random),
                                      .is_ca = true,
                                      .valid_s = kClusterCaValidS,
@@ -23,7 +23,7 @@ Result<net::tls::KeyPair> MakeClusterCa(const std::string& name) {
 }
 
 // The hash covers the whole file, so that a false cluster cannot append a CA of its own.
-std::string HashOfCa(std::string_view ca) { return keel::Hex(backup::Sha256Of(ca)); }
+std::string HashOfCa(std::string_view ca) { return keel::Hex(Sha256Of(ca)); }
 
 }  // namespace
 
@@ -48,18 +48,18 @@ Result<net::tls::KeyPair> MakeOperatorCertificate(const api::Cas& cas) {
 Result<api::SealedCas> SealCas(const api::Cas& cas, const std::string& recovery_key) {
   const std::string plain = cas.SerializeAsString();
   api::SealedCas sealed;
-  sealed.set_fingerprint(backup::Sha256Of(plain));
-  KEEL_ASSIGN_OR_RETURN(*sealed.mutable_salt(), backup::RandomBytes(backup::kSaltBytes));
-  backup::Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
+  sealed.set_fingerprint(Sha256Of(plain));
+  KEEL_ASSIGN_OR_RETURN(*sealed.mutable_salt(), RandomBytes(kSaltBytes));
+  Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
   sealed.set_encrypted(cipher.Seal({.bytes = plain}));
   return sealed;
 }
 
 Result<api::Cas> UnsealCas(const api::SealedCas& sealed, const std::string& recovery_key) {
-  if (sealed.salt().size() != backup::kSaltBytes) {
+  if (sealed.salt().size() != kSaltBytes) {
     return FailedPrecondition("this backup contains no CAs: leave out --recovery-key");
   }
-  backup::Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
+  Cipher cipher({.key = recovery_key, .salt = sealed.salt()});
   const Result<std::string> plain = cipher.Open({.bytes = sealed.encrypted()});
   api::Cas cas;
   if (plain.ok() && cas.ParseFromString(*plain)) return cas;
@@ -74,8 +74,8 @@ JoinToken JoinToken::Of(const api::CreateTokenResponse& created) {
 
 Result<JoinToken> JoinToken::Parse(std::string_view text) {
   const std::vector<std::string> parts = Split(Trim(text), '_');
-  if (parts.size() != 3 || parts[0] != kJoinTokenPrefix ||
-      parts[1].size() != 2 * backup::kSumBytes || parts[2].empty() ||
+  if (parts.size() != 3 || parts[0] != kJoinTokenPrefix || parts[1].size() != 2 * kSumBytes ||
+      parts[2].empty() ||
       (parts[1] + parts[2]).find_first_not_of("0123456789abcdef") != std::string::npos) {
     return InvalidArgument(
         "this is not a whole join token: copy all of keel1_..., as `keelctl token create` prints "

@@ -8,7 +8,7 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/keel/standby.pb.h"
-#include "backup/part_file.h"
+#include "server/backup/part_file.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/commands/snapshot_saver.h"
 #include "tools/keelctl/text/go_text.h"

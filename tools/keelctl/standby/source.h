@@ -15,7 +15,7 @@
 #include "base/fs/posix_file_system.h"
 #include "keel/watch.h"
 #include "net/io/system_clock.h"
-#include "tools/backup/store_image.h"
+#include "tools/etcd_import/store_image.h"
 #include "tools/keelctl/calls/calls.h"
 #include "tools/keelctl/output/terminal.h"
 

@@ -2,7 +2,7 @@
 // instances.
 #pragma once
 
-#include "releases/records.h"
+#include "api/releases/records.h"
 
 namespace keel::client {
 

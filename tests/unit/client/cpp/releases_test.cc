@@ -1,6 +1,6 @@
 // The formats of releases. The fixed values are the examples of the design page, which the
 // libraries of all languages share.
-#include "releases/records.h"
+#include "api/releases/records.h"
 
 #include <gtest/gtest.h>
 

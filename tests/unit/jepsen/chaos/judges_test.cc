@@ -1,4 +1,4 @@
-#include "jepsen/judge/judges.h"
+#include "jepsen/checker/workloads/judges.h"
 
 #include <gtest/gtest.h>
 

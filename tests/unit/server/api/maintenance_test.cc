@@ -7,8 +7,8 @@
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "api/keel/session.pb.h"
-#include "backup/etcd/bolt_reader.h"
 #include "kv/snapshot/snapshot_format.h"
+#include "server/backup/etcd/bolt_reader.h"
 #include "tests/support/api/api_cluster.h"
 
 namespace keel::api_test {

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "api/keel/releases.pb.h"
-#include "releases/records.h"
+#include "api/releases/records.h"
 #include "tests/unit/server/api/keel_txn.h"
 
 namespace keel::api_test {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "backup/archive/check.h"
+#include "server/backup/archive/check.h"
 #include "tests/unit/server/archive/archiver_world.h"
 
 namespace keel::server {

@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "backup/crypt.h"
+#include "base/crypto/crypt.h"
 #include "tests/unit/server/archive/archiver_world.h"
 
 namespace keel::server {
@@ -222,7 +222,7 @@ TEST_F(ArchiverTest, WrongClocksNeitherHastenNorDelayBasesAndDeletes) {
 TEST_F(ArchiverTest, RefusesAKeyForAnArchiveWithoutEncryption) {
   PutFor(1'000);
   Archiver::Options options = UsualOptions();
-  options.key = std::string(backup::kKeyBytes, 'K');
+  options.key = std::string(kKeyBytes, 'K');
   Restart(options);
   const std::vector<std::string> before = Stored();
   PutFor(2'000);

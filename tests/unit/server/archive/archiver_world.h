@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
-#include "backup/archive/verify.h"
-#include "backup/store/directory_store.h"
 #include "kv/snapshot/snapshot_reader.h"
+#include "server/backup/archive/verify.h"
+#include "server/backup/store/directory_store.h"
 #include "server/node/apply/state_machine.h"
 #include "server/node/messages/envelope.h"
 #include "tests/support/backup/restored_state.h"

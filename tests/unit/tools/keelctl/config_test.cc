@@ -12,14 +12,14 @@ namespace keel::ctl {
 namespace {
 
 // An error is returned as the key "error".
-schema::Keys KeysOfFile(const std::string& path, const std::string& text) {
+document::Keys KeysOfFile(const std::string& path, const std::string& text) {
   ConfigFiles files({});
   const Status status = files.AddFile({path, text});
-  return status.ok() ? files.keys() : schema::Keys{{"error", std::string(status.message())}};
+  return status.ok() ? files.keys() : document::Keys{{"error", std::string(status.message())}};
 }
 
 TEST(ConfigFiles, AllFormatsGiveTheSameKeys) {
-  const schema::Keys want = {
+  const document::Keys want = {
       {"db/host", "é h"}, {"db/port", "5432"}, {"on", "true"}, {"tags", R"(["a",1.5])"}};
   EXPECT_EQ(KeysOfFile("a.yml", "db: {host: é h, port: 5432}\non: True\n---\ntags: [a, 1.5]\n"),
             want);
@@ -38,22 +38,22 @@ TEST(ConfigFiles, AllFormatsGiveTheSameKeys) {
 TEST(ConfigFiles, ScalarsStayAsTheyAreWritten) {
   EXPECT_EQ(
       KeysOfFile("a.yaml", "a: 1.10\nb: 0755\nc: no\nd:\ne: ~\nf: {}\ng: []\n~: [~, '1', {x: }]\n"),
-      (schema::Keys{{"a", "1.10"},
-                    {"b", "0755"},
-                    {"c", "no"},
-                    {"d", ""},
-                    {"e", "null"},
-                    {"f", "{}"},
-                    {"g", "[]"},
-                    {"~", R"([null,"1",{"x":null}])"}}));
+      (document::Keys{{"a", "1.10"},
+                      {"b", "0755"},
+                      {"c", "no"},
+                      {"d", ""},
+                      {"e", "null"},
+                      {"f", "{}"},
+                      {"g", "[]"},
+                      {"~", R"([null,"1",{"x":null}])"}}));
   EXPECT_EQ(KeysOfFile("a.json", R"({"a":123456789012345678901234567890})").at("a"),
             "123456789012345678901234567890");
   EXPECT_EQ(KeysOfFile("a.toml", "a = 2026-01-02T03:04:05Z\nb = 2.0"),
-            (schema::Keys{{"a", "2026-01-02T03:04:05Z"}, {"b", "2.0"}}));
+            (document::Keys{{"a", "2026-01-02T03:04:05Z"}, {"b", "2.0"}}));
   EXPECT_EQ(KeysOfFile("a.properties", "a\\.b\\ c=\\ud83d\\ude00\\\\\nd"),
-            (schema::Keys{{"a.b c", "😀\\"}, {"d", ""}}));
+            (document::Keys{{"a.b c", "😀\\"}, {"d", ""}}));
   EXPECT_EQ(KeysOfFile("a.yaml", "a: &x {p: 1, q: 2}\nb: {q: 3, <<: *x}"),
-            (schema::Keys{{"a/p", "1"}, {"a/q", "2"}, {"b/p", "1"}, {"b/q", "3"}}));
+            (document::Keys{{"a/p", "1"}, {"a/q", "2"}, {"b/p", "1"}, {"b/q", "3"}}));
 }
 
 TEST(ConfigFiles, AnErrorNamesTheFileAndThePlace) {
@@ -132,12 +132,12 @@ TEST(ConfigFiles, AnyKeysSurviveTheWayThroughYamlAndJson) {
         out += parts[prng.Below(parts.size() - (is_binary ? 0 : 1))];
       return out;
     };
-    schema::Keys keys;
+    document::Keys keys;
     for (int i = 0; i < 20; ++i) keys[text()] = text();
-    const schema::Value tree = schema::BuildTree(keys);
+    const document::Value tree = document::BuildTree(keys);
     ASSERT_EQ(KeysOfFile("a.yaml", ToYaml(tree)), keys) << ToYaml(tree);
     if (is_binary) continue;
-    ASSERT_EQ(KeysOfFile("a.json", ToJson(tree, schema::JsonStyle::kIndented)), keys);
+    ASSERT_EQ(KeysOfFile("a.json", ToJson(tree, document::JsonStyle::kIndented)), keys);
   }
 }
 

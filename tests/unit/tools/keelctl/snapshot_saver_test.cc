@@ -7,9 +7,9 @@
 #include <filesystem>
 #include <vector>
 
-#include "backup/snapshot_check.h"
 #include "base/fs/posix_file_system.h"
 #include "net/io/system_clock.h"
+#include "server/backup/snapshot_check.h"
 #include "tests/unit/backup/backup_world.h"
 
 namespace keel::ctl {

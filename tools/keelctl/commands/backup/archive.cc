@@ -1,9 +1,9 @@
 // archive status, verify, drop-fork: the commands that work on an archive and need no member.
 #include <optional>
 
-#include "backup/archive/check.h"
-#include "backup/archive/verify.h"
 #include "base/timestamp.h"
+#include "server/backup/archive/check.h"
+#include "server/backup/archive/verify.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"

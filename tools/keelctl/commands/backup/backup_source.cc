@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "backup/s3/address.h"
 #include "base/numbers.h"
 #include "base/timestamp.h"
-#include "tools/backup/etcd_restore.h"
+#include "server/backup/s3/address.h"
+#include "tools/etcd_import/etcd_restore.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 #include "tools/keelctl/commands/backup/key_file.h"
 #include "tools/keelctl/history/moment.h"

@@ -3,9 +3,9 @@
 
 #include <string>
 
-#include "backup/crypt.h"
+#include "base/crypto/crypt.h"
 #include "base/fs/posix_file_system.h"
-#include "encryption/master_key.h"
+#include "server/storage/encryption/master_key.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
@@ -15,7 +15,7 @@ namespace keel::ctl {
   const std::string& path = context.flags().Text("key-file");
   if (path.empty()) return std::string();
   PosixFileSystem files;
-  return backup::ReadKeyFile(&files, path);
+  return ReadKeyFile(&files, path);
 }
 
 inline constexpr Flag kMemberKeyFileFlag = {"encryption-key-file", 0, FlagKind::kText, "",

@@ -9,10 +9,10 @@
 #include <cerrno>
 #include <cstdlib>
 
-#include "backup/archive/find.h"
-#include "backup/part_file.h"
-#include "backup/s3/address.h"
 #include "net/io/system_clock.h"
+#include "server/backup/archive/find.h"
+#include "server/backup/part_file.h"
+#include "server/backup/s3/address.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/commands/backup/archive_words.h"
 

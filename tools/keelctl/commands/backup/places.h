@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "backup/archive/find.h"
-#include "backup/store/object_store.h"
 #include "base/fs/posix_file_system.h"
+#include "server/backup/archive/find.h"
+#include "server/backup/store/object_store.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {

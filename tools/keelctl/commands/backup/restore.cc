@@ -1,7 +1,7 @@
 // restore: makes the first member of a new cluster from an archive or a snapshot.
 #include "base/fs/posix_file_system.h"
 #include "base/text.h"
-#include "encryption/master_key.h"
+#include "server/storage/encryption/master_key.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/archive_words.h"

@@ -4,17 +4,17 @@
 
 #include <unordered_set>
 
-#include "backup/crypt.h"
-#include "backup/etcd/database.h"
-#include "backup/s3/address.h"
-#include "backup/snapshot_check.h"
-#include "backup/snapshot_reader.h"
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/crypto/crypt.h"
 #include "base/text.h"
 #include "net/io/system_clock.h"
-#include "tools/backup/etcd_restore.h"
-#include "tools/backup/stopped_member.h"
+#include "server/backup/etcd/database.h"
+#include "server/backup/restore/stopped_member.h"
+#include "server/backup/s3/address.h"
+#include "server/backup/snapshot_check.h"
+#include "server/backup/snapshot_reader.h"
+#include "tools/etcd_import/etcd_restore.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
@@ -169,7 +169,7 @@ struct CheckedSnapshot {
 
 // Files of etcd are never encrypted, so anybody could have put one in the place of a snapshot.
 Status RefuseKeyForEtcd(const std::string& path, const std::string& key) {
-  return backup::OpenCipher({.file = path, .key = key, .is_encrypted = false}).status();
+  return OpenCipher({.file = path, .key = key, .is_encrypted = false}).status();
 }
 
 Result<CheckedSnapshot> CheckEtcdSnapshot(const backup::EtcdDatabase::Options& options) {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "tools/backup/stopped_member.h"
+#include "server/backup/restore/stopped_member.h"
 
 namespace keel::ctl {
 

@@ -39,10 +39,10 @@ Status CheckApplyFlags(const CommandContext& context) {
 }
 
 // Returns the keys of the files, with the prefix.
-Result<schema::Keys> ReadWantedKeys(const CommandContext& context) {
-  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, ReadConfigFiles(context));
+Result<document::Keys> ReadWantedKeys(const CommandContext& context) {
+  KEEL_ASSIGN_OR_RETURN(const document::Keys keys, ReadConfigFiles(context));
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
-  schema::Keys wanted;
+  document::Keys wanted;
   for (const auto& [name, value] : keys) wanted.emplace_hint(wanted.end(), prefix + name, value);
   if (wanted.contains("")) return InvalidArgument("an empty name at the top needs a --prefix");
   return wanted;
@@ -56,7 +56,7 @@ struct ApplyPlan {
 };
 
 // Returns sorted ranges that hold the keys: a narrow one for each top-level name.
-std::vector<WalkOptions> RangesOfKeys(const schema::Keys& keys) {
+std::vector<WalkOptions> RangesOfKeys(const document::Keys& keys) {
   std::vector<WalkOptions> ranges;
   for (const auto& [key, value] : keys) {
     const size_t slash = key.find('/');
@@ -72,7 +72,7 @@ std::vector<WalkOptions> RangesOfKeys(const schema::Keys& keys) {
   return ranges;
 }
 
-Result<ApplyPlan> PlanApply(CommandContext& context, const schema::Keys& wanted) {
+Result<ApplyPlan> PlanApply(CommandContext& context, const document::Keys& wanted) {
   const bool prunes = context.flags().Switch("prune");
   const std::string prefix = AsDirectory(context.flags().Text("prefix"));
   ApplyPlan plan;
@@ -225,7 +225,7 @@ ExitCode RunApply(CommandContext& context) {
   }
   if (const Printed probe = CheckSimpleOrJson(context.style()); !probe.ok())
     return context.Print(probe);
-  const Result<schema::Keys> wanted = ReadWantedKeys(context);
+  const Result<document::Keys> wanted = ReadWantedKeys(context);
   if (!wanted.ok()) return FailToReadFile(context, wanted.status());
   const Result<ApplyPlan> plan = PlanApply(context, *wanted);
   if (!plan.ok()) return context.Fail(plan.status());

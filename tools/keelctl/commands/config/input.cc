@@ -6,7 +6,7 @@
 
 namespace keel::ctl {
 
-Result<schema::Keys> ReadConfigFiles(const CommandContext& context) {
+Result<document::Keys> ReadConfigFiles(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   if (flags.Integer("depth") < 0) return InvalidArgument("--depth must not be negative");
   const auto depth = static_cast<size_t>(flags.Integer("depth"));

@@ -1,7 +1,7 @@
 // Reads the files that `apply` and `rollout start` get on their command line.
 #pragma once
 
-#include "schema/tree.h"
+#include "base/document/tree.h"
 #include "tools/keelctl/cli/command.h"
 
 namespace keel::ctl {
@@ -19,7 +19,7 @@ inline constexpr Flag kConfigDepthFlag = {
     "store maps below this many levels as JSON in one key (0: never)"};
 
 // Follows these four flags. The keys have no prefix.
-[[nodiscard]] Result<schema::Keys> ReadConfigFiles(const CommandContext& context);
+[[nodiscard]] Result<document::Keys> ReadConfigFiles(const CommandContext& context);
 // Prints the error, and returns the exit code for wrong contents or for a file that cannot be read.
 ExitCode FailToReadFile(const CommandContext& context, const Status& status);
 

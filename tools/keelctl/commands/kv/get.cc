@@ -37,7 +37,7 @@ ExitCode RunGetTree(CommandContext& context) {
   const auto revision = FindRevisionAt(context, flags.Text("rev"));
   if (!revision.ok()) return context.Fail(revision.status());
   const std::string prefix = context.words().empty() ? "" : AsDirectory(context.words()[0]);
-  schema::Keys keys;
+  document::Keys keys;
   size_t left_out = 0;
   Progress progress(&context.terminal(), {.what = "reading", .write = HumanCount});
   const auto walked = WalkPrefix(
@@ -63,8 +63,9 @@ ExitCode RunGetTree(CommandContext& context) {
         ExitCode::kBadFeature,
         Quote(prefix + name) + " has binary data, which JSON cannot hold: use -o yaml");
   }
-  const schema::Value tree = schema::BuildTree(keys);
-  context.Out(format == "yaml" ? ToYaml(tree) : ToJson(tree, schema::JsonStyle::kIndented) + "\n");
+  const document::Value tree = document::BuildTree(keys);
+  context.Out(format == "yaml" ? ToYaml(tree)
+                               : ToJson(tree, document::JsonStyle::kIndented) + "\n");
   if (left_out != 0) {
     context.terminal().Note("keys with a lease or TTL, left out: " + std::to_string(left_out) +
                             "; get --prefix without -o shows them");

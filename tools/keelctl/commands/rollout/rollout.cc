@@ -34,7 +34,7 @@ constexpr std::chrono::seconds kHarmlessOutageMax(5);
 // ---- requests ----
 
 Status ReadValues(const CommandContext& context, StepRequest* request) {
-  KEEL_ASSIGN_OR_RETURN(const schema::Keys keys, ReadConfigFiles(context));
+  KEEL_ASSIGN_OR_RETURN(const document::Keys keys, ReadConfigFiles(context));
   if (keys.contains("")) return InvalidArgument("a config cannot have an empty name at the top");
   for (const auto& [name, value] : keys) {
     api::ConfigValue* const added = request->add_values();

@@ -2,11 +2,11 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "backup/crypt.h"
+#include "api/releases/records.h"
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "base/fs/read_file.h"
 #include "base/text.h"
-#include "releases/records.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
@@ -127,7 +127,7 @@ Status ChoosePassword(CommandContext& context, const std::filesystem::path& file
                               "--new-password, which locks out the programs with the old one");
   }
   // The password of a deleted user may have been stolen, so it is never used again.
-  KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(kAppPasswordBytes));
+  KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(kAppPasswordBytes));
   user->password = keel::Hex(random);
   return {};
 }

@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <optional>
 
-#include "backup/crypt.h"
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "base/timestamp.h"
-#include "encryption/master_key.h"
 #include "net/io/system_clock.h"
 #include "server/backup/restore/staging_directory.h"
+#include "server/storage/encryption/master_key.h"
 #include "tools/keelctl/calls/accounts.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"
@@ -33,8 +33,7 @@ class ClusterInit {
 
   Status Run() {
     if (flags_.IsSet("recovery-key")) {
-      KEEL_ASSIGN_OR_RETURN(recovery_key_,
-                            backup::ReadKeyFile(&files_, flags_.Text("recovery-key")));
+      KEEL_ASSIGN_OR_RETURN(recovery_key_, ReadKeyFile(&files_, flags_.Text("recovery-key")));
     }
     KEEL_RETURN_IF_ERROR(host_->ChooseMember(nullptr));
     KEEL_RETURN_IF_ERROR(host_->HasData() ? CheckRepeat() : Found());
@@ -118,7 +117,7 @@ class ClusterInit {
     // The lock on the host shows that the command which has left this behind was killed.
     if (files_.Exists(host_->data_dir() + "/restoring").value_or(false))
       restore::RemoveTree(&files_, host_->data_dir());
-    KEEL_ASSIGN_OR_RETURN(const std::string random, backup::RandomBytes(8));
+    KEEL_ASSIGN_OR_RETURN(const std::string random, RandomBytes(8));
     cluster_.token = "keel-" + keel::Hex(random);
     cluster_.cert_validity_s =
         static_cast<int64_t>(flags_.DurationUs("cert-validity") / kUsPerSecond);
@@ -164,7 +163,7 @@ class ClusterInit {
     api::SealedCas sealed;
     (void)sealed.ParseFromString(old.sealed_cas);
     const auto are_sealed = [&sealed](const api::Cas& cas) {
-      return backup::Sha256Of(cas.SerializeAsString()) == sealed.fingerprint();
+      return Sha256Of(cas.SerializeAsString()) == sealed.fingerprint();
     };
     Result<api::Cas> cas = host_->ReadCas();
     if (recovery_key_.has_value()) {
@@ -225,7 +224,7 @@ class ClusterInit {
 
   // Nobody must take it for the current key, but older backups may need it.
   Status SetOldKeyAside() {
-    const Result<std::string> old = backup::ReadKeyFile(&files_, key_path_);
+    const Result<std::string> old = ReadKeyFile(&files_, key_path_);
     if (!old.ok() || *old == recovery_key_) return {};
     const std::string aside = key_path_ + ".until-" + FormatTimestamp(clock_.WallMs());
     PrintAdvice(context_, "The key of older backups is now in " + aside + ".\n");
@@ -245,10 +244,10 @@ class ClusterInit {
       if (now.is_sealed()) return {};
       KEEL_ASSIGN_OR_RETURN(const bool has_key, files_.Exists(key_path_));
       if (!has_key) {
-        KEEL_ASSIGN_OR_RETURN(const std::string key, backup::RandomBytes(backup::kKeyBytes));
+        KEEL_ASSIGN_OR_RETURN(const std::string key, RandomBytes(kKeyBytes));
         KEEL_RETURN_IF_ERROR(WriteFile(key_path_, keel::Hex(key) + "\n"));
       }
-      KEEL_ASSIGN_OR_RETURN(recovery_key_, backup::ReadKeyFile(&files_, key_path_));
+      KEEL_ASSIGN_OR_RETURN(recovery_key_, ReadKeyFile(&files_, key_path_));
     }
     KEEL_ASSIGN_OR_RETURN(const api::Cas cas, host_->ReadCas());
     api::SaveCasRequest request;

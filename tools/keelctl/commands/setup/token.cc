@@ -1,6 +1,6 @@
 // token create, token list and token revoke.
-#include "backup/crypt.h"
 #include "base/bytes.h"
+#include "base/crypto/crypt.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
@@ -27,7 +27,7 @@ Status RevokeToken(CommandContext& context) {
   std::string id = context.words()[0];
   if (id.size() > kTokenIdDigits) {
     KEEL_ASSIGN_OR_RETURN(const JoinToken token, JoinToken::Parse(id));
-    id = keel::Hex(backup::Sha256Of(token.secret)).substr(0, kTokenIdDigits);
+    id = keel::Hex(Sha256Of(token.secret)).substr(0, kTokenIdDigits);
   }
   api::RevokeTokenRequest request;
   request.set_token_id(id);

@@ -40,17 +40,17 @@ TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv) {
   const std::string id = kv.key().substr(table.size() + 1);
   const Result<uint64_t> number = ParseUint(id, 10);
   const bool is_number = id.size() == kRowNumberDigits && id[0] == '0' && number.ok();
-  return {
-      .id = is_number ? schema::Value::Number(std::to_string(*number)) : schema::Value::String(id),
-      .value = schema::ParseJson(kv.value(), {.values_max = kv.value().size()})
-                   .value_or(schema::Value::String(kv.value()))};
+  return {.id = is_number ? document::Value::Number(std::to_string(*number))
+                          : document::Value::String(id),
+          .value = document::ParseJson(kv.value(), {.values_max = kv.value().size()})
+                       .value_or(document::Value::String(kv.value()))};
 }
 
 std::string RowPageJson(const RowPage& page) {
-  const auto to_json = [](const schema::Value& value) {
+  const auto to_json = [](const document::Value& value) {
     // Unlike ToJson(), JsonString() takes bytes that are not UTF-8.
-    return value.kind == schema::Value::Kind::kString ? JsonString(value.text)
-                                                      : schema::ToJson(value);
+    return value.kind == document::Value::Kind::kString ? JsonString(value.text)
+                                                        : document::ToJson(value);
   };
   JsonArray rows;
   for (const TableRow& row : page.rows) {
@@ -78,13 +78,13 @@ std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count) {
 }
 
 std::string WordToJson(const std::string& word) {
-  return schema::ParseJson(word).ok() ? word : schema::ToJson(schema::Value::String(word));
+  return document::ParseJson(word).ok() ? word : document::ToJson(document::Value::String(word));
 }
 
-std::string FormatCell(const Terminal& terminal, const schema::Value* value) {
+std::string FormatCell(const Terminal& terminal, const document::Value* value) {
   if (value == nullptr) return "";
-  const std::string json = schema::ToJson(*value);
-  const bool is_bare = value->kind == schema::Value::Kind::kString && !value->text.empty() &&
+  const std::string json = document::ToJson(*value);
+  const bool is_bare = value->kind == document::Value::Kind::kString && !value->text.empty() &&
                        WordToJson(value->text) == json;
   std::string cell = Printable(is_bare ? value->text : json);
   if (!terminal.is_terminal() || cell.size() <= kCellBytesMax) return cell;

@@ -9,7 +9,7 @@
 
 #include "api/keel/kv.pb.h"
 #include "api/keel/tables.pb.h"
-#include "schema/value.h"
+#include "base/document/value.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/output/table.h"
 
@@ -26,7 +26,7 @@ struct WordCount {
 // Returns the JSON for a word of the command line: an integer, a boolean or a string.
 [[nodiscard]] std::string WordToJson(const std::string& word);
 // Formats a value for a column. A scalar looks like the word that stands for it.
-[[nodiscard]] std::string FormatCell(const Terminal& terminal, const schema::Value* value);
+[[nodiscard]] std::string FormatCell(const Terminal& terminal, const document::Value* value);
 
 // ---- definitions ----
 
@@ -50,8 +50,8 @@ inline constexpr Flag kDropYesFlag = {"yes", 'y', FlagKind::kSwitch, "false",
 inline constexpr size_t kRowNumberDigits = 20;  // of an id that is a number
 
 struct TableRow {
-  schema::Value id;     // a number or a string
-  schema::Value value;  // a string if the key is older than its table, and holds no JSON
+  document::Value id;     // a number or a string
+  document::Value value;  // a string if the key is older than its table, and holds no JSON
 };
 struct RowPage {
   std::vector<TableRow> rows;

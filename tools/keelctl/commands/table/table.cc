@@ -109,7 +109,7 @@ std::string WordToRowId(const std::string& word) {
   const Result<int64_t> number = ParseInt(word, 10);
   if (number.ok() && *number >= 0 && std::to_string(*number) == word)
     return std::string(kRowNumberDigits - word.size(), '0') + word;
-  const auto quoted = schema::ParseJson(word);
+  const auto quoted = document::ParseJson(word);
   return word.starts_with('"') && quoted.ok() ? quoted->text : word;
 }
 
@@ -144,7 +144,7 @@ Result<api::QueryRequest> QueryRequestOf(const CommandContext& context) {
 Table RowsToColumns(const Terminal& terminal, const RowPage& page) {
   std::set<std::string> fields;
   for (const TableRow& row : page.rows) {
-    for (const schema::Member& member : row.value.members) fields.insert(member.name);
+    for (const document::Member& member : row.value.members) fields.insert(member.name);
   }
   Table columns{.heading = {"ID"}};
   for (const std::string& field : fields) columns.heading.push_back(Printable(field));

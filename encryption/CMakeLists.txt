@@ -1,2 +1,0 @@
-# Layer 3: encryption of a member's log and store, as a FileSystem on top of another one.
-keel_library(encryption DEPS base base_process wal backup MUTANTS)

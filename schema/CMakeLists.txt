@@ -1,3 +1,0 @@
-# Layer 1: JSON and YAML values, and keys as a tree. keeld and keelctl share them.
-find_library(KEEL_LIBYAML yaml REQUIRED)
-keel_library(schema DEPS base LINKS ${KEEL_LIBYAML} MUTANTS)

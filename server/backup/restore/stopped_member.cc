@@ -1,0 +1,311 @@
+#include "server/backup/restore/stopped_member.h"
+
+#include <stdlib.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "base/fs/posix_file_system.h"
+#include "base/numbers.h"
+#include "kv/engine/level_engine.h"
+#include "kv/snapshot/snapshot_reader.h"
+#include "kv/snapshot/store_directory.h"
+#include "server/backup/snapshot_writer.h"
+#include "server/node/apply/state_machine.h"
+#include "server/node/apply/voided_entries.h"
+#include "server/node/members/membership.h"
+#include "server/node/storage/log_reader.h"
+#include "server/node/storage/member_files.h"
+#include "server/storage/encryption/data_directory.h"
+#include "server/storage/encryption/encrypted_files.h"
+#include "wal/recovery.h"
+
+namespace keel::restore {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr size_t kReplayedAtOnce = 256;
+
+uint64_t FileNumberOf(std::string_view name) {
+  return ParseNumber<uint64_t>(name.substr(0, name.find('.'))).value_or(0);
+}
+
+// Reads a log as a starting member does, and keeps the entries after `applied`.
+class TailReader final : public wal::LogVisitor {
+ public:
+  explicit TailReader(Index applied) : applied_(applied) {}
+
+  Status OnEntry(const wal::EntryView& entry) override {
+    KEEL_RETURN_IF_ERROR(log.OnEntry(entry));
+    while (!tail.empty() && tail.back().index >= entry.index) tail.pop_back();
+    if (entry.index <= applied_) return {};
+    tail.push_back({.term = entry.term,
+                    .index = entry.index,
+                    .kind = static_cast<raft::EntryKind>(entry.kind),
+                    .payload = Payload::Of(std::string(entry.payload))});
+    return {};
+  }
+  void OnBase(const wal::Position& base) override { log.OnBase(base); }
+  void OnCleared(const wal::Position& base) override {
+    log.OnCleared(base);
+    tail.clear();
+  }
+
+  node::LogReader log;
+  std::vector<raft::Entry> tail;
+
+ private:
+  const Index applied_;
+};
+
+class DirectoryReader {
+ public:
+  explicit DirectoryReader(const StoppedMemberOptions& options) : options_(options) {}
+  DirectoryReader(const DirectoryReader&) = delete;
+  DirectoryReader& operator=(const DirectoryReader&) = delete;
+  ~DirectoryReader() {
+    machine_.reset();
+    std::error_code ignored;
+    if (!scratch_.empty()) fs::remove_all(scratch_, ignored);
+  }
+
+  Result<StoppedMember> Read(bool keeps_tail) {
+    KEEL_RETURN_IF_ERROR(disk_.List(options_.data_dir).status());
+    KEEL_RETURN_IF_ERROR(Lock());
+    KEEL_RETURN_IF_ERROR(NoteDamage(ReadRecord()));
+    if (member_.problem.empty()) KEEL_RETURN_IF_ERROR(NoteDamage(CreateScratchAndLoadKeys()));
+    if (!member_.problem.empty()) return member_;
+    KEEL_RETURN_IF_ERROR(NoteDamage(OpenState()));
+    KEEL_RETURN_IF_ERROR(NoteDamage(ReadLog(keeps_tail)));
+    KEEL_RETURN_IF_ERROR(NoteDamage(CheckVote()));
+    return member_;
+  }
+
+  [[nodiscard]] bool has_state() const { return machine_ != nullptr; }
+
+  Status Save(const StoppedSnapshotOptions& snapshot) {
+    for (std::span<const raft::Entry> rest = tail_; !rest.empty();) {
+      const auto entries = rest.first(std::min(rest.size(), kReplayedAtOnce));
+      KEEL_ASSIGN_OR_RETURN(const node::AppliedBatch applied, machine_->Apply(entries));
+      KEEL_RETURN_IF_ERROR(applied.damage);
+      rest = rest.subspan(entries.size());
+      KEEL_RETURN_IF_ERROR(snapshot.on_progress());
+    }
+    KEEL_ASSIGN_OR_RETURN(auto file, snapshot.create_file());
+    backup::SnapshotWriter writer(std::move(file), {.cluster_id = member_.cluster_id,
+                                                    .member_id = member_.id.value(),
+                                                    .saved_ms = options_.clock->WallMs(),
+                                                    .key = snapshot.key,
+                                                    .has_thread = true});
+    kv::SnapshotReader reader(machine_->view(), {});
+    while (true) {
+      KEEL_ASSIGN_OR_RETURN(const std::string chunk, reader.Next());
+      if (chunk.empty()) return writer.Complete();
+      KEEL_RETURN_IF_ERROR(writer.AddChunk(chunk));
+      KEEL_RETURN_IF_ERROR(snapshot.on_progress());
+    }
+  }
+
+ private:
+  [[nodiscard]] std::string PathOf(const std::string& name) const {
+    return options_.data_dir + "/" + name;
+  }
+
+  // Damaged and missing files are problems of the member. Other errors are those of this call.
+  Status NoteDamage(Status status) {
+    if (status.code() != Code::kDataLoss && status.code() != Code::kNotFound) return status;
+    if (member_.problem.empty()) member_.problem = status.message();
+    return {};
+  }
+
+  // Other failures do not count, because the disk may be mounted read-only.
+  Status Lock() {
+    KEEL_ASSIGN_OR_RETURN(const bool has_file, disk_.Exists(PathOf("LOCK")));
+    if (!has_file) return {};
+    auto lock = disk_.Lock(PathOf("LOCK"));
+    if (lock.ok()) lock_ = std::move(*lock);
+    if (lock.status().code() != Code::kUnavailable) return {};
+    return FailedPrecondition("a member is running on " + options_.data_dir + ": stop it first");
+  }
+
+  Status ReadRecord() {
+    KEEL_ASSIGN_OR_RETURN(const bool is_made, disk_.Exists(PathOf("VERSION")));
+    if (!is_made) return NotFound("it is not a data directory of Keel");
+    KEEL_ASSIGN_OR_RETURN(const std::string version, kv::ReadWholeFile(&disk_, PathOf("VERSION")));
+    KEEL_RETURN_IF_ERROR(node::CheckDirectoryFormat(version, options_.data_dir));
+    KEEL_ASSIGN_OR_RETURN(const std::string bytes, kv::ReadWholeFile(&disk_, PathOf("member")));
+    const std::optional<node::MemberRecord> record = node::DecodeMemberRecord(bytes);
+    if (!record.has_value()) return DataLoss("its file \"member\" is damaged");
+    if (record->phase < node::MemberPhase::kMember)
+      return NotFound("it has never joined a cluster");
+    member_.id = record->member;
+    member_.cluster_id = record->cluster_id;
+    voided_ = record->voided;
+    NoteConfig(record->config);
+    return {};
+  }
+
+  Status CreateScratchAndLoadKeys() {
+    scratch_ = options_.scratch_parent + "/keelctl-store-XXXXXX";
+    if (::mkdtemp(scratch_.data()) == nullptr) {
+      scratch_.clear();
+      return FailedPrecondition("no temporary directory can be created in " +
+                                options_.scratch_parent);
+    }
+    const std::string ring_path = encryption::KeyRingPath(options_.data_dir);
+    KEEL_ASSIGN_OR_RETURN(const bool is_encrypted, disk_.Exists(ring_path));
+    if (!is_encrypted || options_.encryption_key.empty()) {
+      return encryption::CheckKeys(&disk_, {.data_directory = options_.data_dir});
+    }
+    KEEL_ASSIGN_OR_RETURN(encryption::KeyRing ring,
+                          encryption::ReadKeyRing(
+                              &disk_, {.path = ring_path, .master_key = options_.encryption_key}));
+    if (!ring.is_complete) {
+      return FailedPrecondition(options_.data_dir +
+                                " is encrypted only in part: start keeld to finish the encryption");
+    }
+    files_.Enable(std::move(ring), {PathOf("wal"), scratch_});
+    return {};
+  }
+
+  // An open store never changes its old SSTables and value files, but may delete their names. An
+  // SSTable that is newer than LevelDB's logs may be left from a crash, and be written again.
+  Status Mirror(const std::string& from, const std::string& to) {
+    KEEL_ASSIGN_OR_RETURN(const auto names, disk_.List(from));
+    KEEL_RETURN_IF_ERROR(disk_.CreateDirectory(to));
+    uint64_t newest_log = 0;
+    for (const std::string& name : names) {
+      if (name.ends_with(".log")) newest_log = std::max(newest_log, FileNumberOf(name));
+    }
+    for (const std::string& name : names) {
+      const bool is_old_sstable = name.ends_with(".ldb") && FileNumberOf(name) < newest_log;
+      const std::string source = from + "/" + name;
+      const std::string copy = to + "/" + name;
+      std::error_code error;
+      if (name.starts_with("store-")) {
+        KEEL_RETURN_IF_ERROR(Mirror(source, copy));
+      } else if (is_old_sstable || name.ends_with(".values")) {
+        fs::create_symlink(fs::absolute(source, error), copy, error);
+      } else if (name != "lost+found" && fs::copy_file(source, copy, error)) {
+        fs::permissions(copy, fs::perms::owner_write, fs::perm_options::add, error);
+      }
+      if (error) return FailedPrecondition(source + " cannot be copied: " + error.message());
+    }
+    return {};
+  }
+
+  Status OpenState() {
+    const std::string root = scratch_ + "/kv";
+    // Without a store, the log may still have everything.
+    KEEL_ASSIGN_OR_RETURN(const bool has_store, disk_.Exists(PathOf("kv")));
+    if (has_store) KEEL_RETURN_IF_ERROR(Mirror(PathOf("kv"), root));
+    KEEL_ASSIGN_OR_RETURN(const auto directory, kv::StoreDirectory::Open(&files_, root));
+    KEEL_ASSIGN_OR_RETURN(
+        std::unique_ptr<kv::Engine> engine,
+        kv::LevelEngine::Open(
+            {.files = &files_, .directory = directory.active(), .clock = options_.clock}));
+    KEEL_ASSIGN_OR_RETURN(machine_, node::StateMachine::Open({}, std::move(engine)));
+    NoteConfig(machine_->membership());
+    return {};
+  }
+
+  Status ReadLog(bool keeps_tail) {
+    wal::Position applied;
+    if (has_state()) {
+      applied = {machine_->store().state().applied, machine_->store().state().applied_term};
+    }
+    TailReader reader(keeps_tail ? applied.index : Index(UINT64_MAX));
+    KEEL_ASSIGN_OR_RETURN(const wal::Recovered recovered,
+                          wal::Recover(&files_, {.directory = PathOf("wal"), .member = member_.id},
+                                       &reader, applied));
+    has_log_ = recovered.report.found;
+    const wal::StateFit fit = recovered.Fit(applied);
+    const wal::Position last = fit == wal::StateFit::kLogBehind ? applied : recovered.report.last;
+    member_.last_term = last.term;
+    member_.last_index = last.index;
+    if (fit != wal::StateFit::kLogBehind) {
+      for (const auto& [index, entry] : reader.log.configs()) NoteConfig(entry.payload.view());
+      tail_ = std::move(reader.tail);
+      node::ReplaceVoided(voided_, tail_);
+    }
+    if (fit == wal::StateFit::kGap) {
+      machine_.reset();
+      return DataLoss("its store is lost or incomplete");
+    }
+    if (const auto& damage = recovered.report.damage) {
+      return DataLoss("its log is damaged at offset " + std::to_string(damage->offset) + " of " +
+                      damage->path + ", and has lost the entries " +
+                      std::to_string(damage->first.value()) + " to " +
+                      std::to_string(damage->last.value()) + " or more");
+    }
+    if (member_.names.contains(member_.id)) return {};
+    return NotFound("it was removed from its cluster, or never took part");
+  }
+
+  Status CheckVote() {
+    KEEL_ASSIGN_OR_RETURN(const std::string bytes, kv::ReadWholeFile(&disk_, PathOf("vote")));
+    std::optional<wal::VoteSlot> newest;
+    for (const uint64_t offset : wal::kVoteSlotOffsets) {
+      const auto slot = wal::DecodeVoteSlot(
+          std::string_view(bytes).substr(std::min<size_t>(offset, bytes.size())));
+      if (slot.has_value() && (!newest.has_value() || slot->save_count > newest->save_count))
+        newest = slot;
+    }
+    if (!newest.has_value()) return DataLoss("its file \"vote\" is damaged");
+    if (newest->record.has_log && !has_log_) return DataLoss("its log is lost");
+    if (newest->record.is_damaged) return DataLoss("its log is damaged, and has lost entries");
+    return {};
+  }
+
+  // A config entry that the core has created itself has no names.
+  void NoteConfig(std::string_view payload) {
+    const node::ConfigAndMembers decoded = node::DecodeConfigEntry(payload);
+    if (decoded.config == nullptr) return;
+    std::map<NodeId, std::string> names;
+    for (const raft::Member& each : decoded.config->members()) {
+      const node::MemberInfo* info =
+          decoded.membership.has_value() ? decoded.membership->Find(each.id) : nullptr;
+      names[each.id] = info != nullptr ? info->name : member_.names[each.id];
+    }
+    member_.names = std::move(names);
+  }
+
+  const StoppedMemberOptions options_;
+  PosixFileSystem disk_;
+  encryption::EncryptedFiles files_{&disk_};
+  std::unique_ptr<FileLock> lock_;
+  std::string scratch_;
+  std::unique_ptr<node::StateMachine> machine_;  // null if the store cannot be used
+  std::vector<raft::Entry> tail_;                // the entries that the store lacks
+  std::vector<raft::Position> voided_;
+  bool has_log_ = false;
+  StoppedMember member_;
+};
+
+}  // namespace
+
+Result<StoppedMember> InspectStoppedMember(const StoppedMemberOptions& options) {
+  return DirectoryReader(options).Read(/*keeps_tail=*/false);
+}
+
+Result<StoppedMember> SaveStoppedMember(const StoppedMemberOptions& options,
+                                        const StoppedSnapshotOptions& snapshot) {
+  DirectoryReader reader(options);
+  KEEL_ASSIGN_OR_RETURN(StoppedMember member, reader.Read(/*keeps_tail=*/true));
+  if (!member.problem.empty() && !(snapshot.accepts_damage && reader.has_state())) {
+    return DataLoss(options.data_dir + " cannot be saved, because " + member.problem +
+                    ": use another member" +
+                    (reader.has_state() ? ", or save what is left with --accept-damage" : ""));
+  }
+  KEEL_RETURN_IF_ERROR(reader.Save(snapshot));
+  return member;
+}
+
+}  // namespace keel::restore

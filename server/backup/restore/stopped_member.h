@@ -1,0 +1,57 @@
+// Reads the data directory of a member that does not run: where its log ends, and its newest state.
+//
+// The directory is never changed, because it may be the last copy of the data, and because files of
+// another user would keep keeld from starting. Opening a store writes to it, so that happens in a
+// temporary directory with links to the large files and copies of the small ones. If the member is
+// encrypted, so is that directory. The calls block; one thread at a time may make them.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/result.h"
+#include "server/backup/store/object_store.h"
+
+namespace keel::restore {
+
+struct StoppedMemberOptions {
+  const Clock* clock = nullptr;
+  std::string data_dir;
+  std::string encryption_key;  // the member's master key; empty: none
+  std::string scratch_parent;  // an existing directory, which gets the temporary one
+};
+
+struct StoppedMember {
+  uint64_t cluster_id = 0;  // 0: unknown
+  NodeId id;                // none: unknown
+  // The last entry that the member has, committed or not.
+  Term last_term;
+  Index last_index;
+  std::map<NodeId, std::string> names;  // of the members in its newest config
+  // Why no new cluster can start from this member; empty if one can.
+  std::string problem;
+};
+
+// Damage is reported as a problem. Returns an error if the member runs, if the directory cannot be
+// read, or if the key is missing or wrong.
+[[nodiscard]] Result<StoppedMember> InspectStoppedMember(const StoppedMemberOptions& options);
+
+struct StoppedSnapshotOptions {
+  std::function<Result<std::unique_ptr<backup::ObjectWriter>>()> create_file;
+  std::string key;  // for the snapshot file; empty: not encrypted
+  // Saves as much as can be read, although the member has a problem.
+  bool accepts_damage = false;
+  // Called regularly. If it returns an error, no file is saved.
+  std::function<Status()> on_progress;
+};
+// Saves the state after the last entry of the log. The member cannot know which of its last entries
+// were acknowledged, so all of them are applied.
+[[nodiscard]] Result<StoppedMember> SaveStoppedMember(const StoppedMemberOptions& options,
+                                                      const StoppedSnapshotOptions& snapshot);
+
+}  // namespace keel::restore

@@ -1,0 +1,71 @@
+// Runs a member's archiver and its rehearsals on threads of its own, and reports on the archive.
+//
+// It follows the settings of the cluster: when those of the archive change, it ends the archiver
+// and starts a new one, which continues as a new leader would. The main thread starts and stops the
+// runner. After Start(), any thread may call the other methods.
+#pragma once
+
+#include <future>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/file_system.h"
+#include "base/mutex.h"
+#include "base/result.h"
+#include "server/backup/archiver/archive_source.h"
+#include "server/backup/archiver/archiver.h"
+#include "server/backup/rehearsal/rehearsal.h"
+#include "server/config/config.h"
+#include "server/node/node.h"
+#include "server/process/threads/role_threads.h"
+
+namespace keel::server {
+
+class ArchiveRunner {
+ public:
+  ArchiveRunner(const Config& config, FileSystem* disk, const Clock* clock);
+  ~ArchiveRunner();
+  ArchiveRunner(const ArchiveRunner&) = delete;
+  ArchiveRunner& operator=(const ArchiveRunner&) = delete;
+
+  [[nodiscard]] Status Start(node::Node* node);
+  // Waits a moment until a leader has archived what it has applied, so that a planned stop of all
+  // members loses nothing.
+  void Flush();
+  // Must be called before the node is destroyed.
+  void Stop();
+
+  // The content of --archive-key-file.
+  [[nodiscard]] const std::string& key() const { return key_; }
+  [[nodiscard]] bool is_enabled() const;
+  [[nodiscard]] bool is_unwritable() const;
+  [[nodiscard]] uint64_t rehearsal_interval_ms() const;
+  [[nodiscard]] ArchiveCounts counts() const;
+  [[nodiscard]] uint64_t rehearsals_skipped() const;
+  // Returns an encoded api::ListArchiveResponse.
+  [[nodiscard]] std::string List() const;
+
+ private:
+  class Instance;
+
+  void FollowSettings();
+  void ReportDegraded();
+  void Retire();
+
+  const Config& config_;
+  FileSystem* const disk_;
+  const Clock* const clock_;
+  node::Node* node_ = nullptr;
+  std::string key_;
+  bool has_flush_failed_ = false;
+  mutable Mutex mutex_;
+  std::unique_ptr<Instance> instance_ KEEL_GUARDED_BY(mutex_);  // null while it is replaced
+  std::vector<std::future<void>> retirements_;  // belongs to `control_` while that runs
+  bool is_degraded_ = false;                    // likewise
+  uint64_t followed_ms_ = 0;                    // likewise: when this member last did not lead
+  std::unique_ptr<RoleThread> control_;
+};
+
+}  // namespace keel::server

@@ -1,0 +1,129 @@
+#include "server/process/peer_port.h"
+
+#include <utility>
+
+#include "base/run_on.h"
+#include "net/io/system_network.h"
+#include "server/log/log.h"
+#include "server/process/start/lost_cluster.h"
+
+namespace keel::server {
+
+node::MemberInfo MemberInfoOf(const Config& config) {
+  return {.name = config.name,
+          .peer_urls = config.initial_advertise_peer_urls,
+          .client_urls = config.advertise_client_urls,
+          .memory_limit_mib = config.limits.memory.limit_bytes >> 20};
+}
+
+// The node is destroyed before its transport.
+PeerPort::~PeerPort() { node_ = nullptr; }
+
+Status PeerPort::Listen(peers::TlsOptions tls, uint64_t seed) {
+  peers::TransportOptions options;
+  options.listen = MergeTls(config_.peer_addresses);
+  options.tls = tls;
+  options.peer_urls = config_.initial_advertise_peer_urls;
+  options.link = peers::LinkOptions::ForElectionTimeout(config_.election_ms);
+  options.seed = seed;
+  options.connections_max = config_.limits.side_port_connections;
+  const peers::PeerTransport::Environment environment{
+      .executor = environment_.core,
+      .clock = environment_.clock,
+      .network = net::SystemNetwork::Of(environment_.core),
+      .describe_self = [this] { return DescribeSelf(); },
+      .commit = [this] { return node_ == nullptr ? Index() : node_->KnownCommit(); },
+      .on_removed =
+          [this](const std::string& reason) {
+            FailAsRemoved(reason + ": this member no longer belongs to the cluster;");
+          }};
+  auto started = RunOn(environment_.core, [&] {
+    return peers::PeerTransport::Start(std::move(options), environment);
+  });
+  if (!started.ok()) return started.status();
+  transport_ = std::move(*started);
+  return {};
+}
+
+void PeerPort::StartBootstrap(node::Bootstrap::Options options, OnceCallback<Status> done) {
+  RunOn(environment_.core, [&] {
+    bootstrap_ = std::make_unique<node::Bootstrap>(std::move(options));
+    bootstrap_->Start(std::move(done));
+  });
+}
+
+std::vector<node::MemberInfo> PeerPort::EarlyCallers() const {
+  return RunOn(environment_.core, [this] { return transport_->early_callers(); });
+}
+
+// The member says that it leaves its cluster before it asks the others. So of two members that are
+// forced at the same time, at least one notices the other.
+Status PeerPort::PrepareToForce(const node::MemberRecord& record,
+                                const node::ConfigAndMembers& cluster) {
+  node::MemberDescription leaving =
+      node::DescribeMember(record, MemberInfoOf(config_), config_.program_version);
+  leaving.cluster_id = 0;
+  RunOn(environment_.core, [&] { leaving_description_ = node::EncodeMemberDescription(leaving); });
+  return CheckClusterIsLost({.id = record.member,
+                             .cluster_id = record.cluster_id,
+                             .prober = transport_.get(),
+                             .prober_thread = environment_.core},
+                            cluster);
+}
+
+void PeerPort::Join(node::MemberRecord record, raft::BootId boot,
+                    std::function<std::string()> encode_report) {
+  RunOn(environment_.core, [&] {
+    record.cluster_id = node_->cluster_id();  // --force-new-cluster changes it when the node opens
+    description_ = node::DescribeMember(record, MemberInfoOf(config_), config_.program_version);
+    encode_report_ = std::move(encode_report);
+    transport_->Join({.member = record.member,
+                      .cluster_id = record.cluster_id,
+                      .boot = boot,
+                      .version_max = config_.program_version.version_max},
+                     node_);
+  });
+}
+
+void PeerPort::Leave() {
+  RunOn(environment_.core, [this] {
+    if (transport_ != nullptr) transport_->Leave();
+  });
+}
+
+void PeerPort::OnMembers(std::shared_ptr<const node::Membership> members,
+                         std::shared_ptr<const raft::Config> config) {
+  // There is nothing to report if the member stops during its start because its name was refused.
+  if (config == nullptr || members == nullptr || !description_.has_value()) return;
+  // New members must not find themselves in an entry that is not committed.
+  const std::shared_ptr<const node::Membership> applied = node_->status().membership;
+  std::string encoded = config->Encode(applied->Encode());
+  if (encoded != description_->config) {
+    KEEL_LOG(kInfo, "members")
+        .Number("count", applied->members().size())
+        .Text("config", config->ToString())
+        .Number("cluster_version", applied->version().number);
+  }
+  description_->config = std::move(encoded);
+  transport_->SetMembers(std::move(members), std::move(config));
+}
+
+void PeerPort::OnRemoved() { FailAsRemoved("this member was removed from its cluster:"); }
+
+void PeerPort::FailAsRemoved(const std::string& reason) {
+  is_removed_ = true;
+  environment_.inbox->Put(
+      {Event::Kind::kFailed, FailedPrecondition(reason + " delete " + config_.data_dir +
+                                                " before you start a new member on this machine")});
+}
+
+std::string PeerPort::DescribeSelf() const {
+  if (std::optional<node::MemberDescription> description = description_) {
+    description->report = encode_report_();
+    return node::EncodeMemberDescription(*description);
+  }
+  if (bootstrap_ != nullptr) return node::EncodeMemberDescription(bootstrap_->DescribeSelf());
+  return leaving_description_;
+}
+
+}  // namespace keel::server

@@ -1,0 +1,89 @@
+// The port on which a member talks to the other members: the transport, and the description of this
+// member that they get when they probe it.
+//
+// The port opens before the data directory does, because the first start needs it. It describes the
+// bootstrap at first, and the running member after Join(). Its state belongs to the core's
+// executor. The main thread calls it unless a comment says otherwise, and destroys it after that
+// executor has ended.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/once_callback.h"
+#include "net/io/event_loop.h"
+#include "server/config/config.h"
+#include "server/node/members/bootstrap.h"
+#include "server/node/node.h"
+#include "server/peer/peer_transport.h"
+#include "server/process/threads/inbox.h"
+
+namespace keel::server {
+
+// Returns this member's name and URLs, as its flags give them.
+[[nodiscard]] node::MemberInfo MemberInfoOf(const Config& config);
+
+class PeerPort {
+ public:
+  struct Environment {
+    const Clock* clock = nullptr;
+    net::EventLoop* core = nullptr;
+    Inbox* inbox = nullptr;  // gets a failure when this member is removed
+  };
+  PeerPort(const Config& config, const Environment& environment)
+      : config_(config), environment_(environment) {}
+  ~PeerPort();
+  PeerPort(const PeerPort&) = delete;
+  PeerPort& operator=(const PeerPort&) = delete;
+
+  [[nodiscard]] Status Listen(peers::TlsOptions tls, uint64_t seed);
+  void StartBootstrap(node::Bootstrap::Options options, OnceCallback<Status> done);
+  // Called on the core's executor, after StartBootstrap().
+  [[nodiscard]] std::string ExplainBootstrapWait() const { return bootstrap_->ExplainWait(); }
+  [[nodiscard]] std::vector<node::MemberInfo> EarlyCallers() const;
+  // Fails if the answers of the other members forbid --force-new-cluster.
+  [[nodiscard]] Status PrepareToForce(const node::MemberRecord& record,
+                                      const node::ConfigAndMembers& cluster);
+  // Called on the core's executor as soon as the node is open: others may ask for the commit index
+  // at once.
+  void SetNode(node::Node* node) { node_ = node; }
+  // Connects the node to the other members. `encode_report` is called on the core's executor, and
+  // returns an encoded api::MemberReport.
+  void Join(node::MemberRecord record, raft::BootId boot,
+            std::function<std::string()> encode_report);
+  void Leave();
+
+  // These two are called on the core's executor, by the node.
+  void OnMembers(std::shared_ptr<const node::Membership> members,
+                 std::shared_ptr<const raft::Config> config);
+  void OnRemoved();
+
+  // Whether the node or another member has reported that the cluster removed this member. Any
+  // thread may call it.
+  [[nodiscard]] bool is_removed() const { return is_removed_; }
+  // Null until Listen() has succeeded.
+  [[nodiscard]] peers::PeerTransport* transport() const { return transport_.get(); }
+
+ private:
+  [[nodiscard]] std::string DescribeSelf() const;
+  void FailAsRemoved(const std::string& reason);
+
+  const Config& config_;
+  const Environment environment_;
+  std::atomic<bool> is_removed_ = false;
+  node::Node* node_ = nullptr;
+  std::unique_ptr<node::Bootstrap> bootstrap_;
+  std::optional<node::MemberDescription> description_;  // empty before Join()
+  std::string leaving_description_;                     // empty before PrepareToForce()
+  std::function<std::string()> encode_report_;
+  std::unique_ptr<peers::PeerTransport> transport_;  // its callbacks use the fields above
+};
+
+}  // namespace keel::server

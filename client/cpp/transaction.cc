@@ -104,11 +104,10 @@ struct Transaction::State {
       return NoteConflict("the revision of the transaction's reads is gone: try again");
     }
     if (IsOutcomeUnknown(status)) return Fail(status);
-    if (status.code() == Code::kUnimplemented && workspace.FallBackToEtcd()) return;
     if (IsTooLarge(status)) {
       return Fail(status.WithContext(
-          "the transaction reads or writes too much (by default 128 keys each; with etcd, every "
-          "listed key counts): split it, or raise the server's --max-txn-ops"));
+          "the transaction reads or writes too much (by default 128 keys each): split it, or "
+          "raise the server's --max-txn-ops"));
     }
     if (!status.ok()) return Fail(status);
     if (!reply->succeeded) {

@@ -3,7 +3,6 @@ package keel
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -16,19 +15,11 @@ import (
 // The client's own questions to a member have this timeout, unless they are probes.
 const askTimeout = 2 * time.Second
 
-// An effect says whether a request may be executed twice.
-type effect uint8
-
-const (
-	reads      effect = iota // It needs no session, and has no outcome that could be unknown.
-	writes                   // Only a session makes a repetition safe.
-	idempotent               // It uses the session if there is one, but may be repeated without.
-)
-
 // A method is a kind of request.
 type method struct {
-	path   string
-	effect effect
+	path string
+	// A write runs in the session, and its outcome can be unknown.
+	writes bool
 	// A long request is not hedged, and its time says nothing about other requests.
 	isLong bool
 	// A member may hold a claim until this time, while no task is due.
@@ -44,16 +35,14 @@ func (m method) waitAfter(sentAt time.Time) time.Duration {
 }
 
 var (
-	methodGet     = method{path: "/etcdserverpb.KV/Range"}
-	methodList    = method{path: "/etcdserverpb.KV/Range", isLong: true}
-	methodPut     = method{path: "/etcdserverpb.KV/Put", effect: writes}
-	methodDelete  = method{path: "/etcdserverpb.KV/DeleteRange", effect: writes}
-	methodTxn     = method{path: "/etcdserverpb.KV/Txn", effect: writes}
-	methodKeelTxn = method{path: "/keel.api.KV/Txn", effect: writes}
-	methodWatch   = method{path: "/etcdserverpb.Watch/Watch"}
-	// A repetition only leaves an unused lease behind, which expires.
-	methodGrant  = method{path: "/etcdserverpb.Lease/LeaseGrant", effect: idempotent}
-	methodRevoke = method{path: "/etcdserverpb.Lease/LeaseRevoke", effect: idempotent}
+	methodGet    = method{path: "/etcdserverpb.KV/Range"}
+	methodList   = method{path: "/etcdserverpb.KV/Range", isLong: true}
+	methodPut    = method{path: "/etcdserverpb.KV/Put", writes: true}
+	methodDelete = method{path: "/etcdserverpb.KV/DeleteRange", writes: true}
+	methodTxn    = method{path: "/keel.api.KV/Txn", writes: true}
+	methodWatch  = method{path: "/etcdserverpb.Watch/Watch"}
+	methodGrant  = method{path: "/etcdserverpb.Lease/LeaseGrant", writes: true}
+	methodRevoke = method{path: "/etcdserverpb.Lease/LeaseRevoke", writes: true}
 	// This is a stream in both directions. With one message of each, it works like a unary call.
 	methodKeepAlive  = method{path: "/etcdserverpb.Lease/LeaseKeepAlive"}
 	methodLogin      = method{path: "/etcdserverpb.Auth/Authenticate"}
@@ -61,9 +50,11 @@ var (
 	methodStatus     = method{path: "/etcdserverpb.Maintenance/Status", isLong: true}
 	methodMembers    = method{path: "/etcdserverpb.Cluster/MemberList", isLong: true}
 	methodProbe      = method{path: "/etcdserverpb.Cluster/MemberList"}
+	// Only Keel has this method, and it needs neither a login nor a quorum.
+	methodGetCA = method{path: "/keel.api.Setup/GetCa"}
 	// A repetition leaves an unused session behind. That is harmless, but too much for a hedge.
 	methodOpenSession  = method{path: "/keel.api.Session/Open", isLong: true}
-	methodCloseSession = method{path: "/keel.api.Session/Close", effect: writes}
+	methodCloseSession = method{path: "/keel.api.Session/Close", writes: true}
 	// A repetition finds the table, and changes nothing.
 	methodCreateTable = method{path: "/keel.api.Tables/Create", isLong: true}
 	methodListTables  = method{path: "/keel.api.Tables/List", isLong: true}
@@ -83,7 +74,7 @@ type attempt struct {
 
 func (a *attempt) String() string { return a.member.String() + ": " + messageOf(a.err) }
 
-func (a *attempt) isFromServer() bool { return strings.HasPrefix(messageOf(a.err), "etcdserver: ") }
+func (a *attempt) isFromServer() bool { return isFromServer(a.err) }
 
 // blamesMember reports whether the member seems to be down, or to have lost its leader.
 func (a *attempt) blamesMember() bool {
@@ -118,8 +109,11 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m == methodProbe {
 		conn = to.probeConn
 	}
+	a.err = to.checkKeel(ctx, conn)
 	sentAt := time.Now()
-	a.err = conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
+	if a.err == nil {
+		a.err = conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
+	}
 	now := time.Now()
 	if c.isForeign(ctx, a, expected) {
 		a.err = errForeignAnswer

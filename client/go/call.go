@@ -55,7 +55,7 @@ func (c *Client) call(ctx context.Context, m method, request, reply message) err
 	return nil
 }
 
-// callFields calls a method that etcd does not have, and returns the reply without its header.
+// callFields calls a method that etcd's API module does not have, and returns the reply without its header.
 func (c *Client) callFields(ctx context.Context, m method, request fields) (fields, error) {
 	// Any types will do that leave all but the header among their unknown fields.
 	var carrier pb.StatusRequest
@@ -67,7 +67,7 @@ func (c *Client) callFields(ctx context.Context, m method, request fields) (fiel
 
 func invalidReplyError(m method) error {
 	kind := ErrOutcomeUnknown
-	if m.effect == reads {
+	if !m.writes {
 		kind = ErrUnavailable
 	}
 	return errorf(kind, "the server's reply to %s is invalid", m.path)
@@ -112,7 +112,7 @@ func (k *call) prepare(ctx context.Context) error {
 			err = c.login.await(ctx)
 		}
 	}
-	if err == nil && k.method.effect != reads && !k.ticket.isValid() {
+	if err == nil && k.method.writes && !k.ticket.isValid() {
 		k.ticket, err = c.sessions.take(ctx, c.openSession)
 	}
 	if err != nil && err == ctx.Err() {
@@ -127,9 +127,6 @@ func (k *call) failedAt() *member {
 	}
 	return k.lastFailure.member
 }
-
-// isRepeatable reports whether the request may be sent although it may have been executed.
-func (k *call) isRepeatable() bool { return k.method.effect != writes || k.ticket.isValid() }
 
 // recover prepares a failed call for its next attempt, or returns the error that ends it.
 func (k *call) recover(ctx context.Context, a *attempt) error {
@@ -169,10 +166,6 @@ func (k *call) recover(ctx context.Context, a *attempt) error {
 		}
 		k.lastFailure = nil
 		return nil
-	case unknown:
-		if !k.isRepeatable() {
-			return fmt.Errorf("%v; the server has no sessions, so the write cannot be repeated", a)
-		}
 	}
 	return k.pause(ctx, a)
 }

@@ -79,7 +79,7 @@ func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 	path, _ := grpc.MethodFromServerStream(stream)
 	if path == "/etcdserverpb.Auth/AuthStatus" {
 		f.identityChecks.Add(1)
-	} else if f.needsLogin {
+	} else if f.needsLogin && path != methodGetCA.path {
 		return errOldToken
 	}
 	header := &pb.ResponseHeader{ClusterId: f.clusterID, MemberId: 1, Revision: 1}
@@ -101,7 +101,7 @@ func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 		if err := f.login(stream.Context()); err != nil {
 			return err
 		}
-	case "/etcdserverpb.KV/Txn":
+	case methodTxn.path:
 		return f.txn(stream)
 	case methodGrant.path:
 		return stream.SendMsg(&pb.LeaseGrantResponse{Header: header, ID: 7, TTL: 3600})
@@ -232,7 +232,6 @@ func TestAProxyWithoutARouteIsNotTakenForEtcd(t *testing.T) {
 	client := newClient(t, Config{Endpoints: []string{proxy.URL}, CAFile: caFile})
 	_, err := client.Put(background, "key", "")
 	failsWith(t, err, ErrUnavailable)
-	equal(t, client.sessions.isUnsupported.Load(), false)
 }
 
 func awaitLeader(t *testing.T, client *Client, leader *fakeMember) {

@@ -77,7 +77,7 @@ func (tx *Tx) makeLocal(key string) {
 }
 
 func (tx *Tx) isLeftToServer(w *write) bool {
-	return w.op != nil || (w.add != nil && !tx.isEtcd && !tx.local[w.key])
+	return w.op != nil || (w.add != nil && !tx.local[w.key])
 }
 
 // replay returns the changes of the writes that the client computes, by key.
@@ -249,7 +249,7 @@ func (tx *Tx) planCommit(ctx context.Context) (txn Txn, sent []*write, err error
 	if err := tx.fetchExpiries(ctx, changes, len(sent)); err != nil {
 		return Txn{}, nil, err
 	}
-	txn.If = tx.snapshot.conditions(tx.isEtcd)
+	txn.If = tx.snapshot.conditions()
 	for _, w := range sent {
 		switch {
 		case w.op != nil:
@@ -274,7 +274,7 @@ func (tx *Tx) fetchExpiries(ctx context.Context, changes map[string]*change, ope
 			reads = append(reads, read{keys: Key(key)})
 		}
 	}
-	if size <= repeatedBytesMax && max(operations, len(tx.snapshot.conditions(tx.isEtcd))) < operationsMax {
+	if size <= repeatedBytesMax && max(operations, len(tx.snapshot.conditions())) < operationsMax {
 		return nil
 	}
 	return tx.fetch(ctx, reads...)

@@ -94,9 +94,8 @@ func (d *discovery) takeRequest(m *member) bool {
 // login. It reports whether the address may get the token.
 func (d *discovery) identifyWithoutToken(m *member) bool {
 	var reply pb.AuthStatusResponse
-	if a := d.client.ask(m, methodAuthStatus, &pb.AuthStatusRequest{}, &reply); a.err != nil {
-		// etcd may refuse this request, and can then be identified only with the token.
-		return a.outcome == final || a.outcome == refused || a.outcome == tokenRefused
+	if d.client.ask(m, methodAuthStatus, &pb.AuthStatusRequest{}, &reply).err != nil {
+		return false
 	}
 	p := &d.client.pool
 	p.mu.Lock()
@@ -120,13 +119,11 @@ func (d *discovery) askStatus(m *member) {
 	if a.err == nil {
 		d.onStatus(m, &status, a.took)
 	}
-	isVerified := d.client.pool.isVerified(m)
 	d.mu.Lock()
 	isDue := time.Since(d.listedAt) >= listGap
 	d.mu.Unlock()
-	// etcd may tell only root its status. Then the header of the list verifies the member.
 	var list pb.MemberListResponse
-	if (isDue || !isVerified) && d.client.ask(m, methodMembers, &pb.MemberListRequest{}, &list).err == nil {
+	if isDue && d.client.ask(m, methodMembers, &pb.MemberListRequest{}, &list).err == nil {
 		d.onList(m, &list, status.Leader != 0)
 	}
 }

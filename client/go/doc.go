@@ -37,10 +37,7 @@
 //
 // # With etcd
 //
-// Counters outside [Client.Transact], TTLs, tables and queues fail with [ErrUnsupported], and
-// everything else works. etcd has no sessions, so a write whose reply is lost fails with
-// [ErrOutcomeUnknown].
-//
+// This package works only with Keel. If every endpoint is etcd, calls fail with [ErrUnsupported].
 // A program that is written for etcd's clientv3 gets safe retries from [SafeRetries].
 package keel
 

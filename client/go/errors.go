@@ -39,7 +39,7 @@ var (
 	ErrClaimLost = errors.New("keel: claim lost")
 	// ErrLeaseNotFound means that a lease has ended, and with it any lock or leadership.
 	ErrLeaseNotFound = errors.New("keel: lease not found")
-	// ErrUnsupported means that the call needs Keel, but the server is etcd.
+	// ErrUnsupported means that the server is not Keel, or lacks the method of the call.
 	ErrUnsupported = errors.New("keel: unsupported")
 	// ErrConflict means that other clients kept changing what a transaction read, or kept a lock,
 	// until the time was over.

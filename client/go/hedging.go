@@ -44,7 +44,7 @@ type latency struct {
 func (l *latency) delay() time.Duration { return max(hedgeDelayMin, 2*(l.mean+l.deviation)) }
 
 func (h *hedging) latencyOf(m method) *latency {
-	if m.effect == reads {
+	if !m.writes {
 		return &h.reads
 	}
 	return &h.writes

@@ -69,21 +69,13 @@ func (c *Client) Put(ctx context.Context, key string, value any, options ...PutO
 	if err != nil {
 		return 0, err
 	}
-	if !p.needsKeel() {
+	// Only a transaction takes these options.
+	if p.ttl == nil && !p.isCreateOnly {
 		var reply pb.PutResponse
 		err := c.call(ctx, methodPut, p.request(), &reply)
 		return reply.Header.GetRevision(), err
 	}
-	var txn Txn
-	if p.isCreateOnly {
-		// A condition also works with etcd.
-		txn.If, p.isCreateOnly = []Condition{Missing(key)}, false
-	}
-	txn.Then = []Op{p.op()}
-	result, err := c.Commit(ctx, txn)
-	if err == nil && !result.Succeeded {
-		return 0, existsError(key)
-	}
+	result, err := c.Commit(ctx, Txn{Then: []Op{p.op()}})
 	return result.Revision, err
 }
 
@@ -216,10 +208,8 @@ func (c *Client) Renew(ctx context.Context, key string, ttl time.Duration) error
 // TimeToLive returns the time until a key expires, by the cluster's clock, and reports whether it
 // has a TTL. It returns [ErrNotFound] if the key is gone.
 func (c *Client) TimeToLive(ctx context.Context, key string) (left time.Duration, hasTTL bool, err error) {
-	get := OpGet(Key(key))
-	// Only Keel's reply has the cluster's time.
-	get.needsKeel = true
-	result, err := c.Commit(ctx, Txn{Then: []Op{get}})
+	// Only the reply to a transaction has the cluster's time.
+	result, err := c.Commit(ctx, Txn{Then: []Op{OpGet(Key(key))}})
 	if err != nil {
 		return 0, false, err
 	}

@@ -75,7 +75,7 @@ func (l *Lease) grant(ctx context.Context, ttl time.Duration) error {
 		return invalidReplyError(methodGrant)
 	}
 	l.id = LeaseID(reply.ID)
-	l.home = homeCluster{firstID: reply.Header.GetClusterId(), id: reply.Header.GetClusterId()}
+	l.home = homeCluster{id: reply.Header.GetClusterId()}
 	l.extend(sentAt, reply.TTL)
 	return nil
 }

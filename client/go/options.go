@@ -78,8 +78,6 @@ func newPut(key string, value any, options []PutOption) (put, error) {
 	return p, err
 }
 
-func (p *put) needsKeel() bool { return p.ttl != nil || p.isCreateOnly }
-
 func (p *put) request() *pb.PutRequest {
 	request := &pb.PutRequest{
 		Key: []byte(p.key), Value: p.value, Lease: int64(p.lease), IgnoreValue: p.keepsValue, IgnoreLease: p.keepsExpiry,

@@ -43,7 +43,6 @@ var outcomes = []struct {
 	{"etcdserver: another call has used this sequence number", sessionGone},
 	{"etcdserver: the answer was acknowledged and is gone", sessionGone},
 	{"etcdserver: carried out before; the answer is not kept", replyLost},
-	// gRPC gives this the code with which etcd says that it has no sessions.
 	{notFoundByProxy, unreachable},
 }
 
@@ -78,6 +77,8 @@ func outcomeOf(err error, wasSent bool) outcome {
 func (o outcome) mayHaveExecuted() bool { return o == unknown || o == replyLost }
 
 func messageOf(err error) string { return status.Convert(err).Message() }
+
+func isFromServer(err error) bool { return strings.HasPrefix(messageOf(err), "etcdserver: ") }
 
 // isInternal reports whether an error points to a fault that further attempts will not cure.
 func isInternal(err error) bool {

@@ -135,11 +135,11 @@ func (q *queue) awaitTurn(ctx context.Context, ttl time.Duration) (place, error)
 }
 
 func (q *queue) wait(ctx context.Context, p *place) error {
-	joined, err := q.client.commit(ctx, Txn{
+	joined, err := q.client.Commit(ctx, Txn{
 		If:   []Condition{Missing(p.key)},
 		Then: []Op{OpPut(p.key, q.value, WithLease(p.lease.id))},
 		Else: []Op{OpGet(Key(p.key))},
-	}, idempotent)
+	})
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (r *race) note(a *attempt) {
 	if a.err == nil {
 		return
 	}
-	r.isInDoubt = r.isInDoubt || (r.method.effect != reads && a.outcome.mayHaveExecuted())
+	r.isInDoubt = r.isInDoubt || (r.method.writes && a.outcome.mayHaveExecuted())
 	if r.ctx.Err() == nil {
 		r.client.onFailure(a)
 	}
@@ -144,7 +144,7 @@ func (r *race) onTick() {
 			stuck = m
 		}
 	}
-	if r.isRepeatable() && r.deferred == nil {
+	if r.deferred == nil {
 		r.addAttempt(stuck)
 	}
 }
@@ -152,8 +152,7 @@ func (r *race) onTick() {
 // addAttempt replaces the attempt at a silent member, or else hedges the call once. The earlier
 // attempts go on, because their member may answer first, or have the only full reply.
 func (r *race) addAttempt(stuck *member) {
-	// Without a session, a second copy of a write could take effect long after the first.
-	mayHedge := !r.isHedged && !r.method.isLong && (r.method.effect == reads || r.ticket.isValid())
+	mayHedge := !r.isHedged && !r.method.isLong
 	for m, attempt := range r.running {
 		mayHedge = mayHedge && (attempt.isReplaced || m.uploadBytes.Load() == 0)
 	}

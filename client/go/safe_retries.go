@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -40,15 +41,21 @@ func SafeRetries() grpc.DialOption {
 
 // A retrier keeps a session for each connection, because several clients may share one option.
 type retrier struct {
-	sessions sync.Map // *grpc.ClientConn to *sessions
+	sessions sync.Map // *grpc.ClientConn to *connSessions
 }
 
-func (r *retrier) sessionsOf(conn *grpc.ClientConn) *sessions {
+type connSessions struct {
+	sessions
+	// isEtcd is set when the server has refused a session as unimplemented.
+	isEtcd atomic.Bool
+}
+
+func (r *retrier) sessionsOf(conn *grpc.ClientConn) *connSessions {
 	found, isKnown := r.sessions.Load(conn)
 	if isKnown {
-		return found.(*sessions)
+		return found.(*connSessions)
 	}
-	if found, isKnown = r.sessions.LoadOrStore(conn, &sessions{}); !isKnown {
+	if found, isKnown = r.sessions.LoadOrStore(conn, &connSessions{}); !isKnown {
 		go func() {
 			for state := conn.GetState(); state != connectivity.Shutdown; state = conn.GetState() {
 				conn.WaitForStateChange(context.Background(), state)
@@ -56,7 +63,7 @@ func (r *retrier) sessionsOf(conn *grpc.ClientConn) *sessions {
 			r.sessions.Delete(conn)
 		}()
 	}
-	return found.(*sessions)
+	return found.(*connSessions)
 }
 
 func (r *retrier) intercept(ctx context.Context, path string, request, reply any, conn *grpc.ClientConn,
@@ -64,7 +71,7 @@ func (r *retrier) intercept(ctx context.Context, path string, request, reply any
 	k := &interceptedCall{conn: conn, invoke: invoke, options: options, path: path, request: request, reply: reply}
 	switch path {
 	case methodGet.path:
-	case methodTxn.path:
+	case "/etcdserverpb.KV/Txn":
 		if txn, isKnown := request.(*pb.TxnRequest); !isKnown || hasWrites(txn) {
 			k.sessions = r.sessionsOf(conn)
 		}
@@ -92,7 +99,7 @@ type interceptedCall struct {
 	options        []grpc.CallOption
 	path           string
 	request, reply any
-	sessions       *sessions // nil for a read
+	sessions       *connSessions // nil for a read
 	ticket         ticket
 	isInDoubt      bool
 	timeouts       int
@@ -103,11 +110,14 @@ func (k *interceptedCall) run(ctx context.Context) error {
 	for failures, setbacks := 0, 0; ; failures++ {
 		if k.sessions != nil && !k.ticket.isValid() {
 			var err error
-			if k.ticket, err = k.sessions.take(ctx, k.openSession); err != nil {
-				return statusOf(err)
+			if !k.sessions.isEtcd.Load() {
+				k.ticket, err = k.sessions.take(ctx, k.openSession)
 			}
-			if !k.ticket.isValid() {
+			if k.sessions.isEtcd.Load() {
 				return k.invoke(ctx, k.path, k.request, k.reply, k.conn, k.options...)
+			}
+			if err != nil {
+				return statusOf(err)
 			}
 		}
 		outcome, err := k.send(ctx)
@@ -188,7 +198,7 @@ func (k *interceptedCall) openSession(ctx context.Context) (fields, error) {
 	}
 	err := open.run(ctx)
 	if status.Code(err) == codes.Unimplemented {
-		return nil, ErrUnsupported
+		k.sessions.isEtcd.Store(true)
 	}
 	return extensionsOf(&reply), err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -27,7 +26,7 @@ type session struct {
 	waiting map[uint64]chan struct{}
 }
 
-// A ticket is the place of one write in a session. The zero ticket means that there is no session.
+// A ticket is the place of one write in a session. A read has the zero ticket.
 type ticket struct {
 	session  *session
 	sequence uint64
@@ -36,15 +35,14 @@ type ticket struct {
 
 // sessions keeps one open session, and replaces it after it has expired.
 type sessions struct {
-	current       atomic.Pointer[session]
-	isUnsupported atomic.Bool
-	opening       flight
+	current atomic.Pointer[session]
+	opening flight
 }
 
-// take returns the ticket for a new write, or the zero ticket if the server has no sessions. The
-// function open returns the reply of keel.api.Session/Open.
+// take returns the ticket for a new write. The function open returns the reply of
+// keel.api.Session/Open.
 func (s *sessions) take(ctx context.Context, open func(context.Context) (fields, error)) (ticket, error) {
-	for !s.isUnsupported.Load() {
+	for {
 		if current := s.current.Load(); current != nil {
 			return current.take(ctx)
 		}
@@ -52,7 +50,6 @@ func (s *sessions) take(ctx context.Context, open func(context.Context) (fields,
 			return ticket{}, err
 		}
 	}
-	return ticket{}, nil
 }
 
 func (s *sessions) open(ctx context.Context, open func(context.Context) (fields, error)) error {
@@ -60,10 +57,6 @@ func (s *sessions) open(ctx context.Context, open func(context.Context) (fields,
 		return nil
 	}
 	reply, err := open(ctx)
-	if errors.Is(err, ErrUnsupported) {
-		s.isUnsupported.Store(true)
-		return nil
-	}
 	if err != nil {
 		return err
 	}

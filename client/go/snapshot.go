@@ -73,7 +73,7 @@ func (s *snapshot) query(ctx context.Context, request fields) (fields, error) {
 
 func (s *snapshot) usedReads() []read { return slices.Collect(maps.Keys(s.used)) }
 
-func (s *snapshot) conditions(isEtcd bool) []Condition {
+func (s *snapshot) conditions() []Condition {
 	var conditions []Condition
 	for request, digest := range s.digests {
 		conditions = append(conditions, queryHas(fields(request), digest))
@@ -98,11 +98,7 @@ func (s *snapshot) conditions(isEtcd bool) []Condition {
 		}
 		// The first condition finds puts, and the others find deletes.
 		conditions = append(conditions, modRevisionsOf(keys).Less(s.revision+1))
-		if isEtcd {
-			for _, kv := range found {
-				conditions = append(conditions, Exists(kv.Key))
-			}
-		} else if len(found) > 0 {
+		if len(found) > 0 {
 			conditions = append(conditions, countOf(keys).Equal(int64(len(found))))
 		}
 	}

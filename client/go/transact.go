@@ -24,7 +24,7 @@ const conflictDoublingsMax = 7
 //
 // If the function returns an error, nothing is written, and Transact returns that error. With a
 // server's defaults, a transaction can have 128 writes and depend on 128 reads, of which a listing
-// counts as two. With etcd, each listed key counts.
+// counts as two.
 func (c *Client) Transact(ctx context.Context, run func(ctx context.Context, tx *Tx) error) error {
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
@@ -72,7 +72,6 @@ type Tx struct {
 	// local has the keys whose additions the client computes, because it also reads, puts or deletes them.
 	local   map[string]bool
 	inserts int64
-	isEtcd  bool
 
 	// failure keeps the transaction from committing, even if the function ignores an error.
 	failure     error
@@ -214,25 +213,20 @@ func (tx *Tx) run(ctx context.Context, run func(context.Context, *Tx) error) err
 }
 
 func (tx *Tx) commit(ctx context.Context) error {
-	for {
-		txn, sent, err := tx.planCommit(ctx)
-		if err != nil {
-			return err
-		}
-		result, err := tx.snapshot.client.Commit(ctx, txn)
-		switch {
-		case errors.Is(err, ErrUnsupported) && !tx.isEtcd:
-			tx.isEtcd = true
-		case err != nil:
-			return err
-		case !result.Succeeded:
-			tx.hasConflict = true
-			return ErrConflict
-		default:
-			tx.resolveNumbers(sent, result.Results)
-			return nil
-		}
+	txn, sent, err := tx.planCommit(ctx)
+	if err != nil {
+		return err
 	}
+	result, err := tx.snapshot.client.Commit(ctx, txn)
+	if err != nil {
+		return err
+	}
+	if !result.Succeeded {
+		tx.hasConflict = true
+		return ErrConflict
+	}
+	tx.resolveNumbers(sent, result.Results)
+	return nil
 }
 
 func (tx *Tx) resolveNumbers(sent []*write, results []OpResult) {

@@ -99,7 +99,6 @@ func TestRandomTransactionsAgreeWithAModel(t *testing.T) {
 			for range 4 {
 				r.numbers = map[*Number]int64{}
 				succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error {
-					tx.isEtcd = seed%4 == 0
 					for range r.random.IntN(10) {
 						r.step(tx)
 					}
@@ -124,21 +123,18 @@ func TestOnlyAChangeInTheListedPartIsAConflict(t *testing.T) {
 		"delete within": {func(prefix string) Op { return OpDelete(Key(prefix + "1")) }, 2},
 		"put beyond":    {func(prefix string) Op { return OpPut(prefix+"4", "") }, 1},
 	} {
-		for _, isEtcd := range []bool{false, true} {
-			prefix := fmt.Sprint(t.Name(), name, isEtcd, "/")
-			_, err := client.Commit(background, Txn{Then: []Op{OpPut(prefix+"1", ""), OpPut(prefix+"3", ""), OpPut(prefix+"5", "")}})
-			succeeds(t, err)
-			runs := 0
-			succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) (err error) {
-				tx.isEtcd = isEtcd
-				tx.Put("seen", listAll(t, tx, prefix, Limit(2)))
-				if runs++; runs == 1 {
-					_, err = client.Commit(ctx, Txn{Then: []Op{c.change(prefix)}})
-				}
-				return err
-			}))
-			equal(t, runs, c.runs)
-		}
+		prefix := fmt.Sprint(t.Name(), name, "/")
+		_, err := client.Commit(background, Txn{Then: []Op{OpPut(prefix+"1", ""), OpPut(prefix+"3", ""), OpPut(prefix+"5", "")}})
+		succeeds(t, err)
+		runs := 0
+		succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) (err error) {
+			tx.Put("seen", listAll(t, tx, prefix, Limit(2)))
+			if runs++; runs == 1 {
+				_, err = client.Commit(ctx, Txn{Then: []Op{c.change(prefix)}})
+			}
+			return err
+		}))
+		equal(t, runs, c.runs)
 	}
 }
 
@@ -216,7 +212,7 @@ func TestATransactionRunsAgainAfterItsRevisionWasCompacted(t *testing.T) {
 		if runs++; runs == 1 {
 			revision, err := client.Put(ctx, t.Name(), "")
 			succeeds(t, err)
-			compact := method{path: "/etcdserverpb.KV/Compact", effect: writes}
+			compact := method{path: "/etcdserverpb.KV/Compact", writes: true}
 			succeeds(t, client.call(ctx, compact, &pb.CompactionRequest{Revision: revision}, &pb.CompactionResponse{}))
 		}
 		// The function ignores the error of this read.

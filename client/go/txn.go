@@ -3,8 +3,6 @@ package keel
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -55,12 +53,11 @@ type Op struct {
 
 // The traits of a transaction's parts decide how it is sent.
 type traits struct {
-	needsKeel, writes, isLong bool
-	err                       error
+	writes, isLong bool
+	err            error
 }
 
 func (t *traits) add(other traits) {
-	t.needsKeel = t.needsKeel || other.needsKeel
 	t.writes = t.writes || other.writes
 	t.isLong = t.isLong || other.isLong
 	t.err = cmp.Or(t.err, other.err)
@@ -76,8 +73,7 @@ func opRange(request *pb.RangeRequest) Op {
 	}
 }
 
-// OpPut stores a value, as [Client.Put] does. With etcd, use the condition [Missing] instead of
-// the option [CreateOnly].
+// OpPut stores a value, as [Client.Put] does.
 func OpPut(key string, value any, options ...PutOption) Op {
 	p, err := newPut(key, value, options)
 	op := p.op()
@@ -88,7 +84,7 @@ func OpPut(key string, value any, options ...PutOption) Op {
 func (p *put) op() Op {
 	return Op{
 		&pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: p.request()}},
-		traits{writes: true, needsKeel: p.needsKeel()},
+		traits{writes: true},
 	}
 }
 
@@ -120,11 +116,12 @@ func opAdd(key string, delta int64, settings addSettings) Op {
 	return keelOp(fieldRequestAdd, add, nil)
 }
 
-// keelOp returns a write that etcd does not have. With an error, its transaction is not sent.
+// keelOp returns a write that etcd's API module does not have. With an error, its transaction is
+// not sent.
 func keelOp(kind protowire.Number, encoded fields, err error) Op {
 	request := &pb.RequestOp{}
 	fields{}.withBytes(kind, encoded).attachTo(request)
-	return Op{request, traits{writes: true, needsKeel: true, err: err}}
+	return Op{request, traits{writes: true, err: err}}
 }
 
 func (t Txn) op() Op {
@@ -140,7 +137,7 @@ func (t Txn) request() (*pb.TxnRequest, traits) {
 			all.err = errorf(ErrInvalidArgument, "the transaction has an empty Condition")
 			continue
 		}
-		all.add(traits{needsKeel: condition.compare.Target >= targetCount, err: condition.err})
+		all.add(traits{err: condition.err})
 		request.Compare = append(request.Compare, condition.compare)
 	}
 	requestsOf := func(ops []Op) (requests []*pb.RequestOp) {
@@ -157,11 +154,6 @@ func (t Txn) request() (*pb.TxnRequest, traits) {
 	return request, all
 }
 
-// Commit executes a transaction. False conditions are no error: see [TxnResult.Succeeded].
-func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
-	return c.commit(ctx, txn, writes)
-}
-
 func (c *Client) commitOne(ctx context.Context, op Op) (OpResult, error) {
 	result, err := c.Commit(ctx, Txn{Then: []Op{op}})
 	if err != nil {
@@ -170,26 +162,16 @@ func (c *Client) commitOne(ctx context.Context, op Op) (OpResult, error) {
 	return result.Results[0], nil
 }
 
-// commit sends a transaction that has the given effect if it writes at all.
-func (c *Client) commit(ctx context.Context, txn Txn, effectOfWrites effect) (TxnResult, error) {
+// Commit executes a transaction. False conditions are no error: see [TxnResult.Succeeded].
+func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
 	request, traits := txn.request()
 	if traits.err != nil {
 		return TxnResult{}, traits.err
 	}
 	m := methodTxn
-	if traits.needsKeel {
-		m = methodKeelTxn
-	}
-	m.effect, m.isLong = reads, traits.isLong
-	if traits.writes {
-		m.effect = effectOfWrites
-	}
+	m.writes, m.isLong = traits.writes, traits.isLong
 	var reply pb.TxnResponse
-	err := c.call(ctx, m, request, &reply)
-	if traits.needsKeel && errors.Is(err, ErrUnsupported) {
-		err = fmt.Errorf("%w: counters, TTLs and tables need Keel, and this server seems to be etcd", err)
-	}
-	if err != nil {
+	if err := c.call(ctx, m, request, &reply); err != nil {
 		return TxnResult{}, err
 	}
 	executed := txn.Else

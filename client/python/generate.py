@@ -16,7 +16,7 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSe
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-# Keel's puts and transactions extend etcd's, so the library sends them to both services.
+# Keel's PutRequest extends etcd's, so the library also sends it to etcdserverpb.KV/Put.
 USED = {
     "keel.api": """TxnRequest TxnResponse OpenRequest OpenResponse CreateTableRequest
         ListTablesRequest TablesResponse""",

@@ -119,7 +119,6 @@ void Workspace::OnFetched(const TxnResult& result) {
 
 void Workspace::Restart() {
   Workspace next;
-  next.is_etcd_ = is_etcd_;
   for (const auto& [id, read] : reads_) {
     if (read.is_used) next.earlier_reads_.push_back(id);
   }
@@ -151,8 +150,7 @@ std::optional<uint32_t> Workspace::FindInsert(const internal::NumberState* numbe
 
 bool Workspace::IsLocal(const Write& write) const {
   if (!write.step.has_value()) return true;
-  return std::holds_alternative<AddRequest>(*write.step) &&
-         (is_etcd_ || local_keys_.contains(write.range.begin));
+  return std::holds_alternative<AddRequest>(*write.step) && local_keys_.contains(write.range.begin);
 }
 
 // Follows the server's rules, and uses its words.
@@ -317,11 +315,7 @@ std::vector<Compare> Workspace::PlanConditions() const {
     }
     // The first condition finds puts, and the others find deletes.
     conditions.push_back(ModRevisionOf(range) < revision_.Next());
-    if (is_etcd_) {
-      for (const KeyValue& kv : read.kvs) conditions.push_back(Exists(kv.key));
-    } else if (!read.kvs.empty()) {
-      conditions.push_back(CountOf(range) == read.kvs.size());
-    }
+    if (!read.kvs.empty()) conditions.push_back(CountOf(range) == read.kvs.size());
   }
   return conditions;
 }

@@ -42,8 +42,6 @@ class Workspace {
   void OnFetched(const TxnResult& result);
   void OnCommitted(const TxnResult& result);
 
-  // Makes further commits use only what etcd has. Returns false if they already do.
-  bool FallBackToEtcd() { return !std::exchange(is_etcd_, true); }
   // Forgets everything but the ranges that were read, which the first fetch then reads together.
   void Restart();
   [[nodiscard]] Revision revision() const { return revision_; }
@@ -101,7 +99,6 @@ class Workspace {
   std::vector<ReadId> earlier_reads_;
   std::vector<std::pair<QueryRequest, QueryResult>> queries_;
   std::optional<QueryRequest> wanted_query_;
-  bool is_etcd_ = false;
 };
 
 }  // namespace keel::client

@@ -14,7 +14,7 @@ T = TypeVar("T")
 # These are the enums of Compare in api/keel/kv.proto.
 _EQUAL, _GREATER, _LESS, _NOT_EQUAL = range(4)
 _TARGETS = {"version": 0, "create_revision": 1, "mod_revision": 2, "value": 3}
-_KEEL_TARGETS = {"number": 1000, "count": 1001, "query": 1002}
+_TARGETS |= {"number": 1000, "count": 1001, "query": 1002}
 
 
 class Condition:
@@ -22,7 +22,6 @@ class Condition:
 
     def __init__(self, compare: pb.Compare) -> None:
         self._compare = compare
-        self._needs_keel = compare.target in _KEEL_TARGETS.values()
 
     def __bool__(self) -> bool:
         raise InvalidArgumentError("only the cluster can check a condition: put it in txn(when=[])")
@@ -40,7 +39,7 @@ class Operand(Generic[T]):
 
     def _compare(self, result: int, other: object) -> Condition:
         fields = {"key": self._begin, "range_end": self._end, self._field: self._convert(other)}
-        target = (_TARGETS | _KEEL_TARGETS)[self._field]
+        target = _TARGETS[self._field]
         return Condition(pb.Compare(result=result, target=target, **fields))
 
     def __eq__(self, other: T) -> Condition:  # type: ignore[override]
@@ -62,12 +61,12 @@ def value(key: Key) -> Operand[object]:
 
 
 def number(key: Key) -> Operand[int]:
-    """The value as a number, which is 0 if the key is missing. etcd lacks this."""
+    """The value as a number, which is 0 if the key is missing."""
     return Operand(key, "number")
 
 
 def count(keys: Range) -> Operand[int]:
-    """The number of keys in a range. etcd lacks this."""
+    """The number of keys in a range."""
     return Operand(keys, "count")
 
 
@@ -99,4 +98,4 @@ def missing(key: Key) -> Condition:
 def same_result(query: pb.QueryRequest, digest: int) -> Condition:
     """The condition that a query still has the result with this digest."""
     operand = pb.QueryCondition(query=query, digest=digest)
-    return Condition(pb.Compare(result=_EQUAL, target=_KEEL_TARGETS["query"], query=operand))
+    return Condition(pb.Compare(result=_EQUAL, target=_TARGETS["query"], query=operand))

@@ -88,7 +88,7 @@ class LeaseNotFoundError(KeelError):
 
 
 class UnsupportedError(KeelError):
-    """The server lacks this feature. etcd has no tables, queues, counters or TTLs."""
+    """The server is not Keel or lacks a method, or the library cannot work in this process."""
 
 
 class ConflictError(KeelError):

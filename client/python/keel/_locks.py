@@ -135,7 +135,7 @@ async def _wait_for_predecessor(store: Store, queue: Range, turn: Turn, deadline
         success=[pb.RequestOp(request_range=find)],
     )
     try:
-        reply = await store.call(txn_method(needs_keel=False, writes=False), request)
+        reply = await store.call(txn_method(writes=False), request)
     except LoginError as error:
         # Somebody else's wrong passwords must not cost a waiter its place.
         if not (is_unchecked_login(error) and turn.keeper.is_alive and time.monotonic() < deadline):

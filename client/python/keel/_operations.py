@@ -12,7 +12,7 @@ from typing import Any, Protocol, Union
 from . import _proto as pb
 from ._codec import encode
 from ._conditions import Condition
-from ._core.methods import ETCD_TXN, KEEL_TXN, Method
+from ._core.methods import TXN, Method
 from ._entries import Entry
 from ._errors import InvalidArgumentError
 from ._keys import NUMBER_DIGITS, Key, Range, check_integer, encode_key, to_bounds
@@ -66,7 +66,6 @@ class Operation:
 
     _request: pb.RequestOp
     _writes = True
-    _needs_keel = False
 
     def _read_result(self, response: pb.ResponseOp) -> object:
         return None
@@ -102,7 +101,6 @@ class Put(Operation):
         put = make_put(key, value, ttl, lease)
         put.create_only = create_only
         self._request = pb.RequestOp(request_put=put)
-        self._needs_keel = create_only or ttl is not None
 
 
 class Delete(Operation):
@@ -119,8 +117,6 @@ class Delete(Operation):
 
 class Add(Operation):
     """Adds to a counter, as `Client.add` does. Its result is the new value."""
-
-    _needs_keel = True
 
     def __init__(
         self, key: Key, delta: int = 1, *, min: int | None = None, max: int | None = None
@@ -159,9 +155,8 @@ class TxnResult:
         return self.succeeded
 
 
-def txn_method(*, needs_keel: bool, writes: bool, is_long: bool = False) -> Method[pb.TxnResponse]:
-    # etcd would ignore Keel's fields, so they go only to the service that etcd lacks.
-    return Method(KEEL_TXN if needs_keel else ETCD_TXN, pb.TxnResponse, writes, is_long=is_long)
+def txn_method(*, writes: bool, is_long: bool = False) -> Method[pb.TxnResponse]:
+    return Method(TXN, pb.TxnResponse, writes, is_long=is_long)
 
 
 def _to_list(items: Iterable[Any], kind: type, name: str) -> list[Any]:
@@ -190,7 +185,6 @@ class Txn:
             failure=[each._request for each in self._otherwise],
         )
         self.method = txn_method(
-            needs_keel=any(each._needs_keel for each in conditions + operations),
             writes=any(each._writes for each in operations),
             is_long=any(each._request.request_range.range_end for each in operations),
         )

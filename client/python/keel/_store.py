@@ -109,7 +109,7 @@ class Store:
         if ttl is None and not create_only:
             request = make_put(key, value, ttl, lease)
             return (await self.call(methods.PUT, request, timeout)).header.revision
-        # Unlike the field create_only, a condition also works with etcd.
+        # The refusal of the field create_only would shorten a long key, so this uses a condition.
         when = [missing(key)] if create_only else []
         result = await self.txn(Txn(when, [Put(key, value, ttl=ttl, lease=lease)], []), timeout)
         if not result:
@@ -129,7 +129,7 @@ class Store:
 
     async def ttl(self, key: Key, timeout: Duration | None) -> float | None:
         read = pb.RequestOp(request_range=pb.RangeRequest(key=encode_key(key), keys_only=True))
-        method = txn_method(needs_keel=True, writes=False)
+        method = txn_method(writes=False)
         reply = await self.call(method, pb.TxnRequest(success=[read]), timeout)
         kvs = reply.responses[0].response_range.kvs
         if not kvs or not kvs[0].expires_at_ms:
@@ -141,17 +141,17 @@ class Store:
         request = pb.TxnRequest(
             compare=[missing(key)._compare], failure=[pb.RequestOp(request_put=put)]
         )
-        reply = await self.call(txn_method(needs_keel=True, writes=True), request, timeout)
+        reply = await self.call(txn_method(writes=True), request, timeout)
         return not reply.succeeded
 
     async def write_table(self, write: TableWrite, timeout: Duration | None) -> pb.ResponseOp:
         if write.references:
             raise InvalidArgumentError("the reference belongs to a transaction: call its method")
-        method = txn_method(needs_keel=True, writes=True)
+        method = txn_method(writes=True)
         reply = await self.call(method, pb.TxnRequest(success=[write.operation]), timeout)
         return reply.responses[0]
 
     async def query(self, query: pb.QueryRequest, timeout: Duration | None) -> pb.QueryResponse:
-        method = txn_method(needs_keel=True, writes=False, is_long=True)
+        method = txn_method(writes=False, is_long=True)
         request = pb.TxnRequest(success=[pb.RequestOp(request_query=query)])
         return (await self.call(method, request, timeout)).responses[0].response_query

@@ -164,7 +164,7 @@ class WorkLoop(Generic[T]):
     async def _keep_claim(self, task: Task[T]) -> None:
         duration_s = self._duration_ms / 1000
         request = pb.TxnRequest(success=[make_settle(task, EXTEND, duration_s).operation])
-        method = txn_method(needs_keel=True, writes=True)
+        method = txn_method(writes=True)
         while True:
             await asyncio.sleep(duration_s / 3)
             try:

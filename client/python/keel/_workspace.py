@@ -21,7 +21,6 @@ from ._errors import (
     ConflictError,
     CounterOutOfRangeError,
     InvalidArgumentError,
-    UnsupportedError,
 )
 from ._keys import INT64_MAX, INT64_MIN, Range, decode_key, prefix
 from ._number import Number, Reference
@@ -72,10 +71,9 @@ class Workspace:
         self._store = store
         self._timeout_s = timeout_s
         self._deadline = deadline
-        self._is_etcd = store.engine.cluster.is_etcd
         self._revision = 0
         self._keys_read: dict[bytes, pb.KeyValue | None] = {}
-        self._ranges_read: list[tuple[Range, list[bytes]]] = []
+        self._ranges_read: list[tuple[Range, int]] = []  # with their numbers of keys
         self._queries: list[when.Condition] = []
         self._log: list[Addition | Change | TableWrite] = []
         self._references: list[Reference] = []  # one for each insert
@@ -137,7 +135,7 @@ class Workspace:
             reads = (pb.RangeRequest(key=key, revision=revision) for key in keys)
             return pb.TxnRequest(success=[pb.RequestOp(request_range=each) for each in reads])
 
-        reply = await self._read(txn_method(needs_keel=False, writes=False, is_long=True), make)
+        reply = await self._read(txn_method(writes=False, is_long=True), make)
         for key, response in zip(keys, reply.responses):
             self._keys_read[key] = next(iter(response.response_range.kvs), None)
 
@@ -172,7 +170,7 @@ class Workspace:
                     raise AlreadyExistsError(decode_key(key))
                 base = earlier if write.keeps_expiry and earlier is not None else write
                 changes[key] = base._replace(value=write.value)
-            elif isinstance(write, Addition) and (self._is_etcd or key in local):
+            elif isinstance(write, Addition) and key in local:
                 changes[key] = await self._add_locally(place, write.request, earlier)
         return changes
 
@@ -223,7 +221,7 @@ class Workspace:
             # The keys beyond a full page do not matter.
             last = stored[-1].key
             keys = Range(last, keys.end) if reverse else Range(keys.begin, last + b"\0")
-        self._ranges_read.append((keys, [kv.key for kv in stored]))
+        self._ranges_read.append((keys, len(stored)))
         merged = {kv.key: kv for kv in stored if kv.key not in changes}
         for key, change in changes.items():
             if change.value is not None:
@@ -241,7 +239,7 @@ class Workspace:
             request.revision = revision
             return pb.TxnRequest(success=[pb.RequestOp(request_query=request)])
 
-        reply = await self._read(txn_method(needs_keel=True, writes=False, is_long=True), make)
+        reply = await self._read(txn_method(writes=False, is_long=True), make)
         page = reply.responses[0].response_query
         self._queries.append(when.same_result(request, page.digest))
         return page
@@ -256,10 +254,8 @@ class Workspace:
         for keys, found in self._ranges_read:
             # The first condition finds puts, and the others find deletes.
             conditions.append(when.mod_revision(keys) < self._revision + 1)
-            if self._is_etcd:
-                conditions += map(when.exists, found)
-            elif found:
-                conditions.append(when.count(keys) == len(found))
+            if found:
+                conditions.append(when.count(keys) == found)
         return conditions + self._queries
 
     async def _plan_change(self, change: Change, may_nest: bool) -> pb.RequestOp:
@@ -299,17 +295,18 @@ class Workspace:
             operations[last[key]] = await self._plan_change(change, may_nest)
         return {place: operations[place] for place in sorted(operations)}
 
-    async def _send_commit(self) -> bool:
+    async def commit(self) -> bool:
+        """Returns False after a conflict."""
+        # The reads were made at one revision, so without writes there is nothing to check.
+        if not self._log:
+            return True
         changes = await self._apply_log()
         operations = await self._plan_operations(changes)
         conditions = self._plan_conditions()
-        needs_keel = len(operations) > len(changes) or any(c.ttl_ms for c in changes.values())
-        needs_keel |= any(each._needs_keel for each in conditions)
         request = pb.TxnRequest(
             compare=[each._compare for each in conditions], success=operations.values()
         )
-        method = txn_method(needs_keel=needs_keel, writes=True)
-        reply = await self._store.call(method, request, self._left_s())
+        reply = await self._store.call(txn_method(writes=True), request, self._left_s())
         if reply.succeeded:
             self._set_numbers(dict(zip(operations, reply.responses)))
         return reply.succeeded
@@ -324,15 +321,3 @@ class Workspace:
                 )
             elif isinstance(write, TableWrite) and write.operation.HasField("request_insert"):
                 next(references)._value = responses[place].response_insert.number
-
-    async def commit(self) -> bool:
-        """Returns False after a conflict."""
-        # The reads were made at one revision, so without writes there is nothing to check.
-        while self._log:
-            try:
-                return await self._send_commit()
-            except UnsupportedError:
-                if self._is_etcd:
-                    raise
-                self._is_etcd = True
-        return True

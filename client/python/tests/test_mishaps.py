@@ -121,16 +121,17 @@ def test_a_watch_in_the_future_lets_the_others_advance(client):
         assert next(future).revision == start
 
 
-def test_a_proxy_that_has_once_answered_404_is_not_taken_for_etcd(member):
-    with keel.Client(member.endpoint) as client:
-        engine = client._store.engine
-        error = keel.UnsupportedError("Received http2 header with status: 404")
-        with mock.patch.object(engine, "call", side_effect=error):
-            ended = threading.Event()
-            opening = engine.cluster._open_session()
-            engine.post(lambda: engine.spawn(opening).add_done_callback(lambda _: ended.set()))
-            ended.wait()
-        wait_for("a write opens a session", lambda: client.put("a", 1) and engine.cluster.session)
+def test_a_write_is_repeated_after_a_proxy_has_answered_404(client):
+    accept, failures = transport.Attempt._accept, ["Received http2 header with status: 404"]
+
+    def refuse(attempt, reply):
+        accept(attempt, reply)
+        if attempt._path.endswith("/Txn") and failures:
+            attempt.failure = Failure("UNIMPLEMENTED", failures.pop())
+
+    with mock.patch.object(transport.Attempt, "_accept", refuse):
+        assert client.add("n") == 1
+    assert not failures
 
 
 def test_only_advertised_addresses_of_the_same_cluster_get_the_token(keeld, member):

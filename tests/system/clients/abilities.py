@@ -1,6 +1,6 @@
 """Scenarios for each ability of a library, on a healthy member.
 
-A scenario gets a client, a prefix for its keys, and the member's gateway. abilities_test.py and etcd_test.py run them."""
+A scenario gets a client, a prefix for its keys, and the member's gateway. abilities_test.py runs them."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,7 +8,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.system.clients.direct import encode
 from tests.system.clients.drivers import await_reply, fails
 
-COMMON, KEEL_ONLY, ETCD_ONLY = [], [], []
+SCENARIOS = []
 LOCKS = "__keel/locks/"
 HOUR_MS = 3_600_000
 LONG_TTL_S = 600
@@ -16,8 +16,9 @@ USER = {"name": "Zoë \"Z\" 李", "age": 2**53 + 1, "tags": ["a", "<b>"]}
 TYPED_VALUES = {"text": "grüß 世界 🙂", "int": -2**63, "bytes": {"hex": "ff00fe"}, "json": USER, "proto": 300}
 
 
-def scenario(group):
-    return lambda function: group.append(function) or function
+def scenario(function):
+    SCENARIOS.append(function)
+    return function
 
 
 def step(op, key=None, value=None, **fields):
@@ -32,7 +33,7 @@ def to_hex(prefix, rest):
     return {"hex": prefix.encode().hex() + rest}
 
 
-@scenario(COMMON)
+@scenario
 def keys_are_put_read_and_deleted(client, at, gateway):
     assert client.read(at + "a") is None
     first, second = (client.put(key=at + "a", value=value)["revision"] for value in ("1", "zwölf"))
@@ -46,7 +47,7 @@ def keys_are_put_read_and_deleted(client, at, gateway):
     assert [client.delete(prefix=at + "b/")["deleted"], *(client.delete(key=at + "a")["deleted"] for _ in range(2))] == [2, 1, 0]
 
 
-@scenario(COMMON)
+@scenario
 def keys_and_values_may_be_any_bytes(client, at, _):
     for rest in ("ff00", "ffff"):
         client.put(key=to_hex(at, rest), value={"hex": "00" + rest})
@@ -55,7 +56,7 @@ def keys_and_values_may_be_any_bytes(client, at, _):
     assert [kv["key"] for kv in client.list(prefix=to_hex(at, "ff"), page_size=1)["kvs"]] == [to_hex(at, "ff00"), to_hex(at, "ffff")]
 
 
-@scenario(KEEL_ONLY)
+@scenario
 def writes_with_large_replies_do_not_block_their_session(client, at, _):
     client.put(key=at + "large", value="x" * 50_000)
     steps = [step("add", at + "n", delta=1), step("get", at + "large")]
@@ -64,7 +65,7 @@ def writes_with_large_replies_do_not_block_their_session(client, at, _):
         assert sorted(numbers) == list(range(1, 193))
 
 
-@scenario(COMMON)
+@scenario
 def bad_requests_are_refused(client, at, _):
     with fails("invalid_argument"):
         client.put(key="", value="v")
@@ -75,7 +76,7 @@ def bad_requests_are_refused(client, at, _):
     assert client.read(at + "a") is None
 
 
-@scenario(COMMON)
+@scenario
 def pages_run_in_both_directions(client, at, _):
     keys = [at + name for name in ("a", "a\0", "a/1", "b", "c", "d", "e")]
     revision = client.txn(then=[step("put", key, "v") for key in (*keys, at[:-1], at[:-1] + "0")])["revision"]
@@ -92,7 +93,7 @@ def pages_run_in_both_directions(client, at, _):
     assert client.list(prefix=at)["revision"] >= revision, "a list has the revision of its reads"
 
 
-@scenario(COMMON)
+@scenario
 def pages_show_one_revision(client, at, _):
     def write(value):
         return client.send("txn", then=[step("put", f"{at}{number}", value) for number in range(10)])
@@ -105,7 +106,7 @@ def pages_show_one_revision(client, at, _):
     assert len({kv["value"] for kv in listing.result()["kvs"]}) == 1, "different values in one list"
 
 
-@scenario(COMMON)
+@scenario
 def transactions_take_the_branch_of_their_conditions(client, at, _):
     key = at + "k"
     revision = client.put(key=key, value="m")["revision"]
@@ -119,7 +120,7 @@ def transactions_take_the_branch_of_their_conditions(client, at, _):
     assert (client.read(key), client.get(key=at + "new")["kv"]["mod_revision"]) == (None, reply["revision"])
 
 
-@scenario(COMMON)
+@scenario
 def transact_sees_its_own_writes(client, at, _):
     client.txn(then=[step("put", at + name, name) for name in "abc"])
     reply = client.transact(steps=[step("delete", at + "a"), step("put", at + "d", "d"), step("append", at + "b", "!"),
@@ -130,7 +131,7 @@ def transact_sees_its_own_writes(client, at, _):
     assert [kv["value"] for kv in client.list(prefix=at)["kvs"]] == ["b!", "c", "d"]
 
 
-@scenario(COMMON)
+@scenario
 def transact_runs_again_after_a_conflict(client, at, _):
     done = step("put", at + "done", "v")
     client.put(key=at + "rows/1", value="1")
@@ -142,14 +143,14 @@ def transact_runs_again_after_a_conflict(client, at, _):
     assert reply["runs"] > 1 or values_of(reply)[2] is None, "all reads of a run see one revision"
 
 
-@scenario(COMMON)
+@scenario
 def transact_writes_nothing_if_its_function_fails(client, at, _):
     with fails("other"):
         client.transact(steps=[step("put", at + "a", "v"), step("fail")])
     assert client.read(at + "a") is None
 
 
-@scenario(COMMON)
+@scenario
 def endless_conflicts_end_at_the_timeout(client, at, gateway):
     def count_runs(timeout_ms):
         key = f"{at}{timeout_ms}"
@@ -164,7 +165,7 @@ def endless_conflicts_end_at_the_timeout(client, at, gateway):
     assert count_runs(5000) > 1 or count_runs(30_000) > 1, "the function has run again"
 
 
-@scenario(COMMON)
+@scenario
 def transact_adds_to_counters(client, at, _):
     assert values_of(client.transact(steps=[step("add", at + "n", delta=5)])) == [5]
     with fails("out_of_range", saying="(value 5, delta -6, min 0)"):
@@ -180,7 +181,7 @@ def transact_adds_to_counters(client, at, _):
     assert values_of(client.transact(steps=[step("add", at + "n", delta=1), step("get", at + "n"), take])) == [2, "2", 0]
 
 
-@scenario(COMMON)
+@scenario
 def typed_values_are_stored_in_the_common_formats(client, at, gateway):
     for kind, value in TYPED_VALUES.items():
         assert client.get_typed(key=at + kind, type=kind).get("value") is None
@@ -193,7 +194,7 @@ def typed_values_are_stored_in_the_common_formats(client, at, gateway):
             client.get_typed(key=at + "text", type=kind)
 
 
-@scenario(COMMON)
+@scenario
 def watches_deliver_every_change_in_order(client, at, _):
     first = client.put(key=at + "a", value="1")["revision"]
     with client.create("watch", prefix=at, previous=True) as new, client.create("watch", key=at + "a", start=first) as old:
@@ -205,7 +206,7 @@ def watches_deliver_every_change_in_order(client, at, _):
         assert [event["kv"].get("value", "") for event in old.await_revision(last)] == ["1", "2", "", "4"]
 
 
-@scenario(COMMON)
+@scenario
 def a_lease_is_renewed_until_it_is_revoked(client, at, gateway):
     with client.create("lease", ttl_s=9) as handle:
         lease = handle.await_reply()["lease"]
@@ -217,7 +218,7 @@ def a_lease_is_renewed_until_it_is_revoked(client, at, gateway):
     assert client.read(at + "a") is None
 
 
-@scenario(COMMON)
+@scenario
 def a_lost_lock_fails_its_fencing_check(client, at, gateway):
     with client.create("lock", lock=at + "lock", ttl_s=9) as lock:
         write = {"if_": [{"held": lock.name}], "then": [step("put", at + "a", "v")]}
@@ -230,7 +231,7 @@ def a_lost_lock_fails_its_fencing_check(client, at, gateway):
         wait_for("the library reports the loss", lambda: not lock.is_alive())
 
 
-@scenario(COMMON)
+@scenario
 def a_lock_has_one_holder_and_a_fair_queue(client, at, _):
     def enqueue(length):
         handle = client.begin("lock", lock=at + "lock", ttl_s=LONG_TTL_S)
@@ -249,7 +250,7 @@ def a_lock_has_one_holder_and_a_fair_queue(client, at, _):
     assert client.list(prefix=LOCKS + at)["kvs"] == []
 
 
-@scenario(COMMON)
+@scenario
 def a_lock_collides_neither_with_data_nor_with_other_names(client, at, _):
     client.put(key=at + "a/1", value="data")
     assert client.leader(election=at + "a").get("value") is None
@@ -263,7 +264,7 @@ def a_lock_collides_neither_with_data_nor_with_other_names(client, at, _):
         lock.close()
 
 
-@scenario(COMMON)
+@scenario
 def a_holder_notices_that_its_key_is_gone(client, at, _):
     for op, fields in (("lock", {"lock": at}), ("campaign", {"election": at, "value": "v"})):
         first = client.create(op, ttl_s=LONG_TTL_S, **fields)
@@ -278,7 +279,7 @@ def a_holder_notices_that_its_key_is_gone(client, at, _):
             wait_for("the watch reports the loss", lambda: not second.is_alive())
 
 
-@scenario(COMMON)
+@scenario
 def an_option_shares_locks_with_the_clients_of_etcd(client, at, gateway):
     name = at + "a@b"
     with client.driver.open(gateway.endpoint, etcd_locks=True) as sharing:
@@ -291,7 +292,7 @@ def an_option_shares_locks_with_the_clients_of_etcd(client, at, gateway):
             assert gateway.post("election/leader", name=encode(name))["kv"]["value"] == encode("keel")
 
 
-@scenario(COMMON)
+@scenario
 def an_election_has_one_leader_at_a_time(client, at, _):
     name = at + "election"
     assert client.leader(election=name).get("value") is None
@@ -312,7 +313,7 @@ def an_election_has_one_leader_at_a_time(client, at, _):
         bob.close()
 
 
-@scenario(COMMON)
+@scenario
 def a_closed_client_refuses_calls(client, at, gateway):
     if client.driver.name == "cpp":  # its destructor closes a client, so there is nothing left to call
         return
@@ -322,7 +323,7 @@ def a_closed_client_refuses_calls(client, at, gateway):
         closed.get(key=at + "a")
 
 
-@scenario(KEEL_ONLY)
+@scenario
 def counters_stay_within_their_bounds(client, at, _):
     key = at + "n"
     replies = [client.send("add", key=key, delta=1) for _ in range(20)]
@@ -336,7 +337,7 @@ def counters_stay_within_their_bounds(client, at, _):
         client.add(key=key, delta=1)
 
 
-@scenario(KEEL_ONLY)
+@scenario
 def keys_are_numbered_in_one_call(client, at, _):
     reply = client.txn(then=[step("add", at + "n", delta=42, numbered=True), step("put", at + "orders/{n}", "order {n}")])
     assert (values_of(reply)[0], client.read(f"{at}orders/{42:020}")) == (42, f"order {42:020}")
@@ -345,7 +346,7 @@ def keys_are_numbered_in_one_call(client, at, _):
         client.put(key=at + "once", value="second", create_only=True)
 
 
-@scenario(KEEL_ONLY)
+@scenario
 def keys_expire_unless_they_are_renewed(client, at, _):
     def ttl_ms(name):
         return client.ttl(key=at + name).get("ttl_ms")
@@ -363,14 +364,3 @@ def keys_expire_unless_they_are_renewed(client, at, _):
     client.put(key=at + "long", value="for ever")
     wait_for("the key expires", lambda: client.read(at + "short") is None)
     assert (ttl_ms("long"), ttl_ms("short"), client.renew(key=at + "short", ttl_ms=HOUR_MS)["renewed"]) == (None, None, False)
-
-
-@scenario(ETCD_ONLY)
-def the_additions_of_keel_fail_clearly(client, at, _):
-    key = at + "a"
-    for op, request in (("add", {"key": key, "delta": 1}), ("put", {"key": key, "value": "v", "ttl_ms": HOUR_MS}),
-                        ("renew", {"key": key, "ttl_ms": HOUR_MS}), ("txn", {"then": [step("add", key, delta=1)]}),
-                        ("transact", {"steps": [step("put", key, "v", ttl_ms=HOUR_MS)]})):
-        with fails("unsupported", saying="etcd"):
-            await_reply(client.send(op, **request))
-    assert client.read(key) is None

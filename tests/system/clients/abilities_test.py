@@ -15,7 +15,7 @@ from tests.system.clients.drivers import (
 
 
 @pytest.mark.cluster(nodes=1, shared=True)
-@pytest.mark.parametrize("scenario", abilities.COMMON + abilities.KEEL_ONLY)
+@pytest.mark.parametrize("scenario", abilities.SCENARIOS)
 def test_every_ability_works(cluster, drivers, scenario):
     run_scenario(scenario, cluster, drivers)
 

@@ -107,6 +107,7 @@ class Driver:
         self.language = language
         self.name = name
         self.is_complete = name != "go-clientv3"  # whether it has all abilities
+        self.accepts_etcd = name in ("cpp", "go-clientv3")  # keelctl and the chaos tool use libkeel with etcd
         self.streams = collections.defaultdict(list)
         self._waiting = {}
         self._lock = threading.Lock()

@@ -99,8 +99,6 @@ def test_a_write_does_not_reach_another_cluster_at_an_advertised_address(cluster
 def test_no_answer_of_etcd_at_an_advertised_address_reaches_the_program(cluster, stranger, drivers, answer):
     leader, seed = cluster.leader(), cluster.follower()
     gateway = Gateway(seed.endpoint)
-    gateway.put("owner", "keel")
-    Gateway(stranger.endpoint).put("owner", "etcd")
     lease = int(gateway.post("lease/grant", TTL=3600)["ID"])
     for driver in drivers:
         key = f"app/{driver.name}"
@@ -108,8 +106,7 @@ def test_no_answer_of_etcd_at_an_advertised_address_reaches_the_program(cluster,
             await_use(client, leader)
             cluster.balancers[leader].target = stranger
             if answer == "a reply":
-                reply = client.txn(then=[{"op": "get", "key": "owner"}, {"op": "put", "key": key, "value": "1"}])
-                assert reply["results"][0]["value"] == "keel", driver.name
+                assert client.put(key=key, value="1")["revision"] == int(gateway.find(key)["mod_revision"]), driver.name
             elif answer == "lease not found":
                 client.put(key=key, value="1", lease=lease)
             else:
@@ -121,11 +118,12 @@ def test_no_answer_of_etcd_at_an_advertised_address_reaches_the_program(cluster,
                 client.put(key=key, value="2", lease=lease ^ 1)
 
 
+@pytest.mark.languages("cpp")
 @pytest.mark.cluster(make=lambda _, nodes, extra: BalancedCluster(program_path("etcd"), nodes=nodes))
 @pytest.mark.parametrize("stranger", ["etcd"], indirect=True)
 def test_a_write_without_a_session_is_not_repeated_after_a_restored_etcd_has_executed_it(cluster, stranger, drivers):
     leader, seed = cluster.leader(), cluster.follower()
-    for driver in drivers:
+    for driver in (each for each in drivers if each.accepts_etcd):
         with driver.open(cluster.balancers[seed].endpoint) as client:
             await_use(client, leader)
             for balancer in cluster.balancers.values():

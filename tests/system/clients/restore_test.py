@@ -146,7 +146,8 @@ def test_a_mirror_follows_a_restore_but_not_an_empty_cluster(cluster):
 
 
 @pytest.mark.cluster(make=Cluster, nodes=1)
-def test_watches_and_leases_go_on_after_a_switchover(cluster, drivers):
+@pytest.mark.parametrize("server", ["keeld", pytest.param("etcd", marks=pytest.mark.languages("cpp"))])
+def test_watches_and_leases_go_on_after_a_switchover(cluster, drivers, server):
     def check(driver):
         program = programs[driver.name]
         assert [event["kv"]["value"] for event in program.watch.await_revision(revision)] == ["before", "after"]
@@ -156,18 +157,21 @@ def test_watches_and_leases_go_on_after_a_switchover(cluster, drivers):
         assert await_loss(program.lock)["error"] != "cluster_changed"
         program.lock.close()
 
+    drivers = [driver for driver in drivers if server == "keeld" or driver.accepts_etcd]
     member = cluster.members[0]
     gateway = Gateway(member.endpoint)
-    with LossyCluster(program_path("etcd")) as etcd, contextlib.ExitStack() as stack:
-        programs = for_each(drivers, lambda driver: Program(stack, driver, etcd))
-        etcd.gateway.put("watched", "before")
-        keelctl(cluster, "migrate", f"--from={etcd.gateway.endpoint}", f"--to={member.endpoint}", "--switch",
-                f"--work-dir={cluster.directory}/work")
-        member.stop()  # A restart must not make the target forget its source.
-        cluster.start()
-        revision = gateway.put("watched", "after")
-        etcd.proxy.switch_to(cluster)
-        etcd.members[0].kill()
+    with LossyCluster(program_path(server)) as source, contextlib.ExitStack() as stack:
+        programs = for_each(drivers, lambda driver: Program(stack, driver, source))
+        source.gateway.put("watched", "before")
+        # The refusals of a fenced source would end the watches and leases. etcd has no fence.
+        with source.losing_replies() if server == "keeld" else contextlib.nullcontext():
+            keelctl(cluster, "migrate", f"--from={source.gateway.endpoint}", f"--to={member.endpoint}", "--switch",
+                    f"--work-dir={cluster.directory}/work")
+            member.stop()  # A restart must not make the target forget its source.
+            cluster.start()
+            revision = gateway.put("watched", "after")
+            source.proxy.switch_to(cluster)
+        source.members[0].kill()
         # A client that has given its lease up would renew it only once.
         wait_for("the leases are renewed", lambda: member.metric("etcd_debugging_lease_renewed_total") >= 2 * len(drivers),
                  REPLY_TIMEOUT_S)

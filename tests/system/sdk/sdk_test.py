@@ -15,7 +15,6 @@ import time
 import pytest
 
 from tests.support.adaptive_timeout import wait_for, wait_for_end
-from tests.support.cluster import Cluster
 from tests.support.settings import program_path
 from tests.support.tls_cluster import TlsCluster
 
@@ -151,11 +150,6 @@ def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():
     with Program("client_live_test", "--gtest_filter=SandboxTest.*", env={"KEEL_BIN": folder}) as program:
         program.expect_success()
         assert "[  PASSED  ] 1 test" in program.output
-
-
-@pytest.mark.cluster(make=lambda _: Cluster(program_path("etcd"), nodes=1))
-def test_transactions_work_with_etcd(cluster):
-    run_tests(cluster, "Transactions.*", KEEL_SERVER_IS_ETCD="1")
 
 
 @pytest.mark.cluster(make=TlsCluster, nodes=1)

@@ -1,5 +1,4 @@
-// Tests of counters, TTLs, transactions and the cache with real members. The suite runs
-// the tests named Transactions also against etcd, and those named KeelOnly only against Keel.
+// Tests of counters, TTLs, transactions and the cache with real members.
 #include <gtest/gtest.h>
 
 #include <boost/asio/co_spawn.hpp>
@@ -63,7 +62,6 @@ class Transactions : public testing::Test {
   Client client_{LiveOptions()};
   const Kv kv_{&client_, {.prefix = prefix_}};
 };
-class KeelOnly : public Transactions {};
 
 TEST_F(Transactions, ListsGoInBothDirectionsAndRefuseOtherOrders) {
   Fill("abcde");
@@ -277,7 +275,7 @@ TEST_F(Transactions, TheCacheForgetsChangedValues) {
   while (cache.Get<int>("a").value() != 2) std::this_thread::sleep_for(Milliseconds(5));
 }
 
-TEST_F(KeelOnly, RepeatedAddsReadNothing) {
+TEST_F(Transactions, RepeatedAddsReadNothing) {
   Transaction txn(kv_);
   const Number first = txn.Add("sold", 2);
   txn.Add("sold", -1);
@@ -291,12 +289,12 @@ TEST_F(KeelOnly, RepeatedAddsReadNothing) {
   EXPECT_FALSE(IsOutOfBounds(full, "old"));
 }
 
-TEST_F(KeelOnly, ATtlOfZeroDoesNotMakeAKeyPermanent) {
+TEST_F(Transactions, ATtlOfZeroDoesNotMakeAKeyPermanent) {
   ASSERT_TRUE(kv_.Put({.key = "login", .ttl = Milliseconds(0)}).ok());
   while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
 }
 
-TEST_F(KeelOnly, APutKeepsOrChangesTheDeadline) {
+TEST_F(Transactions, APutKeepsOrChangesTheDeadline) {
   const auto deadline_after = [&](Expiry expiry) {
     EXPECT_EQ(Transact(kv_, [&](Transaction& txn) { txn.Put("k", 1, expiry); }), Status());
     return Stored()["k"].expires_at_ms;
@@ -310,7 +308,7 @@ TEST_F(KeelOnly, APutKeepsOrChangesTheDeadline) {
   while (!Stored().empty()) std::this_thread::sleep_for(Milliseconds(20));
 }
 
-TEST_F(KeelOnly, DeadlinesCanBeReadAndRenewedAndSurviveSwapAndUndo) {
+TEST_F(Transactions, DeadlinesCanBeReadAndRenewedAndSurviveSwapAndUndo) {
   const Result<PutResult> put = kv_.Put({.key = "k", .value = "1", .ttl = kFarTtl});
   ASSERT_TRUE(put.ok()) << put.status();
   const uint64_t deadline_ms = Stored()["k"].expires_at_ms;
@@ -328,8 +326,7 @@ TEST_F(KeelOnly, DeadlinesCanBeReadAndRenewedAndSurviveSwapAndUndo) {
   EXPECT_EQ(kv_.Renew({.key = "gone", .ttl = kFarTtl}).status().code(), Code::kNotFound);
 }
 
-TEST_F(Transactions, OnlyEtcdLimitsTheLengthOfAListAndRefusesTtls) {
-  const bool is_etcd = std::getenv("KEEL_SERVER_IS_ETCD") != nullptr;
+TEST_F(Transactions, MayListManyKeysAndSetTtls) {
   for (int half = 0; half < 2; ++half) {
     const Status filled = Transact(kv_, [&](Transaction& txn) {
       for (int i = 0; i < 70; ++i) txn.Put("k/" + std::to_string(70 * half + i), i);
@@ -338,9 +335,9 @@ TEST_F(Transactions, OnlyEtcdLimitsTheLengthOfAListAndRefusesTtls) {
   }
   const Status listed =
       Transact(kv_, [&](Transaction& txn) { txn.Put("count", txn.List("k/").value().size()); });
-  EXPECT_TRUE(is_etcd ? IsTooLarge(listed) : listed.ok()) << listed;
+  EXPECT_EQ(listed, Status());
   const Status put = Transact(kv_, [](Transaction& txn) { txn.Put("a", 1, {.ttl = kFarTtl}); });
-  EXPECT_EQ(put.code(), is_etcd ? Code::kUnimplemented : Code::kOk);
+  EXPECT_EQ(put, Status());
 }
 
 // The suite passes members that require a certificate, and their CA.

@@ -30,7 +30,7 @@ func RereadInterval() time.Duration { return time.Minute - rand.N(30*time.Second
 
 // IsOutage reports whether an error may end without anybody changing settings or permissions.
 func IsOutage(err error) bool {
-	for _, lasting := range []error{keel.ErrPermissionDenied, keel.ErrTLS, keel.ErrInvalidArgument, keel.ErrClosed} {
+	for _, lasting := range []error{keel.ErrPermissionDenied, keel.ErrTLS, keel.ErrInvalidArgument, keel.ErrUnsupported, keel.ErrClosed} {
 		if errors.Is(err, lasting) {
 			return false
 		}

@@ -14,6 +14,7 @@ from .failure import FOREIGN_ANSWER, Failure, Outcome
 from .hedging import stay_s
 from .members import Member
 from .methods import AUTHENTICATE, Method
+from .sender import KeelCheck
 from .session import Session
 from .transport import Attempt
 from .waiting import Signal, backoff_s
@@ -36,10 +37,6 @@ class Call:
         self.reply = b""
         self.error: BaseException | None = None
         self.done = Signal()
-
-    @property
-    def is_repeatable(self) -> bool:
-        return self.session is not None or not self.method.writes or self.method.is_idempotent
 
     def join_session(self, session: Session, has_waited: bool = False) -> bool:
         """Takes a sequence if there is room. After an interrupt, `finish` still releases it."""
@@ -64,8 +61,6 @@ class Call:
         connection = cluster.connector.connect(member.address)
         attempt = Attempt(connection, self.method.path, self.request, metadata)
         attempt.cluster_id = cluster.members.expect_cluster(member)
-        if self.session is None:
-            attempt.is_repeatable = self.is_repeatable
         return attempt
 
     def finish(self, reply: bytes = b"", error: BaseException | None = None) -> None:
@@ -105,8 +100,12 @@ class Retrier:
     def note_end(self, attempt: Attempt) -> None:
         if attempt.failure is not None:
             self._ended.put_nowait(attempt)
-        elif attempt in self._running:
-            self._cluster.note_reply(self._call.method, attempt, self._running.pop(attempt))
+        elif (member := self._running.pop(attempt, None)) is None:
+            pass  # The call has ended.
+        elif isinstance(attempt, KeelCheck):
+            self._send(member)
+        else:
+            self._cluster.note_reply(self._call.method, attempt, member)
             self._finish(attempt.reply)
 
     def check(self, now: float) -> None:
@@ -120,7 +119,7 @@ class Retrier:
             age_s = now - attempt.sent_at
             if attempt not in self._replaced and (age_s >= delay_s or member.is_silent):
                 cluster.silence.note_late_call(member, attempt.sent_at)
-                if call.is_repeatable and self._verdict is None:
+                if self._verdict is None:
                     self._send_elsewhere(attempt, member, now)
 
     def _send_elsewhere(self, late: Attempt, member: Member, now: float) -> None:
@@ -131,8 +130,6 @@ class Retrier:
                 return
         elif self._is_hedged or call.method.is_long or late.connection.uploads:
             return
-        elif call.method.writes and call.session is None:
-            return  # The second copy could take effect long after the first.
         other = self._cluster.members.pick_another(now, self._running.values())
         if other is None or other is member:
             return
@@ -146,7 +143,10 @@ class Retrier:
         self._send(other)
 
     def _send(self, member: Member) -> None:
-        attempt = self._call.make_attempt(self._cluster, member)
+        if member.is_keel:
+            attempt = self._call.make_attempt(self._cluster, member)
+        else:
+            attempt = KeelCheck(self._cluster.connector.connect(member.address), member)
         self._running[attempt] = member
         attempt.start(lambda: self._cluster.thread.post(self.note_end, attempt))
 
@@ -169,7 +169,7 @@ class Retrier:
         call, cluster = self._call, self._cluster
         await cluster.prepare(needs_login=call.method is not AUTHENTICATE)
         has_waited = False
-        while call.method.writes and call.session is None and not cluster.is_etcd:
+        while call.method.writes and call.session is None:
             session = cluster.session
             if session is None:
                 await cluster.prepare(needs_session=True)
@@ -195,7 +195,7 @@ class Retrier:
             can_log_in = self._cluster.login.note_refusal(attempt.metadata)
             is_lasting = not can_log_in or self._refused_tokens > _STRIKES_MAX
         elif outcome is Outcome.UNKNOWN:
-            is_lasting = not self._call.is_repeatable or self._internal_errors >= _STRIKES_MAX
+            is_lasting = self._internal_errors >= _STRIKES_MAX
         else:
             is_lasting = outcome not in (Outcome.NOT_SENT, Outcome.NOT_DONE, Outcome.SESSION_FULL)
         if is_lasting and attempt not in self._replaced:
@@ -257,6 +257,7 @@ class Retrier:
         unsettled = any(
             each.failure is None or each.failure.outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
             for each in self._running
+            if not isinstance(each, KeelCheck)
         )
         if self._call.method.writes and (self._may_be_executed or unsettled):
             error = OutcomeUnknownError(f"the outcome of the write is unknown: {error}")

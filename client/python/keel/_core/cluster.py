@@ -8,7 +8,7 @@ import time
 from typing import Any
 
 from .. import _proto as pb
-from .._errors import UnavailableError, UnsupportedError
+from .._errors import UnavailableError
 from .._settings import Settings
 from .discovery import Discovery
 from .failure import OTHER_CLUSTER, Failure
@@ -25,9 +25,6 @@ from .waiting import SharedTask, backoff_s
 
 _log = logging.getLogger("keel")
 
-# If something other than etcd has refused a session as unimplemented, the client asks again.
-_NO_SESSION_S = 0.1
-
 
 class Cluster:
     """Any thread may read the fields, and use `note_reply`."""
@@ -41,11 +38,10 @@ class Cluster:
         self.hedging = Hedging()
         # The members may have refused discovery for lack of a token.
         self.login: Login = Login(settings, call, on_login=lambda: self.discovery.refresh())
-        self._sender = Sender(connector, self.members, self.login)
-        self.discovery: Discovery = Discovery(settings, thread, self._sender)
-        self.silence = SilenceDetector(thread, self._sender, self.hedging, self.discovery)
+        self.sender = Sender(connector, self.members, self.login)
+        self.discovery: Discovery = Discovery(settings, thread, self.sender)
+        self.silence = SilenceDetector(thread, self.sender, self.hedging, self.discovery)
         self.session: Session | None = None
-        self.is_etcd = False
         self.last_failure = ""
         self._call = call
         self._open_session_task = SharedTask(self._open_session)
@@ -64,21 +60,15 @@ class Cluster:
             try:
                 if needs_login and self.login.is_needed:
                     await self.login.task.join()
-                if needs_session and self.session is None and not self.is_etcd:
+                if needs_session and self.session is None:
                     await self._open_session_task.join()
                 return
             except UnavailableError:
                 await asyncio.sleep(backoff_s(0))
 
     async def _open_session(self) -> None:
-        try:
-            reply = await self._call(OPEN_SESSION, pb.OpenRequest())
-            self.session = Session(reply.session)
-        except UnsupportedError as error:
-            self.is_etcd = True
-            # A proxy's 404 has the same code, but not etcd's words.
-            if "unknown service" not in str(error):
-                self.thread.loop.call_later(_NO_SESSION_S, setattr, self, "is_etcd", False)
+        reply = await self._call(OPEN_SESSION, pb.OpenRequest())
+        self.session = Session(reply.session)
 
     def forget_session(self, session: Session | None) -> None:
         if session is not None and session is self.session:
@@ -109,5 +99,5 @@ class Cluster:
             self.silence.note_no_leader(member, time.monotonic())
             self.members.forget_leader(member)
         else:
-            self._sender.note_unreachable(member, connection, failure)
+            self.sender.note_unreachable(member, connection, failure)
         self.discovery.refresh()

@@ -9,9 +9,9 @@ import threading
 import time
 
 from .. import _proto as pb
-from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError
+from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError, UnsupportedError
 from .._settings import Address, Settings
-from .failure import Failure, Outcome
+from .failure import NOT_KEEL, Failure, Outcome
 from .loop import LoopThread
 from .members import Member
 from .methods import AUTH_STATUS, MEMBER_LIST, STATUS
@@ -39,7 +39,6 @@ class Discovery:
         self._failures: dict[Member, Failure] = {}
         self._diagnoses: dict[Member, KeelError | None] = {}
         self._refreshed_at = self._listed_at = -math.inf
-        self._is_status_refused = False
 
     async def _connect(self) -> None:
         """Waits for the first answer of any seed, or raises the reason why there is none."""
@@ -52,12 +51,17 @@ class Discovery:
                 return
             # A pause of this process says nothing about the endpoints.
             left_s -= min(time.monotonic() - began, 2 * _CONNECT_STEP_S)
+            if self._is_not_keel():
+                raise self.explain()
             for member, failure in self._failures.items():
                 if member not in self._diagnoses and failure.code != "DEADLINE_EXCEEDED":
                     self._diagnose(member)
             found = [self._diagnoses.get(member) for member in self._members.all]
             if all(isinstance(each, TlsError) for each in found) or left_s <= 0:
                 raise self.explain()
+
+    def _is_not_keel(self) -> bool:
+        return all(self._failures.get(member) is NOT_KEEL for member in self._members.all)
 
     def _diagnose(self, member: Member) -> None:
         diagnoses, tls = self._diagnoses, self._settings.tls
@@ -70,6 +74,9 @@ class Discovery:
 
     def explain(self) -> KeelError:
         """Returns the error for a client that has never reached its cluster."""
+        if self._is_not_keel():
+            names = ", ".join(str(member.address) for member in self._members.all)
+            return UnsupportedError(f"{names}: {NOT_KEEL}")
         found = {member: self._diagnoses.get(member) for member in self._members.all}
         reasons = "; ".join(
             str(error or f"{member.address}: {self._failures.get(member, 'no answer')}")
@@ -82,8 +89,7 @@ class Discovery:
         )
 
     def refresh_if_due(self, now: float) -> None:
-        is_urgent = self._members.leader is None and not self._is_status_refused
-        interval_s = _REFRESH_WITHOUT_LEADER_S if is_urgent else _REFRESH_S
+        interval_s = _REFRESH_WITHOUT_LEADER_S if self._members.leader is None else _REFRESH_S
         if self.connected.is_set and now >= self._refreshed_at + interval_s:
             self.refresh()
 
@@ -122,7 +128,7 @@ class Discovery:
             member, AUTH_STATUS, pb.StatusRequest(), _QUERY_TIMEOUT_S, sends_token=False
         )
         if isinstance(reply, Failure):
-            return reply.is_answer  # This server can be identified only with the token.
+            return False
         self._members.identify(member, reply.header.cluster_id, reply.header.member_id)
         return self._members.belongs(member)
 
@@ -139,11 +145,7 @@ class Discovery:
             self._failures[member] = status
             if status.is_from_server:
                 self.connected.set()
-            if status.is_from_server and status.outcome is Outcome.REFUSED:
-                # Some versions of etcd tell only root their status.
-                self._is_status_refused = True
-                await self._list(member)
-            elif status.outcome is Outcome.NEEDS_LOGIN and not member.is_seed:
+            if status.outcome is Outcome.NEEDS_LOGIN and not member.is_seed:
                 # The address may have passed to another cluster, which refuses every token.
                 await self._identify_without_token(member)
             return

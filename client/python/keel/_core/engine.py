@@ -115,11 +115,11 @@ class Engine:
                 "gevent.monkey.patch_all() first, and do not give gunicorn --preload"
             )
         self._used_at = call.began
-        if not self._reserve(call):
+        member = self.cluster.members.pick(call.began)
+        if not (member.is_keel and self._reserve(call)):
             if not self.post(self._take_over, call, None):
                 call.finish(error=self.closed_error())
             return
-        member = self.cluster.members.pick(call.began)
         attempt = call.make_attempt(self.cluster, member)
         self._direct[call] = attempt, member
         if not self._is_ticking:
@@ -134,7 +134,7 @@ class Engine:
         """Returns whether the call can start at once, and gives a write its sequence."""
         if self.cluster.login.is_needed or not self.cluster.discovery.connected.is_set:
             return False
-        if self.cluster.is_etcd or not call.method.writes:
+        if not call.method.writes:
             return True
         session = self.cluster.session
         return session is not None and call.join_session(session)

@@ -45,6 +45,7 @@ _OUTCOME_BY_BEGINNING = {
     "connections to all backends failing": Outcome.NOT_SENT,
     "DNS resolution failed": Outcome.NOT_SENT,
     "errors resolving": Outcome.NOT_SENT,
+    "Received http2 header with status: 404": Outcome.NOT_SENT,  # from a proxy without a route
 }
 _UNKNOWN_CODES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "UNKNOWN", "INTERNAL")
 _ENTRY_CODES = ("PERMISSION_DENIED", "UNAUTHENTICATED", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED")
@@ -76,6 +77,7 @@ _ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {
     "PERMISSION_DENIED": errors.PermissionDeniedError,
     "UNAUTHENTICATED": errors.LoginError,
     "UNAVAILABLE": errors.UnavailableError,
+    "UNIMPLEMENTED": errors.UnsupportedError,
 }
 
 
@@ -120,11 +122,6 @@ class Failure:
         )
 
     def to_error(self) -> errors.KeelError:
-        if self.code == "UNIMPLEMENTED":
-            return errors.UnsupportedError(
-                "the server lacks this feature; tables, counters and TTLs need Keel, not etcd "
-                f"({self})"
-            )
         # The server's own words come before any details, and before the key.
         words = re.split(r' \(|"', self.message)[0]
         if self.code == "ALREADY_EXISTS":
@@ -142,11 +139,17 @@ class Failure:
 
 # The outcome is unknown, because that cluster may be a restored one that the client will follow.
 FOREIGN_ANSWER = Failure("UNAVAILABLE", "another cluster may have answered at this address")
+NOT_KEEL = Failure(
+    "UNAVAILABLE",
+    "the server is not Keel: if it is etcd, use etcd's own client; "
+    "if it is a proxy, let it forward the services keel.api.*",
+    Outcome.NOT_SENT,
+)
 
 
 def is_foreign(reply: bytes, cluster_id: int) -> bool:
     """Whether a reply names another cluster. etcd ignores the id in a call. The id 0 allows any."""
-    # The replies of etcd begin with their header, whose length takes one byte.
+    # Replies begin with their header, whose length takes one byte.
     if not cluster_id or not reply.startswith(b"\n"):
         return False
     return pb.ResponseHeader.FromString(reply[2 : 2 + reply[1]]).cluster_id not in (0, cluster_id)

@@ -16,15 +16,12 @@ class HomeCluster:
 
     def __init__(self, cluster_id: int = 0) -> None:
         """With the id 0, the first reply decides."""
-        self._first_id = self._id = cluster_id
+        self._id = cluster_id
 
     def check_watch(self, reply: pb.ResponseHeader) -> ClusterChangedError | None:
         return self._follow(reply, "read the keys again, and watch from there")
 
     def check_lease(self, reply: pb.ResponseHeader) -> ClusterChangedError | None:
-        # etcd goes on renewing leases after a migration, so both clusters may answer for a while.
-        if reply.cluster_id == self._first_id:
-            return None
         return self._follow(reply, "take a new lease, and acquire its locks again")
 
     def _follow(self, reply: pb.ResponseHeader, advice: str) -> ClusterChangedError | None:

@@ -17,7 +17,7 @@ class Method(Generic[Reply]):
     reply: type[Reply]
     # A write runs in the client's session.
     writes: bool = False
-    # An idempotent write may be repeated even without a session.
+    # An idempotent write may be repeated even in a new session.
     is_idempotent: bool = False
     # A long call is not hedged, and its latency says nothing about its member.
     is_long: bool = False
@@ -30,21 +30,22 @@ RANGE = Method("/etcdserverpb.KV/Range", pb.RangeResponse)
 SCAN = Method(RANGE.path, pb.RangeResponse, is_long=True)
 PUT = Method("/etcdserverpb.KV/Put", pb.PutResponse, writes=True)
 DELETE = Method("/etcdserverpb.KV/DeleteRange", pb.DeleteRangeResponse, writes=True)
-ETCD_TXN = "/etcdserverpb.KV/Txn"
-KEEL_TXN = "/keel.api.KV/Txn"
+TXN = "/keel.api.KV/Txn"
 
 CREATE_TABLE = Method("/keel.api.Tables/Create", pb.TablesResponse, True, is_idempotent=True)
 LIST_TABLES = Method("/keel.api.Tables/List", pb.TablesResponse, is_long=True)
 # A claim has no session. A repetition may leave a task claimed until that claim ends.
 CLAIM = Method("/keel.api.Tables/Claim", pb.ClaimResponse, is_long=True)
 
-# A repetition without a session leaves an unused lease behind, which expires.
+# A repetition in a new session leaves an unused lease behind, which expires.
 GRANT = Method("/etcdserverpb.Lease/LeaseGrant", pb.LeaseGrantResponse, True, is_idempotent=True)
 REVOKE = Method("/etcdserverpb.Lease/LeaseRevoke", pb.LeaseRevokeResponse, True, is_idempotent=True)
 # This is a stream. With one request and one reply, it works like a unary call.
 KEEP_ALIVE = Method("/etcdserverpb.Lease/LeaseKeepAlive", pb.LeaseKeepAliveResponse)
 WATCH = "/etcdserverpb.Watch/Watch"
 
+# Only Keel has this method, and it needs neither a login nor a quorum.
+GET_CA = "/keel.api.Setup/GetCa"
 AUTHENTICATE = Method("/etcdserverpb.Auth/Authenticate", pb.AuthenticateResponse)
 # This needs no login. Only the header of its reply is read, so any message with a header will do.
 AUTH_STATUS = Method("/etcdserverpb.Auth/AuthStatus", pb.LeaseRevokeResponse)

@@ -148,7 +148,7 @@ def diagnose(address: Address, tls: Tls | None) -> KeelError | None:
     except OSError as error:
         return UnavailableError(f"{address}: {error.strerror or error}")
     if not _speaks(address, not address.has_tls):
-        return UnavailableError(f"{address}: the server is neither Keel nor etcd")
+        return UnavailableError(f"{address}: the server is not Keel")
     if address.has_tls:
         return TlsError(f"the server {address} does not speak TLS: use http:// and no certificates")
     return TlsError(f"the server {address} requires TLS: give the client its CA certificate")

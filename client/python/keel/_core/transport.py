@@ -97,13 +97,12 @@ class Connection:
 
     @property
     def is_busy(self) -> bool:
-        """Whether closing it now would leave the outcome of a write unknown, or leak a socket.
+        """Whether closing it now would leak a socket.
 
         grpcio 1.51 never frees a connection whose channel is closed during the handshake.
         """
         is_new = not self.is_established and time.monotonic() < self._opened_at + _HANDSHAKE_S
-        users = self.users.copy() if self._channels else ()
-        return any(is_new or not user.is_repeatable for user in users)
+        return is_new and bool(self._channels and self.users)
 
     @property
     def upload_bytes(self) -> int:
@@ -250,7 +249,6 @@ class Attempt:
         self.metadata = metadata
         self.reply = b""
         self.failure: Failure | None = None
-        self.is_repeatable = True
         self.cluster_id = 0  # the only cluster whose reply counts; 0: any
         self._future: Any = None
         self._reason: Failure | None = None
@@ -333,8 +331,6 @@ class Attempt:
 
 class Stream:
     """A call with many requests and replies. `post` runs its two callbacks on another thread."""
-
-    is_repeatable = True
 
     def __init__(
         self,

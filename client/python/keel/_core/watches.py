@@ -30,6 +30,7 @@ _PROGRESS_INTERVAL_S = 1.0
 _PROGRESS_REQUEST = pb.WatchRequest(progress_request=pb.WatchProgressRequest()).SerializeToString()
 _ALL_WATCHES = -1
 _REFUSALS_MAX = 5
+_CHECK_TIMEOUT_S = 2.0
 # A message may have been ahead of a probe if it arrives within this time after it.
 _BACKLOG_S = 2.0
 
@@ -175,7 +176,10 @@ class WatchStream:
             if not self._subscriptions:
                 break
             member = self._cluster.members.pick(time.monotonic(), member, wants_leader=False)
-            await self._serve(member)
+            if failure := await self._cluster.sender.check_keel(member, _CHECK_TIMEOUT_S):
+                self._cluster.last_failure = f"{member.address}: {failure}"
+            elif self._subscriptions:
+                await self._serve(member)
             # The first failure may concern only one member, so another one is tried at once.
             self._failures += 1
             if self._failures > 1 and self._subscriptions:
@@ -279,7 +283,7 @@ class WatchStream:
 
     def _on_events(self, subscription: Subscription, reply: pb.WatchResponse, size: int) -> None:
         self._failures = self._refusals = 0
-        # Old releases of etcd report progress before they have sent the events up to it.
+        # A resumed watch may start early, and no event is delivered twice.
         last = subscription.delivered_revision
         subscription.pieces += [event for event in reply.events if event.kv.mod_revision > last]
         subscription.pieces_bytes += size if subscription.pieces else 0
@@ -289,7 +293,7 @@ class WatchStream:
                 self._cancel(subscription)
 
     def _on_canceled(self, subscription: Subscription, reply: pb.WatchResponse) -> None:
-        # etcd puts gRPC's description of the status before its own words.
+        # The server puts gRPC's description of the status before its own words.
         reason = reply.cancel_reason.rpartition("desc = ")[2]
         failure = Failure("UNKNOWN", reason or "etcdserver: the watch was cancelled")
         if reply.created and "too many requests" in reason:

@@ -26,6 +26,7 @@ from .._errors import (
     PermissionDeniedError,
     TlsError,
     UnavailableError,
+    UnsupportedError,
 )
 from .._keys import Range, decode_key, narrow, to_bounds
 from .._store import Store
@@ -42,7 +43,7 @@ PATIENCE_S = 3.0
 # After a job has waited in vain, those of the same client do not wait for this time.
 _OUTAGE_MEMORY_S = 10.0
 # Waiting does not cure these errors, so they fail the start of a job.
-REFUSALS = (PermissionDeniedError, TlsError)
+REFUSALS = (PermissionDeniedError, TlsError, UnsupportedError)
 _REFUSAL_PAUSE_S = 5.0
 # A cluster that was restored to an older revision sends no events, so the keys are read again.
 _REREAD_S = 60.0

@@ -8,7 +8,7 @@ import keel.client.internal.api.PutRequest;
 
 /**
  * Says when the cluster deletes a key. Give a key a TTL if it should outlive your program, and a
- * lease if it should vanish with it. Only leases work with etcd.
+ * lease if it should vanish with it.
  */
 public final class Expiry {
   private static final Expiry NEVER = new Expiry(0, 0, 0);
@@ -60,7 +60,7 @@ public final class Expiry {
     return Math.max(1, Time.toUs(checkPositive(name, duration)) / 1000);
   }
 
-  boolean needsKeel() {
+  boolean hasDeadline() {
     return ttlMs != 0 || deadlineMs != 0;
   }
 

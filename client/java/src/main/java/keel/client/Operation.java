@@ -25,9 +25,6 @@ import keel.client.internal.etcdserverpb.RangeResponse;
  * these, so each operation is written once.
  */
 record Operation<T>(Request request, Function<byte[], T> decode) {
-  // The operations and conditions that etcd lacks have the numbers from this one on.
-  private static final int KEEL_NUMBERS_MIN = 1000;
-
   static <M> Operation<M> of(Request request, Parser<M> parser) {
     return new Operation<>(request, reply -> Rpc.parse(parser, reply));
   }
@@ -36,7 +33,7 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
     return new Operation<>(request, decode.andThen(convert));
   }
 
-  /** Marks a write whose repetition does no harm, so that it is repeated with etcd too. */
+  /** Marks a write whose repetition does no harm, so that it is repeated in a new session too. */
   Operation<T> repeatable() {
     return new Operation<>(
         new Request(request.rpc(), Kind.REPEATABLE_WRITE, request.bytes()), decode);
@@ -83,7 +80,7 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
   }
 
   static Operation<Long> put(Values values, CharSequence key, Object value, Expiry expiry) {
-    if (expiry.needsKeel()) {
+    if (expiry.hasDeadline()) {
       return commit(values, Txn.of(Op.put(key, value, expiry))).map(TxnResult::revision);
     }
     PutRequest request =
@@ -126,7 +123,7 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
   static Operation<Optional<Duration>> timeToLive(Values values, CharSequence key) {
     TxnRequest request = Txn.of(Op.get(key)).encode(values);
     // Only Keel's own method reports the cluster's time.
-    return of(new Request(Rpc.KEEL_TXN, Kind.READ, request), TxnResponse.parser())
+    return of(new Request(Rpc.TXN, Kind.READ, request), TxnResponse.parser())
         .map(
             reply ->
                 new TxnResult(reply, values)
@@ -177,7 +174,6 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
     return txn(txn.encode(values)).map(reply -> new TxnResult(reply, values));
   }
 
-  /** Keel's messages extend etcd's, so one type serves both methods. */
   static Operation<TxnResponse> txn(TxnRequest request) {
     boolean writes =
         anyOperation(
@@ -186,24 +182,12 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
         anyOperation(
             request, op -> op.hasRequestQuery() || !op.getRequestRange().getRangeEnd().isEmpty());
     Kind kind = writes ? (isLong ? Kind.LONG_WRITE : Kind.WRITE) : (isLong ? Kind.SCAN : Kind.READ);
-    boolean needsKeel =
-        anyOperation(request, Operation::needsKeel)
-            || request.getCompareList().stream()
-                .anyMatch(compare -> compare.getTargetValue() >= KEEL_NUMBERS_MIN);
-    return of(new Request(needsKeel ? Rpc.KEEL_TXN : Rpc.TXN, kind, request), TxnResponse.parser());
+    return of(new Request(Rpc.TXN, kind, request), TxnResponse.parser());
   }
 
   private static Operation<ResponseOp> single(RequestOp operation) {
     return txn(TxnRequest.newBuilder().addSuccess(operation).build())
         .map(reply -> reply.getResponses(0));
-  }
-
-  private static boolean needsKeel(RequestOp operation) {
-    var put = operation.getRequestPut();
-    return operation.getRequestCase().getNumber() >= KEEL_NUMBERS_MIN
-        || put.getTtlMs() != 0
-        || put.getExpiresAtMs() != 0
-        || put.getCreateOnly();
   }
 
   private static boolean anyOperation(TxnRequest request, Predicate<RequestOp> test) {

@@ -76,7 +76,7 @@ final class Snapshot {
   }
 
   /** Returns conditions that hold if no read would return anything else now. */
-  List<Compare> toConditions(boolean isEtcd) {
+  List<Compare> toConditions() {
     List<Compare> conditions = new ArrayList<>();
     used.forEach(
         (read, reply) -> {
@@ -88,14 +88,14 @@ final class Snapshot {
             long seen = found.isEmpty() ? 0 : found.get(0).getModRevision();
             conditions.add(isUnchanged(request.getKey(), seen));
           } else {
-            addRangeConditions(request, found, isEtcd, conditions);
+            addRangeConditions(request, found, conditions);
           }
         });
     return conditions;
   }
 
   private void addRangeConditions(
-      RangeRequest request, List<KeyValue> found, boolean isEtcd, List<Compare> conditions) {
+      RangeRequest request, List<KeyValue> found, List<Compare> conditions) {
     Compare.Builder range =
         Compare.newBuilder().setKey(request.getKey()).setRangeEnd(request.getRangeEnd());
     // The keys beyond a full page do not matter.
@@ -115,9 +115,7 @@ final class Snapshot {
             .setResult(CompareResult.LESS)
             .setModRevision(revision + 1)
             .build());
-    if (isEtcd) {
-      found.forEach(entry -> conditions.add(isUnchanged(entry.getKey(), entry.getModRevision())));
-    } else if (!found.isEmpty()) {
+    if (!found.isEmpty()) {
       conditions.add(range.setTarget(CompareTarget.COUNT).setCount(found.size()).build());
     }
   }

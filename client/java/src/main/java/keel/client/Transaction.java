@@ -256,20 +256,14 @@ public final class Transaction {
   /** Returns false after a conflict. */
   private boolean commit(Function<TxnRequest, TxnResponse> send) {
     // The reads were made at one revision, so without writes there is nothing to check.
-    while (workspace.hasWrites()) {
-      try {
-        TxnResponse reply = send.apply(workspace.toCommit());
-        if (reply.getSucceeded()) {
-          workspace.onCommitted(reply);
-        }
-        return reply.getSucceeded();
-      } catch (KeelException.Unsupported e) {
-        if (!workspace.fallBackToEtcd()) {
-          throw e;
-        }
-      }
+    if (!workspace.hasWrites()) {
+      return true;
     }
-    return true;
+    TxnResponse reply = send.apply(workspace.toCommit());
+    if (reply.getSucceeded()) {
+      workspace.onCommitted(reply);
+    }
+    return reply.getSucceeded();
   }
 
   private Values.Json toJson(Object value) {

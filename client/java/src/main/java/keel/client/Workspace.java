@@ -49,7 +49,6 @@ final class Workspace {
   // The numbers that the reply to the commit gives, by the positions of their operations.
   private final Map<Integer, PendingNumber> numbers = new HashMap<>();
   private int inserts;
-  private boolean isEtcd;
 
   private sealed interface Write {}
 
@@ -121,13 +120,6 @@ final class Workspace {
     return !log.isEmpty();
   }
 
-  /** Avoids what etcd lacks from now on. Returns false if it has already done so. */
-  boolean fallBackToEtcd() {
-    boolean wasEtcd = isEtcd;
-    isEtcd = true;
-    return !wasEtcd;
-  }
-
   /** Reads a key or range as it would be after the writes so far. */
   List<KeyValue> read(RangeRequest request) {
     for (Write write : log) {
@@ -167,8 +159,7 @@ final class Workspace {
     long operations = changes.size() + log.stream().filter(write -> !isLocal(write)).count();
     boolean mayNest =
         valuesBytes <= REPEATED_VALUES_BYTES_MAX
-            && Math.max(operations, snapshot.toConditions(isEtcd).size())
-                < Snapshot.OPERATIONS_MAX - 1;
+            && Math.max(operations, snapshot.toConditions().size()) < Snapshot.OPERATIONS_MAX - 1;
     TxnRequest.Builder txn = TxnRequest.newBuilder();
     numbers.clear();
     for (Write write : log) {
@@ -188,7 +179,7 @@ final class Workspace {
         }
       }
     }
-    return txn.addAllCompare(snapshot.toConditions(isEtcd)).build();
+    return txn.addAllCompare(snapshot.toConditions()).build();
   }
 
   void onCommitted(TxnResponse reply) {
@@ -207,8 +198,7 @@ final class Workspace {
   }
 
   private boolean isLocal(Write write) {
-    return write instanceof Put
-        || (write instanceof Add add && (isEtcd || localCounters.contains(add.key)));
+    return write instanceof Put || (write instanceof Add add && localCounters.contains(add.key));
   }
 
   private NavigableMap<ByteString, Change> replay() {

@@ -178,7 +178,7 @@ public class KeelException extends RuntimeException {
     }
   }
 
-  /** The call needs Keel, but the server is etcd. */
+  /** The server is not Keel, or lacks the method of the call. */
   public static final class Unsupported extends KeelException {
     private static final long serialVersionUID = 1;
 

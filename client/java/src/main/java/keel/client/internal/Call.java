@@ -72,7 +72,6 @@ final class Call implements Dispatcher.Task {
     }
   }
 
-  /** Starts a write. The ticket is null if the server has no sessions. */
   void startInSession(Session.Ticket assigned) {
     ticket = assigned;
     tryNext();
@@ -99,7 +98,7 @@ final class Call implements Dispatcher.Task {
         dispatcher.silence.noteLateCall(exchange.member, exchange.startedUs);
       }
     }
-    if (isLate && deferred == null && isRepeatable()) {
+    if (isLate && deferred == null) {
       sendToAnotherMember();
     }
   }
@@ -118,12 +117,6 @@ final class Call implements Dispatcher.Task {
               "the write may or may not have taken effect: " + error.getMessage(), error);
     }
     finish(null, error);
-  }
-
-  private boolean isRepeatable() {
-    return ticket != null
-        || !request.kind().writes()
-        || request.kind() == Request.Kind.REPEATABLE_WRITE;
   }
 
   private void tryNext() {
@@ -188,10 +181,8 @@ final class Call implements Dispatcher.Task {
     }
   }
 
-  // Without a session, a second copy of a write could take effect long after the first.
   private boolean mayHedge() {
     return !isHedged
-        && (ticket != null || !request.kind().writes())
         && request.kind().isShort()
         && running.stream().allMatch(a -> a.isReplaced || a.exchange.member.uploadBytes == 0);
   }
@@ -311,7 +302,7 @@ final class Call implements Dispatcher.Task {
     boolean isInternal =
         (code == Status.Code.UNKNOWN || code == Status.Code.INTERNAL)
             && exchange.status.getCause() == null;
-    if (isRepeatable() && !(isInternal && ++internalErrors >= STUBBORN_FAILURES_MAX)) {
+    if (!isInternal || ++internalErrors < STUBBORN_FAILURES_MAX) {
       retry(true);
     } else {
       Member member = exchange.member;
@@ -342,7 +333,8 @@ final class Call implements Dispatcher.Task {
       dispatcher.outage.noteFailure(startedUs);
     } else if (error == null
         || error instanceof KeelException.Denied
-        || error instanceof KeelException.Tls) {
+        || error instanceof KeelException.Tls
+        || error instanceof KeelException.Unsupported) {
       // A refusal must not pass for an outage, or a cache would hide it.
       dispatcher.outage.noteAnswer();
     }

@@ -153,8 +153,7 @@ final class Discovery {
         Rpc.AUTH_STATUS,
         exchange -> {
           onAuthStatus(exchange);
-          // etcd may refuse it, and can then be identified only with the token.
-          if (exchange.status.isOk() ? member.isVerified : exchange.outcome().isRefusal()) {
+          if (exchange.status.isOk() && member.isVerified) {
             send(member, Rpc.STATUS, this::onStatus);
           } else {
             waitingFor.remove(member);
@@ -185,9 +184,6 @@ final class Discovery {
       // The address may have passed to another cluster, which refuses every token.
       send(member, Rpc.AUTH_STATUS, this::onAuthStatus);
       return;
-    } else if (!member.isCandidate()) {
-      // etcd shows its status only to root. The header of the member list identifies it too.
-      send(member, Rpc.MEMBER_LIST, this::onMemberList);
     }
     if (needsList && member.isCandidate() && !member.isSilent) {
       needsList = false;
@@ -213,7 +209,10 @@ final class Discovery {
   }
 
   private void identify(Member member, ResponseHeader header) {
-    if (member.isSeed) {
+    if (member.isSeed && header.getClusterId() != clusterId) {
+      if (clusterId != 0) {
+        members.all().forEach(each -> each.isKeel = false);
+      }
       clusterId = header.getClusterId();
     }
     member.id = header.getMemberId();
@@ -226,9 +225,8 @@ final class Discovery {
       return;
     }
     MemberListResponse list = Rpc.parse(MemberListResponse.parser(), exchange.reply);
-    boolean wasCandidate = exchange.member.isCandidate();
     identify(exchange.member, list.getHeader());
-    if (!wasCandidate || !exchange.member.isCandidate()) {
+    if (!exchange.member.isCandidate()) {
       return;
     }
     List<Endpoint> endpoints = new ArrayList<>();

@@ -28,6 +28,11 @@ final class Errors {
   static final Status FOREIGN_ANSWER =
       Status.UNAVAILABLE.withDescription("another cluster may have answered at this address");
 
+  static final Status NOT_KEEL =
+      Status.UNAVAILABLE.withDescription(
+          "the server is not Keel: if it is etcd, use etcd's own client; if it is a proxy, let it"
+              + " forward the services keel.api.*");
+
   private Errors() {}
 
   static String textOf(Status status) {
@@ -95,14 +100,10 @@ final class Errors {
       case PERMISSION_DENIED, UNAUTHENTICATED -> new KeelException.Denied(text);
       case ALREADY_EXISTS -> new KeelException.AlreadyExists(text);
       case OUT_OF_RANGE ->
-          words.contains("future revision") || rpc != Rpc.KEEL_TXN
+          words.contains("future revision") || rpc != Rpc.TXN
               ? new KeelException.InvalidArgument(text)
               : new KeelException.OutOfRange(text);
-      case UNIMPLEMENTED ->
-          new KeelException.Unsupported(
-              rpc.method.getFullMethodName().startsWith("keel.")
-                  ? "counters, TTLs, tables and queues need Keel, but this server seems to be etcd"
-                  : "the endpoint " + member + " seems to be neither Keel nor etcd: " + text);
+      case UNIMPLEMENTED -> new KeelException.Unsupported(member + ": " + text);
       default -> new KeelException(text);
     };
   }

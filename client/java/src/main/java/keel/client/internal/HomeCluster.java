@@ -11,12 +11,10 @@ import keel.client.internal.etcdserverpb.ResponseHeader;
  * that source as their predecessor.
  */
 public final class HomeCluster {
-  private final long firstId;
   private long id;
 
   /** With the id 0, the first reply decides. */
   public HomeCluster(long id) {
-    this.firstId = id;
     this.id = id;
   }
 
@@ -27,10 +25,7 @@ public final class HomeCluster {
 
   /** Returns the error with which this reply ends a lease, or null. */
   public KeelException checkLease(ResponseHeader reply) {
-    // etcd goes on renewing leases after a migration, so both clusters may answer for a while.
-    return reply.getClusterId() == firstId
-        ? null
-        : follow(reply, "take a new lease, and acquire its locks again");
+    return follow(reply, "take a new lease, and acquire its locks again");
   }
 
   private synchronized KeelException follow(ResponseHeader reply, String advice) {

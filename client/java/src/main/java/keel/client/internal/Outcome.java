@@ -37,7 +37,7 @@ enum Outcome {
 
   static Outcome of(Status status, boolean wasSent) {
     String text = Errors.textOf(status);
-    // gRPC reports the 404 of a web server or a proxy as UNIMPLEMENTED, which would pass for etcd.
+    // gRPC reports the 404 of a web server or a proxy as UNIMPLEMENTED.
     if (!wasSent || text.startsWith("HTTP status code 404")) {
       return UNSENT;
     }

@@ -46,7 +46,7 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
     WRITE,
     /** A write that also reads ranges, and may take long. */
     LONG_WRITE,
-    /** A write whose repetition does no harm, even without a session. */
+    /** A write whose repetition does no harm, even in a new session. */
     REPEATABLE_WRITE;
 
     boolean writes() {

@@ -20,8 +20,7 @@ public enum Rpc {
   RANGE("etcdserverpb.KV/Range"),
   PUT("etcdserverpb.KV/Put"),
   DELETE("etcdserverpb.KV/DeleteRange"),
-  TXN("etcdserverpb.KV/Txn"),
-  KEEL_TXN("keel.api.KV/Txn"),
+  TXN("keel.api.KV/Txn"),
   CREATE_TABLE("keel.api.Tables/Create"),
   LIST_TABLES("keel.api.Tables/List"),
   CLAIM("keel.api.Tables/Claim"),
@@ -34,6 +33,8 @@ public enum Rpc {
   AUTH_STATUS("etcdserverpb.Auth/AuthStatus"),
   STATUS("etcdserverpb.Maintenance/Status"),
   MEMBER_LIST("etcdserverpb.Cluster/MemberList"),
+  // Only Keel has this method, and it needs neither a login nor a quorum.
+  GET_CA("keel.api.Setup/GetCa"),
   OPEN_SESSION("keel.api.Session/Open"),
   CLOSE_SESSION("keel.api.Session/Close");
 
@@ -61,7 +62,7 @@ public enum Rpc {
     try {
       return parser.parseFrom(reply);
     } catch (InvalidProtocolBufferException e) {
-      throw new KeelException("the server's reply is invalid: check that it is Keel or etcd", e);
+      throw new KeelException("the server's reply is invalid: check that it is Keel", e);
     }
   }
 

@@ -29,7 +29,6 @@ final class Session {
   private final Set<Call> waiting = new LinkedHashSet<>();
   private Window window;
   private boolean isOpening;
-  private boolean isUnsupported;
 
   /** The sequence numbers of one session of the cluster. */
   private static final class Window {
@@ -119,17 +118,17 @@ final class Session {
 
   private void startWaiting() {
     while (!waiting.isEmpty() && !dispatcher.isClosed()) {
-      if (window == null && !isUnsupported) {
+      if (window == null) {
         open();
         return;
       }
-      if (window != null && window.last - window.acknowledged >= WINDOW) {
+      if (window.last - window.acknowledged >= WINDOW) {
         return;
       }
       Iterator<Call> first = waiting.iterator();
       Call call = first.next();
       first.remove();
-      call.startInSession(isUnsupported ? null : new Ticket(window, ++window.last, drawNonce()));
+      call.startInSession(new Ticket(window, ++window.last, drawNonce()));
     }
   }
 
@@ -145,8 +144,6 @@ final class Session {
     isOpening = false;
     if (error == null) {
       window = new Window(reply.getSession());
-    } else if (error instanceof KeelException.Unsupported) {
-      isUnsupported = true;
     } else if (!Dispatcher.isTimeout(error)) {
       List.copyOf(waiting).forEach(call -> call.fail(error));
     }

@@ -62,6 +62,13 @@ def test_a_class_has_at_most_thirty_fields():
     assert "A has 31 fields" in complaints({"kv/a.cc": f"class A {{\n{fields}  int last_[2];\n}};\n"})["kv/a.cc:1"]
 
 
+def test_the_fields_of_a_struct_count_too():
+    fields = "".join(f"  Index a{n};\n  const char* b{n} = Name(1);\n  std::function<void(int)> c{n}{{}};\n" for n in range(10))
+    others = "  using Id = int;\n  static constexpr int limit = 1;\n  enum class Kind { kOne };\n  bool IsDone() const;\n"
+    assert complaints({"kv/a.cc": f"struct A {{\n{others}{fields}}};\n"}) == {}
+    assert "A has 31 fields" in complaints({"kv/a.cc": f"struct A {{\n{fields}  bool last;\n}};\n"})["kv/a.cc:1"]
+
+
 def assert_arrow(path, included, allowed):
     found = complaints({path: f'\n#include "{included}"\n'})
     assert (found == {}) == allowed, f"{path} -> {included}: {found}"

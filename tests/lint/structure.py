@@ -15,6 +15,10 @@ CLASS_FIELDS_MAX = 30
 # Classes that may have more fields: the limit of each, which is its size today, and the reason.
 LARGE_CLASSES = {
     ("raft/raft.h", "Raft"): 50,  # the state of the Raft paper, whose rules each read most of it
+    # These three only hold settings, which do not change after the start.
+    ("server/config/config.h", "Config"): 80,
+    ("server/node/options.h", "NodeOptions"): 36,
+    ("client/cpp/include/keel/options.h", "Options"): 32,
 }
 
 PYTHON_LIBRARY = "client/python/keel/"
@@ -23,8 +27,10 @@ JAVA_LIBRARIES = ("client/java/src/main/java/", "client/spring/src/main/java/")
 JAVA_PACKAGE = re.compile(r"(?<![\w.])(keel(?:\.[a-z]\w*)+)\.[A-Z*]")
 
 CLASS = re.compile(r"\b(?:class|struct)\s+(?:\[\[\w+\]\]\s+)?((?:\w+::)*\w+)[^()]*$")
-# Google's style ends the fields of a class with an underscore. Plain structs, such as options, hold no state of their own.
-FIELD = re.compile(r"\b[a-z]\w*_\s*(?:[;={\[]|KEEL_GUARDED_BY)")
+ACCESS = re.compile(r"\b(?:public|protected|private):")
+NO_FIELD = re.compile(r"\b(?:class|enum|friend|operator|static|struct|typedef|using)\b")
+# A type, a name and perhaps a size. The declaration of a function has round brackets after its name.
+FIELD = re.compile(r"[\w>*&]\s+[a-z]\w*\s*(?:\[[^]]*\]\s*)?$")
 
 
 def is_product(source):
@@ -93,11 +99,19 @@ def check_java_cycles(sources):
     return check_cycles(imports, "these packages import each other")
 
 
+def is_field(head):
+    """Returns whether `head`, the code in a class before a semicolon or an opening brace, declares a field."""
+    declaration = ACCESS.sub("", head).partition("KEEL_GUARDED_BY")[0].partition("=")[0]
+    while (shorter := re.sub(r"<[^<>]*>", " ", declaration)) != declaration:
+        declaration = shorter
+    return "(" not in declaration and not NO_FIELD.search(declaration) and bool(FIELD.search(declaration))
+
+
 def classes_of(source):
-    """Yields the name, the first line and the number of fields of each class."""
+    """Yields the name, the first line and the number of fields of each class and struct."""
     stack = []  # for every open block: [name or None, line, fields]
     for number, head, character in source.braces_and_semicolons():
-        if character in "{;" and stack and stack[-1][0] and FIELD.search(head.partition("=")[0] + character) and ") :" not in head:
+        if character in "{;" and stack and stack[-1][0] and is_field(head):
             stack[-1][2] += 1
         if character == "{":
             found = CLASS.search(head)
@@ -107,7 +121,7 @@ def classes_of(source):
 
 
 def check_class_sizes(source):
-    if not is_product(source) or len(FIELD.findall(source.code)) <= CLASS_FIELDS_MAX:
+    if not is_product(source):
         return
     for name, line, fields in classes_of(source):
         limit = LARGE_CLASSES.get((source.path, name), CLASS_FIELDS_MAX)

@@ -178,11 +178,11 @@ function(keel_check name)
     LABELS "${arg_LABELS}" TIMEOUT ${timeout_s} ENVIRONMENT "${environment}")
 endfunction()
 
-# Adds a program of unit tests. Without SOURCES, it has the folder's files *_test.cc.
+# Adds a program of unit tests. Its files are named *_test.cc.
 function(keel_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "OWN_MAIN" "" "SOURCES;DEPS;LINKS")
   if(NOT arg_SOURCES)
-    file(GLOB arg_SOURCES RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
+    keel_find_sources(arg_SOURCES *_test.cc)
   endif()
   set(framework GTest::gmock GTest::gtest)
   if(NOT arg_OWN_MAIN)

@@ -20,6 +20,7 @@ def complaints_about(sources):
             yield from layers.check_libraries(file)
             yield from layers.check_core(file, sources)
         yield from structure.check_class_sizes(file)
+        yield from structure.check_unit_test_folder(file, sources)
         yield from shape.check_header(file)
         yield from shape.check_mutants(file)
         yield from shape.check_file_length(file)

@@ -69,6 +69,11 @@ def test_the_fields_of_a_struct_count_too():
     assert "A has 31 fields" in complaints({"kv/a.cc": f"struct A {{\n{fields}  bool last;\n}};\n"})["kv/a.cc:1"]
 
 
+def test_unit_tests_mirror_the_folders_of_the_source():
+    assert complaints({"kv/store/a.cc": "", "tests/unit/kv/store/a_test.cc": ""}) == {}
+    assert list(complaints({"kv/store/a.cc": "", "tests/unit/kv/shed/a_test.cc": ""})) == ["tests/unit/kv/shed/a_test.cc:1"]
+
+
 def assert_arrow(path, included, allowed):
     found = complaints({path: f'\n#include "{included}"\n'})
     assert (found == {}) == allowed, f"{path} -> {included}: {found}"

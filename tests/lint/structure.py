@@ -46,6 +46,15 @@ def check_folder_sizes(sources):
             yield Complaint(paths[0], 1, f"{folder}/ has {len(paths)} files of C++, but the limit is {FOLDER_FILES_MAX}: split it by subject")
 
 
+def check_unit_test_folder(source, sources):
+    """Checks that a unit test in C++ is in a folder that the source has too."""
+    if not source.path.startswith("tests/unit/") or not source.path.endswith("_test.cc"):
+        return
+    folder = posixpath.dirname(source.path).removeprefix("tests/unit/")
+    if not any(path.startswith(folder + "/") for path in sources):
+        yield Complaint(source.path, 1, f"the source has no folder {folder}/: tests/unit must mirror the source")
+
+
 def check_cycles(uses, problem):
     """For each part, `uses` has the parts that it uses, each with the path and the line of an example."""
     try:

@@ -157,7 +157,7 @@ std::string ArchiveJudge::CheckPromises(CrashedArchive* crashed_archive) {
 }
 
 Target ArchiveJudge::PickTarget(const backup::Catalogue& catalogue) {
-  // tests/unit/kv/log_time_test.cc checks which times a jump leaves usable.
+  // tests/unit/kv/index/log_time_test.cc checks which times a jump leaves usable.
   const bool is_by_time = prng_.OneIn(2) && !log_.HasTimeJumped();
   const std::span<const backup::Base> daily = catalogue.DailyBases();
   if (!daily.empty() && prng_.OneIn(3)) {

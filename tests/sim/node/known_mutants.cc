@@ -9,8 +9,8 @@ namespace {
 
 using mutants::Mutant;
 
-// Returns whether tests/unit/server/archive searches for this bug instead: seeds rarely reach its
-// moment, or no restore reveals it.
+// Returns whether tests/unit/server/backup/archiver searches for this bug instead: seeds rarely
+// reach its moment, or no restore reveals it.
 bool IsCoveredElsewhere(const KnownMutant& known) {
   switch (known.mutant) {
     case Mutant::kArchiveReplayedTwice:

@@ -1,7 +1,7 @@
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
+keel_find_sources(sources *_test.cc)
 list(REMOVE_ITEM sources model_test.cc)
 if(KEEL_SANITIZE MATCHES "thread")  # see tests/support/kv
-  list(FILTER sources EXCLUDE REGEX "^level_")
+  list(FILTER sources EXCLUDE REGEX "^engine/level_")
 endif()
 keel_test(kv_test SOURCES ${sources} DEPS kv_support)
 

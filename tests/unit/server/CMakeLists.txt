@@ -1,4 +1,4 @@
-foreach(folder node api archive auth peer)
+foreach(folder node api backup auth peer)
   add_subdirectory(${folder})
 endforeach()
 

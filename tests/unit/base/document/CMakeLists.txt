@@ -1,0 +1,1 @@
+keel_test(document_test DEPS document)

@@ -1,1 +1,0 @@
-keel_test(document_test SOURCES readers_test.cc DEPS document)

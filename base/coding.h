@@ -19,7 +19,7 @@
 
 namespace keel {
 
-// A varint has at most ceil(32 / 7) or ceil(64 / 7) bytes.
+// A varint has at most ceil(64 / 7) bytes.
 inline constexpr size_t kVarint64BytesMax = 10;
 
 void AppendFixed32(std::string* out, uint32_t value);

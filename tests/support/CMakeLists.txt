@@ -1,3 +1,3 @@
-foreach(folder simfs raft kv node api)
+foreach(folder simfs raft kv net node api)
   add_subdirectory(${folder})
 endforeach()

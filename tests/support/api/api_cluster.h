@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
-#include "net/rpc/local_channel.h"
 #include "net/services/proto_call.h"
 #include "server/api/services/services.h"
 #include "tests/support/api/gateway.h"
+#include "tests/support/net/local_channel.h"
 #include "tests/support/node/sim_cluster.h"
 
 namespace keel::api_test {

@@ -16,9 +16,9 @@
 #include <string_view>
 #include <vector>
 
-#include "raft/hash_chain.h"
 #include "raft/io.h"
 #include "raft/raft.h"
+#include "tests/support/raft/hash_chain.h"
 
 namespace keel::raft {
 

@@ -22,8 +22,8 @@
 #include "keel/client.h"
 #include "keel/kv.h"
 #include "net/io/system_clock.h"
-#include "net/rpc/local_channel.h"
 #include "net/rpc/method_table.h"
+#include "tests/support/net/local_channel.h"
 
 namespace keel::client {
 

@@ -6,9 +6,9 @@
 #include <functional>
 
 #include "net/io/system_clock.h"
-#include "net/rpc/local_channel.h"
 #include "net/transport/asio_channel.h"
 #include "net/transport/server.h"
+#include "tests/support/net/local_channel.h"
 #include "tests/unit/net/manual_executor.h"
 #include "tests/unit/net/sans_io.h"
 #include "tests/unit/net/test_service.h"

@@ -4,10 +4,10 @@
 
 #include "api/grpc/health/v1/health.pb.h"
 #include "api/grpc/reflection/v1/reflection.pb.h"
-#include "net/rpc/local_channel.h"
 #include "net/services/health_service.h"
 #include "net/services/proto_call.h"
 #include "net/services/reflection_service.h"
+#include "tests/support/net/local_channel.h"
 #include "tests/unit/net/manual_executor.h"
 #include "tests/unit/net/sans_io.h"
 

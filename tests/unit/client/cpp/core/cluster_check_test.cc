@@ -8,8 +8,8 @@
 #include <optional>
 #include <string_view>
 
-#include "net/rpc/local_channel.h"
 #include "net/rpc/method_table.h"
+#include "tests/support/net/local_channel.h"
 #include "tests/unit/net/manual_executor.h"
 
 namespace keel::client {

@@ -1,4 +1,4 @@
-#include "raft/hash_chain.h"
+#include "tests/support/raft/hash_chain.h"
 
 #include "base/check.h"
 #include "base/checksum.h"

@@ -1,4 +1,4 @@
-#include "net/rpc/local_channel.h"
+#include "tests/support/net/local_channel.h"
 
 #include <algorithm>
 #include <utility>

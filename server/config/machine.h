@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <string>
 
+#include "base/status.h"
 #include "server/api/limits/memory_shares.h"
 
 namespace keel::kv {

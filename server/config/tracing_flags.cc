@@ -88,6 +88,7 @@ Status SetTracing(Config* config) {
                                    .key_file = FLAGS_distributed_tracing_key,
                                    .trusted_ca_file = FLAGS_distributed_tracing_cacert},
                            .service_name = FLAGS_distributed_tracing_service_name,
+                           .service_version = KEEL_VERSION,
                            .instance_id = FLAGS_distributed_tracing_instance_id,
                            .samples_per_million = FLAGS_distributed_tracing_sampling_rate};
   if (tracing.instance_id.empty()) tracing.instance_id = config->name;

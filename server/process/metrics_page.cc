@@ -20,10 +20,10 @@ namespace keel::server {
 
 namespace {
 
-using Kind = metrics::Page::Kind;
+using PageKind = metrics::Page::Kind;
 
 void AddCounter(metrics::Page* page, const std::string& name, const char* help, uint64_t value) {
-  page->Add({name, help, Kind::kCounter}, static_cast<double>(value));
+  page->Add({name, help, PageKind::kCounter}, static_cast<double>(value));
 }
 
 // These metrics also appear under their old names, because existing dashboards use them.
@@ -78,7 +78,7 @@ void AddServed(const server_api::ServiceCounts& served, metrics::Page* page) {
 }
 
 void AddLanes(const server_api::Services& services, metrics::Page* page) {
-  const auto by_lane = [&](const char* name, const char* help, Kind kind, auto value) {
+  const auto by_lane = [&](const char* name, const char* help, PageKind kind, auto value) {
     for (size_t lane = 0; lane < std::size(server_api::kLaneNames); ++lane) {
       const server_api::AdmissionQueue& queue =
           services.admission(static_cast<server_api::Lane>(lane));
@@ -86,12 +86,12 @@ void AddLanes(const server_api::Services& services, metrics::Page* page) {
                 {{"lane", std::string(server_api::kLaneNames[lane])}});
     }
   };
-  by_lane("keel_admission_running_bytes", "Size of the requests in progress.", Kind::kGauge,
+  by_lane("keel_admission_running_bytes", "Size of the requests in progress.", PageKind::kGauge,
           &server_api::AdmissionQueue::running_bytes);
   by_lane("keel_admission_waiting_bytes", "Size of the requests that wait for their turn.",
-          Kind::kGauge, &server_api::AdmissionQueue::waiting_bytes);
+          PageKind::kGauge, &server_api::AdmissionQueue::waiting_bytes);
   by_lane("keel_admission_refused_total", "Requests that were refused because of overload.",
-          Kind::kCounter, &server_api::AdmissionQueue::refused);
+          PageKind::kCounter, &server_api::AdmissionQueue::refused);
 }
 
 void AddConnections(const ClientPort& port, size_t thread, metrics::Page* page) {
@@ -116,11 +116,11 @@ void AddConnections(const ClientPort& port, size_t thread, metrics::Page* page) 
   page->Add({"keel_client_overhead_bytes",
              "Approximate memory for open calls in bytes, without their requests and responses."},
             static_cast<double>(sum.memory.overhead_bytes));
-  page->Add(
-      {"keel_client_connections_accepted_total", "Accepted client connections.", Kind::kCounter},
-      static_cast<double>(sum.accepted));
+  page->Add({"keel_client_connections_accepted_total", "Accepted client connections.",
+             PageKind::kCounter},
+            static_cast<double>(sum.accepted));
   page->Add({"keel_client_connections_refused_total",
-             "Client connections that were closed because of the limit.", Kind::kCounter},
+             "Client connections that were closed because of the limit.", PageKind::kCounter},
             static_cast<double>(sum.refused));
 }
 
@@ -217,12 +217,13 @@ void MetricsPage::AddPeers(metrics::Page* page) const {
   add_pair({"etcd_network_active_peers",
             "1 while all four connections with the peer are open, otherwise 0."},
            [](const auto& counts) { return counts.is_open ? 1 : 0; });
-  add({"etcd_network_peer_sent_bytes_total", "Bytes sent to the peer.", Kind::kCounter}, "To",
+  add({"etcd_network_peer_sent_bytes_total", "Bytes sent to the peer.", PageKind::kCounter}, "To",
       [](const auto& counts) { return counts.sent_bytes; });
-  add({"etcd_network_peer_received_bytes_total", "Bytes received from the peer.", Kind::kCounter},
+  add({"etcd_network_peer_received_bytes_total", "Bytes received from the peer.",
+       PageKind::kCounter},
       "From", [](const auto& counts) { return counts.received_bytes; });
   add({"etcd_network_peer_sent_failures_total", "Times that messages to the peer were lost.",
-       Kind::kCounter},
+       PageKind::kCounter},
       "To", [](const auto& counts) { return counts.losses; });
   for (const peers::PeerCounts& counts : all) {
     page->Add(
@@ -237,7 +238,7 @@ void MetricsPage::AddPeers(metrics::Page* page) const {
   add({"keel_peer_queued_bytes", "Bytes that wait to be sent to the peer."}, "To",
       [](const auto& counts) { return counts.queued_bytes; });
   page->Add({"keel_peer_refused_total", "Refused incoming connections from other members.",
-             Kind::kCounter},
+             PageKind::kCounter},
             static_cast<double>(sources_.transport->refused_count()));
   AddSnapshots(page);
 }
@@ -254,10 +255,10 @@ void MetricsPage::AddSnapshots(metrics::Page* page) const {
     }
   };
   add({"etcd_network_snapshot_send_success", "Snapshots that the peer has received.",
-       Kind::kCounter},
+       PageKind::kCounter},
       [](const Counts& counts) { return counts.arrived; });
   add({"etcd_network_snapshot_send_failures",
-       "Snapshots that did not reach the peer or that it refused.", Kind::kCounter},
+       "Snapshots that did not reach the peer or that it refused.", PageKind::kCounter},
       [](const Counts& counts) { return counts.failed; });
   add({"etcd_network_snapshot_send_inflights_total",
        "1 while a snapshot is being sent to the peer."},
@@ -267,20 +268,20 @@ void MetricsPage::AddSnapshots(metrics::Page* page) const {
 void MetricsPage::AddLimits(metrics::Page* page) const {
   page->Add(
       {"keel_rate_limited_total", "Requests that were refused because of --rate-limits.",
-       Kind::kCounter},
+       PageKind::kCounter},
       static_cast<double>(sources_.clients->ports().front().services->rate_limiter().refused()));
-  page->Add(
-      {"keel_forced_compactions_total",
-       "Compactions of the history because of the quota or a nearly full disk.", Kind::kCounter},
-      static_cast<double>(sources_.maintenance->forced_compactions()));
+  page->Add({"keel_forced_compactions_total",
+             "Compactions of the history because of the quota or a nearly full disk.",
+             PageKind::kCounter},
+            static_cast<double>(sources_.maintenance->forced_compactions()));
   page->Add({"keel_audit_lines_lost_total", "Lines of the audit log that could not be written.",
-             Kind::kCounter},
+             PageKind::kCounter},
             sources_.audit == nullptr ? 0 : static_cast<double>(sources_.audit->lost()));
   page->Add({"keel_traces_exported_total", "Traced requests that the collector has accepted.",
-             Kind::kCounter},
+             PageKind::kCounter},
             sources_.traces == nullptr ? 0 : static_cast<double>(sources_.traces->exported()));
   page->Add({"keel_traces_dropped_total", "Traced requests that did not reach the collector.",
-             Kind::kCounter},
+             PageKind::kCounter},
             sources_.traces == nullptr ? 0 : static_cast<double>(sources_.traces->dropped()));
 }
 
@@ -305,12 +306,12 @@ void MetricsPage::AddShared(metrics::Page* page) const {
   AddLimits(page);
   if (config_.extensive_metrics) {
     for (const auto& [role, seconds] : sources_.threads->CpuSeconds()) {
-      page->Add({"keel_role_cpu_seconds_total", "CPU time of each role.", Kind::kCounter}, seconds,
-                {{"role", role}});
+      page->Add({"keel_role_cpu_seconds_total", "CPU time of each role.", PageKind::kCounter},
+                seconds, {{"role", role}});
     }
   }
   page->Add({"keel_slow_requests_total",
-             "Calls that took --warning-unary-request-duration or longer.", Kind::kCounter},
+             "Calls that took --warning-unary-request-duration or longer.", PageKind::kCounter},
             static_cast<double>(sources_.clients->ports().front().services->slow_requests()));
   sources_.clients->failures().AddTo(page);
 }
@@ -324,7 +325,7 @@ void MetricsPage::AddPort(size_t thread, metrics::Page* page) const {
   const auto promoted = static_cast<size_t>(Code::kOk);
   const auto* const promote = port.methods.Find("/etcdserverpb.Cluster/MemberPromote");
   page->Add({"etcd_server_learner_promote_successes", "Learners that this member has promoted.",
-             Kind::kCounter},
+             PageKind::kCounter},
             static_cast<double>(port.calls.Of(promote).ended.at(promoted)));
   // The applied reads go with the served ones, so that their sum is complete or missing.
   ReadCounts reads{.ranges = port.services->counts().ranges, .txns = port.services->counts().txns};

@@ -123,10 +123,10 @@ std::string EncodeOtlp(const TracingConfig& config, const RequestSpans& requests
   otlp::Resource* const resource = process->mutable_resource();
   SetAttribute(resource->add_attributes(), "service.name", config.service_name);
   SetAttribute(resource->add_attributes(), "service.instance.id", config.instance_id);
-  SetAttribute(resource->add_attributes(), "service.version", KEEL_VERSION);
+  SetAttribute(resource->add_attributes(), "service.version", config.service_version);
   otlp::ScopeSpans* const scope = process->add_scope_spans();
   scope->mutable_scope()->set_name("keeld");
-  scope->mutable_scope()->set_version(KEEL_VERSION);
+  scope->mutable_scope()->set_version(config.service_version);
   for (const auto& request : requests) {
     AddRequestSpan(*request, scope);
     AddStageSpans(*request, scope);

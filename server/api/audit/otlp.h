@@ -17,6 +17,7 @@ struct TracingConfig {
   std::string headers;  // lines that each end in "\r\n"
   net::tls::Options tls;
   std::string service_name;
+  std::string service_version;
   std::string instance_id;
   uint64_t samples_per_million = 0;
 };

@@ -28,7 +28,6 @@ namespace pb = etcdserverpb;
 namespace {
 
 constexpr size_t kBlobBytes = size_t{32} << 10;
-using kSumBytes;
 // The Protobuf tag of the blob: field number and wire type "length-delimited".
 constexpr char kBlobTag = pb::SnapshotResponse::kBlobFieldNumber << 3 | 2;
 

@@ -55,7 +55,7 @@ Result<std::unique_ptr<backup::SnapshotFileReader>> OpenSnapshot(
 
 // Ends a restore before the kernel does. While the memory suffices, it goes on even with many long
 // keys: their members may have been no larger than this one, which the start then finds out.
-Status CheckMemory(const MachineLimits& limits, uint64_t long_key_peak_bytes) {
+Status CheckRestoredKeysFit(const MachineLimits& limits, uint64_t long_key_peak_bytes) {
   const Status fits = CheckLongKeysFit(limits, long_key_peak_bytes);
   if (fits.ok() || ProcessMemoryBytes() <= limits.memory.target_bytes) return {};
   ReleaseFreePages();
@@ -93,7 +93,7 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .encryption_key = encryption_key,
               .version_max = config_.program_version.version_max,
               .engine = EngineLimitsOf(config_.limits)};
-  options_.engine.check_long_keys = std::bind_front(CheckMemory, config_.limits);
+  options_.engine.check_long_keys = std::bind_front(CheckRestoredKeysFit, config_.limits);
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(options_.key, ReadKeyFile(options_.files, config_.archive_key_file));
   }

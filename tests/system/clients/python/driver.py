@@ -156,7 +156,8 @@ async def op_get(client, request):
 
 async def op_put(client, request):
     options = {"ttl": seconds(request, "ttl_ms"), **choose(request, "lease", "create_only")}
-    return {"revision": await wait(client.put(*read_put(request, None), **options))}
+    key, value = read(request["key"]), read(request["value"])
+    return {"revision": await wait(client.put(key, value, **options))}
 
 
 async def op_delete(client, request):

@@ -158,8 +158,8 @@ public final class KeelConfig
 
   /**
    * Loads each import with a version that has no problems at all. A problem may also come from
-   * another import's preview, or a dry run that differs from the real bean. So if no import can
-   * be loaded, one may ignore the problems that the application has without its keys too.
+   * another import's preview, or a dry run that differs from the real bean. So if no import can be
+   * loaded, one may ignore the problems that the application has without its keys too.
    */
   private void loadAll() {
     List<KeelImport> pending = new ArrayList<>(imports);

@@ -3,6 +3,7 @@ package keel
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -50,8 +51,6 @@ var (
 	methodStatus     = method{path: "/etcdserverpb.Maintenance/Status", isLong: true}
 	methodMembers    = method{path: "/etcdserverpb.Cluster/MemberList", isLong: true}
 	methodProbe      = method{path: "/etcdserverpb.Cluster/MemberList"}
-	// Only Keel has this method, and it needs neither a login nor a quorum.
-	methodGetCA = method{path: "/keel.api.Setup/GetCa"}
 	// A repetition leaves an unused session behind. That is harmless, but too much for a hedge.
 	methodOpenSession  = method{path: "/keel.api.Session/Open", isLong: true}
 	methodCloseSession = method{path: "/keel.api.Session/Close", writes: true}
@@ -74,7 +73,7 @@ type attempt struct {
 
 func (a *attempt) String() string { return a.member.String() + ": " + messageOf(a.err) }
 
-func (a *attempt) isFromServer() bool { return isFromServer(a.err) }
+func (a *attempt) isFromServer() bool { return strings.HasPrefix(messageOf(a.err), "etcdserver: ") }
 
 // blamesMember reports whether the member seems to be down, or to have lost its leader.
 func (a *attempt) blamesMember() bool {
@@ -109,11 +108,8 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	if m == methodProbe {
 		conn = to.probeConn
 	}
-	a.err = to.checkKeel(ctx, conn)
 	sentAt := time.Now()
-	if a.err == nil {
-		a.err = conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
-	}
+	a.err = conn.Invoke(outgoing, m.path, request, &a.reply, grpc.Peer(&server))
 	now := time.Now()
 	if c.isForeign(ctx, a, expected) {
 		a.err = errForeignAnswer

@@ -79,7 +79,7 @@ func (f *fakeMember) serve(_ any, stream grpc.ServerStream) error {
 	path, _ := grpc.MethodFromServerStream(stream)
 	if path == "/etcdserverpb.Auth/AuthStatus" {
 		f.identityChecks.Add(1)
-	} else if f.needsLogin && path != methodGetCA.path {
+	} else if f.needsLogin {
 		return errOldToken
 	}
 	header := &pb.ResponseHeader{ClusterId: f.clusterID, MemberId: 1, Revision: 1}

@@ -37,7 +37,9 @@
 //
 // # With etcd
 //
-// This package works only with Keel. If every endpoint is etcd, calls fail with [ErrUnsupported].
+// This package works only with Keel. At etcd, every write and transaction fails with
+// [ErrUnsupported]. Never list etcd and Keel together as endpoints.
+//
 // A program that is written for etcd's clientv3 gets safe retries from [SafeRetries].
 package keel
 

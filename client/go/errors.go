@@ -39,7 +39,7 @@ var (
 	ErrClaimLost = errors.New("keel: claim lost")
 	// ErrLeaseNotFound means that a lease has ended, and with it any lock or leadership.
 	ErrLeaseNotFound = errors.New("keel: lease not found")
-	// ErrUnsupported means that the server is not Keel, or lacks the method of the call.
+	// ErrUnsupported means that the server is not Keel, or that a proxy does not forward the call.
 	ErrUnsupported = errors.New("keel: unsupported")
 	// ErrConflict means that other clients kept changing what a transaction read, or kept a lock,
 	// until the time was over.
@@ -106,7 +106,8 @@ func refusalError(err error) error {
 	case codes.AlreadyExists:
 		kind = ErrAlreadyExists
 	case codes.Unimplemented:
-		kind = ErrUnsupported
+		return errorf(ErrUnsupported, "the server is not Keel: if it is etcd, use etcd's own client; "+
+			"if it is a proxy, let it forward the services keel.api.* (%s)", refusal.Message())
 	}
 	return errorf(kind, "%s", refusal.Message())
 }

@@ -5,9 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -19,28 +17,6 @@ const anyCluster expectedCluster = 0
 
 // The outcome is unknown, because that cluster may be a restored one that the client will follow.
 var errForeignAnswer = status.Error(codes.Unavailable, "another cluster may have answered at this address")
-
-var errNotKeel = status.Error(codes.Unavailable, "the server is not Keel: if it is etcd, use etcd's own client; "+
-	"if it is a proxy, let it forward the services keel.api.*")
-
-// checkKeel calls a method that only Keel has, before an address gets any other request. etcd would
-// ignore the session of a write, and so execute its repetitions too.
-func (m *member) checkKeel(ctx context.Context, conn *grpc.ClientConn) error {
-	if m.isKeel.Load() {
-		return nil
-	}
-	var reply []byte
-	err := conn.Invoke(metadata.NewOutgoingContext(ctx, nil), methodGetCA.path, []byte{}, &reply)
-	switch {
-	// A cluster without a CA of its own answers with FailedPrecondition.
-	case err == nil, status.Code(err) == codes.FailedPrecondition, isFromServer(err):
-		m.isKeel.Store(true)
-		return nil
-	case strings.HasPrefix(messageOf(err), "unknown service"):
-		return errNotKeel
-	}
-	return err
-}
 
 func (e expectedCluster) appendTo(pairs []string) []string {
 	if e == anyCluster {

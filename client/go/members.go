@@ -29,8 +29,6 @@ type member struct {
 	isSeed    bool // The application has named this address.
 	// uploadBytes is the size of the uploads in flight.
 	uploadBytes atomic.Int64
-	// isKeel is set by checkKeel, until a connection breaks or another cluster answers.
-	isKeel atomic.Bool
 
 	// The mutex of the pool guards the other fields.
 
@@ -106,12 +104,7 @@ func (p *pool) isVerified(m *member) bool {
 // identify notes the cluster from which a member has answered, and reports whether that is the
 // client's cluster. The caller holds the mutex.
 func (p *pool) identify(m *member, header *pb.ResponseHeader) bool {
-	if m.isSeed && header.GetClusterId() != p.clusterID {
-		if p.clusterID != 0 {
-			for _, each := range p.members {
-				each.isKeel.Store(false)
-			}
-		}
+	if m.isSeed {
 		p.clusterID = header.GetClusterId()
 	}
 	m.isVerified = header.GetClusterId() == p.clusterID
@@ -211,7 +204,6 @@ func (p *pool) onEnd(a *attempt) {
 	}
 	p.forgetLeader(m)
 	if !a.isFromServer() {
-		m.isKeel.Store(false)
 		downTime := min(downTimeMax, downTimeMin<<min(m.failures, 16))
 		m.failures++
 		m.downUntil = time.Now().Add(downTime - rand.N(downTime/4))
@@ -263,7 +255,7 @@ func (p *pool) connectError() (hasWorked bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	kind := ErrUnavailable
-	var explanations, notKeel []string
+	var explanations []string
 	for _, m := range p.members {
 		if !m.isVerified {
 			continue
@@ -271,21 +263,11 @@ func (p *pool) connectError() (hasWorked bool, err error) {
 		if m.connectFailure == nil {
 			return p.hasWorked, nil
 		}
-		if m.connectFailure == errNotKeel {
-			notKeel = append(notKeel, m.String())
-			continue
-		}
 		kindHere, explanation := explainConnectFailure(m.connectFailure)
 		if kindHere == ErrTLS {
 			kind = ErrTLS
 		}
 		explanations = append(explanations, m.String()+": "+explanation)
-	}
-	if len(notKeel) > 0 {
-		if len(explanations) == 0 && !p.hasWorked {
-			kind = ErrUnsupported
-		}
-		explanations = append(explanations, strings.Join(notKeel, ", ")+": "+messageOf(errNotKeel))
 	}
 	return p.hasWorked, errorf(kind, "%s", strings.Join(explanations, "; "))
 }

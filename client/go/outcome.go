@@ -43,6 +43,7 @@ var outcomes = []struct {
 	{"etcdserver: another call has used this sequence number", sessionGone},
 	{"etcdserver: the answer was acknowledged and is gone", sessionGone},
 	{"etcdserver: carried out before; the answer is not kept", replyLost},
+	// gRPC reports the 404 of a web server or a proxy as Unimplemented.
 	{notFoundByProxy, unreachable},
 }
 
@@ -77,8 +78,6 @@ func outcomeOf(err error, wasSent bool) outcome {
 func (o outcome) mayHaveExecuted() bool { return o == unknown || o == replyLost }
 
 func messageOf(err error) string { return status.Convert(err).Message() }
-
-func isFromServer(err error) bool { return strings.HasPrefix(messageOf(err), "etcdserver: ") }
 
 // isInternal reports whether an error points to a fault that further attempts will not cure.
 func isInternal(err error) bool {

@@ -46,9 +46,6 @@ func (s *watchStream) start(request *pb.WatchCreateRequest) error {
 		stopGuard()
 		stopClosing()
 	})
-	if err := s.member.checkKeel(s.ctx, s.member.watchConn); err != nil {
-		return err
-	}
 	stream, err := s.member.watchConn.NewStream(s.ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, methodWatch.path)
 	if err != nil {
 		return err

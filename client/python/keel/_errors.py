@@ -88,7 +88,7 @@ class LeaseNotFoundError(KeelError):
 
 
 class UnsupportedError(KeelError):
-    """The server is not Keel or lacks a method, or the library cannot work in this process."""
+    """The server is not Keel, or the library cannot work in this process."""
 
 
 class ConflictError(KeelError):

@@ -14,7 +14,6 @@ from .failure import FOREIGN_ANSWER, Failure, Outcome
 from .hedging import stay_s
 from .members import Member
 from .methods import AUTHENTICATE, Method
-from .sender import KeelCheck
 from .session import Session
 from .transport import Attempt
 from .waiting import Signal, backoff_s
@@ -100,12 +99,8 @@ class Retrier:
     def note_end(self, attempt: Attempt) -> None:
         if attempt.failure is not None:
             self._ended.put_nowait(attempt)
-        elif (member := self._running.pop(attempt, None)) is None:
-            pass  # The call has ended.
-        elif isinstance(attempt, KeelCheck):
-            self._send(member)
-        else:
-            self._cluster.note_reply(self._call.method, attempt, member)
+        elif attempt in self._running:
+            self._cluster.note_reply(self._call.method, attempt, self._running.pop(attempt))
             self._finish(attempt.reply)
 
     def check(self, now: float) -> None:
@@ -143,10 +138,7 @@ class Retrier:
         self._send(other)
 
     def _send(self, member: Member) -> None:
-        if member.is_keel:
-            attempt = self._call.make_attempt(self._cluster, member)
-        else:
-            attempt = KeelCheck(self._cluster.connector.connect(member.address), member)
+        attempt = self._call.make_attempt(self._cluster, member)
         self._running[attempt] = member
         attempt.start(lambda: self._cluster.thread.post(self.note_end, attempt))
 
@@ -257,7 +249,6 @@ class Retrier:
         unsettled = any(
             each.failure is None or each.failure.outcome in (Outcome.UNKNOWN, Outcome.REPLY_LOST)
             for each in self._running
-            if not isinstance(each, KeelCheck)
         )
         if self._call.method.writes and (self._may_be_executed or unsettled):
             error = OutcomeUnknownError(f"the outcome of the write is unknown: {error}")

@@ -38,9 +38,9 @@ class Cluster:
         self.hedging = Hedging()
         # The members may have refused discovery for lack of a token.
         self.login: Login = Login(settings, call, on_login=lambda: self.discovery.refresh())
-        self.sender = Sender(connector, self.members, self.login)
-        self.discovery: Discovery = Discovery(settings, thread, self.sender)
-        self.silence = SilenceDetector(thread, self.sender, self.hedging, self.discovery)
+        self._sender = Sender(connector, self.members, self.login)
+        self.discovery: Discovery = Discovery(settings, thread, self._sender)
+        self.silence = SilenceDetector(thread, self._sender, self.hedging, self.discovery)
         self.session: Session | None = None
         self.last_failure = ""
         self._call = call
@@ -99,5 +99,5 @@ class Cluster:
             self.silence.note_no_leader(member, time.monotonic())
             self.members.forget_leader(member)
         else:
-            self.sender.note_unreachable(member, connection, failure)
+            self._sender.note_unreachable(member, connection, failure)
         self.discovery.refresh()

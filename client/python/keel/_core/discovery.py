@@ -9,9 +9,9 @@ import threading
 import time
 
 from .. import _proto as pb
-from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError, UnsupportedError
+from .._errors import InvalidArgumentError, KeelError, TlsError, UnavailableError
 from .._settings import Address, Settings
-from .failure import NOT_KEEL, Failure, Outcome
+from .failure import Failure, Outcome
 from .loop import LoopThread
 from .members import Member
 from .methods import AUTH_STATUS, MEMBER_LIST, STATUS
@@ -51,17 +51,12 @@ class Discovery:
                 return
             # A pause of this process says nothing about the endpoints.
             left_s -= min(time.monotonic() - began, 2 * _CONNECT_STEP_S)
-            if self._is_not_keel():
-                raise self.explain()
             for member, failure in self._failures.items():
                 if member not in self._diagnoses and failure.code != "DEADLINE_EXCEEDED":
                     self._diagnose(member)
             found = [self._diagnoses.get(member) for member in self._members.all]
             if all(isinstance(each, TlsError) for each in found) or left_s <= 0:
                 raise self.explain()
-
-    def _is_not_keel(self) -> bool:
-        return all(self._failures.get(member) is NOT_KEEL for member in self._members.all)
 
     def _diagnose(self, member: Member) -> None:
         diagnoses, tls = self._diagnoses, self._settings.tls
@@ -74,9 +69,6 @@ class Discovery:
 
     def explain(self) -> KeelError:
         """Returns the error for a client that has never reached its cluster."""
-        if self._is_not_keel():
-            names = ", ".join(str(member.address) for member in self._members.all)
-            return UnsupportedError(f"{names}: {NOT_KEEL}")
         found = {member: self._diagnoses.get(member) for member in self._members.all}
         reasons = "; ".join(
             str(error or f"{member.address}: {self._failures.get(member, 'no answer')}")

@@ -115,11 +115,11 @@ class Engine:
                 "gevent.monkey.patch_all() first, and do not give gunicorn --preload"
             )
         self._used_at = call.began
-        member = self.cluster.members.pick(call.began)
-        if not (member.is_keel and self._reserve(call)):
+        if not self._reserve(call):
             if not self.post(self._take_over, call, None):
                 call.finish(error=self.closed_error())
             return
+        member = self.cluster.members.pick(call.began)
         attempt = call.make_attempt(self.cluster, member)
         self._direct[call] = attempt, member
         if not self._is_ticking:

@@ -77,7 +77,6 @@ _ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {
     "PERMISSION_DENIED": errors.PermissionDeniedError,
     "UNAUTHENTICATED": errors.LoginError,
     "UNAVAILABLE": errors.UnavailableError,
-    "UNIMPLEMENTED": errors.UnsupportedError,
 }
 
 
@@ -122,6 +121,11 @@ class Failure:
         )
 
     def to_error(self) -> errors.KeelError:
+        if self.code == "UNIMPLEMENTED":
+            return errors.UnsupportedError(
+                "the server is not Keel: if it is etcd, use etcd's own client; "
+                f"if it is a proxy, let it forward the services keel.api.* ({self})"
+            )
         # The server's own words come before any details, and before the key.
         words = re.split(r' \(|"', self.message)[0]
         if self.code == "ALREADY_EXISTS":
@@ -139,12 +143,6 @@ class Failure:
 
 # The outcome is unknown, because that cluster may be a restored one that the client will follow.
 FOREIGN_ANSWER = Failure("UNAVAILABLE", "another cluster may have answered at this address")
-NOT_KEEL = Failure(
-    "UNAVAILABLE",
-    "the server is not Keel: if it is etcd, use etcd's own client; "
-    "if it is a proxy, let it forward the services keel.api.*",
-    Outcome.NOT_SENT,
-)
 
 
 def is_foreign(reply: bytes, cluster_id: int) -> bool:

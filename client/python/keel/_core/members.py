@@ -20,7 +20,6 @@ class Member:
         self.is_seed = is_seed
         self.id = 0
         self.cluster_id = 0
-        self.is_keel = False  # until its connection breaks, or another cluster answers
         self.is_learner = False
         self.is_silent = False
         self.leaderless_at: float | None = None  # the time of its last status, if it had no leader
@@ -43,7 +42,6 @@ class Member:
         self.down_until = 0.0
 
     def note_unreachable(self, now: float) -> None:
-        self.is_keel = False
         # Many calls fail together when a connection breaks. They count once.
         if self.down_until <= now:
             pause_s = min(5.0, 0.1 * (1 << min(self.failures, 6)))
@@ -74,9 +72,6 @@ class Members:
     def identify(self, member: Member, cluster_id: int, member_id: int) -> None:
         member.cluster_id, member.id = cluster_id, member_id
         if member.is_seed and cluster_id != self.cluster_id:
-            if self.cluster_id:
-                for each in self.all:
-                    each.is_keel = False
             # A restored cluster has a new id, and its terms start again.
             self.cluster_id, self.term, self._leader_id = cluster_id, 0, 0
         self._find_leader()

@@ -44,8 +44,6 @@ REVOKE = Method("/etcdserverpb.Lease/LeaseRevoke", pb.LeaseRevokeResponse, True,
 KEEP_ALIVE = Method("/etcdserverpb.Lease/LeaseKeepAlive", pb.LeaseKeepAliveResponse)
 WATCH = "/etcdserverpb.Watch/Watch"
 
-# Only Keel has this method, and it needs neither a login nor a quorum.
-GET_CA = "/keel.api.Setup/GetCa"
 AUTHENTICATE = Method("/etcdserverpb.Auth/Authenticate", pb.AuthenticateResponse)
 # This needs no login. Only the header of its reply is read, so any message with a header will do.
 AUTH_STATUS = Method("/etcdserverpb.Auth/AuthStatus", pb.LeaseRevokeResponse)

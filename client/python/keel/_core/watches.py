@@ -30,7 +30,6 @@ _PROGRESS_INTERVAL_S = 1.0
 _PROGRESS_REQUEST = pb.WatchRequest(progress_request=pb.WatchProgressRequest()).SerializeToString()
 _ALL_WATCHES = -1
 _REFUSALS_MAX = 5
-_CHECK_TIMEOUT_S = 2.0
 # A message may have been ahead of a probe if it arrives within this time after it.
 _BACKLOG_S = 2.0
 
@@ -176,10 +175,7 @@ class WatchStream:
             if not self._subscriptions:
                 break
             member = self._cluster.members.pick(time.monotonic(), member, wants_leader=False)
-            if failure := await self._cluster.sender.check_keel(member, _CHECK_TIMEOUT_S):
-                self._cluster.last_failure = f"{member.address}: {failure}"
-            elif self._subscriptions:
-                await self._serve(member)
+            await self._serve(member)
             # The first failure may concern only one member, so another one is tried at once.
             self._failures += 1
             if self._failures > 1 and self._subscriptions:

@@ -327,7 +327,7 @@ public final class KeelClient implements AutoCloseable {
    * extend the claim meanwhile, and finish the task in the function's transaction, so its writes
    * happen exactly once. After a conflict the function runs again, as in {@link #transact}. If it
    * throws an exception, the task fails with its message. The threads log errors, and survive
-   * outages.
+   * outages. They stop if the server is not Keel.
    */
   public <T> Workers work(
       TaskQueue<T> queue, int threads, BiConsumer<Task<T>, Transaction> function) {

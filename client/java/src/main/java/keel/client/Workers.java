@@ -83,6 +83,9 @@ public final class Workers implements AutoCloseable {
       return client.claim(queue, ChronoUnit.FOREVER.getDuration());
     } catch (KeelException.Closed e) {
       stop();
+    } catch (KeelException.Unsupported e) {
+      LOG.error("The workers of the queue {} stop: {}", queue.name(), e.getMessage());
+      stop();
     } catch (KeelException.Interrupted e) {
       // The loop ends if a close was the reason.
     } catch (KeelException e) {

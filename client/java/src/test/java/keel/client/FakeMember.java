@@ -29,7 +29,7 @@ final class FakeMember implements AutoCloseable {
   private final Map<String, BlockingQueue<Received>> requests = new ConcurrentHashMap<>();
   private final AtomicLong sessions = new AtomicLong();
   private final Server server;
-  // If this is set, it gets all requests but the check for Keel.
+  // If this is set, it gets all requests, also those that the member would answer by itself.
   volatile Consumer<Received> handler;
 
   /** The first message of a call, which waits for the test's answer. */
@@ -118,15 +118,11 @@ final class FakeMember implements AutoCloseable {
       @Override
       public void onMessage(byte[] message) {
         var received = new Received(call, metadata, message);
-        String method = received.method();
-        if (method.equals("GetCa")) {
-          received.reply(StatusResponse.getDefaultInstance());
-          return;
-        }
         if (handler != null) {
           handler.accept(received);
           return;
         }
+        String method = received.method();
         if (new String(message, StandardCharsets.UTF_8).contains("config/")) {
           method = "Config";
         }

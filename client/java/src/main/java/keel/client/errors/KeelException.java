@@ -178,7 +178,7 @@ public class KeelException extends RuntimeException {
     }
   }
 
-  /** The server is not Keel, or lacks the method of the call. */
+  /** The server is not Keel, or a proxy does not forward the call. */
   public static final class Unsupported extends KeelException {
     private static final long serialVersionUID = 1;
 

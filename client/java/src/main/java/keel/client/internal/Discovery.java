@@ -209,10 +209,7 @@ final class Discovery {
   }
 
   private void identify(Member member, ResponseHeader header) {
-    if (member.isSeed && header.getClusterId() != clusterId) {
-      if (clusterId != 0) {
-        members.all().forEach(each -> each.isKeel = false);
-      }
+    if (member.isSeed) {
       clusterId = header.getClusterId();
     }
     member.id = header.getMemberId();

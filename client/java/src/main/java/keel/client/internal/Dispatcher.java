@@ -105,7 +105,6 @@ public final class Dispatcher {
       boolean isHopeless =
           waitedUs >= FIRST_CONTACT_US
               || members.allCandidates(Member::refusesTls)
-              || members.allCandidates(Member::isNotKeel)
               || (waitedUs >= FIRST_CONTACT_US / 2 && members.allCandidates(Member::refusesCalls));
       return isHopeless ? members.toError("cannot connect to any endpoint", startedUs) : null;
     }

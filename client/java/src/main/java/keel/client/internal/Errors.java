@@ -28,11 +28,6 @@ final class Errors {
   static final Status FOREIGN_ANSWER =
       Status.UNAVAILABLE.withDescription("another cluster may have answered at this address");
 
-  static final Status NOT_KEEL =
-      Status.UNAVAILABLE.withDescription(
-          "the server is not Keel: if it is etcd, use etcd's own client; if it is a proxy, let it"
-              + " forward the services keel.api.*");
-
   private Errors() {}
 
   static String textOf(Status status) {
@@ -103,7 +98,10 @@ final class Errors {
           words.contains("future revision") || rpc != Rpc.TXN
               ? new KeelException.InvalidArgument(text)
               : new KeelException.OutOfRange(text);
-      case UNIMPLEMENTED -> new KeelException.Unsupported(member + ": " + text);
+      case UNIMPLEMENTED ->
+          new KeelException.Unsupported(
+              "the server is not Keel: if it is etcd, use etcd's own client; if it is a proxy, let"
+                  + (" it forward the services keel.api.* (" + member + ": " + text + ")"));
       default -> new KeelException(text);
     };
   }

@@ -38,32 +38,17 @@ final class Exchange extends ClientCall.Listener<byte[]> {
 
   /** Sends the request. The timeout 0 means none. */
   void start(Rpc rpc, byte[] request, Metadata metadata, long timeoutUs) {
-    CallOptions options =
-        timeoutUs == 0
-            ? CallOptions.DEFAULT
-            : CallOptions.DEFAULT.withDeadlineAfter(timeoutUs, TimeUnit.MICROSECONDS);
+    CallOptions options = CallOptions.DEFAULT.withStreamTracerFactory(tracer);
+    if (timeoutUs != 0) {
+      options = options.withDeadlineAfter(timeoutUs, TimeUnit.MICROSECONDS);
+    }
+    call = connection.newCall(rpc, options);
     if (request.length >= Hedging.UPLOAD_BYTES_MIN) {
       uploadBytes = request.length;
       member.uploadBytes += uploadBytes;
       queuedBytes = member.uploadBytes;
     }
-    Runnable sendRequest =
-        () -> send(rpc, request, metadata, options.withStreamTracerFactory(tracer), this);
-    if (member.isKeel) {
-      sendRequest.run();
-    } else {
-      send(Rpc.GET_CA, new byte[0], new Metadata(), options, new KeelCheck(sendRequest));
-    }
-  }
-
-  private void send(
-      Rpc rpc,
-      byte[] request,
-      Metadata metadata,
-      CallOptions options,
-      ClientCall.Listener<byte[]> listener) {
-    call = connection.newCall(rpc, options);
-    call.start(listener, metadata);
+    call.start(this, metadata);
     call.request(1);
     call.sendMessage(request);
     call.halfClose();
@@ -124,41 +109,6 @@ final class Exchange extends ClientCall.Listener<byte[]> {
     status = result;
     member.uploadBytes -= uploadBytes;
     uploadBytes = 0;
-  }
-
-  /**
-   * Awaits the answer to a method that only Keel has, before an address gets any other request.
-   * etcd would ignore the session of a write, and so execute its repetitions too.
-   */
-  private final class KeelCheck extends ClientCall.Listener<byte[]> {
-    private final Runnable sendRequest;
-
-    KeelCheck(Runnable sendRequest) {
-      this.sendRequest = sendRequest;
-    }
-
-    @Override
-    public void onClose(Status result, Metadata trailers) {
-      if (status != null) {
-        return;
-      }
-      String text = Errors.textOf(result);
-      // A cluster without a CA of its own answers with FAILED_PRECONDITION.
-      if (result.isOk()
-          || result.getCode() == Status.Code.FAILED_PRECONDITION
-          || Errors.isFromMember(result)) {
-        member.isKeel = true;
-        member.hasAnswered = true;
-        sendRequest.run();
-      } else if (text.startsWith("unknown service")) {
-        Exchange.this.onClose(Errors.NOT_KEEL, trailers);
-      } else {
-        // The refusal of a proxy must not count as the answer of a member.
-        boolean isRefusal = Outcome.of(result, true).isRefusal();
-        Exchange.this.onClose(
-            isRefusal ? Status.UNAVAILABLE.withDescription(text) : result, trailers);
-      }
-    }
   }
 
   /** Notices that gRPC gives the request to a connection. */

@@ -21,9 +21,6 @@ final class Member {
   // The endpoint has answered as a member of this cluster. An advertised address may be unreachable
   // from here, or lead to another cluster, as "localhost" does behind a tunnel.
   boolean isVerified;
-  // It has passed the check of Exchange, and since then no connection has broken and no other
-  // cluster has answered.
-  boolean isKeel;
   boolean isLearner;
   boolean isSilent;
   boolean hasAnswered;
@@ -62,10 +59,6 @@ final class Member {
     return failure != null && Errors.explainTls(failure) != null;
   }
 
-  boolean isNotKeel() {
-    return failure == Errors.NOT_KEEL;
-  }
-
   /** Returns whether the last request got an error, rather than no reply. */
   boolean refusesCalls() {
     return failure != null && failure.getCode() != Status.Code.DEADLINE_EXCEEDED;
@@ -91,7 +84,6 @@ final class Member {
       return;
     }
     failure = status;
-    isKeel &= Errors.isFromMember(status);
     long nowUs = Time.nowUs();
     if (Errors.isFromMember(status)) {
       hasAnswered = true;

@@ -111,10 +111,6 @@ final class Members {
 
   /** Returns the error for a request that gives up, with the last failure of each endpoint. */
   KeelException toError(String summary, long startedUs) {
-    if (!hasAnswered() && allCandidates(Member::isNotKeel)) {
-      String names = all.stream().map(Member::toString).collect(Collectors.joining(", "));
-      return new KeelException.Unsupported(names + ": " + Errors.textOf(Errors.NOT_KEEL));
-    }
     String text =
         all.stream()
             .filter(Member::isCandidate)

@@ -33,8 +33,6 @@ public enum Rpc {
   AUTH_STATUS("etcdserverpb.Auth/AuthStatus"),
   STATUS("etcdserverpb.Maintenance/Status"),
   MEMBER_LIST("etcdserverpb.Cluster/MemberList"),
-  // Only Keel has this method, and it needs neither a login nor a quorum.
-  GET_CA("keel.api.Setup/GetCa"),
   OPEN_SESSION("keel.api.Session/Open"),
   CLOSE_SESSION("keel.api.Session/Close");
 

@@ -28,7 +28,6 @@ public final class WatchStream implements Dispatcher.Task {
           .toByteArray();
   // Without progress, the revision of an idle watch would fall behind the compactions.
   private static final long PROGRESS_INTERVAL_US = 10_000_000;
-  private static final long CHECK_TIMEOUT_US = 2_000_000;
   private static final int REFUSALS_MAX = 5;
   // A message may have been ahead of a probe if it arrives within this time after it.
   private static final long BACKLOG_US = 2_000_000;
@@ -143,27 +142,7 @@ public final class WatchStream implements Dispatcher.Task {
       return;
     }
     dispatcher.discovery.onUse(Time.nowUs());
-    Member member = dispatcher.members.pick(false, failedAt);
-    if (member.isKeel) {
-      openAt(member);
-    } else {
-      // Every exchange begins with the check for Keel.
-      dispatcher.sendOnce(
-          member, member.connection, Rpc.STATUS, new byte[0], CHECK_TIMEOUT_US, this::onChecked);
-    }
-  }
-
-  private void onChecked(Exchange exchange) {
-    if (!exchange.member.isKeel) {
-      failedAt = exchange.member;
-      reopen();
-    } else if (!hasEnded) {
-      openAt(exchange.member);
-    }
-  }
-
-  private void openAt(Member member) {
-    stream = new Stream(member);
+    stream = new Stream(dispatcher.members.pick(false, failedAt));
     WatchCreateRequest.Builder create =
         request.toBuilder().setProgressNotify(true).setFragment(true);
     create.setStartRevision(nextRevision);

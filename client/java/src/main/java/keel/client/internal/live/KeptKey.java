@@ -94,7 +94,7 @@ public final class KeptKey implements AutoCloseable {
     } catch (KeelException.LeaseNotFound e) {
       lease = null;
       return;
-    } catch (KeelException.Denied | KeelException.InvalidArgument e) {
+    } catch (KeelException.Denied | KeelException.InvalidArgument | KeelException.Unsupported e) {
       firstPut.complete(e);
       if (!hasWarned) {
         LOG.warn("The cluster refuses {}: {}", subject, e.getMessage());

@@ -10,12 +10,13 @@
 
 #include "net/transport/grpc_server_session.h"
 #include "tests/unit/net/frames.h"
+#include "tests/unit/net/http2/http2_server.h"
 #include "tests/unit/net/sans_io.h"
 #include "tests/unit/net/test_service.h"
 
 namespace keel::net {
 
-inline constexpr uint64_t kNowUs = 1'000'000;
+using frames::kNowUs;
 
 // The response on one stream.
 struct Answer {

@@ -89,7 +89,7 @@ TEST(LogLevels, AStatementBelowTheLevelIsNotEvaluated) {
 
 TEST(LogLevels, JsonHasTheLevelTheCallerAndTheFieldsOfAStatement) {
   const std::string log = LogAtLevel("debug", LogFormat::kJson);
-  EXPECT_THAT(log, testing::HasSubstr(R"("caller":"server/log_line_test.cc:)"));
+  EXPECT_THAT(log, testing::HasSubstr(R"("caller":"log/log_line_test.cc:)"));
   EXPECT_THAT(log, testing::StartsWith(R"({"level":"debug","msg":"d","event":"d","n":1,)"));
 }
 

@@ -18,7 +18,7 @@ namespace keel::backup {
 
 namespace {
 
-constexpr uint32_t kManifestFormat = 1;
+constexpr uint32_t kManifestFormat = 2;
 constexpr size_t kNameCheckDigits = 8;
 
 // A second call takes the masks off again.
@@ -193,6 +193,7 @@ Result<Manifest> DecodeManifest(std::string_view bytes, const std::string& key) 
   ByteReader reader(content.substr(magic::kArchiveManifest.size()));
   uint32_t format = 0;
   if (reader.ReadFixed32(&format) && format != kManifestFormat) {
+    if (format < kManifestFormat) return magic::RefusePrerelease("it");
     return FailedPrecondition("it has format " + std::to_string(format) +
                               ": use the version of Keel that has written it, or a newer one");
   }

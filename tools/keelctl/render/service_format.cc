@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cctype>
 #include <map>
+#include <optional>
 #include <utility>
 
 #include "base/numbers.h"
@@ -27,13 +28,29 @@ std::string HostOfInstance(const std::string& address) {
   return address.substr(0, address.rfind(':'));
 }
 
-bool IsIpLiteral(const std::string& host) {
+// Returns an IP address in its standard form, because nginx refuses some others. Returns nothing if
+// the host is no IP address.
+std::optional<std::string> NormaliseIp(const std::string& host) {
   // inet_pton would ignore the text after a zero byte.
-  if (host.find('\0') != std::string::npos) return false;
+  if (host.find('\0') != std::string::npos) return std::nullopt;
   in6_addr parsed{};
-  if (host.starts_with('[') && host.ends_with(']'))
-    return inet_pton(AF_INET6, host.substr(1, host.size() - 2).c_str(), &parsed) == 1;
-  return inet_pton(AF_INET, host.c_str(), &parsed) == 1;
+  if (inet_pton(AF_INET, host.c_str(), &parsed) == 1) return host;
+  if (!host.starts_with('[') || !host.ends_with(']') ||
+      inet_pton(AF_INET6, host.substr(1, host.size() - 2).c_str(), &parsed) != 1) {
+    return std::nullopt;
+  }
+  char text[INET6_ADDRSTRLEN] = {};
+  return "[" + std::string(inet_ntop(AF_INET6, &parsed, text, sizeof(text))) + "]";
+}
+
+// HAProxy refuses a whole file for one name that breaks these rules (RFC 1035, section 2.3.4).
+bool IsDnsName(std::string_view host) {
+  if (host.ends_with('.')) host.remove_suffix(1);
+  const auto is_label = [](const std::string& label) {
+    return !label.empty() && label.size() <= 63 && label[0] != '-' &&
+           std::ranges::all_of(label, IsNameCharacter);
+  };
+  return !host.empty() && host.size() <= 253 && std::ranges::all_of(Split(host, '.'), is_label);
 }
 
 FormatFields FieldsOfInstance(const std::string& service, const client::ServiceInstance& instance) {
@@ -41,11 +58,13 @@ FormatFields FieldsOfInstance(const std::string& service, const client::ServiceI
   // HAProxy allows no brackets in the name of a server.
   std::string id = address;
   std::erase_if(id, [](char c) { return c == '[' || c == ']'; });
+  const std::string host = NormaliseIp(HostOfInstance(address)).value_or(HostOfInstance(address));
+  const std::string port = address.substr(address.rfind(':') + 1);
   return {{"service", service},
-          {"address", address},
-          {"host", HostOfInstance(address)},
-          {"ip", HostOfInstance(address)},
-          {"port", address.substr(address.rfind(':') + 1)},
+          {"address", host + ":" + port},
+          {"host", host},
+          {"ip", host},
+          {"port", port},
           {"id", id},
           {"weight", std::to_string(instance.weight)}};
 }
@@ -76,9 +95,7 @@ bool IsHostAndPort(const std::string& address) {
   const size_t colon = address.rfind(':');
   if (colon == std::string::npos) return false;
   const std::string host = HostOfInstance(address);
-  const bool is_name = !host.empty() && host[0] != '.' && host[0] != '-' &&
-                       std::ranges::all_of(host, IsNameCharacter);
-  return (is_name || IsIpLiteral(host)) &&
+  return (IsDnsName(host) || NormaliseIp(host).has_value()) &&
          ParseNumber<uint16_t>(address.substr(colon + 1)).value_or(0) != 0;
 }
 
@@ -100,6 +117,8 @@ Result<ServiceFormat> ServiceFormat::Parse(std::string_view text) {
     }
     format.lines_.push_back(std::move(line));
   }
+  if (std::ranges::none_of(format.lines_, &Line::is_for_each_instance))
+    return InvalidArgument("--format would list no instance: add a field such as {address}");
   return format;
 }
 
@@ -108,7 +127,7 @@ std::string ServiceFormat::Format(const std::string& service,
                                   std::set<std::string>* warnings) const {
   std::erase_if(instances, [&](const client::ServiceInstance& instance) {
     if (IsHostAndPort(instance.address) &&
-        (!needs_ip_ || IsIpLiteral(HostOfInstance(instance.address)))) {
+        (!needs_ip_ || NormaliseIp(HostOfInstance(instance.address)).has_value())) {
       return instance.weight == 0;
     }
     warnings->insert("leaving out the instance " + Quote(instance.address) + " of the service " +

@@ -21,7 +21,8 @@ namespace keel::ctl {
 
 class ServiceFormat {
  public:
-  // Returns INVALID_ARGUMENT for an unknown field. Braces that do not enclose one word are text.
+  // Returns INVALID_ARGUMENT for an unknown field, or if no line has a field of an instance. Braces
+  // that do not enclose one word are text.
   [[nodiscard]] static Result<ServiceFormat> Parse(std::string_view text);
 
   // Writes a line that has a field of an instance once for each instance, and any other line once.

@@ -53,6 +53,25 @@ TEST(ServiceFormat, AnUnknownFieldIsAnError) {
   }
 }
 
+TEST(ServiceFormat, AFormatThatListsNoInstanceIsAnError) {
+  for (const std::string format : {"server {{ .Address }};", "{ address }", "{service}", ""})
+    EXPECT_THAT(FormatOrders(format, {}).text,
+                testing::StartsWith("--format would list no instance"));
+}
+
+TEST(ServiceFormat, AnIpv6AddressHasTheFormThatNginxReads) {
+  EXPECT_EQ(FormatOrders("{address} {ip} {id}", {{.address = "[1:2:3:4:5:6:7::]:80"}}).text,
+            "[1:2:3:4:5:6:7:0]:80 [1:2:3:4:5:6:7:0] 1:2:3:4:5:6:7:::80\n");
+}
+
+TEST(ServiceFormat, AnInvalidHostNameIsLeftOut) {
+  const std::string label(63, 'a');
+  for (const std::string& host : std::vector<std::string>{
+           "a..b", ".a", ".", "a..", label + "a", label + "." + label + "." + label + "." + label})
+    EXPECT_EQ(FormatOrders("{host}", {{.address = host + ":80"}}).text, "") << host;
+  EXPECT_EQ(FormatOrders("{host}", {{.address = label + ".b.:80"}}).text, label + ".b.\n");
+}
+
 TEST(ServiceFormat, ARegistrationCannotAddText) {
   for (const std::string& address : std::vector<std::string>{
            "10.0.0.2:80 backup", "10.0.0.2:80\n", "a\nb:80", "a;b:80", "a b:80", "{port}:80",

@@ -210,7 +210,21 @@ def test_a_tree_counts_keys_bytes_and_writes(cluster):
     run(cluster, "put", "tree/2/2", "x" * 100)
     header, *rows = (line.split() for line in run(cluster, "tree", "tree/", "--depth=1").splitlines())
     assert header == ["PREFIX", "KEYS", "BYTES", "PART", "LARGEST", "WRITES"]
-    assert "└── 2/ 10 1.0 kB 33% 109 B 11".split() in rows
+    assert "└── 2/ 10 1.1 kB 33% 109 B 11".split() in rows
+
+
+def test_a_tree_shows_which_prefix_is_being_written(cluster):
+    run(cluster, "put", "busy/quiet/a", "x")
+
+    def watch_while_writing():
+        with cluster.start_client(KEELCTL, "tree", "busy/", "--watch-for=500ms", "-w", "json") as process:
+            while process.poll() is None:
+                run(cluster, "put", "busy/hot/a", "x")
+            writes = {child["name"]: child["writes"] for child in json.loads(process.stdout.read())["children"]}
+        assert writes["quiet/"] == 0
+        return writes.get("hot/")
+
+    wait_for("the tree counts a write", watch_while_writing)
 
 
 def test_screens_fit_a_small_terminal(cluster):

@@ -76,12 +76,10 @@ void KeyTotals::Add(const KeyTotals& other) {
   writes += other.writes;
 }
 
-void PrefixTree::Add(const Entry& entry) {
-  const uint64_t size = entry.key.size() + entry.value_bytes;
-  const KeyTotals one{.keys = 1, .bytes = size, .largest = size, .writes = entry.version};
-  root_.totals.Add(one);
+void PrefixTree::Add(std::string_view key, const KeyTotals& totals) {
+  root_.totals.Add(totals);
   Node* node = &root_;
-  std::string_view rest = entry.key;
+  std::string_view rest = key;
   for (size_t level = 0; level < depth_ && !rest.empty(); ++level) {
     // A separator at the start of the key belongs to the first name, as in "/registry/".
     const size_t at = rest.find(separator_, level == 0 && rest.front() == separator_ ? 1 : 0);
@@ -89,7 +87,7 @@ void PrefixTree::Add(const Entry& entry) {
     auto& child = node->children[std::string(name)];
     if (child == nullptr) child = std::make_unique<Node>();
     node = child.get();
-    node->totals.Add(one);
+    node->totals.Add(totals);
     rest.remove_prefix(name.size());
   }
 }

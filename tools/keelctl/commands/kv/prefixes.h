@@ -15,7 +15,7 @@ struct KeyTotals {
   uint64_t keys = 0;
   uint64_t bytes = 0;  // size of the keys and values
   uint64_t largest = 0;
-  uint64_t writes = 0;  // the sum of the keys' versions
+  uint64_t writes = 0;  // the sum of the keys' versions, or the changes that were watched
   void Add(const KeyTotals& other);
 };
 
@@ -30,12 +30,8 @@ class PrefixTree {
   // The tree has `depth` levels; deeper keys count for the last one.
   PrefixTree(char separator, size_t depth) : separator_(separator), depth_(depth) {}
 
-  struct Entry {
-    std::string_view key;
-    uint64_t value_bytes = 0;
-    uint64_t version = 0;
-  };
-  void Add(const Entry& entry);
+  // Adds the totals to the root, and to each prefix of the key.
+  void Add(std::string_view key, const KeyTotals& totals);
   [[nodiscard]] const Node& root() const { return root_; }
 
   struct DrawOptions {

@@ -1,6 +1,9 @@
 // tree: shows keys by prefix, as a tree with counts and sizes.
 #include <algorithm>
+#include <chrono>
 
+#include "keel/watch.h"
+#include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/kv/prefixes.h"
@@ -14,16 +17,34 @@ namespace {
 // Reads all keys under the prefix, and shows a progress bar.
 Result<WalkResult> CountKeys(CommandContext& context, const std::string& prefix, PrefixTree* tree) {
   Progress progress(&context.terminal(), {.what = "read", .write = HumanCount});
+  const bool counts_versions = context.flags().DurationUs("watch-for") == 0;
   return WalkPrefix(
       context.calls(), {.prefix = prefix, .serializable = true},
       [&progress](uint64_t total) { progress.SetTotal(total); },
       [&](const mvccpb::KeyValue& kv) {
-        tree->Add({.key = std::string_view(kv.key()).substr(prefix.size()),
-                   .value_bytes = kv.value().size(),
-                   .version = static_cast<uint64_t>(kv.version())});
+        const uint64_t size = kv.key().size() + kv.value().size();
+        const auto writes = static_cast<uint64_t>(counts_versions ? kv.version() : 0);
+        tree->Add(std::string_view(kv.key()).substr(prefix.size()),
+                  {.keys = 1, .bytes = size, .largest = size, .writes = writes});
         progress.Update(tree->root().totals.keys);
         return true;
       });
+}
+
+// Counts the puts and deletes under the prefix for the time of --watch-for.
+Status CountChanges(CommandContext& context, const std::string& prefix, PrefixTree* tree) {
+  const std::chrono::microseconds duration(context.flags().DurationUs("watch-for"));
+  if (duration.count() == 0) return {};
+  client::Watcher watcher(&context.calls().client(), {.range = client::KeyRange::Prefix(prefix)});
+  const auto end = std::chrono::steady_clock::now() + duration;
+  while (std::chrono::steady_clock::now() < end) {
+    if (interrupt::StopRequested()) return Cancelled("interrupted");
+    KEEL_ASSIGN_OR_RETURN(const auto batch, watcher.NextFor(std::chrono::milliseconds(50)));
+    if (!batch.has_value()) continue;
+    for (const client::Event& event : batch->events)
+      tree->Add(std::string_view(event.kv.key).substr(prefix.size()), {.writes = 1});
+  }
+  return {};
 }
 
 std::string JsonNode(const std::string& name, const PrefixTree::Node& node) {
@@ -50,6 +71,7 @@ ExitCode RunTree(CommandContext& context) {
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
   const Result<WalkResult> walked = CountKeys(context, prefix, &tree);
   if (!walked.ok()) return context.Fail(walked.status());
+  if (const Status why = CountChanges(context, prefix, &tree); !why.ok()) return context.Fail(why);
   const std::string name = prefix.empty() ? "(all)" : prefix;
   const auto rows = static_cast<size_t>(std::max<int64_t>(2, context.flags().Integer("rows")));
   return context.Print(Show(
@@ -68,6 +90,8 @@ constexpr Flag kTreeFlags[] = {
     {"separator", 0, FlagKind::kText, "/", "the character that separates the levels of a key"},
     {"rows", 0, FlagKind::kInteger, "20", "the most entries to show for one level"},
     {"by-size", 0, FlagKind::kSwitch, "false", "sort by size instead of by name"},
+    {"watch-for", 0, FlagKind::kDuration, "0",
+     "count only the puts and deletes of this coming time as WRITES"},
 };
 
 const Registration kTreeCommand(heading::kKeys, 80,

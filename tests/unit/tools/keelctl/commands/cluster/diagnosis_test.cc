@@ -390,9 +390,9 @@ TEST(Metrics, QuantilesCanCoverOnlyTheNewSamples) {
 
 TEST(PrefixTree, CountsKeysAndBytesByLevel) {
   PrefixTree tree('/', 2);
-  tree.Add({.key = "orders/1/a", .value_bytes = 10, .version = 2});
-  tree.Add({.key = "orders/1/b", .value_bytes = 10, .version = 1});
-  tree.Add({.key = "users", .value_bytes = 5, .version = 1});
+  tree.Add("orders/1/a", {.keys = 1, .bytes = 20, .largest = 20, .writes = 2});
+  tree.Add("orders/1/b", {.keys = 1, .bytes = 20, .largest = 20, .writes = 1});
+  tree.Add("users", {.keys = 1, .bytes = 10, .largest = 10, .writes = 1});
   EXPECT_EQ(tree.Draw({.root_name = "(all)"}),
             "PREFIX       KEYS  BYTES  PART  LARGEST  WRITES\n"
             "(all)        3     50 B   100%  20 B     4\n"
@@ -403,14 +403,13 @@ TEST(PrefixTree, CountsKeysAndBytesByLevel) {
 
 TEST(PrefixTree, ALeadingSeparatorBelongsToTheFirstName) {
   PrefixTree tree('/', 1);
-  tree.Add({.key = "/registry/pods/x"});
+  tree.Add("/registry/pods/x", {});
   EXPECT_TRUE(tree.root().children.contains("/registry/"));
 }
 
 TEST(PrefixTree, SummarizesTheRestOfALongLevel) {
   PrefixTree tree('/', 1);
-  for (char name = 'a'; name <= 'e'; ++name)
-    tree.Add({.key = std::string(1, name), .value_bytes = 1});
+  for (char name = 'a'; name <= 'e'; ++name) tree.Add(std::string(1, name), {.keys = 1});
   EXPECT_THAT(tree.Draw({.root_name = "(all)", .children_max = 3}), HasSubstr("... 3 more"));
 }
 

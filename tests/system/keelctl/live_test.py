@@ -99,7 +99,7 @@ def test_services_lists_instances_and_register_keeps_one_there(cluster):
     def listed(*words):
         return json.loads(run(cluster, "services", *words, "-w", "json"))
 
-    assert (run(cluster, "services"), run(cluster, "services", "orders"), listed()) == ("no services\n", "no instances\n", [])
+    assert (run(cluster, "services"), run(cluster, "services", "orders"), listed()) == ("no services\n", "no instances; `keelctl services` lists all services\n", [])
     put_instance(cluster, "list", "b:1", Labels={"note": "\x1b[2J"})
     run(cluster, "put", "services/list/again", '{"Addr": "b:1"}')
     run(cluster, "put", "services/junk/a:1", "not JSON")

@@ -90,7 +90,7 @@ def test_surplus_arguments_are_refused(cluster):
 @pytest.mark.parametrize("words, pointers", [
     ("make-mirror --prefix=app/ 127.0.0.1:1", ("`etcdctl make-mirror`", "`keelctl standby follow`")),
     ("check perf --load=s", ("`etcdctl check perf`",)), ("check datascale", ("`etcdctl check datascale`",)),
-    ("edit key", ("`keelctl console`",)), ("stats", ("`keelctl tree`",))])
+    ("edit key", ("`keelctl console`",)), ("stats", ("`keelctl tree`",)), ("shell", ("`keelctl completion",))])
 def test_a_command_that_keelctl_lacks_names_the_one_to_use(words, pointers):
     result = subprocess.run([KEELCTL, *words.split()], capture_output=True, text=True, env=ENVIRONMENT, check=False)
     assert (result.returncode, result.stdout) == (CODES["error"], "")

@@ -118,10 +118,12 @@ std::string SuggestCommand(const std::string& group, const std::string& word) {
 // Users expect these commands, but another program or command does their work.
 constexpr std::pair<std::string_view, std::string_view> kAlternatives[] = {
     {"make-mirror",
-     "`etcdctl make-mirror` copies plain keys, and `keelctl standby follow` also copies TTLs and "
+     "`etcdctl make-mirror` with --prefix copies plain keys, and `keelctl standby follow` also "
+     "copies TTLs and "
      "tables"},
     {"check", "`etcdctl check perf` and `etcdctl check datascale` work with Keel"},
     {"edit", "change the value in the web console, which `keelctl console` opens"},
+    {"shell", "use your own shell; `keelctl completion --help` shows how it completes commands"},
     {"stats", "`keelctl tree` shows the number, size and writes of keys by prefix"},
 };
 

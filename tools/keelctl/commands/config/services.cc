@@ -65,7 +65,11 @@ Printed PrintServiceInstances(const Style& style, const InstancesByAddress& inst
                  .Raw("labels", labels.End())
                  .End());
   }
-  return Show(style, {[&] { return instances.empty() ? "no instances\n" : table.DrawPlain(); },
+  return Show(style, {[&] {
+                        return instances.empty()
+                                   ? "no instances; `keelctl services` lists all services\n"
+                                   : table.DrawPlain();
+                      },
                       [&] { return json.End() + "\n"; }});
 }
 
@@ -138,7 +142,8 @@ ExitCode RunServicesRegister(CommandContext& context) {
 
 constexpr std::string_view kServicesDetails =
     "Without a name, it lists all services and counts their instances.\n"
-    "`keelctl services register` adds an instance.\n";
+    "`keelctl services register` adds an instance, so write `services -- register` for a service\n"
+    "of that name.\n";
 constexpr Flag kServicesRegisterFlags[] = {
     {"weight", 0, FlagKind::kInteger, "1",
      "the instance's share of the requests, up to 10000; with 0 it gets none"},

@@ -84,7 +84,7 @@ Status ConfirmHealed(FaultContext* arena, const Ways& ways) {
   }
 }
 
-class Cut : public Fault {
+class Partition : public Fault {
  public:
   Result<Effect> Start(FaultContext* arena, Prng* prng) override {
     ways_ = arena->ChooseKeepingMajority(prng, [&] {
@@ -116,7 +116,7 @@ class Cut : public Fault {
   std::string name_;
 };
 
-class Halves final : public Cut {
+class Halves final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto order = Shuffled(arena->cluster()->size(), prng);
     const auto middle = order.begin() + static_cast<int64_t>(order.size() / 2);
@@ -126,7 +126,7 @@ class Halves final : public Cut {
   }
 };
 
-class Minority final : public Cut {
+class Minority final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto order = Shuffled(arena->cluster()->size(), prng);
     const auto count = static_cast<int64_t>(1 + prng->Below(arena->MinorityMax()));
@@ -137,7 +137,7 @@ class Minority final : public Cut {
   }
 };
 
-class LeaderAlone final : public Cut {
+class LeaderAlone final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto leader = arena->Leader();
     if (!leader) return {};
@@ -147,7 +147,7 @@ class LeaderAlone final : public Cut {
   }
 };
 
-class Bridge final : public Cut {
+class Bridge final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto order = Shuffled(arena->cluster()->size(), prng);
     const auto middle = order.begin() + static_cast<int64_t>(order.size() / 2);
@@ -157,7 +157,7 @@ class Bridge final : public Cut {
   }
 };
 
-class OneWay final : public Cut {
+class OneWay final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto order = Shuffled(arena->cluster()->size(), prng);
     const size_t deaf = prng->OneIn(2) ? arena->Leader().value_or(order[0]) : order[0];
@@ -172,7 +172,7 @@ class OneWay final : public Cut {
   }
 };
 
-class Ring final : public Cut {
+class Ring final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto order = Shuffled(arena->cluster()->size(), prng);
     const size_t size = order.size();
@@ -193,7 +193,7 @@ class Ring final : public Cut {
 };
 
 // Lasts so long that TCP waits more than half a minute between its retransmissions.
-class Blackout final : public Cut {
+class Blackout final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const auto all = Shuffled(arena->cluster()->size(), prng);
     Ways ways;
@@ -202,7 +202,7 @@ class Blackout final : public Cut {
   }
 };
 
-class ClientsCut final : public Cut {
+class ClientsCut final : public Partition {
   Ways Choose(FaultContext* arena, Prng* prng) override {
     const size_t clients = arena->cluster()->size();
     const size_t node = prng->OneIn(2) ? arena->Leader().value_or(0) : prng->Below(clients);

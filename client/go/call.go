@@ -55,7 +55,8 @@ func (c *Client) call(ctx context.Context, m method, request, reply message) err
 	return nil
 }
 
-// callFields calls a method that etcd's API module does not have, and returns the reply without its header.
+// callFields calls a method that etcd's API module does not have, and returns the reply
+// without its header.
 func (c *Client) callFields(ctx context.Context, m method, request fields) (fields, error) {
 	// Any types will do that leave all but the header among their unknown fields.
 	var carrier pb.StatusRequest

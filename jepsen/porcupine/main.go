@@ -17,8 +17,8 @@ import (
 
 const timeout = 5 * time.Minute
 
-// A call has its argument, and its result unless the outcome is unknown. jepsen/checker/workloads/judges.h
-// describes both.
+// A call has its argument, and its result unless the outcome is unknown.
+// jepsen/checker/workloads/judges.h describes both.
 type call struct {
 	f                string
 	argument, result any

@@ -8,10 +8,13 @@
 
 #include "base/checksum.h"
 #include "base/coding.h"
+#include "base/magic.h"
 #include "kv/engine/level_engine.h"
 #include "kv/engine/level_log.h"
 #include "kv/snapshot/snapshot_format.h"
+#include "server/backup/archive/manifest.h"
 #include "server/backup/archive/segment.h"
+#include "server/backup/sealed_bytes.h"
 #include "server/backup/snapshot_reader.h"
 #include "server/node/storage/log_reader.h"
 #include "server/node/storage/member_files.h"
@@ -99,6 +102,10 @@ TEST_F(PrereleaseTest, ASnapshotIsRefusedAsAFileAndAsChunks) {
 
 TEST_F(PrereleaseTest, TheFilesOfAnArchiveAreRefused) {
   ExpectRefused(OpenSegment({.name = "s", .bytes = OldFile("KEELARCH")}).status(), "archive");
+  std::string manifest(magic::kArchiveManifest);
+  AppendFixed32(&manifest, 1);
+  AppendChecksum(&manifest);
+  ExpectRefused(DecodeManifest(manifest, "").status(), "it has a format");
 }
 
 TEST_F(PrereleaseTest, APeerIsRefusedAtItsFirstFrame) {

@@ -32,7 +32,7 @@ Result<WalkResult> CountKeys(CommandContext& context, const std::string& prefix,
 }
 
 // Counts the puts and deletes under the prefix for the time of --watch-for.
-Status CountChanges(CommandContext& context, const std::string& prefix, PrefixTree* tree) {
+Status CountWatchedWrites(CommandContext& context, const std::string& prefix, PrefixTree* tree) {
   const std::chrono::microseconds duration(context.flags().DurationUs("watch-for"));
   if (duration.count() == 0) return {};
   client::Watcher watcher(&context.calls().client(), {.range = client::KeyRange::Prefix(prefix)});
@@ -71,7 +71,8 @@ ExitCode RunTree(CommandContext& context) {
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
   const Result<WalkResult> walked = CountKeys(context, prefix, &tree);
   if (!walked.ok()) return context.Fail(walked.status());
-  if (const Status why = CountChanges(context, prefix, &tree); !why.ok()) return context.Fail(why);
+  if (const Status why = CountWatchedWrites(context, prefix, &tree); !why.ok())
+    return context.Fail(why);
   const std::string name = prefix.empty() ? "(all)" : prefix;
   const auto rows = static_cast<size_t>(std::max<int64_t>(2, context.flags().Integer("rows")));
   return context.Print(Show(

@@ -42,25 +42,6 @@ Status IdIsTaken(const std::string& data_dir) {
       "the member and add it again with etcdctl");
 }
 
-// A member that has run with its limit can always start again. A new or lower limit must suffice.
-Status CheckMemory(const Config& config, const node::Node& node) {
-  const node::NodeStatus status = node.status();
-  const auto view = node.view();
-  const node::MemberInfo* const known = status.membership->Find(status.id);
-  if (known != nullptr && known->memory_limit_mib != 0) {
-    const uint64_t before_mib = known->memory_limit_mib;
-    const uint64_t now_mib = MemberInfoOf(config).memory_limit_mib;
-    // A restored member has its limit from the old cluster, and no client URLs until it has run.
-    if (before_mib <= now_mib && !known->client_urls.empty()) return {};
-    // Equal machines differ a little. They need room to read the keys, but not to delete them all.
-    if (before_mib - before_mib / 16 <= now_mib &&
-        view->engine()->LongKeyBytes() <= config.limits.memory.held_keys_bytes) {
-      return {};
-    }
-  }
-  return CheckLongKeysFit(config.limits, view->engine()->LongKeyPeakBytes());
-}
-
 // While the first start waits for other members, the client ports tell clients for which ones.
 // It is used on the core's executor.
 class WaitingPorts {
@@ -119,7 +100,6 @@ Status Member::Start() {
   KEEL_RETURN_IF_ERROR(OpenDirectory());
   KEEL_RETURN_IF_ERROR(OpenNode());
   KEEL_RETURN_IF_ERROR(directory_.CheckName(node_->status()));
-  KEEL_RETURN_IF_ERROR(CheckMemory(config_, *node_));
   RunNode();
   KEEL_RETURN_IF_ERROR(StartArchive());
   KEEL_RETURN_IF_ERROR(CreateClientPorts());

@@ -122,12 +122,6 @@ class Engine {
   [[nodiscard]] virtual uint64_t SizeBytes() = 0;
   // Returns the memory of the write buffers and the block cache at the last sync. Never blocks.
   [[nodiscard]] virtual uint64_t MemoryBytes() const { return 0; }
-  // Returns the memory of the indexes of the open SSTables. Never blocks.
-  [[nodiscard]] virtual uint64_t IndexBytes() const { return 0; }
-  // Returns the most that long keys can add to the usual size of these indexes. Never blocks.
-  [[nodiscard]] virtual uint64_t LongKeyBytes() const { return 0; }
-  // Returns what that can become while these keys are deleted and compacted. Never blocks.
-  [[nodiscard]] virtual uint64_t LongKeyPeakBytes() const { return 0; }
 
   // Until this call, even a new snapshot may keep the records that recent writes have deleted.
   virtual Status PrepareDefragment() { return {}; }

@@ -154,9 +154,7 @@ LevelEngine::LevelEngine(const LevelOptions& options)
                .handles_max = options.open_value_files_max}),
       sstables_({.files = options.files,
                  .directory = options.directory,
-                 .manifest_slack_bytes = options.manifest_slack_bytes,
-                 .on_changed = [this](const Manifest& now) { indexes_.OnManifestChanged(now); }}),
-      indexes_(static_cast<size_t>(options.open_files_max)) {
+                 .manifest_slack_bytes = options.manifest_slack_bytes}) {
   if (options.deterministic) {
     jobs_ = std::make_unique<DeferredJobs>();
     syncs_ = std::make_unique<DeferredJobs>();
@@ -167,11 +165,8 @@ LevelEngine::LevelEngine(const LevelOptions& options)
     syncs_ = std::make_unique<ThreadedJobs>("keel-sync");
     purges_ = std::make_unique<ThreadedJobs>("keel-purge");
   }
-  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{.files = options.files,
-                                                      .sstables = &sstables_,
-                                                      .indexes = &indexes_,
-                                                      .jobs = jobs_.get(),
-                                                      .clock = options.clock});
+  env_ = std::make_unique<LevelEnv>(LevelEnv::Options{
+      .files = options.files, .sstables = &sstables_, .jobs = jobs_.get(), .clock = options.clock});
   leveldb::Logger* logger = nullptr;
   (void)env_->NewLogger({}, &logger);
   logger_.reset(logger);
@@ -208,8 +203,6 @@ Status LevelEngine::OpenDatabase() {
     KEEL_ASSIGN_OR_RETURN(const auto lock, options_.files->Lock(options_.directory + "/LOCK"));
     return PrepareLevelDirectory(options_.files, options_.directory);
   }());
-  for (const auto& [name, size_bytes] : repair.sstable_sizes)
-    indexes_.Measure(options_.files, options_.directory + "/" + name, size_bytes);
   if (options_.on_torn) std::ranges::for_each(repair.torn, options_.on_torn);
   leveldb::Options options;
   options.comparator = &comparator_;
@@ -267,7 +260,7 @@ Result<bool> LevelEngine::Get(std::string_view key, std::string* value,
 
 Status LevelEngine::Write(const WriteBatch& batch, Index applied) {
   if (const Status failed = env_->failure(); !failed.ok()) return failed;
-  if (options_.check_long_keys) KEEL_RETURN_IF_ERROR(options_.check_long_keys(LongKeyPeakBytes()));
+  if (options_.before_write) KEEL_RETURN_IF_ERROR(options_.before_write());
   const size_t waiting_bytes_max = kWaitingSyncsMax * options_.sync_every_bytes;
   // Waiting would cost a huge batch two more copies.
   const bool is_huge = batch.size_bytes() >= waiting_bytes_max;

@@ -29,7 +29,6 @@
 #include "kv/engine/level_repair.h"
 #include "kv/engine/sorted_runs.h"
 #include "kv/engine/sstable_files.h"
-#include "kv/engine/sstable_indexes.h"
 #include "kv/engine/value_files.h"
 
 namespace keel::kv {
@@ -42,7 +41,7 @@ struct LevelOptions {
   bool deterministic = false;
   size_t cache_bytes = size_t{16} << 20;
   size_t write_buffer_bytes = size_t{16} << 20;
-  size_t sstable_bytes = kFullSSTableBytes;
+  size_t sstable_bytes = size_t{4} << 20;
   size_t sync_every_bytes = size_t{1536} << 10;
   size_t small_batch_records_max = 16;
   size_t defragment_bytes = size_t{64} << 20;  // live data that one call of Defragment rewrites
@@ -53,9 +52,8 @@ struct LevelOptions {
   int open_files_max = 500;  // of LevelDB
   size_t open_value_files_max = 250;
   bool compress = true;
-  // If set, it gets LongKeyPeakBytes() before each write, and can refuse that write.
-  std::function<Status(uint64_t)> check_long_keys = nullptr;
-  std::shared_ptr<const void> token;  // released when the engine has closed its files
+  std::function<Status()> before_write = nullptr;  // an error refuses the write
+  std::shared_ptr<const void> token;               // released when the engine has closed its files
   std::function<void(const TornTail&)> on_torn = nullptr;  // Open has truncated a file
 };
 
@@ -76,9 +74,6 @@ class LevelEngine final : public Engine {
   [[nodiscard]] SSTableFiles* sstables() override { return &sstables_; }
   [[nodiscard]] uint64_t SizeBytes() override;
   [[nodiscard]] uint64_t MemoryBytes() const override { return memory_bytes_; }
-  [[nodiscard]] uint64_t IndexBytes() const override { return indexes_.open_bytes(); }
-  [[nodiscard]] uint64_t LongKeyBytes() const override { return indexes_.excess_bytes(); }
-  [[nodiscard]] uint64_t LongKeyPeakBytes() const override { return indexes_.peak_bytes(); }
   Status PrepareDefragment() override;
   Status Defragment(std::string* from) override;
 
@@ -113,7 +108,6 @@ class LevelEngine final : public Engine {
   // Each member must outlive the members after it.
   ValueFiles values_;
   mutable SSTableFiles sstables_;  // reads report damage to it
-  SSTableIndexes indexes_;
   std::unique_ptr<BackgroundJobs> jobs_;
   std::unique_ptr<BackgroundJobs> syncs_;
   std::unique_ptr<LevelEnv> env_;

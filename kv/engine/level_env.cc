@@ -100,7 +100,7 @@ leveldb::Status LevelEnv::NewRandomAccessFile(const std::string& path,
   CountSSTableAccess();
   auto file = options_.files->OpenReadable(path, AccessPattern::kMixed);
   if (!file.ok()) return ToLevel(file.status());
-  *result = NewLevelRandomAccessFile(std::move(file).value(), path, options_.indexes).release();
+  *result = NewLevelRandomAccessFile(std::move(file).value(), path).release();
   return leveldb::Status::OK();
 }
 
@@ -158,7 +158,6 @@ leveldb::Status LevelEnv::RemoveFile(const std::string& path) {
   if (const Status failed = failure(); !failed.ok() && IsManifest(path)) return ToLevel(failed);
   const Status removed = options_.files->Remove(path);
   if (removed.ok()) {
-    options_.indexes->OnRemoved(path);
     const MutexLock lock(&mutex_);
     logs_.erase(path);
   }

@@ -26,7 +26,6 @@
 #include "base/mutex.h"
 #include "kv/engine/background_jobs.h"
 #include "kv/engine/sstable_files.h"
-#include "kv/engine/sstable_indexes.h"
 
 namespace keel::kv {
 
@@ -54,7 +53,6 @@ class LevelEnv final : public leveldb::Env {
   struct Options {
     FileSystem* files = nullptr;
     SSTableFiles* sstables = nullptr;  // writes the MANIFEST
-    SSTableIndexes* indexes = nullptr;
     BackgroundJobs* jobs = nullptr;
     const Clock* clock = nullptr;  // null: LevelDB measures no durations
   };

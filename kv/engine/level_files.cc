@@ -50,12 +50,10 @@ class SequentialFile final : public leveldb::SequentialFile {
   uint64_t offset_ = 0;
 };
 
-// To open an SSTable, LevelDB reads its footer and then its index, which it keeps as long as this.
 class RandomAccessFile final : public leveldb::RandomAccessFile {
  public:
-  RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path, SSTableIndexes* indexes)
-      : file_(std::move(file)), path_(std::move(path)), indexes_(indexes) {}
-  ~RandomAccessFile() override { indexes_->OnClosed(index_bytes_); }
+  RandomAccessFile(std::unique_ptr<ReadableFile> file, std::string path)
+      : file_(std::move(file)), path_(std::move(path)) {}
 
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result,
                        char* scratch) const override {
@@ -71,19 +69,12 @@ class RandomAccessFile final : public leveldb::RandomAccessFile {
     }
     if (!read.ok()) return FailedRead(read.status(), path_, offset);
     *result = leveldb::Slice(scratch, *read);
-    if (opening_reads_ < 2 && ++opening_reads_ == 2) {
-      index_bytes_ = indexes_->OnOpened(path_, {scratch, *read});
-    }
     return leveldb::Status::OK();
   }
 
  private:
   const std::unique_ptr<ReadableFile> file_;
   const std::string path_;
-  SSTableIndexes* const indexes_;
-  // These change only before LevelDB shares the SSTable with other threads.
-  mutable int opening_reads_ = 0;
-  mutable uint64_t index_bytes_ = 0;
 };
 
 class LogFile final : public leveldb::WritableFile {
@@ -210,8 +201,8 @@ std::unique_ptr<leveldb::SequentialFile> NewLevelSequentialFile(std::unique_ptr<
 }
 
 std::unique_ptr<leveldb::RandomAccessFile> NewLevelRandomAccessFile(
-    std::unique_ptr<ReadableFile> file, std::string path, SSTableIndexes* indexes) {
-  return std::make_unique<RandomAccessFile>(std::move(file), std::move(path), indexes);
+    std::unique_ptr<ReadableFile> file, std::string path) {
+  return std::make_unique<RandomAccessFile>(std::move(file), std::move(path));
 }
 
 std::unique_ptr<leveldb::WritableFile> NewLevelLogFile(LevelEnv* env,

@@ -31,17 +31,12 @@ class CountingComparator final : public leveldb::Comparator {
     return a.compare(b);
   }
   const char* Name() const override { return magic::kStore; }
-  // Two versions of a key differ only at their end, so a deletion brings long keys into the index
-  // in full. They must be there from the start, or SSTableIndexes would notice them too late.
   void FindShortestSeparator(std::string* start, const leveldb::Slice& limit) const override {
-    if (start->size() <= kShortenedBytesMax) plain_->FindShortestSeparator(start, limit);
+    plain_->FindShortestSeparator(start, limit);
   }
   void FindShortSuccessor(std::string* key) const override { plain_->FindShortSuccessor(key); }
 
  private:
-  // Keys of up to 256 bytes are never refused, so nothing is gained by noticing them early. The
-  // store adds a few bytes to each key.
-  static constexpr size_t kShortenedBytesMax = 256 + 16;
   static inline constinit thread_local uint64_t count_ = 0;
   const leveldb::Comparator* const plain_ = leveldb::BytewiseComparator();
 };

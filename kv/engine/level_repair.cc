@@ -186,7 +186,6 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
   }
   KEEL_RETURN_IF_ERROR(CheckStoreFormat(directory, manifest));
   for (const auto& [number, sstable] : manifest.sstables) {
-    repair.sstable_sizes.emplace(SSTableName(number), sstable.size_bytes);
     if (std::ranges::binary_search(names, SSTableName(number))) continue;
     return Damage(manifest_path, 0, "its SSTable " + SSTableName(number) + " is missing");
   }

@@ -15,7 +15,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,7 +34,6 @@ struct TornTail {
 struct LevelRepair {
   bool fresh = false;  // the directory has no data: LevelDB may create a database
   std::vector<TornTail> torn;
-  std::map<std::string, uint64_t> sstable_sizes = {};  // by the name of the file
 };
 
 [[nodiscard]] Result<LevelRepair> PrepareLevelDirectory(FileSystem* files,

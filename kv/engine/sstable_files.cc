@@ -108,7 +108,6 @@ Status SSTableFiles::AddEdits(const std::vector<std::string>& records) {
     const MutexLock lock(&mutex_);
     KEEL_CHECK(manifest_.Apply(record)) << "LevelDB has written an unknown record to its MANIFEST";
   }
-  if (options_.on_changed) options_.on_changed(manifest());
   if (file_ == nullptr || manifest_bytes_ + bytes.size() >
                               2 * manifest().needed_bytes + options_.manifest_slack_bytes) {
     const Status rewritten = RewriteManifest();

@@ -10,7 +10,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -40,7 +39,6 @@ class SSTableFiles {
     std::string directory;
     // The MANIFEST stays below twice its needed size plus this many bytes.
     uint64_t manifest_slack_bytes = 0;
-    std::function<void(const Manifest&)> on_changed = nullptr;  // it must not call this object
   };
   explicit SSTableFiles(Options options) : options_(std::move(options)) {}
   [[nodiscard]] FileSystem* files() const { return options_.files; }

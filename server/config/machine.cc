@@ -21,9 +21,6 @@ namespace {
 constexpr char kCgroupRoot[] = "/sys/fs/cgroup";
 // For the log, the archive, the peers, and the smallest limits of the side ports.
 constexpr uint64_t kOtherFiles = 512;
-// LevelDB accepts no limit outside this range.
-constexpr uint64_t kOpenSSTablesMin = 74;
-constexpr uint64_t kOpenSSTablesMax = 50'000;
 // A second store is open while a snapshot arrives, and during a rehearsal.
 constexpr uint64_t kOpenStores = 2;
 // The memory of a connection without calls.
@@ -61,14 +58,24 @@ std::vector<Cgroup> FindCgroups(const std::string& cgroups, const char* controll
   return found;
 }
 
+// LevelDB keeps the index of each open SSTable in memory, with up to one key for each block of
+// 4 KiB. The count is for ordinary keys. In the worst case, escaping doubles a key of 1 KiB and
+// Snappy shrinks a block 21 times, so an index has ten times the size of its file. Even with the
+// smallest and fewest files that LevelDB allows, a member of 256 MiB would then need blocks of
+// 84 KiB, and every read would pay for them. So blocks and files do not depend on the memory.
+uint64_t CountOpenSSTables(const server_api::MemoryShares& memory, uint64_t files) {
+  constexpr uint64_t kIndexAndFilterBytes = uint64_t{320} << 10;  // of a file of 4 MiB
+  // LevelDB accepts no limit outside this range.
+  return std::clamp<uint64_t>(
+      std::min(files / 12, memory.open_sstables_bytes / kIndexAndFilterBytes), 74, 50'000);
+}
+
 }  // namespace
 
 MachineLimits ShareMachine(const Machine& machine) {
   const auto [memory_bytes, files] = machine;
   const server_api::MemoryShares memory{.limit_bytes = memory_bytes};
-  const uint64_t sstables =
-      std::clamp(std::min(files / 12, memory.open_sstables_bytes / kv::kUsualOpenSSTableBytes),
-                 kOpenSSTablesMin, kOpenSSTablesMax);
+  const uint64_t sstables = CountOpenSSTables(memory, files);
   // Opening a value file again is cheap, because it has no index.
   const uint64_t value_files = files / 24;
   const uint64_t sockets =
@@ -89,15 +96,6 @@ kv::LevelOptions EngineLimitsOf(const MachineLimits& limits) {
                                                  limits.memory.write_buffer_bytes_max),
           .open_files_max = limits.open_sstables,
           .open_value_files_max = limits.open_value_files};
-}
-
-Status CheckLongKeysFit(const MachineLimits& limits, uint64_t peak_bytes) {
-  if (peak_bytes <= limits.memory.copied_keys_peak_bytes) return {};
-  return ResourceExhausted(
-      "the long keys in this data need a higher memory limit than " +
-      std::to_string(limits.memory.limit_bytes >> 20) +
-      " MiB: give the member more memory, or a higher --memory-limit. The limit of the members "
-      "that wrote the data usually suffices, and so does twelve times the size of these keys");
 }
 
 uint64_t RaiseFileLimit() {

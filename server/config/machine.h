@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <string>
 
-#include "base/status.h"
 #include "server/api/limits/memory_shares.h"
 
 namespace keel::kv {
@@ -39,8 +38,6 @@ struct MachineLimits {
 [[nodiscard]] MachineLimits ShareMachine(const Machine& machine);
 // Returns the default options of an engine, with these limits.
 [[nodiscard]] kv::LevelOptions EngineLimitsOf(const MachineLimits& limits);
-// Returns an error if a store with this kv::Engine::LongKeyPeakBytes() needs a larger member.
-[[nodiscard]] Status CheckLongKeysFit(const MachineLimits& limits, uint64_t peak_bytes);
 
 // Raises the soft limit on open files to the hard one if it can, and returns the limit. The usual
 // soft limit of 1024 exists only for programs that use select(). It also makes room for many files

@@ -15,7 +15,7 @@ void MemberRegistration::PollLater() {
 void MemberRegistration::Poll() {
   const NodeStatus status = options_.node->status();
   const MemberInfo* known = status.membership->Find(status.id);
-  // Only a config entry brings the founders' version and memory limits into the state, and so into
+  // Only a config entry brings the founders' version and addresses into the state, and so into
   // backups. It should come before the clients' writes, so a read waits for the first leader.
   const bool is_saved = !options_.node->core().configs().current_index().IsNone();
   if (known != nullptr && !known->name.empty() && !is_saved && !std::exchange(has_read_, true)) {
@@ -28,14 +28,13 @@ void MemberRegistration::Poll() {
   if (is_saved && known->name == options_.self.name &&
       known->client_urls == options_.self.client_urls) {
     done_ = true;
-    if (known->memory_limit_mib == options_.self.memory_limit_mib) return PublishPriority(status);
+    return PublishPriority(status);
   }
   MemberInfo self = *known;
   self.peer_urls.clear();  // only operators change them, and this member may be behind
   self.name = options_.self.name;
   self.reserved_name.clear();
   self.client_urls = options_.self.client_urls;
-  self.memory_limit_mib = options_.self.memory_limit_mib;
   Publish(std::move(self), /*claims=*/known->name.empty());
 }
 

@@ -1,4 +1,4 @@
-// Reports this member's name, client URLs, memory limit and priority to the cluster.
+// Reports this member's name, client URLs and priority to the cluster.
 //
 // The registration retries until the membership contains them, and then stops. A new member without
 // a name claims its id in this way: the log accepts only one claim (MemberChange), and the member
@@ -19,7 +19,7 @@ class MemberRegistration {
   struct Options {
     Node* node = nullptr;
     Executor* role = nullptr;  // the executor of the node role
-    MemberInfo self;           // only its name, client URLs and memory limit are used
+    MemberInfo self;           // only its name and client URLs are used
     uint32_t priority = 1;
     uint64_t retry_us = 200'000;
     // Called if another process has claimed this member's id. This member must stop.

@@ -36,13 +36,8 @@ constexpr std::chrono::seconds kRetireTimeout(10);
 constexpr uint64_t kYieldTimeouts = 15;
 
 // A rehearsal's store has its own indexes, leases and sessions, which no cache can make room for.
-// The process has already paid for a part of the peak, and a compaction can take the rest at once.
-Status CheckRehearsalMemory(const server_api::MemoryShares& memory, uint64_t long_key_peak_bytes) {
-  const auto fits = [&] {
-    const uint64_t used_bytes = ProcessMemoryBytes();
-    return used_bytes <= memory.rehearsal_ends_bytes &&
-           used_bytes + long_key_peak_bytes / 2 <= memory.rehearsal_peak_bytes;
-  };
+Status CheckRehearsalMemory(const server_api::MemoryShares& memory) {
+  const auto fits = [&] { return ProcessMemoryBytes() <= memory.rehearsal_ends_bytes; };
   if (fits()) return {};
   ReleaseFreePages();
   if (fits()) return {};
@@ -159,7 +154,7 @@ Status ArchiveRunner::Instance::Open() {
   if (store_ == nullptr) return {};
   const Config& config = runner_->config_;
   kv::LevelOptions engine = EngineLimitsOf(config.limits);
-  engine.check_long_keys = std::bind_front(CheckRehearsalMemory, config.limits.memory);
+  engine.before_write = std::bind_front(CheckRehearsalMemory, config.limits.memory);
   rehearsal_ = std::make_unique<Rehearsal>(Rehearsal::Environment{
       .clock = clock,
       .executor = threads_->rehearsal.executor(),

@@ -60,21 +60,12 @@ void AddMemoryAccounts(const server_api::MemoryMonitor& monitor, const node::Nod
   for (const auto& cache : monitor.options().caches) add(cache.name, cache.size_bytes());
   const auto view = node.view();
   add("log", node.core().log().cached_bytes());
-  add("store", view->engine()->MemoryBytes() + view->engine()->IndexBytes());
+  add("store", view->engine()->MemoryBytes());
   add("sessions", view->sessions_bytes());
   add("leases", view->lease_count() * kLeaseMemoryBytes);
   add("other", other_bytes);
   page->Add({"keel_memory_limit_bytes", "The most memory that this member may use."},
             static_cast<double>(monitor.options().shares.limit_bytes));
-  const server_api::MemoryShares& shares = monitor.options().shares;
-  page->Add(
-      {"keel_memory_long_keys_bytes", "Memory that long keys can add to the store's indexes."},
-      static_cast<double>(view->engine()->LongKeyBytes()));
-  page->Add({"keel_memory_long_keys_limit_bytes",
-             "Keys above 1 KiB are refused when keel_memory_long_keys_bytes has reached this."},
-            static_cast<double>(server_api::MemoryShares{
-                .limit_bytes = node.status().membership->SmallestMemoryBytes(shares.limit_bytes)}
-                                    .long_keys_bytes));
   page->Add({"keel_memory_client_room_bytes", "Memory that all clients together may use now."},
             static_cast<double>(budget.room_bytes()));
   for (const Account account : {Account::kRequests, Account::kScans, Account::kWatchers}) {

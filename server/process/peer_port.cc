@@ -12,8 +12,7 @@ namespace keel::server {
 node::MemberInfo MemberInfoOf(const Config& config) {
   return {.name = config.name,
           .peer_urls = config.initial_advertise_peer_urls,
-          .client_urls = config.advertise_client_urls,
-          .memory_limit_mib = config.limits.memory.limit_bytes >> 20};
+          .client_urls = config.advertise_client_urls};
 }
 
 // The node is destroyed before its transport.

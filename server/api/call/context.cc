@@ -42,21 +42,7 @@ RequestLimits ApiContext::limits(const kv::ReadView& now) const {
           .txn_read_bytes_max = settings.NumberOr(
               kv::Setting::kMaxTxnReadBytes,
               std::min(options_.max_txn_read_bytes, options_.memory.write_budget_bytes)),
-          .may_grant_lease = now.lease_count() < settings.leases_max(),
-          .key_bytes_in_memory = [this] { return KeyBytesInMemory(); }};
-}
-
-// Every member must store what this one accepts, so the smallest one decides.
-size_t ApiContext::KeyBytesInMemory() const {
-  const MemoryShares smallest{
-      .limit_bytes = node().status().membership->SmallestMemoryBytes(options_.memory.limit_bytes)};
-  const ViewPtr now = view();
-  const uint64_t peak_bytes = now->engine()->LongKeyPeakBytes();
-  if (peak_bytes > smallest.copied_keys_peak_bytes) return 0;
-  if (peak_bytes > smallest.written_keys_peak_bytes) return kShortKeyBytesMax;
-  const uint64_t used_bytes = now->engine()->LongKeyBytes();
-  const bool is_short = memory().room_bytes() < options_.memory.clients_bytes_max / 2;
-  return is_short || used_bytes >= smallest.long_keys_bytes ? kLongKeyBytesMax : SIZE_MAX;
+          .may_grant_lease = now.lease_count() < settings.leases_max()};
 }
 
 uint64_t ApiContext::GenerateId() {

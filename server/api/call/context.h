@@ -65,8 +65,6 @@ class ApiContext {
   // The limits that hold now: the settings of the cluster, or else the options.
   [[nodiscard]] RequestLimits limits(const kv::ReadView& now) const;
   [[nodiscard]] RequestLimits limits() const { return limits(*view()); }
-  // See RequestLimits::key_bytes_in_memory.
-  [[nodiscard]] size_t KeyBytesInMemory() const;
   [[nodiscard]] etcdserverpb::ResponseHeader Header(Revision revision) const;
   // Runs a task that makes replies on the pool. It waits while too many earlier ones are unsent.
   void ToPool(const std::string& user, Task task) const {

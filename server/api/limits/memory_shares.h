@@ -17,10 +17,8 @@ struct MemoryShares {
   uint64_t limit_bytes = 4'096 * kMebibyte;
   // The rest is the reserve for heartbeats, renewals, probes and apply, which never ask for memory.
   uint64_t target_bytes = limit_bytes - std::min(limit_bytes / 2, limit_bytes / 4 + 32 * kMebibyte);
-  // A rehearsal of a restore is abandoned if the process is above the first, at which the caches
-  // have given way, or if a deletion of long keys could take it above the second.
+  // A rehearsal of a restore is abandoned above this, at which the caches have given way.
   uint64_t rehearsal_ends_bytes = target_bytes + (limit_bytes - target_bytes) / 8;
-  uint64_t rehearsal_peak_bytes = target_bytes + (limit_bytes - target_bytes) / 2;
   // The reply of a write exists twice in that reserve. This lowers the default of
   // max-txn-read-bytes; the log entry carries it to the other members.
   uint64_t write_budget_bytes = limit_bytes / 8;
@@ -48,19 +46,8 @@ struct MemoryShares {
 
   // ---- the store and the log ----
   uint64_t block_cache_bytes = limit_bytes / 128;
-  // LevelDB has up to two. The long keys in them are not yet measured, so they must be small.
-  uint64_t write_buffer_bytes_max = limit_bytes / 32;
+  uint64_t write_buffer_bytes_max = limit_bytes / 32;  // LevelDB has up to two
   uint64_t open_sstables_bytes = limit_bytes / 8;
-  // Keys above 1 KiB are refused when kv::Engine::LongKeyBytes() has this size. More of them may
-  // still be in the write buffer, and their deletion doubles it.
-  uint64_t long_keys_bytes = std::max(limit_bytes, kLimitBytesMin) / 24 - 4 * kMebibyte;
-  // These two limit LongKeyPeakBytes(). Beyond the first, clients may write only short keys. Beyond
-  // the second, a standby waits, and a member takes over no store from larger members. It leaves
-  // room for the keys in the write buffers, also while their deletion has doubled the measure.
-  uint64_t written_keys_peak_bytes = limit_bytes / 5;
-  uint64_t copied_keys_peak_bytes = limit_bytes / 2;
-  // This limits LongKeyBytes() when a member takes over a store from members of about its size.
-  uint64_t held_keys_bytes = limit_bytes / 2;
   // For the proposed, the uncommitted and the unapplied entries. Each must hold the largest entry.
   uint64_t entries_bytes = std::clamp(limit_bytes / 32, 17 * kMebibyte, 64 * kMebibyte);
   uint64_t log_cache_bytes = entries_bytes / 2;

@@ -1,6 +1,5 @@
 #include "server/api/limits/request_limits.h"
 
-#include <algorithm>
 #include <string>
 #include <variant>
 
@@ -20,22 +19,7 @@ Status RequestLimits::Check(const kv::Command& command, size_t encoded_bytes) co
         "the cluster has too many leases: revoke some, or raise the setting max-leases");
   }
   const size_t key_bytes = kv::LongestWrittenKeyBytes(command.operation);
-  if (key_bytes <= key_bytes_max) {
-    // The keys in an update for a standby are unknown until all its parts have arrived.
-    const bool is_copy = std::holds_alternative<kv::CopyOp>(command.operation);
-    if (key_bytes <= kShortKeyBytesMax && !is_copy) return {};
-    const size_t fitting_bytes = key_bytes_in_memory();
-    if (is_copy && fitting_bytes == 0) {
-      return TooManyRequests(
-          "the standby has no more memory for the long keys of its source: restart its members "
-          "with more memory");
-    }
-    if (key_bytes <= fitting_bytes) return {};
-    return TooManyRequests("a member has no more memory for keys above " +
-                           std::to_string(std::max(fitting_bytes, kShortKeyBytesMax)) +
-                           " bytes: use shorter keys, give all members more memory, or delete such "
-                           "keys as in docs/reference/limits.md, Long keys");
-  }
+  if (key_bytes <= key_bytes_max) return {};
   return InvalidArgument("it has " + std::to_string(key_bytes) + " bytes, and the limit is " +
                          std::to_string(key_bytes_max) +
                          ": shorten it, or raise the setting max-key-bytes")

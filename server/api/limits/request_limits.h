@@ -6,16 +6,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 
 #include "base/status.h"
 #include "kv/command/command.h"
 
 namespace keel::server_api {
-
-// Memory never limits short keys. Huge keys take it so fast that they are refused much earlier.
-inline constexpr size_t kShortKeyBytesMax = 256;
-inline constexpr size_t kLongKeyBytesMax = 1'024;
 
 struct RequestLimits {
   uint64_t request_bytes_max = 0;
@@ -23,9 +18,6 @@ struct RequestLimits {
   uint64_t txn_ops_max = 0;
   uint64_t txn_read_bytes_max = 0;
   bool may_grant_lease = true;
-  // Returns the longest key for which all members have memory. Only long keys need to ask.
-  // 0 means that even the copies for a standby must wait.
-  std::function<size_t()> key_bytes_in_memory = [] { return SIZE_MAX; };
 
   // Returns why a valid command with an encoding of this size must not be proposed.
   [[nodiscard]] Status Check(const kv::Command& command, size_t encoded_bytes) const;

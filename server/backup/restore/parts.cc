@@ -35,14 +35,6 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   return old;
 }
 
-// The new members count as having run with the limit for which the old ones accepted the data, so
-// an equal machine can start with it. They report their real limits when they have started.
-void InheritMemoryLimit(const std::vector<node::MemberInfo>& old, NewCluster* cluster) {
-  const uint64_t smallest_bytes = node::Membership(old).SmallestMemoryBytes(UINT64_MAX);
-  if (smallest_bytes == UINT64_MAX) return;  // as in a snapshot of etcd
-  for (node::MemberInfo& member : cluster->members) member.memory_limit_mib = smallest_bytes >> 20;
-}
-
 // Returns a first revision that no earlier restore has reached, even an unknown one: the
 // microseconds since 2026. No cluster makes a million revisions a second, and for 285 years the
 // number stays below 2^53, up to which JavaScript and Lua are exact. It has at least 14 digits, so
@@ -169,7 +161,6 @@ Result<NewMember> BuildMember(const RestoreOptions& options, const std::string& 
                         node::CheckVersion(engine.get(), options.version_max));
   KEEL_ASSIGN_OR_RETURN(const RestoreOptions::OldCluster former, ReadOldCluster(engine.get()));
   if (options.on_verified) KEEL_RETURN_IF_ERROR(options.on_verified(former));
-  InheritMemoryLimit(former.members, &member.cluster);
   KEEL_ASSIGN_OR_RETURN(const kv::StoreState state, kv::ReadStoreState(engine.get()));
   Restored& restored = member.restored;
   restored = {.cluster_id = member.cluster.id,

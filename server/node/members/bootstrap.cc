@@ -40,8 +40,7 @@ MemberDescription DescribeMember(const MemberRecord& record, const MemberInfo& s
           .name = self.name,
           .phase = record.phase,
           .client_urls = self.client_urls,
-          .version_max = program_version.version_max,
-          .memory_limit_mib = self.memory_limit_mib};
+          .version_max = program_version.version_max};
 }
 
 std::string EncodeMemberDescription(const MemberDescription& description) {
@@ -56,7 +55,6 @@ std::string EncodeMemberDescription(const MemberDescription& description) {
   message.set_version_max(description.version_max);
   message.set_report(description.report);
   message.set_restore_plan(description.restore_plan);
-  message.set_memory_limit_mib(description.memory_limit_mib);
   for (const std::string& url : description.client_urls) message.add_client_urls(url);
   return message.SerializeAsString();
 }
@@ -81,8 +79,7 @@ std::optional<MemberDescription> DecodeMemberDescription(std::string_view bytes)
       .config = message.config(),
       .report = message.report(),
       .version_max = message.version_max(),
-      .restore_plan = message.restore_plan(),
-      .memory_limit_mib = message.memory_limit_mib()};
+      .restore_plan = message.restore_plan()};
 }
 
 std::string EndpointsFlagOf(const MemberDescription& running) {
@@ -279,7 +276,6 @@ MemberRecord Bootstrap::MakePreparedRecord() const {
     if (reply != replies_.end()) {
       member.id = reply->second.member;
       member.client_urls = reply->second.client_urls;
-      member.memory_limit_mib = reply->second.memory_limit_mib;
       version.number = std::min(version.number, reply->second.version_max);
     }
     if (member.name == options_.name) member.id = record_.member;

@@ -44,7 +44,6 @@ struct MemberDescription {
   std::string report;  // an encoded api::MemberReport, for the console; may be empty
   uint32_t version_max = kClusterVersionMax;  // the newest cluster version that it supports
   std::string restore_plan = {};              // see Bootstrap::Options
-  uint64_t memory_limit_mib = 0;
 
   friend bool operator==(const MemberDescription&, const MemberDescription&) = default;
 };

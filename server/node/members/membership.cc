@@ -11,8 +11,7 @@ namespace {
 
 constexpr int kJoinsRestoredFlag = 4;
 constexpr int kNameIsReservedFlag = 8;
-constexpr int kHasMemoryLimitFlag = 16;
-constexpr int kMemberFlags = kJoinsRestoredFlag | kNameIsReservedFlag | kHasMemoryLimitFlag;
+constexpr int kMemberFlags = kJoinsRestoredFlag | kNameIsReservedFlag;
 
 void AppendStrings(std::string* out, const std::vector<std::string>& strings) {
   AppendVarint64(out, strings.size());
@@ -80,14 +79,6 @@ bool Membership::IsReadReplica(NodeId id) const {
   return member != nullptr && member->is_read_replica;
 }
 
-uint64_t Membership::SmallestMemoryBytes(uint64_t own_bytes) const {
-  for (const MemberInfo& member : members_) {
-    if (member.memory_limit_mib != 0 && member.memory_limit_mib < own_bytes >> 20)
-      own_bytes = member.memory_limit_mib << 20;
-  }
-  return own_bytes;
-}
-
 void Membership::Set(MemberInfo member) {
   const auto found = std::lower_bound(members_.begin(), members_.end(), member, ById);
   if (found != members_.end() && found->id == member.id) {
@@ -122,9 +113,7 @@ std::string Membership::Encode() const {
     AppendStrings(&bytes, member.client_urls);
     const int role = member.is_read_replica ? 2 : member.votes_once_started ? 1 : 0;
     bytes.push_back(static_cast<char>(role + (member.joins_restored ? kJoinsRestoredFlag : 0) +
-                                      (is_reserved ? kNameIsReservedFlag : 0) +
-                                      (member.memory_limit_mib != 0 ? kHasMemoryLimitFlag : 0)));
-    if (member.memory_limit_mib != 0) AppendVarint64(&bytes, member.memory_limit_mib);
+                                      (is_reserved ? kNameIsReservedFlag : 0)));
   }
   return bytes;
 }
@@ -144,10 +133,6 @@ std::optional<Membership> Membership::Decode(std::string_view bytes) {
     if (!reader.ReadVarint64(&id) || !reader.ReadLengthPrefixed(&name) ||
         !ReadStrings(&reader, &member.peer_urls) || !ReadStrings(&reader, &member.client_urls) ||
         !reader.ReadByte(&flag) || (flag & ~kMemberFlags) > 2) {
-      return std::nullopt;
-    }
-    if ((flag & kHasMemoryLimitFlag) != 0 &&
-        (!reader.ReadVarint64(&member.memory_limit_mib) || member.memory_limit_mib == 0)) {
       return std::nullopt;
     }
     member.votes_once_started = (flag & 1) != 0;

@@ -33,7 +33,6 @@ struct MemberInfo {
   bool joins_restored = false;
   // The name with which a host has joined. It is empty once the member has started.
   std::string reserved_name = {};
-  uint64_t memory_limit_mib = 0;  // 0: the member has not reported it yet
 
   friend bool operator==(const MemberInfo&, const MemberInfo&) = default;
 };
@@ -56,8 +55,6 @@ class Membership {
   // Returns whether a restored cluster still has its data on one disk, although it is meant to have
   // several members.
   [[nodiscard]] bool AwaitsSecondVoter(const raft::Config& config) const;
-  // Returns the lowest of the members' memory limits and `own_bytes`.
-  [[nodiscard]] uint64_t SmallestMemoryBytes(uint64_t own_bytes) const;
   void Set(MemberInfo member);
   // Removes the members that are not in `config`.
   void Prune(const raft::Config& config);

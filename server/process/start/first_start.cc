@@ -108,10 +108,6 @@ Status FirstStart::Agree(const std::vector<node::MemberInfo>& members, node::Mem
   options.name = config_.name;
   options.program_version = config_.program_version;
   options.initial = members;
-  for (node::MemberInfo& member : options.initial) {
-    if (member.name == config_.name)
-      member.memory_limit_mib = config_.limits.memory.limit_bytes >> 20;
-  }
   options.files = files;
   options.member_prober = environment_.prober;
   options.on_unresponsive = [clock = environment_.clock, on_waiting = environment_.on_waiting,

@@ -14,7 +14,6 @@
 #include "server/backup/restore/staging_directory.h"
 #include "server/backup/s3/address.h"
 #include "server/log/log.h"
-#include "server/process/threads/allocator.h"
 #include "server/storage/encryption/data_directory.h"
 
 namespace keel::server {
@@ -53,15 +52,6 @@ Result<std::unique_ptr<backup::SnapshotFileReader>> OpenSnapshot(
   return backup::SnapshotFileReader::Open(place->store.get(), place->name, key);
 }
 
-// Ends a restore before the kernel does. While the memory suffices, it goes on even with many long
-// keys: their members may have been no larger than this one, which the start then finds out.
-Status CheckRestoredKeysFit(const MachineLimits& limits, uint64_t long_key_peak_bytes) {
-  const Status fits = CheckLongKeysFit(limits, long_key_peak_bytes);
-  if (fits.ok() || ProcessMemoryBytes() <= limits.memory.target_bytes) return {};
-  ReleaseFreePages();
-  return ProcessMemoryBytes() <= limits.memory.target_bytes ? Status() : fits;
-}
-
 }  // namespace
 
 FoundingRestore::FoundingRestore(const Config& config, const Environment& environment)
@@ -93,7 +83,6 @@ Status FoundingRestore::Build(const std::vector<node::MemberInfo>& initial, Node
               .encryption_key = encryption_key,
               .version_max = config_.program_version.version_max,
               .engine = EngineLimitsOf(config_.limits)};
-  options_.engine.check_long_keys = std::bind_front(CheckRestoredKeysFit, config_.limits);
   if (!config_.archive_key_file.empty()) {
     KEEL_ASSIGN_OR_RETURN(options_.key, ReadKeyFile(options_.files, config_.archive_key_file));
   }

@@ -90,7 +90,8 @@ def test_a_replay_frees_what_the_cluster_has_compacted(cluster):
 def test_a_replay_frees_long_keys(cluster):
     source, archive, restored = cluster.members[0], cluster.directory / "archive", cluster.directory / "restored"
     archive.mkdir()
-    cluster.start(archive=archive, archive_rehearsal_interval="0", archive_interval="3s")  # for full segments
+    cluster.start(archive=archive, archive_rehearsal_interval="0", archive_interval="3s",  # for full segments
+                  max_key_bytes=16_384)
     wait_for("the first base", lambda: list(archive.glob("*/*/base-*")))
     keys = random.Random(1)
     for _ in range(ROUNDS):

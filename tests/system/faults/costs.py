@@ -18,7 +18,7 @@ from tests.system.faults.calls import KV, call, log_in, parts
 KEYS = 20_000
 LEASE = 1
 LONG = b"data/" + b"x" * 1_400_000
-LONG_KEY = LONG[:16_000]  # nearly the longest that can be written
+LONG_KEY = LONG[:16_000]  # prepare() raises max-key-bytes for it
 LONG_FIELD = field(15, LONG)
 FRAME_BYTES = 16_384
 HTTP_PATH_OPTION = 50501  # of api/keel/http.proto
@@ -255,6 +255,7 @@ def prepare_release(member):
 def prepare(cluster):
     """Fills the store and enables auth. Returns the metadata of each user. Only `other` may use the keys below other/."""
     member = cluster.leader()
+    call(member, "/keel.api.Admin/SetSetting", field(1, b"max-key-bytes") + field(2, b"16KiB"))
     call(member, "/etcdserverpb.Lease/LeaseGrant", rpc.LeaseGrantRequest(ID=LEASE, TTL=1_000_000))
     for first in range(0, KEYS, 125):
         for name, lease in ((b"many", LEASE), (b"gone", 0)):

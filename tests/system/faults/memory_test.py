@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import contextlib
-import hashlib
 import random
 import re
 
@@ -14,20 +13,12 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.calls import rpc
 from tests.support.cluster import CHEAP_PASSWORDS, STEADY_LEADER, field
 from tests.support.settings import program_path
-from tests.system.backup.calls import make_leader, wait_until_archived
+from tests.system.backup.calls import wait_until_archived
 from tests.system.faults.calls import KV, MIB, TIMEOUT_S, WATCH, call, log_in
 from tests.system.faults.costs import BY_VALUE, LARGE, LONG, MANY, Attack, encode_calls, prepare, txn, watch
 from tests.system.faults.storm import encode_table, send_at_once
 
 pytestmark = [pytest.mark.heavy, pytest.mark.cluster(extra=[STEADY_LEADER, http2.NO_PINGS])]
-LONG_PREFIX = b"k" * 16_000
-RANDOM_PREFIX = random.Random(1).randbytes(16_000)
-LONG_NAMES = {
-    "compressible": lambda number: LONG_PREFIX + b"%05d" % number,
-    "random": lambda number: RANDOM_PREFIX + b"%05d" % number,
-    # An index needs only the first bytes to tell these apart, until a key has a second version.
-    "early_difference": lambda number: bytes([number >> 12, number >> 6 & 63, 2 * (number & 63)]) + LONG_PREFIX,
-}
 SMALLEST = pytest.mark.cluster(nodes=1, extra=("--memory-limit=256MiB",))
 
 
@@ -217,83 +208,43 @@ def keelctl(cluster, *arguments):
     assert done.returncode == 0, done.stderr
 
 
-def restore(cluster, member, snapshot):
-    restored = cluster.directory / f"restored-{member.name}"
-    keelctl(cluster, "snapshot", "restore", str(snapshot), f"--data-dir={restored}", f"--name={member.name}",
-            f"--initial-cluster={cluster.initial}", f"--initial-advertise-peer-urls={member.peer_url}",
-            "--initial-cluster-token=test")
-    return restored
+@SMALLEST
+def test_a_long_key_is_refused_at_its_first_put_or_never(cluster):
+    member, = cluster.members
+    name = b"k" * 8_000
+    with pytest.raises(grpc.RpcError, match="key is too long"):
+        put_keys(member, [name])
+    keelctl(cluster, "settings", "set", "max-key-bytes", "8KiB")
+    for _ in range(2_000):
+        put_keys(member, [name])
+    check_limit(cluster, 256)
 
 
-def expect_refusal(member, **flags):
-    member.start(memory_limit="256MiB", **flags)
-    assert member.process.wait(5 * TIMEOUT_S) != 0
-    assert "give the member more memory" in member.log().splitlines()[-1]
-
-
-def fill_with_long_keys(member, name_of=LONG_NAMES["compressible"]):
-    with pytest.raises(grpc.RpcError, match="no more memory for keys above 1024 bytes"):
-        for first in range(0, 40_000, 80):
-            put_keys(member, [name_of(number) for number in range(first, first + 80)])
-
-
-def shrink_a_member_that_is_behind(cluster, large_limit, small_limit):
-    """Returns the leader, which is full of long keys, and the member that has missed them."""
-    large, _, small = cluster.members
-    cluster.start(memory_limit=large_limit)
-    make_leader(cluster, large)
-    small.stop()
-    fill_with_long_keys(large)
-    assert large.put("short", "key")
-    generous = large.metric("keel_memory_long_keys_limit_bytes")
-    small.start(memory_limit=small_limit)
-    wait_for("the cluster knows the limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous, 5 * TIMEOUT_S)
-    return large, small
-
-
-def remove_long_keys(member):
-    call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
-    reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
-    call(member, KV + "Compact", rpc.CompactionRequest(revision=reply.header.revision, physical=True))
-    call(member, "/etcdserverpb.Maintenance/Defragment", b"")
+@SMALLEST
+def test_short_lived_long_keys_are_refused_at_once_or_never(cluster):
+    member, = cluster.members
+    with pytest.raises(grpc.RpcError, match="key is too long"):
+        put_keys(member, [b"k" * 1_100])
+    keelctl(cluster, "settings", "set", "max-key-bytes", "2KiB")
+    for first in range(0, 40_000, 50):
+        put_keys(member, [b"%05d" % number + b"k" * 1_100 for number in range(first, first + 50)])
+        call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
+    check_limit(cluster, 256)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)
-@pytest.mark.parametrize("limit_mib", [256, 512])
-@pytest.mark.parametrize("shape", LONG_NAMES)
-def test_long_keys_are_refused_while_the_memory_still_suffices_to_delete_them(cluster, shape, limit_mib):
-    cluster.start(f"--memory-limit={limit_mib}MiB")
+def test_a_smaller_member_starts_with_long_keys_and_restores_them(cluster):
     member, = cluster.members
-    fill_with_long_keys(member, LONG_NAMES[shape])
-    remove_long_keys(member)
-    assert member.metric("keel_memory_long_keys_bytes") < member.metric("keel_memory_long_keys_limit_bytes")
-    wait_for("the memory is no longer short", lambda: member.put("k" * 16_000, ""), TIMEOUT_S)
-    check_limit(cluster, limit_mib)
-
-
-@pytest.mark.cluster(nodes=3, starts=False)
-def test_the_smallest_member_limits_long_keys_even_while_it_is_down_and_after_a_restart(cluster):
-    large, other, small = cluster.members
-    for member in cluster.members:
-        member.start(memory_limit="4GiB")
-    cluster.wait_healthy()
-    generous = large.metric("keel_memory_long_keys_limit_bytes")
-    small.stop()
-    small.start(memory_limit="256MiB")
-    wait_for("the cluster knows the new limit", lambda: large.metric("keel_memory_long_keys_limit_bytes") < generous)
-    small.stop()
-    wait_for("the others take writes", lambda: large.put("short", "key"))
-    fill_with_long_keys(large)
-    assert "long-keys" in cluster.run_client(program_path("keelctl"), "doctor", "-w", "json").stdout
-    for member in (large, other):
+    snapshot = cluster.directory / "snapshot"
+    cluster.start(memory_limit="2GiB", max_key_bytes=16_384)
+    put_keys(member, [b"k" * 16_000 + b"%05d" % number for number in range(2_800)])
+    keelctl(cluster, "settings", "reset", "max-key-bytes")
+    keelctl(cluster, "snapshot", "save", str(snapshot))
+    for flags in ({}, {"data_dir": cluster.directory / "restored", "restore_from": snapshot}):
         member.stop()
-        member.start("--scrub-bytes-per-second=0", memory_limit="4GiB")
-    cluster.wait_healthy([large, other])
-    with pytest.raises(grpc.RpcError, match="no more memory"):
-        put_keys(large, [LONG_PREFIX])
-    small.start(memory_limit="256MiB")
-    small.await_values({"short": "key"}, 5 * TIMEOUT_S)
-    assert small.memory_bytes("VmHWM") < 256 * MIB
+        cluster.start(memory_limit="256MiB", **flags)
+        assert rpc.RangeResponse.FromString(call(member, KV + "Range", rpc.RangeRequest(**MANY, count_only=True))).count == 2_800
+        check_limit(cluster, 256)
 
 
 @pytest.mark.cluster(nodes=1, starts=False)
@@ -302,10 +253,15 @@ def test_a_member_gives_up_a_rehearsal_for_which_it_has_no_memory(cluster):
     member, = cluster.members
     archive = cluster.directory / "archive"
     archive.mkdir()
-    cluster.start(memory_limit="2GiB", archive=archive, archive_rehearsal_interval="0")
+    cluster.start(memory_limit="2GiB", archive=archive, archive_rehearsal_interval="0", max_key_bytes=16_384)
     wait_until_archived(cluster)
-    fill_with_long_keys(member)
-    remove_long_keys(member)
+    prefix = random.Random(1).randbytes(16_000)
+    for first in range(0, 6_000, 80):
+        put_keys(member, [prefix + b"%05d" % number for number in range(first, first + 80)])
+        call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
+    reply = rpc.PutResponse.FromString(call(member, KV + "Put", rpc.PutRequest(key=b"short")))
+    call(member, KV + "Compact", rpc.CompactionRequest(revision=reply.header.revision, physical=True))
+    call(member, "/etcdserverpb.Maintenance/Defragment", b"")
     wait_until_archived(cluster)
     member.stop()
     cluster.start(memory_limit="256MiB", archive=archive)
@@ -316,102 +272,3 @@ def test_a_member_gives_up_a_rehearsal_for_which_it_has_no_memory(cluster):
     member.stop()
     cluster.start(memory_limit="2GiB", archive=archive)
     wait_for("it passes with more memory", lambda: "event=rehearsal_passed" in member.log(), 5 * TIMEOUT_S)
-
-
-@pytest.mark.cluster(nodes=3, starts=False)
-def test_a_member_takes_over_the_long_keys_that_one_of_about_its_size_has_held(cluster):
-    """The small member gets its limit while it is behind, so it holds more long keys than it would take over from others."""
-    large, small = shrink_a_member_that_is_behind(cluster, "1GiB", "264MiB")
-    small.await_values({"short": "key"}, 5 * TIMEOUT_S)
-    assert large.put("known", "limit")
-    small.await_values({"known": "limit"})
-    wait_for("they exceed the limit for copies", lambda: small.metric("keel_memory_long_keys_bytes") > 264 * MIB / 8)
-    snapshot = cluster.directory / "snapshot"
-    keelctl(cluster, "snapshot", "save", str(snapshot))
-    small.stop()
-    small.start(memory_limit="256MiB")
-    small.await_values({"short": "key"}, 5 * TIMEOUT_S)
-    for member in cluster.members:
-        member.stop()
-    for member in cluster.members:
-        member.start(memory_limit="256MiB", data_dir=cluster.directory / f"restored-{member.name}", restore_from=snapshot)
-    large.await_values({"short": "key"}, 5 * TIMEOUT_S)
-
-
-@pytest.mark.cluster(nodes=3, starts=False)
-def test_a_backup_knows_the_memory_limit_of_members_that_never_changed(cluster):
-    """A restored cluster goes by that limit until all its members have reported their own."""
-    first, second, _ = cluster.members
-    cluster.start(memory_limit="256MiB")
-    strict = first.metric("keel_memory_long_keys_limit_bytes")
-    snapshot = cluster.directory / "snapshot"
-
-    def has_members():
-        snapshot.unlink(missing_ok=True)
-        keelctl(cluster, "snapshot", "save", str(snapshot))
-        return b"membership" in snapshot.read_bytes()  # the name of their record
-
-    wait_for("a backup names the members", has_members, TIMEOUT_S)
-    for member in cluster.members:
-        member.stop()
-    for member in (first, second):
-        member.start(memory_limit="1GiB", data_dir=restore(cluster, member, snapshot))
-    wait_for("the restored cluster serves", lambda: first.put("short", "key"))
-    assert first.metric("keel_memory_long_keys_limit_bytes") == strict
-
-
-@pytest.mark.cluster(nodes=3, starts=False)
-def test_a_small_former_member_is_no_reason_to_admit_long_keys_that_cannot_fit(cluster):
-    _, small = shrink_a_member_that_is_behind(cluster, "4GiB", "256MiB")
-    snapshot = cluster.directory / "snapshot"
-    keelctl(cluster, "snapshot", "save", str(snapshot))
-    for member in cluster.members:
-        member.stop()
-    expect_refusal(small, data_dir=restore(cluster, small, snapshot))
-
-
-@pytest.mark.cluster(nodes=1, starts=False)
-def test_a_member_takes_over_no_store_whose_long_keys_do_not_fit(cluster):
-    member, = cluster.members
-    snapshot = cluster.directory / "snapshot"
-    cluster.start(memory_limit="2GiB")
-    fill_with_long_keys(member)
-    assert member.put("short", "key")
-    keelctl(cluster, "snapshot", "save", str(snapshot))
-    member.stop()
-    expect_refusal(member)
-    expect_refusal(member, data_dir=cluster.directory / "direct", restore_from=snapshot)
-    restored = restore(cluster, member, snapshot)
-    for _ in range(2):
-        expect_refusal(member, data_dir=restored)
-    cluster.start(memory_limit="2GiB", data_dir=restored)
-    member.await_values({"short": "key"})
-
-
-@pytest.mark.slow
-@pytest.mark.cluster(nodes=1, starts=False, extra=("--memory-limit=256MiB",))
-@pytest.mark.parametrize("group, is_hashed", [(1, True), (2, False), (3, False), (12, False)])
-def test_an_equal_member_restores_long_keys_whose_deletion_is_not_yet_compacted(cluster, group, is_hashed):
-    """The keys of a group differ only at their end."""
-    def name_of(number):
-        start = b"%07d" % (number // group)
-        return (hashlib.sha256(start).hexdigest()[:7].encode() if is_hashed else start) + b"k" * 993 + b"%07d" % number
-
-    member, = cluster.members
-    archive = cluster.directory / "archive"
-    archive.mkdir()
-    cluster.start(archive=archive, archive_rehearsal_interval="0")
-    with pytest.raises(grpc.RpcError, match="no more memory for keys above 256 bytes"):
-        for first in range(0, 1_000_000, 1_000):
-            put_keys(member, [name_of(number) for number in range(first, first + 1_000)])
-    call(member, KV + "DeleteRange", rpc.DeleteRangeRequest(**MANY))
-    assert member.put("short", "key")
-    snapshot = cluster.directory / "snapshot"
-    keelctl(cluster, "snapshot", "save", str(snapshot))
-    assert member.metric("keel_memory_long_keys_bytes") < 256 * MIB / 8, "an equal standby would wait for more memory"
-    wait_until_archived(cluster)
-    for source in (snapshot, archive):
-        member.stop()
-        cluster.start(data_dir=cluster.directory / f"from-{source.name}", restore_from=source)
-        member.await_values({"short": "key"}, 5 * TIMEOUT_S)
-        check_limit(cluster, 256)

@@ -181,11 +181,7 @@ void PrintOutcomes() {
 
 void PrintMembership() {
   const node::Membership membership(
-      {{.id = NodeId(1),
-        .name = "a",
-        .peer_urls = {"p"},
-        .client_urls = {"c"},
-        .memory_limit_mib = 300},
+      {{.id = NodeId(1), .name = "a", .peer_urls = {"p"}, .client_urls = {"c"}},
        {.id = NodeId(2), .peer_urls = {"q"}, .votes_once_started = true, .reserved_name = "b"},
        {.id = NodeId(3), .name = "r", .is_read_replica = true},
        {.id = NodeId(4), .joins_restored = true}},
@@ -200,8 +196,7 @@ void PrintMembership() {
                                                              .config = "f",
                                                              .report = "r",
                                                              .version_max = 6,
-                                                             .restore_plan = "p",
-                                                             .memory_limit_mib = 7}));
+                                                             .restore_plan = "p"}));
 }
 
 void PrintRehearsals() {

@@ -16,6 +16,7 @@ Result<WalkResult> WalkPrefix(Calls& calls, const WalkOptions& options,
   if (!options.is_one_key) request.set_range_end(PrefixEnd(options.prefix));
   request.set_serializable(options.serializable);
   request.set_revision(options.revision);
+  request.set_keys_only(options.keys_only);
   request.set_limit(16);
   while (true) {
     if (interrupt::StopRequested()) return Cancelled("interrupted");

@@ -24,6 +24,7 @@ struct WalkOptions {
   // Read from a single member. This works without a majority, and the result may be out of date.
   bool serializable = false;
   int64_t revision = 0;  // 0: the current one
+  bool keys_only = false;
 };
 
 // Calls `take` for each key with the prefix, in order, until it returns false. Calls `total` once

@@ -190,7 +190,7 @@ TEST(LeaderRequests, AMembersReportAndAnOperatorsNewAddressDoNotUndoEachOther) {
   SimCluster cluster({.seed = 36});
   ASSERT_TRUE(cluster.RunUntilSettled());
   SimMember* follower = FollowerOf(&cluster);
-  const node::MemberInfo report{.id = follower->id(), .name = "n", .memory_limit_mib = 300};
+  const node::MemberInfo report{.id = follower->id(), .name = "n", .client_urls = {"http://c:1"}};
   const node::MemberInfo move{.id = follower->id(), .peer_urls = {"http://new:1"}};
   node::MemberInfo both = report;
   both.peer_urls = move.peer_urls;

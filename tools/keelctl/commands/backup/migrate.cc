@@ -6,9 +6,12 @@
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/etcdserverpb/lease.pb.h"
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "api/keel/admin.pb.h"
+#include "kv/index/settings.h"
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/backup/cluster_copy.h"
+#include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/standby/comparison.h"
 #include "tools/keelctl/standby/copier.h"
@@ -63,6 +66,7 @@ class Migration {
     Calls to(TargetOptions(context_));
     KEEL_ASSIGN_OR_RETURN(const api::StandbyResponse standby, ReadStandby(to));
     KEEL_RETURN_IF_ERROR(CheckTarget(standby, source->header().cluster_id()));
+    if (!standby.is_standby()) WarnOfLongKeys(to);
     const std::string size = HumanBytes(static_cast<uint64_t>(source->dbsize()));
     context_.Out("The source is the cluster " + Hex(source->header().cluster_id()) + ", version " +
                  source->version() + ", with " + std::to_string(count.count()) +
@@ -73,6 +77,43 @@ class Migration {
                       : "a new cluster") +
                  ".\nThe copy needs up to " + size + " in " + context_.flags().Text("work-dir") +
                  " and on each member. Nothing was changed.\n");
+    return {};
+  }
+
+  // The copy takes keys of any length, so not even a failure of this search stops it.
+  void WarnOfLongKeys(Calls& to) {
+    if (const Status named = NameLongKeys(to); !named.ok())
+      context_.terminal().Note("Warning: cannot search for long keys: " + DescribeFailure(named));
+  }
+
+  Status NameLongKeys(Calls& to) {
+    constexpr uint64_t kNamedKeysMax = 10;
+    constexpr size_t kShownBytes = 80;
+    KEEL_ASSIGN_OR_RETURN(const auto reply, to.Any<api::SettingsResponse>(
+                                                method::kListSettings, api::ListSettingsRequest(),
+                                                {.is_idempotent = true}));
+    uint64_t limit_bytes = UINT64_MAX;
+    for (const auto& each : reply.settings()) {
+      if (each.name() == "max-key-bytes")
+        limit_bytes = kv::ParseSizeBytes(each.value()).value_or(limit_bytes);
+    }
+    uint64_t count = 0;
+    size_t longest_bytes = 0;
+    std::string names;
+    const auto check = [&](const mvccpb::KeyValue& kv) {
+      longest_bytes = std::max(longest_bytes, kv.key().size());
+      if (kv.key().size() > limit_bytes && ++count <= kNamedKeysMax)
+        names += "\n  " + Quote(kv.key().substr(0, kShownBytes)) + "...";
+      return true;
+    };
+    KEEL_RETURN_IF_ERROR(WalkPrefix(from_, {.keys_only = true}, [](uint64_t) {}, check).status());
+    if (count == 0) return {};
+    context_.terminal().Note(
+        "Warning: the target's max-key-bytes is " + std::to_string(limit_bytes) +
+        ", and the source has longer keys, " + std::to_string(count) +
+        " in all. They are copied, but clients cannot write them until you run `" +
+        CommandFor(to.options(), "settings set max-key-bytes " + std::to_string(longest_bytes)) +
+        "`. The first are:" + names);
     return {};
   }
 
@@ -128,12 +169,13 @@ class Migration {
                               "`, and switch again");
   }
 
-  // Copying a source that has been switched over would lead to two clusters that take writes.
-  Status CheckSourceIsInUse() {
+  Status CheckSourceOfNewCopy() {
     Calls to(TargetOptions(context_));
     const auto target = ReadStandby(to);
     if (!target.ok() || target->is_standby() || !target->is_new())
       return {};  // the copier judges these
+    WarnOfLongKeys(to);
+    // Copying a source that has been switched over would lead to two clusters that take writes.
     const auto reply = from_.Any<pb::AlarmResponse>(method::kAlarm, pb::AlarmRequest());
     if (!reply.ok() ||
         std::ranges::count(reply->alarms(), pb::CORRUPT, &pb::AlarmMember::alarm) == 0)
@@ -144,7 +186,7 @@ class Migration {
   }
 
   Status CopyAndVerify(Copier* copier) {
-    KEEL_RETURN_IF_ERROR(CheckSourceIsInUse());
+    KEEL_RETURN_IF_ERROR(CheckSourceOfNewCopy());
     KEEL_RETURN_IF_ERROR(copier->Copy(Copier::Round::kCatchUp));
     DigestOptions options{.has_deadlines = is_source_keel_};
     KEEL_ASSIGN_OR_RETURN(digest_, DigestKeys(from_, &context_.terminal(), options));

@@ -8,7 +8,6 @@ namespace keel::ctl {
 
 std::vector<Finding> DiagnoseSpace(const Survey& survey) {
   std::vector<Finding> findings;
-  bool has_long_keys = false;
   for (const SurveyedMember& each : survey.members) {
     const double free_bytes = each.metrics.ValueOr("keel_disk_available_bytes", 0);
     const double reserve_bytes = each.metrics.ValueOr("keel_disk_available_bytes_min", 0);
@@ -27,22 +26,6 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
                                    HumanEstimate(reserve_bytes / 3) + " of data remain"
                              : "free space on its disk or enlarge it; or delete keys, as "
                                "docs/reference/recovery.md, A full disk, describes"});
-    }
-    const double keys_bytes_max = each.metrics.ValueOr("keel_memory_long_keys_limit_bytes", 0);
-    const double keys_bytes = each.metrics.ValueOr("keel_memory_long_keys_bytes", 0);
-    if (keys_bytes_max != 0 && keys_bytes >= keys_bytes_max &&
-        !std::exchange(has_long_keys, true)) {
-      findings.push_back(
-          {.severity = Finding::Severity::kWarning,
-           .name = "long-keys",
-           .what = "long keys need " + HumanEstimate(keys_bytes) +
-                   " of memory, and the member with the lowest memory limit allows " +
-                   HumanEstimate(keys_bytes_max),
-           .meaning = "writes of keys above 1 KiB are refused, and if they need much more, "
-                      "also those above 256 bytes",
-           .advice =
-               "give that member more memory, or delete such keys, compact and defragment as in "
-               "docs/reference/limits.md, Long keys"});
     }
     const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
     const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);

@@ -13,8 +13,6 @@ namespace keel::auth {
 
 namespace {
 
-// A table of tokens is emptied at this size, which is so rare that it costs little.
-constexpr size_t kKnownMax = 100'000;
 constexpr size_t kTagBytes = 9;
 constexpr uint64_t kNsPerMs = 1'000'000;
 constexpr uint64_t kTtlMsMin = 1'000;
@@ -160,7 +158,7 @@ bool Tokens::VerifyOnce(std::string_view token, const Verify& verify) {
   }
   if (verify()) return true;
   const MutexLock lock(&mutex_);
-  if (forged_.size() >= kKnownMax) forged_.clear();
+  if (forged_.size() >= options_.known_max) forged_.clear();
   forged_.insert(hash);
   return false;
 }
@@ -205,7 +203,12 @@ void Tokens::VisitGenuine(std::string_view token, const kv::AuthState& auth, con
         options_.jwt != nullptr ? VerifyJwt(token) : VerifySimple(token, auth);
     if (!claims.has_value()) return;
     lock.Lock();
-    if (genuine_.size() >= kKnownMax) genuine_.clear();
+    if (genuine_.size() >= options_.known_max) {
+      // Only this table knows that an old token is still in use, so ended tokens give way first.
+      const uint64_t now_ms = options_.clock->MonotonicMs();
+      std::erase_if(genuine_, [&](const auto& known) { return known.second.end_ms <= now_ms; });
+      if (genuine_.size() > options_.known_max / 2) genuine_.clear();
+    }
     found = genuine_.emplace(token, std::move(*claims)).first;
   }
   visit(&found->second);
@@ -232,17 +235,13 @@ bool Tokens::Use(Claims* claims, const kv::AuthState& auth) const {
     identity.issuer = NodeId(DecodeFixed64(key->data() + kKeyMemberOffset));
   }
   const uint64_t now_ms = options_.clock->MonotonicMs();
-  if (claims->life_end_ms == 0) {
+  if (claims->end_ms == 0) {
     if (!MayBegin(*claims)) return false;
-    const uint64_t left_ms =
-        claims->expires_ms - std::min(claims->expires_ms, options_.cluster_time_ms());
-    const uint64_t extension_ms = options_.jwt == nullptr ? (kLifeInTtls - 1) * options_.ttl_ms : 0;
-    claims->idle_end_ms = now_ms + left_ms;
-    claims->life_end_ms = claims->idle_end_ms + extension_ms;
+    claims->end_ms =
+        now_ms + claims->expires_ms - std::min(claims->expires_ms, options_.cluster_time_ms());
   }
-  if (now_ms >= claims->idle_end_ms) return false;
-  claims->idle_end_ms =
-      std::min(std::max(claims->idle_end_ms, now_ms + options_.ttl_ms), claims->life_end_ms);
+  if (now_ms >= claims->end_ms) return false;
+  if (options_.jwt == nullptr) claims->end_ms = std::max(claims->end_ms, now_ms + options_.ttl_ms);
   return true;
 }
 

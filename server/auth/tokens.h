@@ -5,10 +5,9 @@
 // also after restarts. No copy of the cluster's data can make tokens for it, even with the same
 // ids.
 //
-// As in etcd, a simple token is good for --auth-token-ttl after its last use at this member, but
-// only for kLifeInTtls times as long in all. With `--auth-token=jwt,...` tokens are signed with
-// keys from files, which clusters may share, and use does not extend them. They name the member's
-// key too, unless an outside issuer has made them.
+// As in etcd, a simple token is good for --auth-token-ttl after its last use at this member. With
+// `--auth-token=jwt,...` tokens are signed with keys from files, which clusters may share, and use
+// does not extend them. They name the member's key too, unless an outside issuer has made them.
 //
 // Checked tokens are remembered, so that most requests cost one look-up. Any thread may use it.
 #pragma once
@@ -33,7 +32,6 @@ namespace keel::auth {
 
 class Tokens {
  public:
-  static constexpr uint64_t kLifeInTtls = 12;
   // The clock of a token's issuer may be this far ahead.
   static constexpr uint64_t kClockSkewMsMax = 300'000;
 
@@ -45,6 +43,7 @@ class Tokens {
     NodeId member = {};
     // With its own wall clock, a member whose clock is wrong would refuse the others' tokens.
     std::function<uint64_t()> cluster_time_ms = [own = clock] { return own->WallMs(); };
+    size_t known_max = 100'000;  // of each table of tokens
   };
   // Reads the value of --auth-token and the files that it names. `options->ttl_ms` is the default.
   [[nodiscard]] static Status ReadFlag(const std::string& value, Options* options);
@@ -89,9 +88,7 @@ class Tokens {
     // The first use must be between these values of the cluster's time.
     uint64_t not_before_ms = 0;
     uint64_t expires_ms = 0;
-    // The first use sets these monotonic times.
-    uint64_t idle_end_ms = 0;
-    uint64_t life_end_ms = 0;
+    uint64_t end_ms = 0;  // monotonic; the first use sets it
   };
   struct Hash {
     using is_transparent = void;

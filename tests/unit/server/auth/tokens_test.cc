@@ -99,10 +99,23 @@ TEST_F(TokensTest, ANewPasswordOrANewKeyEndsTheToken) {
   EXPECT_FALSE(tokens_.Check(root, auth_).has_value());
 }
 
-TEST_F(TokensTest, UseDoesNotKeepATokenAliveForEver) {
-  const std::string token = Login("ann", &tokens_);
-  for (int s = 0; s < 130; ++s, clock_.now_us += 1'000'000) {
-    EXPECT_EQ(tokens_.Check(token, auth_).has_value(), s < 120) << s;
+// Some clients of etcd log in only once.
+TEST_F(TokensTest, ATokenInUseOutlivesAnyNumberOfOtherLogins) {
+  Tokens member({.clock = &clock_, .ttl_ms = 10'000, .known_max = 16});
+  const std::string token = Login("ann", &member);
+  for (int i = 0; i < 100; ++i, clock_.now_us += 9'000'000) {
+    ASSERT_TRUE(member.Check(token, auth_).has_value()) << i;
+    ASSERT_TRUE(member.Check(Login("root", &member), auth_).has_value()) << i;
+  }
+  Do({.action = kv::AuthAction::kRevokeTokens});
+  EXPECT_FALSE(member.Check(token, auth_).has_value());
+}
+
+TEST_F(TokensTest, UseDoesNotExtendAJwt) {
+  Tokens member({.clock = &clock_, .jwt = jwt_, .ttl_ms = 10'000});
+  const std::string token = Login("ann", &member);
+  for (int s = 0; s < 20; s += 3, clock_.now_us += 3'000'000) {
+    EXPECT_EQ(member.Check(token, auth_).has_value(), s < 10) << s;
   }
 }
 

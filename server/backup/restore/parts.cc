@@ -35,21 +35,20 @@ Result<RestoreOptions::OldCluster> ReadOldCluster(kv::Engine* engine) {
   return old;
 }
 
-// Returns a first revision that no earlier restore has reached, even an unknown one: the
-// microseconds since 2026. No cluster makes a million revisions a second, and for 285 years the
-// number stays below 2^53, up to which JavaScript and Lua are exact. It has at least 14 digits, so
-// keelctl does not take it for a time.
+// Returns a first revision that no earlier restore has reached, even an unknown one, unless that
+// cluster has averaged 100,000 revisions a second ever since. It counts units of 10 microseconds
+// and has 14 digits from 2026 to 2054: keelctl takes 13 for a time, and Lua's cjson rounds 15.
 Revision RevisionOfClock(const Clock& clock) {
   constexpr uint64_t kYear2026Ms = 1'767'225'600'000;
-  constexpr uint64_t kElapsedMsMin = 10'000'000'000;
-  return Revision((std::max(clock.WallMs(), kYear2026Ms + kElapsedMsMin) - kYear2026Ms) * 1'000);
+  return Revision(10'000'000'000'000 + (std::max(clock.WallMs(), kYear2026Ms) - kYear2026Ms) * 100);
 }
 
 // `known` is the highest revision that clients are known to have seen.
 Revision FirstRevision(const RestoreOptions& options, Revision known) {
   if (!options.is_alone) return known + options.bump_revision;
   const Revision now = RevisionOfClock(*options.clock);
-  // Otherwise a clock is wrong, or was. The sum still grows from one restore to the next.
+  // Otherwise a clock is wrong, or the cluster has outrun it. The sum leaves room for the writes
+  // that the backup lacks, and still grows from one restore to the next.
   return now > known ? now : known + now.value();
 }
 

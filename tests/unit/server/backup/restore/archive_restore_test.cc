@@ -23,7 +23,9 @@ using testing::HasSubstr;
 class FixedClock final : public Clock {
  public:
   [[nodiscard]] uint64_t MonotonicUs() const override { return 1; }
-  [[nodiscard]] uint64_t WallUs() const override { return 1'700'000'000'000'000; }
+  [[nodiscard]] uint64_t WallUs() const override { return wall_us; }
+
+  uint64_t wall_us = 1'700'000'000'000'000;
 };
 
 class ArchiveRestoreTest : public testing::Test {
@@ -211,6 +213,27 @@ TEST_F(ArchiveRestoreTest, ASecondRestoreGetsAnotherIdAndLaterRevisions) {
   const Restored two = Create(options).value();
   EXPECT_NE(two.cluster_id, one.cluster_id);
   EXPECT_GT(two.revision, manifest.times.revision);
+}
+
+TEST_F(ArchiveRestoreTest, RevisionsHave14DigitsUntil2054AndRiseAlsoAheadOfTheClock) {
+  constexpr uint64_t kYear2054Us = 2'650'838'400'000'000;
+  FillSmall();
+  clock_.wall_us = kYear2054Us;
+  const Restored one = Create(Options()).value();
+  EXPECT_EQ(one.revision, Revision(98'361'280'000'000));
+  RestoreOptions options = Options();
+  options.data_dir = root_ + "/again";
+  clock_.wall_us += 1'000'000;
+  EXPECT_EQ(Create(options)->revision, one.revision + 100'000);
+  // The first successor has written twice as fast as the clock counts.
+  ArchiveWorld successor(&files_, root_ + "/archive", "", one.cluster_id);
+  backup::Manifest manifest = successor.WriteManifest();
+  manifest.times.revision = one.revision + 200'000;
+  ASSERT_TRUE(
+      successor.folder().Put(successor.NewestManifest(), EncodeManifest(manifest, "")).ok());
+  options.data_dir = root_ + "/third";
+  options.heads = backup::ListHeads(&archive_->place(), "").value();
+  EXPECT_GT(Create(options)->revision, manifest.times.revision + 1'000'000'000);
 }
 
 TEST_F(ArchiveRestoreTest, WithAKeyNoPlainByteReachesTheDisk) {

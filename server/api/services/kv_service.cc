@@ -232,14 +232,18 @@ class TxnScan final : public Scan {
     return StatusOf(kv::AuthoriseKeys(view.auth(), origin_, txn_));
   }
   [[nodiscard]] Status Continue(Slice* slice, Output* output) override {
+    const uint64_t reply_bytes_max = context_->options().memory.reply_bytes;
     const uint64_t read_bytes_max =
-        std::min(context_->limits().txn_read_bytes_max, context_->options().memory.reply_bytes);
+        std::min(context_->limits().txn_read_bytes_max, reply_bytes_max);
     while (!reader_->done()) {
       if (slice->is_over()) return {};
       const Result<size_t> bytes = reader_->Step();
       if (!bytes.ok()) return ReadFailure(bytes.status());
       if (reader_->held_bytes() > read_bytes_max) {
-        return StatusOf(kv::KvError::kAnswerTooLarge);
+        if (read_bytes_max == reply_bytes_max) return StatusOf(kv::KvError::kAnswerTooLarge);
+        return ResourceExhausted("etcdserver: the transaction reads more than " +
+                                 std::to_string(read_bytes_max) +
+                                 " bytes: use smaller ranges, or raise max-txn-read-bytes");
       }
       slice->CountStep(*bytes);
     }

@@ -72,6 +72,15 @@ def test_a_small_transaction_cannot_exhaust_the_memory_of_all_members(cluster):
     assert len(reply.responses[1].response_range.kvs) == 10
 
 
+@pytest.mark.cluster(nodes=1, extra=[f"--max-txn-read-bytes={MIB}"])
+def test_a_large_read_only_transaction_names_the_limit_that_it_exceeds(cluster):
+    member = cluster.members[0]
+    call(member, KV + "Put", rpc.PutRequest(key=b"k", value=b"v" * MIB))
+    read = rpc.RequestOp(request_range=rpc.RangeRequest(key=b"k", range_end=b"l"))
+    said = error_of(call, member, KV + "Txn", rpc.TxnRequest(success=[read] * 2))
+    assert f"more than {MIB} bytes" in said and "max-txn-read-bytes" in said
+
+
 @pytest.mark.cluster(nodes=1)
 def test_reflection_refuses_a_name_with_many_dots(cluster):
     with costs_at_most(cluster.members[0], 1, 50 * MIB):

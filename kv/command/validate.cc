@@ -106,27 +106,29 @@ bool Join(const Touched& more, Touched* all) {
   for (const std::string_view key : more.puts) {
     if ((more.plain_puts.contains(key) ? all->puts : all->plain_puts).contains(key)) return false;
   }
-  // This is stricter than etcd, which lets a nested transaction delete a key that an earlier one
-  // has put. Here a revision changes a key at most once, as etcd's documentation says.
-  if (all->DeletesAnyOf(more.puts) || more.DeletesAnyOf(all->puts)) return false;
+  if (all->DeletesAnyOf(more.puts)) return false;
   AddTouched(more, all);
   return true;
 }
 
+// This is etcd's order. It lets a nested transaction delete a key that an earlier one has put,
+// which Dapr relies on.
 std::optional<Touched> CollectTouched(const std::vector<RequestOp>& ops) {
   Touched all;
   for (const RequestOp& op : ops) {
-    Touched one;
-    if (const std::string* key = WrittenKey(op)) {
-      one.puts.insert(*key);
-      if (std::holds_alternative<PutOp>(op)) one.plain_puts.insert(*key);
-    }
-    if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) one.deletes.push_back(&remove->keys);
-    if (const auto* nested = std::get_if<NestedTxn>(&op)) {
-      auto branches = CollectBranches(nested->txn.front());
-      if (!branches.has_value()) return std::nullopt;
-      one = std::move(*branches);
-    }
+    if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) all.deletes.push_back(&remove->keys);
+  }
+  for (const RequestOp& op : ops) {
+    const auto* nested = std::get_if<NestedTxn>(&op);
+    if (nested == nullptr) continue;
+    const auto branches = CollectBranches(nested->txn.front());
+    if (!branches.has_value() || !Join(*branches, &all)) return std::nullopt;
+  }
+  for (const RequestOp& op : ops) {
+    const std::string* const key = WrittenKey(op);
+    if (key == nullptr) continue;
+    Touched one{.puts = {*key}};
+    if (std::holds_alternative<PutOp>(op)) one.plain_puts = one.puts;
     if (!Join(one, &all)) return std::nullopt;
   }
   return all;

@@ -296,6 +296,7 @@ Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cos
 // ---- changes ----
 
 Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
+  const bool has_dropped_puts = plan_.DropDeletedPuts();
   KEEL_RETURN_IF_ERROR(rows_.PlanEntries());
   if (plan_.IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
   if (plan_.refusal().has_value()) return *plan_.refusal();
@@ -306,6 +307,8 @@ Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
                              : WriteDelete(std::get<std::vector<KeyRange>>(change)).status());
   }
   KEEL_RETURN_IF_ERROR(rows_.WriteEntries());
+  // The reply may show a dropped put with its revision, so that is used up, as in etcd.
+  if (has_dropped_puts && !parts_.pending->changed()) parts_.pending->EndWithEmptyRevision();
   if (parts_.counts != nullptr) {
     parts_.counts->ranges.Add(ranges_);
     // etcd also counts only transactions with more than one operation.

@@ -288,6 +288,13 @@ void PendingWrites::EndCommand() {
   sub_ = 0;
 }
 
+void PendingWrites::EndWithEmptyRevision() {
+  KEEL_CHECK(!changed());
+  changes_.Flush(&batch_);  // its records count revisions one by one
+  sub_ = 1;
+  EndCommand();
+}
+
 Status PendingWrites::WriteRecords(Index applied) {
   changes_.Flush(&batch_);
   ClearWritten();

@@ -95,6 +95,8 @@ class PendingWrites {
     return changed() ? parts_.state->revision.Next() : parts_.state->revision;
   }
   void EndCommand();
+  // Ends a command that has changed nothing with a revision, which has a time but no events.
+  void EndWithEmptyRevision();
 
   // Callers use the batch for records other than those of keys.
   [[nodiscard]] WriteBatch& batch() { return other_records_; }

@@ -155,12 +155,12 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
     KEEL_RETURN_IF_ERROR(cursor->status());
     return kv;
   }
+  if (IsDeleted(key)) return kv;
   if (const auto put = puts_.find(key); put != puts_.end()) {
     KEEL_ASSIGN_OR_RETURN(KeyValueView version, VersionOf(*put->second));
     if (!with_value) version.value = {};
     return std::optional(CopyOf(version));
   }
-  if (IsDeleted(key)) return kv;
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_->FindHead(key));
   if (head.has_value()) kv = MetadataOf(key, *head);
   if (head.has_value() && with_value && MayRead(head->value_bytes)) {

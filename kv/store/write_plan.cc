@@ -10,13 +10,17 @@ void WritePlan::Put(const PutOp* op) {
   changes_.emplace_back(op);
 }
 
-void WritePlan::Delete(const KeyRange& keys) {
-  if (keys_.PutsInto(keys)) Refuse(RefuseForKey(KvError::kDuplicateKey, keys.begin));
-  changes_.emplace_back(keys_.PlanDelete(keys));
+bool WritePlan::DropDeletedPuts() {
+  const auto is_deleted = [this](const Change& change) {
+    const auto* const put = std::get_if<const PutOp*>(&change);
+    return put != nullptr && keys_.IsDeleted((*put)->key);
+  };
+  return std::erase_if(changes_, is_deleted) > 0;
 }
 
 void WritePlan::PutComputed(PutOp op) {
-  if (const auto earlier = computed_.find(op.key); earlier != computed_.end()) {
+  const auto earlier = computed_.find(op.key);
+  if (earlier != computed_.end() && !keys_.IsDeleted(op.key)) {
     earlier->second->value = std::move(op.value);
     return;
   }

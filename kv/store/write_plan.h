@@ -32,10 +32,12 @@ class WritePlan {
   using Change = std::variant<const PutOp*, std::vector<KeyRange>>;  // a put or a delete
   [[nodiscard]] const std::vector<Change>& changes() const { return changes_; }
 
-  // A revision changes a key at most once, so these refuse the command if it would do that twice.
+  // A revision changes a key at most once, so a put after a put or a delete refuses the command.
   // `op` must outlive the plan, and must have its final value, lease and deadline.
   void Put(const PutOp* op);
-  void Delete(const KeyRange& keys);
+  void Delete(const KeyRange& keys) { changes_.emplace_back(keys_.PlanDelete(keys)); }
+  // Leaves only the net changes, after the last operation. Returns whether it has dropped a put.
+  [[nodiscard]] bool DropDeletedPuts();
   // Plans a put whose value the server has computed. A second one replaces the value of the first.
   void PutComputed(PutOp op);
   [[nodiscard]] const PutOp* FindComputed(std::string_view key) const;

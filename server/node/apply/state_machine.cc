@@ -201,7 +201,7 @@ Result<AppliedBatch> StateMachine::Apply(std::span<const raft::Entry> entries,
     decoded[i].place = places[i].Plus(envelope_bytes);
   }
   KEEL_RETURN_IF_ERROR(ApplyToStore(decoded, &batch.damage));
-  // A standby can skip revisions without any event.
+  // A standby can skip revisions, and a transaction can use one up, without any event.
   if (store().state().revision != hub_->current()) hub_->Reset(store().state().revision);
   batch.entries = store().state().applied - entries.front().index.Prev();
   entries = entries.first(batch.entries);

@@ -106,6 +106,12 @@ struct Change {
   bool is_add = false;
 };
 
+// Returns whether the two changes are in different nested transactions of one branch.
+bool AreInSiblings(const Change& a, const Change& b) {
+  const auto [in_a, in_b] = std::ranges::mismatch(a.branches, b.branches);
+  return in_a != a.branches.end() && in_b != b.branches.end();
+}
+
 void ListChanges(const TxnOp& txn, std::vector<std::pair<const TxnOp*, bool>> branches,
                  std::vector<Change>* changes) {
   for (const bool success : {true, false}) {
@@ -142,6 +148,7 @@ bool ChangesAKeyTwice(const TxnOp& txn) {
       if (changes[i].is_add && changes[j].is_add) continue;
       const std::string& key = *changes[i].key;
       if (changes[j].key != nullptr && *changes[j].key == key) return true;
+      if (i < j && AreInSiblings(changes[i], changes[j])) continue;
       if (changes[j].remove != nullptr && In(changes[j].remove->keys, key)) return true;
     }
   }
@@ -341,7 +348,16 @@ DeleteRangeResult Model::Delete(const DeleteRangeOp& op, Draft* draft) {
     KeyValue gone;
     gone.key = key;
     gone.mod = draft->revision;
-    draft->events.push_back({.kind = EventKind::kDelete, .kv = gone, .previous = kv.mod});
+    // Only the net change is an event.
+    Revision previous = kv.mod;
+    const auto put = std::ranges::find(draft->events, key, [](auto& e) { return e.kv.key; });
+    if (put != draft->events.end()) {
+      previous = put->previous;
+      draft->events.erase(put);
+    }
+    draft->has_deleted = true;
+    if (previous.IsNone()) continue;
+    draft->events.push_back({.kind = EventKind::kDelete, .kv = gone, .previous = previous});
   }
   draft->keys = std::move(left);
   return result;
@@ -386,7 +402,7 @@ Model::Draft Model::Begin() const {
 }
 
 void Model::Finish(Draft draft) {
-  if (draft.events.empty()) return;
+  if (draft.events.empty() && !draft.has_deleted) return;
   history_[draft.revision] = std::move(draft.keys);
   events_[draft.revision] = std::move(draft.events);
 }

@@ -43,6 +43,7 @@ class Model {
     Revision revision;
     uint64_t now_ms = 0;
     std::optional<Outcome> refusal;  // the first failure of a counter
+    bool has_deleted = false;
   };
 
   [[nodiscard]] static RangeResult RangeOver(const Keys& keys, const RangeRequest& request);

@@ -126,6 +126,7 @@ std::string ModelWorld::ApplyBatch() {
   std::vector<Outcome> outcomes;
   const Status applied = store_->Apply(entries, &outcomes);
   if (!applied.ok()) return applied.ToString();
+  hub_->Reset(store_->state().revision);  // the last revision may have no events
   for (size_t i = first; i < log_.size(); ++i) {
     if (outcomes[i - first] != log_[i].outcome) {
       return At("different outcome", i + 1) + ": " +

@@ -132,6 +132,15 @@ TxnOp RandomCommands::Txn(const Hints& hints, int depth, Ops ops) {
         branch->emplace_back(std::move(nested));
       }
     }
+    if (ops != Ops::kReads && prng_.OneIn(8)) {
+      // A nested delete takes back a nested put, and reads see the key before and after.
+      const PutOp put = Put(hints);
+      DeleteRangeOp remove = Delete();
+      remove.keys = prng_.OneIn(4) ? PrefixRange(put.key) : KeyRange{.begin = put.key};
+      const RangeRequest read{.keys = remove.keys, .count_only = prng_.OneIn(3)};
+      branch->emplace_back(NestedTxn{{TxnOp{.success = {put, read}}}});
+      branch->emplace_back(NestedTxn{{TxnOp{.success = {remove, read}}}});
+    }
     if (prng_.OneIn(300)) branch->emplace_back();
   }
   return txn;

@@ -18,6 +18,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import PATIENT_ENVIRONMENT
 from tests.system.backup.calls import UNUSED_MEMBER
+from tests.system.conformance.calls import b64, post
 from tests.system.migration.clusters import COMMAND_S, ETCD, ETCDUTL, KEELCTL, endpoints, make_cluster, restore, run, save
 from tests.system.migration.contents import (
     ALL,
@@ -304,6 +305,18 @@ def test_a_standby_follows_a_running_cluster(keel):
     with make_cluster(keel.program, nodes=1) as source:
         run(KEELCTL, f"--endpoints={endpoints(source)}", "settings", "set", "max-key-bytes", "16KiB")
         follow_and_promote(keel, source)
+
+
+@pytest.mark.cluster(nodes=1)
+def test_a_standby_reaches_a_revision_without_events(keel):
+    ops = [{"request_txn": {"success": [{name: {"key": b64("k")}}]}} for name in ("request_put", "request_delete_range")]
+    with make_cluster(keel.program, nodes=1) as source, copying(keel, "standby", "follow", f"--from={endpoints(source)}") as copier:
+        wait_for("it follows", lambda: "has caught up" in copier.log.read_text())
+        for revision in (2, 3):
+            assert post(source, "kv/txn", {"success": ops})[1]["header"]["revision"] == str(revision)
+            wait_for("the standby has the revision", lambda wanted=revision: Client(keel.members[0]).revision() == wanted)
+        Client(source.members[0]).put(b"later")
+        wait_for("the standby has the later key", lambda: Client(keel.members[0]).keys())
 
 
 def lose_the_source_under_load(keel, source):

@@ -125,7 +125,11 @@ Result<kv::SourceUpdate> Source::ReadChanges(Revision next) {
       }
       return batch.status();
     }
+    // Keel's last revision may have no events. etcd's always has some, and etcd may report progress
+    // before it has sent them.
+    if (!batch->has_value() && bytes == 0 && !is_etcd_) watcher_->RequestProgress();
     if (!batch->has_value()) break;
+    if ((*batch)->events.empty()) watched_ = std::max(watched_, (*batch)->header.revision);
     for (client::Event& event : (*batch)->events) {
       watched_ = event.kv.mod_revision;
       bytes += sizeof(kv::KeyValue) + event.kv.key.size() + event.kv.value.size();

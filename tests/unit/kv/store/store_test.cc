@@ -200,6 +200,18 @@ TEST(Txn, RangeDeleteConflictsWithAPutInANestedTxn) {
   EXPECT_EQ(StoreWorld().Apply(Branches(beside)).error, KvError::kNone);
 }
 
+TEST(Txn, APutThatIsTakenBackUsesUpARevisionWithATime) {
+  StoreWorld world;
+  const TxnOp txn =
+      Branches({Nested(Branches({PutOf("a")})), Nested(Branches({DeleteOf({.begin = "a"})}))});
+  EXPECT_EQ(world.Apply(txn).revision, Revision(2));
+  world.Restart();
+  EXPECT_EQ(world.store().state().revision, Revision(2));
+  EXPECT_EQ(world.store().view()->Range({.keys = {.begin = "a"}})->count, 0u);
+  // The search for the revision of a moment takes one without a time for a very old one.
+  EXPECT_TRUE(world.store().view()->OriginOf(Revision(2))->has_value());
+}
+
 TEST(Txn, SuccessAndFailureBranchesMayChangeTheSameKey) {
   const RequestOp remove = DeleteOf(PrefixRange("a"));
   EXPECT_EQ(StoreWorld().Apply(Branches({PutOf("a")}, {PutOf("a"), PutOf("b")})).error,

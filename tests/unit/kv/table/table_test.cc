@@ -185,12 +185,31 @@ TEST_F(TableTest, ATransactionSwapsUniqueValuesButChangesNoKeyInTwoWays) {
   for (const std::vector<RequestOp>& ops : std::vector<std::vector<RequestOp>>{
            {first, put},
            {put, first},
-           {first, all},
+           {first, all, InsertOp{.table = "t", .id = first.id, .value = "{}"}},
            {all, Insert("{}")},
            {Insert("{}"), PutOp{.key = CounterKey("t"), .value = "0"}}}) {
     EXPECT_THAT(Run(ops), Has("duplicate key"));
   }
   EXPECT_THAT(Run({first, QueryOp{.table = "t"}}), Has("before you write"));
+}
+
+TEST_F(TableTest, ADeleteTakesBackAnEarlierWriteOfARowWithItsEntries) {
+  const auto nested = [](RequestOp op) { return NestedTxn{{TxnOp{.success = {std::move(op)}}}}; };
+  const auto put = [&](const std::string& key) {
+    return nested(PutOp{.key = key, .value = R"({"mail":"b","user":1})"});
+  };
+  const auto remove = [&](const std::string& key) { return nested(DeleteRangeOp{{key}}); };
+  world_.Put("t/old", R"({"mail":"a"})");
+  const uint64_t entries = CountEntries();
+  // The rows that are taken back do not occupy the unique value.
+  EXPECT_EQ(Run({put("t/old"), put("t/new"), put("t/kept"), remove("t/old"), remove("t/new")}),
+            "ok");
+  EXPECT_EQ(Try(PutOp{.key = "t/kept", .value = R"({"mail":"a"})"}), "ok");
+  EXPECT_EQ(CountEntries(), entries);
+  const UpdateOp update{.table = "t", .id = "kept", .set = R"({"mail":"c"})"};
+  EXPECT_EQ(Run({update, Insert(R"({"mail":"d"})"), DeleteRangeOp{RowsOf("t")}}), "ok");
+  EXPECT_EQ(CountEntries(), 0u);
+  EXPECT_EQ(world_.store().view()->Range({.keys = RowsOf("t")})->count, 0u);
 }
 
 TEST_F(TableTest, ClientsCannotChangeEntriesButCanDeleteEverything) {

@@ -46,7 +46,7 @@ Result<std::vector<net::Address>> ParseListenUrls(std::string_view flag,
       return InvalidArgument(std::string(flag) + ": " + url +
                              " is beyond loopback and has no TLS, so everybody who reaches the "
                              "port could read and write everything: use https://, listen on "
-                             "127.0.0.1, or add --insecure");
+                             "127.0.0.1, or add --insecure or the variable KEEL_INSECURE=true");
     }
     if (address->host == "localhost") address->host = "127.0.0.1";
     addresses.push_back(std::move(*address));
@@ -55,21 +55,17 @@ Result<std::vector<net::Address>> ParseListenUrls(std::string_view flag,
 }
 
 // Advertises the listen URLs if the user gave no URLs to advertise. Port 0 is allowed only if both
-// lists are equal, because FreePorts then replaces it in both. An address such as 0.0.0.0 is an
-// error; with `notes`, it is only a note if the user gave it.
+// lists are equal, because FreePorts then replaces it in both. An address such as 0.0.0.0 gets
+// only a note: many containers of etcd advertise it, and a single member rarely needs these URLs.
 Status CompleteAdvertisedUrls(std::string_view flag, const std::vector<std::string>& listen,
-                              std::vector<std::string>* urls,
-                              std::vector<std::string>* notes = nullptr) {
-  const bool allows_any_host = notes != nullptr && !urls->empty();
+                              std::vector<std::string>* urls, std::vector<std::string>* notes) {
   if (urls->empty()) *urls = listen;
   for (const std::string& url : *urls) {
     const Result<net::Address> address = net::ParseUrl(url, {.allows_port_zero = *urls == listen});
     if (!address.ok()) return InvalidFlag(flag, address.status());
     if (address->host == "0.0.0.0" || address->host == "::") {
-      const std::string problem =
-          std::string(flag) + ": others cannot reach " + url + ": name an address of this machine";
-      if (!allows_any_host) return InvalidArgument(problem);
-      notes->push_back(problem);
+      notes->push_back(std::string(flag) + ": others cannot reach " + url +
+                       ": name an address of this machine");
     }
   }
   return {};
@@ -260,12 +256,11 @@ Status CompleteConfig(std::string_view initial_cluster, Config* config) {
       ParseListenUrls("--listen-metrics-urls", config->listen_metrics_urls, metrics_rules));
   NoteUnusedTls(config);
   NoteSharedCa(config);
-  // Many containers of etcd advertise 0.0.0.0, and most clients never use the advertised URLs.
   KEEL_RETURN_IF_ERROR(CompleteAdvertisedUrls("--advertise-client-urls", config->listen_client_urls,
                                               &config->advertise_client_urls, &config->notes));
-  KEEL_RETURN_IF_ERROR(CompleteAdvertisedUrls("--initial-advertise-peer-urls",
-                                              config->listen_peer_urls,
-                                              &config->initial_advertise_peer_urls));
+  KEEL_RETURN_IF_ERROR(
+      CompleteAdvertisedUrls("--initial-advertise-peer-urls", config->listen_peer_urls,
+                             &config->initial_advertise_peer_urls, &config->notes));
   config->client_tls.issued_hosts = HostsOf(config->advertise_client_urls);
   config->peer_tls.issued_hosts = HostsOf(config->initial_advertise_peer_urls);
   config->initial_cluster_status = FillMembers(initial_cluster, config);

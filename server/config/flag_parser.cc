@@ -333,19 +333,26 @@ Status ReadYaml(const document::Value& map, const std::string& path, const std::
   return {};
 }
 
-// As in etcd, the file replaces all other flags and variables.
+// As in etcd, the file replaces all other flags and variables. --insecure stays unless the file
+// sets it, so that a file that was written for etcd needs no change.
 Status ReadConfigFile(const std::string& path, const Environment& environment, Notes* notes) {
   std::string ignored;
   for (const Flag& flag : Flags()) {
-    if (flag.is_default || flag.name == "config_file") continue;
+    if (flag.is_default || flag.name == "config_file" || flag.name == "insecure") continue;
     ignored += ' ' + WithDashes(flag.name);
     gflags::SetCommandLineOption(flag.name.c_str(), flag.default_value.c_str());
   }
+  Environment kept;
   for (const auto& [variable, value] : environment) {
     const std::string name = NameOfVariable(variable);
-    if (!value.empty() && name != "config_file" && FindFlag(name)) ignored += ' ' + variable;
+    if (name == "insecure") {
+      kept.emplace(variable, value);
+    } else if (!value.empty() && name != "config_file" && FindFlag(name)) {
+      ignored += ' ' + variable;
+    }
   }
   notes->clear();
+  KEEL_RETURN_IF_ERROR(ReadEnvironment(kept, notes));
   if (!ignored.empty()) {
     notes->push_back("--config-file " + path + " replaces all other flags; ignored:" + ignored);
   }
@@ -383,7 +390,9 @@ Result<Config> ParseFlags(const std::vector<std::string>& arguments,
   Result<Config> config = MakeConfig();
   // An error may advise to set a flag, which then has to go into the file.
   const auto add_context = [&path](const Status& status) {
-    return path.empty() ? status : status.WithContext(path + ", which replaces all other flags");
+    return path.empty()
+               ? status
+               : status.WithContext(path + ", which replaces all other flags but --insecure");
   };
   if (!config.ok()) return add_context(config.status());
   config->initial_cluster_status = add_context(config->initial_cluster_status);

@@ -290,7 +290,8 @@ DEFINE_validator(client_threads, [](const char* /*flag*/, uint32_t value) { retu
 DEFINE_bool(batch_scheduling, true,
             "Process: Favor throughput over latency under high load (SCHED_BATCH).");
 DEFINE_string(config_file, "",
-              "Process: etcd's configuration file (YAML), which replaces all other flags.");
+              "Process: etcd's configuration file (YAML), which replaces all other flags but "
+              "--insecure.");
 DEFINE_choice(metrics, "basic", "extensive",
               "Process: basic, or extensive to add the duration of calls and the CPU time of roles "
               "to /metrics.");

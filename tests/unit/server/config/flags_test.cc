@@ -133,6 +133,25 @@ TEST(Flags, TheConfigurationFileReplacesAllOtherFlags) {
   EXPECT_EQ(by_variable->name, "a");
 }
 
+TEST(Flags, InsecureAlsoHoldsBesideAConfigurationFile) {
+  const std::string text =
+      "listen-client-urls: http://0.0.0.0:2379\nlisten-peer-urls: http://0.0.0.0:2380\n";
+  const ConfigFile file(text);
+  const std::string flag = "--config-file=" + file.path();
+  EXPECT_NE(ErrorOf({flag}).find("--insecure or the variable KEEL_INSECURE=true"),
+            std::string::npos);
+  for (const auto& parsed :
+       {Parse({flag}, {{"KEEL_INSECURE", "true"}}), Parse({flag, "--insecure"})}) {
+    ASSERT_TRUE(parsed.ok()) << parsed.status();
+    EXPECT_EQ(parsed->initial_cluster_status, Status());
+    ASSERT_EQ(parsed->notes.size(), 2u);
+    for (const std::string& note : parsed->notes)
+      EXPECT_NE(note.find("others cannot reach http://0.0.0.0"), std::string::npos) << note;
+  }
+  const ConfigFile strict(text + "insecure: false\n");
+  EXPECT_FALSE(Parse({"--config-file", strict.path()}, {{"KEEL_INSECURE", "true"}}).ok());
+}
+
 TEST(Flags, ErrorsInTheConfigurationFileNameTheLine) {
   const std::vector<std::pair<std::string, std::string>> cases = {
       {"name: a\n\nelection-timeuot: 5\n",
@@ -146,7 +165,7 @@ TEST(Flags, ErrorsInTheConfigurationFileNameTheLine) {
       {"name: a\nname: b\n", "occurs twice"},
       {"- name\n", "want one flag per line"},
       {"listen-client-urls: http://0.0.0.0:1\n",
-       "which replaces all other flags: --listen-client-urls"},
+       "which replaces all other flags but --insecure: --listen-client-urls"},
   };
   for (const auto& [text, words] : cases) {
     const ConfigFile file(text);
@@ -215,7 +234,6 @@ TEST(Flags, EveryErrorSaysWhatToDo) {
       {{"--listen-client-urls=0.0.0.0:2379"}, "http://HOST:PORT"},
       {{"--listen-client-urls=http://0.0.0.0:2379"}, "--insecure"},
       {{"--listen-peer-urls=http://10.0.0.1:2380"}, "--insecure"},
-      {{"--insecure", "--listen-client-urls=http://0.0.0.0:2379"}, "--advertise-client-urls"},
       {{"--client-crl-file=crl.pem"}, "needs --trusted-ca-file"},
       {{"--client-cert-allowed-hostname=a"}, "needs --trusted-ca-file"},
       {{"--peer-cert-allowed-cn=a"}, "needs --peer-trusted-ca-file"},

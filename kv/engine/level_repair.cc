@@ -63,6 +63,12 @@ Status CutTail(FileSystem* files, const TornTail& torn) {
   return file->Close();
 }
 
+Status SyncFile(FileSystem* files, const std::string& path) {
+  KEEL_ASSIGN_OR_RETURN(const auto file, files->OpenWritable(path, OpenMode::kExisting));
+  KEEL_RETURN_IF_ERROR(file->Sync());
+  return file->Close();
+}
+
 Status Damage(const std::string& path, uint64_t offset, std::string_view error_text) {
   return StoreDamage(path + " at offset " + std::to_string(offset) + ": " +
                      std::string(error_text));
@@ -192,6 +198,10 @@ Result<LevelRepair> PrepareLevelDirectory(FileSystem* files, const std::string& 
   KEEL_RETURN_IF_ERROR(CheckLogs(files, directory, listing, manifest, &repair.torn));
   // Only now is it known that the rest is consistent. A damaged store stays as it is.
   for (const TornTail& torn : repair.torn) KEEL_RETURN_IF_ERROR(CutTail(files, torn));
+  // A killed process leaves its log unsynced, and LevelDB begins the next before it drops that one.
+  if (!listing.logs.empty()) {
+    KEEL_RETURN_IF_ERROR(SyncFile(files, directory + "/" + listing.logs.rbegin()->second));
+  }
   if (std::ranges::binary_search(names, std::string(kManifestDraftName))) {
     KEEL_RETURN_IF_ERROR(files->Remove(directory + "/" + std::string(kManifestDraftName)));
   }

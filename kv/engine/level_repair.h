@@ -3,7 +3,8 @@
 // A crash may tear the end of the newest log and of the MANIFEST. With paranoid checks LevelDB then
 // refuses to open; without them it also skips damaged records in the middle. So this function
 // truncates the torn ends, and reports all other damage as DATA_LOSS with file and offset:
-// - An older log must be complete, because it was synced before its successor was created.
+// - An older log must be complete, because it was synced before its successor was created. For
+//   the successor that LevelDB creates when it opens, this function does that sync.
 // - The logs to replay must follow the SSTables and one another by sequence number. Otherwise a
 //   truncated MANIFEST would silently lose a flushed log.
 // - A directory with data but without CURRENT is damaged, not new.

@@ -11,3 +11,4 @@ keel_test(crash_wal_workload_test DEPS crash encryption
           SOURCES wal_workload_test.cc encrypted_files_test.cc encrypted_directory_test.cc
                   key_stream_guard.cc key_stream_test.cc)
 keel_check(crash_slice COMMAND keel-crash --states-max 2500 LABELS sim)
+keel_check(crash_cover COMMAND keel-crash LABELS cover)

@@ -37,6 +37,15 @@ Status CollectGarbage(kv::Store* store) {
   return {};
 }
 
+// A killed process leaves such a log to the next one. Closing would sync it if batches were
+// waiting.
+Status LeaveUnsyncedLog(kv::LevelEngine* engine, Index applied) {
+  KEEL_RETURN_IF_ERROR(engine->Sync());
+  kv::WriteBatch batch;
+  batch.Delete("\xffunused");
+  return engine->Write(batch, applied);
+}
+
 }  // namespace
 
 KvWorkload::KvWorkload(const KvWorkloadOptions& options) : options_(options) { Record(); }
@@ -134,8 +143,9 @@ std::string KvWorkload::RunOn(simfs::SimulatedFileSystem* files, kv::LogSegments
     if (!synced.ok()) return synced.ToString();
     durable_ = std::max(durable_, engine_->durable());
   }
+  const Status left = LeaveUnsyncedLog(engine_, (*store)->state().applied);
   engine_ = nullptr;
-  return {};
+  return left.ok() ? "" : left.ToString();
 }
 
 uint64_t KvWorkload::Expectation() const { return issued_ * 1'000'003 + durable_.value(); }

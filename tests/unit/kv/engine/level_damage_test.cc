@@ -132,6 +132,29 @@ TEST_F(DamageTest, ARefusedStartCutsNothingAndAnAcceptedOneKeepsWhatItCuts) {
   EXPECT_GT(accepted, 0);
 }
 
+// The process ends with an unsynced log, and the machine crashes during the next start.
+TEST_F(DamageTest, ACrashDuringAStartIsNoDamage) {
+  Fill(0);
+  simfs::SimulatedFileSystem& disk = world_.disk();
+  std::vector<simfs::Image> images;
+  disk.SetHook([&](const simfs::Operation& operation) {
+    if (!ChangesDisk(operation.kind)) return simfs::Fault();
+    for (const simfs::Loss& loss : disk.Losses({})) images.push_back(disk.ImageAfter(loss));
+    return simfs::Fault();
+  });
+  const Status reopened = world_.Reopen();
+  disk.SetHook(nullptr);
+  ASSERT_TRUE(reopened.ok()) << reopened;
+  ASSERT_FALSE(images.empty());
+  for (const simfs::Image& image : images) {
+    simfs::SimulatedFileSystem crashed(image);
+    std::string wrong;
+    const Status status = Read(&crashed, &wrong);
+    ASSERT_TRUE(status.ok()) << status;
+    ASSERT_EQ(wrong, "");
+  }
+}
+
 TEST_F(DamageTest, ChangedByteOfALargeFileNeverCausesWrongData) {
   Fill(6'000);
   const simfs::Image image = world_.disk().ImageNow();

@@ -11,6 +11,7 @@ Runs a cluster for your own program, and breaks it on command (docs/guides/parti
   split n1,n2                   Separate these members from the others.
   bridge n1                     Split the other members into halves that both reach n1.
   delay 50ms                    Delay all data between the members.
+  slow-disk 7s                  Delay each sync of the members.
   freeze | kill | restart n1    Suspend, kill or restart a process.
   heal                          End all faults, and wait until the cluster serves.
   random [--time 10m]           Inject and heal one random fault after another.

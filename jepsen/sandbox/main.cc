@@ -62,7 +62,7 @@ struct CommandEntry {
   std::string_view help;
 };
 
-constexpr std::array<CommandEntry, 14> kCommands = {{
+constexpr std::array<CommandEntry, 15> kCommands = {{
     {"start", "[-- FLAGS]", 0, kAnyNumber, "nodes,detach,fixture,dir,server",
      "Run a cluster until Ctrl-C or stop. FLAGS go to keeld."},
     {"stop", "", 0, 0, "", "Stop the members and delete their data, except in --dir."},
@@ -76,6 +76,8 @@ constexpr std::array<CommandEntry, 14> kCommands = {{
     {"bridge", "MEMBER", 1, 1, "", "Split the other members into halves that both reach MEMBER."},
     {"delay", "TIME [A [B]]", 1, 3, "clients,one-way",
      "Delay all links between members, or those of A, by 50ms or 20ms-70ms."},
+    {"slow-disk", "TIME [MEMBERS]", 1, 2, "",
+     "Delay each sync of all members, or of MEMBERS, by a time such as 7s."},
     {"freeze", "MEMBERS", 1, kAnyNumber, "",
      "Suspend processes with SIGSTOP. Their connections stay open."},
     {"kill", "MEMBERS", 1, kAnyNumber, "",

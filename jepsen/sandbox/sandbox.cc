@@ -26,16 +26,19 @@ Result<LinkState> ParseDelay(const std::string& text) {
 
 }  // namespace
 
-Sandbox::Sandbox(Cluster* cluster) : cluster_(cluster), links_(cluster->size()) {
+Sandbox::Sandbox(Cluster* cluster, Disks* disks)
+    : cluster_(cluster), disks_(disks), links_(cluster->size()) {
   // The user's program may remove a member, and the user may kill one.
   for (size_t node = 0; node < cluster->size(); node++) cluster->AllowEnd(node, true);
 }
 
 Sandbox::Handler Sandbox::FindChange(const std::string& command) {
   static const std::map<std::string, Handler> kChanges = {
-      {"cut", &Sandbox::Cut},         {"split", &Sandbox::Split},   {"bridge", &Sandbox::Bridge},
-      {"delay", &Sandbox::Delay},     {"freeze", &Sandbox::Freeze}, {"kill", &Sandbox::Kill},
-      {"restart", &Sandbox::Restart}, {"heal", &Sandbox::Heal}};
+      {"cut", &Sandbox::Cut},           {"split", &Sandbox::Split},
+      {"bridge", &Sandbox::Bridge},     {"delay", &Sandbox::Delay},
+      {"freeze", &Sandbox::Freeze},     {"kill", &Sandbox::Kill},
+      {"restart", &Sandbox::Restart},   {"heal", &Sandbox::Heal},
+      {"slow-disk", &Sandbox::SlowDisk}};
   const auto found = kChanges.find(command);
   return found == kChanges.end() ? nullptr : found->second;
 }
@@ -79,7 +82,7 @@ Result<std::string> Sandbox::Report(const std::string& command, const Words& wor
 // ---- names ----
 
 const Survey& Sandbox::GetSurvey() {
-  if (!survey_) survey_.emplace(cluster_, &links_);
+  if (!survey_) survey_.emplace(cluster_, &links_, disks_);
   return *survey_;
 }
 
@@ -230,6 +233,25 @@ Result<std::string> Sandbox::Bridge(const Words& words) {
          " is between them";
 }
 
+// ---- disks ----
+
+Result<std::string> Sandbox::SlowDisk(const Words& words) {
+  const std::string time = words.empty() ? "" : words[0];
+  const auto delay_ns = ParseDurationNs(time);
+  if (!delay_ns) return InvalidArgument("invalid time '" + time + "': want one such as 50ms or 7s");
+  KEEL_ASSIGN_OR_RETURN(const Ends members, ResolveMembers(words.size() > 1 ? words[1] : "all"));
+  for (const size_t node : members) {
+    if (disks_->CanDelay(node)) continue;
+    return FailedPrecondition(cluster_->NameOf(node) +
+                              " has not loaded the library that delays its syncs: the server must "
+                              "be linked dynamically, and get LD_PRELOAD; its log is " +
+                              cluster_->LogOf(node));
+  }
+  for (const size_t node : members) disks_->SetDelayUs(node, *delay_ns / 1'000);
+  return "each sync of " + NamesOf(members) + " is " +
+         DescribeDelay({.delay_us = *delay_ns / 1'000});
+}
+
 // ---- processes ----
 
 Result<std::string> Sandbox::Freeze(const Words& words) {
@@ -291,6 +313,8 @@ Result<std::string> Sandbox::Restart(const Words& words) {
   const Words flags(first_flag, words.end());
   KEEL_ASSIGN_OR_RETURN(const Ends members,
                         ResolveMembers(Join(Words(words.begin(), first_flag), ",")));
+  // A stop and a start take many syncs, and no other command could run meanwhile.
+  for (const size_t node : members) disks_->SetDelayUs(node, 0);
   for (const size_t node : members) KEEL_RETURN_IF_ERROR(StopMember(node));
   for (const size_t node : members) {
     Words* const kept = cluster_->FlagsOf(node);
@@ -321,6 +345,7 @@ Result<std::string> Sandbox::Heal(const Words& words) {
                        }).status());
   Ends members = ends;
   members.erase(links_.clients());
+  for (const size_t node : members) disks_->SetDelayUs(node, 0);
   KEEL_RETURN_IF_ERROR(StartMembers(members));
   return "healed " + NamesOf(ends);
 }

@@ -14,13 +14,14 @@
 #include "base/result.h"
 #include "jepsen/cluster/cluster.h"
 #include "jepsen/network/links.h"
+#include "jepsen/sandbox/disks.h"
 #include "jepsen/sandbox/survey.h"
 
 namespace keel::jepsen {
 
 class Sandbox {
  public:
-  explicit Sandbox(Cluster* cluster);
+  Sandbox(Cluster* cluster, Disks* disks);
 
   // `line` has the command, its arguments and its flags, separated by spaces. Returns the text for
   // the user. The command "recovered" only checks that the cluster serves as far as it can.
@@ -61,6 +62,7 @@ class Sandbox {
   Result<std::string> Split(const Words& words);
   Result<std::string> Bridge(const Words& words);
   Result<std::string> Delay(const Words& words);
+  Result<std::string> SlowDisk(const Words& words);
   Result<std::string> Freeze(const Words& words);
   Result<std::string> Kill(const Words& words);
   Result<std::string> Restart(const Words& words);
@@ -68,6 +70,7 @@ class Sandbox {
   Result<std::string> Report(const std::string& command, const Words& words);
 
   Cluster* const cluster_;
+  Disks* const disks_;
   Links links_;
   Ends noted_exits_;
   std::optional<Survey> survey_;

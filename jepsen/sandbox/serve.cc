@@ -25,6 +25,7 @@
 #include "jepsen/cluster/cluster.h"
 #include "jepsen/cluster/interrupt.h"
 #include "jepsen/sandbox/control.h"
+#include "jepsen/sandbox/disks.h"
 #include "jepsen/sandbox/sandbox.h"
 
 namespace keel::jepsen {
@@ -149,6 +150,7 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
   }
   if (keeps_data) KEEL_RETURN_IF_ERROR(CheckSameLayout(options));
   RaiseDescriptorLimit();
+  KEEL_ASSIGN_OR_RETURN(const auto disks, Disks::Make(options.nodes));
   // The user's variables, such as KEEL_ARCHIVE, are meant for another cluster.
   KEEL_ASSIGN_OR_RETURN(
       const auto cluster,
@@ -158,13 +160,14 @@ Result<std::optional<ControlSocket>> RunCluster(const SandboxOptions& options,
                       .first_client_port = options.port,
                       .has_fixed_ports = keeps_data && options.port != 0,
                       .is_isolated = true,
-                      .flags = options.server_flags}));
+                      .flags = options.server_flags,
+                      .environment = std::bind_front(&Disks::EnvironmentOf, disks.get())}));
   if (!listener) {
     KEEL_ASSIGN_OR_RETURN(ControlSocket claimed,
                           ListenForControl(cluster->network()->PortsOf(0).client));
     listener.emplace(std::move(claimed));
   }
-  Sandbox sandbox(cluster.get());
+  Sandbox sandbox(cluster.get(), disks.get());
   KEEL_RETURN_IF_ERROR(AwaitFirstLeader(cluster.get(), &sandbox, &interrupt));
   if (!on_ready(MakeGreeting(options, cluster.get(), &sandbox))) return Cancelled("interrupted");
   return ExecuteCommands(options, *listener, &sandbox, &interrupt);

@@ -41,7 +41,8 @@ std::string DescribeProcess(const Cluster& cluster, size_t node) {
 }
 
 std::string FormatMilliseconds(uint64_t time_us) {
-  return (std::ostringstream() << static_cast<double>(time_us) / 1'000).str();
+  return (std::ostringstream() << std::setprecision(15) << static_cast<double>(time_us) / 1'000)
+      .str();
 }
 
 std::string QuoteJson(std::string_view text) {
@@ -69,8 +70,8 @@ std::string DescribeDelay(const LinkState& link) {
          " ms";
 }
 
-Survey::Survey(Cluster* cluster, const Links* links)
-    : cluster_(cluster), links_(links), is_running_(cluster->size(), false) {
+Survey::Survey(Cluster* cluster, const Links* links, const Disks* disks)
+    : cluster_(cluster), links_(links), disks_(disks), is_running_(cluster->size(), false) {
   for (const size_t node : cluster->RunningNodes()) is_running_[node] = true;
   for (const std::optional<std::string>& page : FetchPages(*cluster, is_running_, "/metrics")) {
     replies_.emplace_back();
@@ -164,6 +165,11 @@ std::string Survey::ToText() const {
          << NameOfEnd(*cluster_, way.to) << " is " << (link.is_cut ? "cut" : DescribeDelay(link))
          << ".\n";
   }
+  for (size_t node = 0; node < replies_.size(); node++) {
+    if (disks_->DelayUsOf(node) == 0) continue;
+    text << "Each sync of " << cluster_->NameOf(node) << " is "
+         << DescribeDelay({.delay_us = disks_->DelayUsOf(node)}) << ".\n";
+  }
   if (!HasMajority(*links_, is_running_)) text << "No member reaches a majority, so writes fail.\n";
   text << "The logs are in " << cluster_->options().directory << ".";
   return text.str();
@@ -179,6 +185,7 @@ std::string Survey::ToJson() const {
                       ",\"state\":" + QuoteJson(DescribeProcess(*cluster_, node)) +
                       ",\"role\":" + QuoteJson(RoleOf(node)) +
                       ",\"term\":" + std::to_string(replies_[node].value_or(Reply()).term) +
+                      ",\"sync_delay_ms\":" + FormatMilliseconds(disks_->DelayUsOf(node)) +
                       ",\"pid\":" + std::to_string(cluster_->ProcessOf(node)) +
                       ",\"log\":" + QuoteJson(cluster_->LogOf(node)) + "}");
   }

@@ -1,4 +1,5 @@
-// The state of a sandbox at one moment: its processes, their roles, and the links between them.
+// The state of a sandbox at one moment: its processes, their roles and disks, and the links between
+// them.
 //
 // A survey asks the members at their own ports, so no fault of the network hides one. It uses their
 // probes and metrics, which need no login and write no key. Use it on the main thread only.
@@ -12,6 +13,7 @@
 #include "base/status.h"
 #include "jepsen/cluster/cluster.h"
 #include "jepsen/network/links.h"
+#include "jepsen/sandbox/disks.h"
 
 namespace keel::jepsen {
 
@@ -23,8 +25,8 @@ namespace keel::jepsen {
 
 class Survey {
  public:
-  // Asks every running member. Both arguments must outlive the survey.
-  Survey(Cluster* cluster, const Links* links);
+  // Asks every running member. The arguments must outlive the survey.
+  Survey(Cluster* cluster, const Links* links, const Disks* disks);
 
   // Returns the member that leads and can reach a majority in its term. So an old leader that is
   // cut off does not count, even before it has noticed. Fails with kNotYet during an election.
@@ -50,6 +52,7 @@ class Survey {
 
   Cluster* const cluster_;
   const Links* const links_;
+  const Disks* const disks_;
   std::vector<bool> is_running_;
   std::vector<std::optional<Reply>> replies_;
 };

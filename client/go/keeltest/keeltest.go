@@ -80,6 +80,12 @@ func (s *Sandbox) Cut(links string) {
 	s.Run("cut " + links)
 }
 
+// SlowDisk delays each sync, as in "7s" for all members, or "7s leader".
+func (s *Sandbox) SlowDisk(words string) {
+	s.t.Helper()
+	s.Run("slow-disk " + words)
+}
+
 // Freeze suspends members. Their connections stay open and silent.
 func (s *Sandbox) Freeze(members string) {
 	s.t.Helper()

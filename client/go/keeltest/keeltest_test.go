@@ -60,3 +60,20 @@ func TestAServiceLosesNoOrderWhileTheLeaderIsFrozen(t *testing.T) {
 		t.Errorf("got %d orders and the error %v, want 50", count, err)
 	}
 }
+
+func TestAWriteReplacesALeaderWithASlowDisk(t *testing.T) {
+	cluster := keeltest.Start(t, 3)
+	client := cluster.Client(keel.Config{Timeout: 2 * time.Minute})
+	slow := cluster.Run("leader")
+	cluster.SlowDisk("1h " + slow)
+	if _, err := client.Add(context.Background(), "orders", 1); err != nil {
+		t.Fatal(err)
+	}
+	// The followers can commit the write before the leader notices its disk.
+	for deadline := time.Now().Add(2 * time.Minute); cluster.Run("leader") == slow; {
+		if time.Now().After(deadline) {
+			t.Fatal("the member with the slow disk still leads")
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}

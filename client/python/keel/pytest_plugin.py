@@ -9,7 +9,7 @@ from .testing import Sandbox
 
 @pytest.fixture
 def keel_cluster() -> Iterator[Sandbox]:
-    """A new Keel cluster of three members, with `client`, `cut`, `freeze`, `kill` and `heal`."""
+    """A new Keel cluster of three members, with `client` and faults such as `cut` and `kill`."""
     with Sandbox(members=3) as sandbox:
         yield sandbox
 

@@ -93,6 +93,10 @@ class Sandbox:
         """Cuts a member off from the others, as in "leader", or a link, as in "n1 clients"."""
         self.run(f"cut {links}")
 
+    def slow_disk(self, words: str) -> None:
+        """Delays each sync, as in "7s" for all members, or "7s leader"."""
+        self.run(f"slow-disk {words}")
+
     def freeze(self, members: str) -> None:
         """Suspends members. Their connections stay open and silent."""
         self.run(f"freeze {members}")

@@ -37,6 +37,16 @@ def test_a_write_goes_to_the_next_leader(keel_cluster, fault):
     keel_cluster.heal()
 
 
+def test_a_write_waits_for_a_slow_disk(keel_member):
+    client = keel_member.client(**PATIENT)
+    client.put("order", "open")
+    keel_member.slow_disk("1h")
+    with pytest.raises(keel.OutcomeUnknownError):
+        client.put("order", "paid", timeout=2)
+    keel_member.heal()
+    client.put("order", "sent")
+
+
 def test_a_single_member_comes_back_with_its_data(keel_member):
     client = keel_member.client(**PATIENT)
     client.put("order", "paid")

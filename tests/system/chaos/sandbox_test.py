@@ -145,6 +145,33 @@ def test_processes_freeze_die_and_return_with_their_data(sandbox):
     assert all(has_key(endpoint, "before") for endpoint in sandbox.endpoints.values()), "all members have their data"
 
 
+def test_a_slow_disk_lasts_until_a_heal_or_a_restart(sandbox):
+    def delays():
+        return [member["sync_delay_ms"] for member in sandbox.status()["members"]]
+
+    assert sandbox.run("slow-disk", "100s") == "each sync of n1,n2,n3 is delayed by 100000 ms"
+    assert failure_of(sandbox.endpoints["n1"], "kv/put", {"key": key("slow")}) is TimeoutError
+    assert "Each sync of n2 is delayed by 100000 ms." in sandbox.run("status")
+    sandbox.run("heal")
+    sandbox.run("slow-disk", "1h", "n1")
+    sandbox.run("slow-disk", "5ms", "n2,n3")
+    assert delays() == [3_600_000, 5, 5]
+    sandbox.run("restart", "n1")
+    assert delays() == [0, 5, 5]
+    write(sandbox.endpoints["n2"], "after")
+    assert "invalid time" in sandbox.fail(2, "slow-disk", "leader")
+
+
+@pytest.mark.cluster(nodes=1, starts=False)
+def test_a_slow_disk_is_refused_if_it_would_have_no_effect(sandbox):
+    script = sandbox.directory / "server"
+    script.write_text(f'#!/bin/sh\nunset LD_PRELOAD\nexec {sandbox.program} "$@"\n')
+    script.chmod(0o755)
+    sandbox.program = script
+    sandbox.start()
+    assert "has not loaded the library" in sandbox.fail(1, "slow-disk", "1s")
+
+
 def test_a_member_keeps_the_flags_of_a_restart_unless_it_refuses_them(sandbox):
     chosen = sandbox.run("restart", "follower", "--", "--leader-priority=5").split()[1]
     assert "did you mean" in sandbox.fail(1, "restart", chosen, "--", "--leader-priorty=1")
@@ -267,6 +294,7 @@ def test_a_script_without_root_starts_and_stops_a_sandbox(sandbox):
     sandbox.environment["KEEL_ARCHIVE"] = "/of/another/cluster"
     assert f"http://{sandbox.endpoints['n1']}/console" in sandbox.run("start", "--detach")
     call(sandbox.endpoints["n3"], "kv/range", {"key": key("ready")})
+    sandbox.run("slow-disk", "1ms")
     sandbox.run("cut", "leader")
     sandbox.run("freeze", "leader")
     if sandbox.user:

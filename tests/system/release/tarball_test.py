@@ -25,6 +25,7 @@ inside() { env -i LD_BIND_NOW=1 HOME=/tmp PATH=/bin KEELCTL_COMMAND_TIMEOUT=60s 
 inside /lib64/libc.so.6
 inside keeld --version
 inside keel-sandbox start --detach
+inside keel-sandbox slow-disk 1ms
 inside keelctl --endpoints=127.0.0.1:2391 put greeting hello-from-the-tarball
 inside keelctl --endpoints=keel.test:2392 get greeting
 inside keelctl --endpoints=keel.test:2391 user add alice:secret

@@ -23,5 +23,12 @@ TEST_F(SandboxTest, AWriteSurvivesEachFaultOfTheLeader) {
   write_during([&] { Kill("leader"); });
 }
 
+TEST_F(SandboxTest, AWriteSurvivesASlowDisk) {
+  SlowDisk("10ms n1");
+  EXPECT_NE(RunCommand("status").find("Each sync of n1 is delayed by 10 ms"), std::string::npos);
+  Kv kv(client({.timeout = std::chrono::minutes(2)}));
+  EXPECT_TRUE(kv.Put("order/1", "paid").ok());
+}
+
 }  // namespace
 }  // namespace keel::client

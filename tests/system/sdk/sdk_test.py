@@ -149,7 +149,7 @@ def test_the_fixture_for_googletest_breaks_a_cluster_of_its_own():
     folder = os.path.dirname(program_path("keel-sandbox"))
     with Program("client_live_test", "--gtest_filter=SandboxTest.*", env={"KEEL_BIN": folder}) as program:
         program.expect_success()
-        assert "[  PASSED  ] 1 test" in program.output
+        assert "[  PASSED  ] 2 tests" in program.output
 
 
 @pytest.mark.cluster(make=TlsCluster, nodes=1)

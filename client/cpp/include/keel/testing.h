@@ -61,6 +61,8 @@ class SandboxTest : public ::testing::Test {
 
   // Cuts a member off from the others, as in "leader", or a link, as in "n1 clients".
   void Cut(const std::string& links) { RunCommand("cut " + links); }
+  // Delays each sync, as in "7s" for all members, or "7s leader".
+  void SlowDisk(const std::string& words) { RunCommand("slow-disk " + words); }
   // Suspends members. Their connections stay open and silent.
   void Freeze(const std::string& members) { RunCommand("freeze " + members); }
   // Kills members with SIGKILL.

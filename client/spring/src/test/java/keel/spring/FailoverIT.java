@@ -75,6 +75,8 @@ class FailoverIT {
       assertTrue(output.getAll().contains("a bug in the listener"));
     }
 
+    cluster.slowDisk("1ms n1");
+    assertTrue(cluster.run("status").contains("Each sync of n1"));
     cluster.heal();
     try (var jetcd = Client.builder().target("ip:///" + cluster.endpoints()).build()) {
       var found = jetcd.getKVClient().get(ByteSequence.from("orders", UTF_8)).join();

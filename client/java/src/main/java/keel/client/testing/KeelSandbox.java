@@ -86,6 +86,11 @@ public final class KeelSandbox implements AutoCloseable {
     run("cut " + links);
   }
 
+  /** Delays each sync, as in "7s" for all members, or "7s leader". */
+  public void slowDisk(String words) {
+    run("slow-disk " + words);
+  }
+
   /** Suspends members. Their connections stay open and silent. */
   public void freeze(String members) {
     run("freeze " + members);

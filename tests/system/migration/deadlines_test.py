@@ -188,7 +188,7 @@ def test_commands_set_show_and_keep_counters_and_deadlines(keel):
     check_ttls(keel)
     check_rewrites(keel)
     assert [member.metric("keel_expiring_keys"), member.metric("keel_keys_expired_total")] == [2, 1]
-    line = wait_for("the order is audited", lambda: [each for each in audit.read_text().splitlines() if "orders/" in each and "/keel.api.KV/Txn" in each])[0]
+    line = wait_for("the order is audited", lambda: [each for each in audit.read_text().splitlines() if '"order"' in each and "/keel.api.KV/Txn" in each])[0]
     assert {each["key"] for each in json.loads(line)["keys"]} == {"n", "last", "order"}
 
 

@@ -168,11 +168,6 @@ Status Lease::Revoke() {
   return End(state_ == nullptr ? kRevokeTimeout : state_->client->core()->options().timeout);
 }
 
-void Lease::Abandon() {
-  if (state_ != nullptr) state_->revokes = false;
-  (void)End(kRevokeTimeout);
-}
-
 Status Lease::End(Milliseconds timeout) {
   if (state_ == nullptr) return {};
   const std::shared_ptr<State> state = std::move(state_);

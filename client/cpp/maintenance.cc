@@ -14,14 +14,9 @@ constexpr Method kAlarm{.path = "/etcdserverpb.Maintenance/Alarm", .retry = Retr
 constexpr Method kDefragment{.path = "/etcdserverpb.Maintenance/Defragment",
                              .retry = Retry::kIdempotent,
                              .length = Length::kUnlimited};
-constexpr Method kHash{
-    .path = "/etcdserverpb.Maintenance/Hash", .retry = Retry::kRead, .length = Length::kUnlimited};
 constexpr Method kHashKv{.path = "/etcdserverpb.Maintenance/HashKV",
                          .retry = Retry::kRead,
                          .length = Length::kUnlimited};
-constexpr Method kMoveLeader{.path = "/etcdserverpb.Maintenance/MoveLeader",
-                             .retry = Retry::kSafe,
-                             .length = Length::kUnlimited};
 constexpr const char* kSnapshot = "/etcdserverpb.Maintenance/Snapshot";
 
 // Learners reject most of these calls, so they go to a voter.
@@ -79,15 +74,6 @@ Operation Maintenance::StartDefragment(DefragmentRequest /*request*/,
       });
 }
 
-Operation Maintenance::StartHash(HashRequest /*request*/, Done<Result<HashResult>> done) const {
-  return StartCall<etcdserverpb::HashResponse>(
-      view_, kHash, ForAny(), etcdserverpb::HashRequest(), std::move(done),
-      [](const etcdserverpb::HashResponse* response) {
-        return Result<HashResult>(
-            HashResult{.header = ToHeader(response->header()), .hash = response->hash()});
-      });
-}
-
 Operation Maintenance::StartHashKv(HashKvRequest request, Done<Result<HashResult>> done) const {
   etcdserverpb::HashKVRequest to;
   to.set_revision(static_cast<int64_t>(request.revision.value()));
@@ -99,17 +85,6 @@ Operation Maintenance::StartHashKv(HashKvRequest request, Done<Result<HashResult
                        .hash = response->hash(),
                        .compact_revision = Revision(Size(response->compact_revision())),
                        .hash_revision = Revision(Size(response->hash_revision()))});
-      });
-}
-
-Operation Maintenance::StartMoveLeader(MoveLeaderRequest request,
-                                       Done<Result<MoveLeaderResult>> done) const {
-  etcdserverpb::MoveLeaderRequest to;
-  to.set_targetid(request.to.value());
-  return StartCall<etcdserverpb::MoveLeaderResponse>(
-      view_, kMoveLeader, {.kind = Route::Kind::kLeader}, to, std::move(done),
-      [](const etcdserverpb::MoveLeaderResponse* /*response*/) {
-        return Result<MoveLeaderResult>(MoveLeaderResult{});
       });
 }
 

@@ -1,4 +1,4 @@
-// Lists, adds, removes, updates and promotes the members of the cluster.
+// Lists the members of the cluster. `keelctl member` changes them.
 //
 // Cluster is a view (keel/client.h); any thread may use it.
 #pragma once
@@ -24,25 +24,8 @@ struct Member {
 struct MemberListRequest {
   bool linearizable = true;
 };
-struct MemberAddRequest {
-  std::vector<std::string> peer_urls;
-  bool learner = false;
-};
-struct MemberRemoveRequest {
-  NodeId id;
-};
-struct MemberUpdateRequest {
-  NodeId id;
-  std::vector<std::string> peer_urls;
-};
-struct MemberPromoteRequest {
-  NodeId id;
-};
 struct MembersResult {
   Header header;
-  // The new member; only Add() sets it.
-  Member member;
-  // All members after the operation.
   std::vector<Member> members;
 };
 
@@ -52,10 +35,6 @@ class Cluster {
       : view_(client, std::move(options)) {}
 
   KEEL_CLIENT_OPERATION(Result<MembersResult>, List, MemberListRequest);
-  KEEL_CLIENT_OPERATION(Result<MembersResult>, Add, MemberAddRequest);
-  KEEL_CLIENT_OPERATION(Result<MembersResult>, Remove, MemberRemoveRequest);
-  KEEL_CLIENT_OPERATION(Result<MembersResult>, Update, MemberUpdateRequest);
-  KEEL_CLIENT_OPERATION(Result<MembersResult>, Promote, MemberPromoteRequest);
 
  private:
   View view_;

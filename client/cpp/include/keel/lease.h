@@ -116,8 +116,6 @@ class Lease {
   // Stops renewing, revokes the lease and waits for the reply. Returns OK if the lease no longer
   // existed.
   Status Revoke();
-  // Stops renewing and lets the lease expire.
-  void Abandon();
 
  private:
   struct State;

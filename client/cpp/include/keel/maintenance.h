@@ -1,5 +1,4 @@
-// Operations for administrators: status, alarms, defragmentation, hashes, snapshots, and moving the
-// leadership to another member.
+// Operations for administrators: status, alarms, defragmentation, hashes and snapshots.
 //
 // Set `ViewOptions::target` to address one member: {.target = Target::At("10.0.0.1:2379")}.
 #pragma once
@@ -51,21 +50,15 @@ struct AlarmResult {
 
 struct DefragmentRequest {};
 struct DefragmentResult {};
-struct HashRequest {};
 struct HashKvRequest {
   Revision revision;  // hash the changes up to this revision; none: all
 };
 struct HashResult {
   Header header;
   uint32_t hash = 0;
-  // Only HashKv() sets these two.
   Revision compact_revision;
   Revision hash_revision;
 };
-struct MoveLeaderRequest {
-  NodeId to;
-};
-struct MoveLeaderResult {};
 
 struct SnapshotPiece {
   // The header of the first piece has the revision of the snapshot.
@@ -83,10 +76,7 @@ class Maintenance {
   KEEL_CLIENT_OPERATION(Result<MemberStatus>, Status, StatusRequest);
   KEEL_CLIENT_OPERATION(Result<AlarmResult>, Alarms, AlarmRequest);
   KEEL_CLIENT_OPERATION(Result<DefragmentResult>, Defragment, DefragmentRequest);
-  KEEL_CLIENT_OPERATION(Result<HashResult>, Hash, HashRequest);
   KEEL_CLIENT_OPERATION(Result<HashResult>, HashKv, HashKvRequest);
-  // The call goes to the leader unless the view names a target.
-  KEEL_CLIENT_OPERATION(Result<MoveLeaderResult>, MoveLeader, MoveLeaderRequest);
 
   // Reads the complete store of one member and calls `on_piece` on this thread with each piece. The
   // last 32 bytes are the SHA-256 hash of all bytes before them. `on_piece` stops the snapshot by

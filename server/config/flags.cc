@@ -134,8 +134,7 @@ DEFINE_string(
     auth_token, "simple",
     "Security: How clients log in: simple, or jwt,sign-method=RS256,priv-key=FILE,ttl=5m.");
 DEFINE_uint64(auth_token_ttl, 300,
-              "Security: Seconds after its last use for which a simple token is valid; it ends 12 "
-              "times as long after the login at the latest.");
+              "Security: Seconds after its last use for which a simple token is valid.");
 DEFINE_validator(auth_token_ttl, IsPositive);
 DEFINE_uint64(bcrypt_cost, 10,
               "Security: Cost of bcrypt for new passwords, 4 to 31; 0 uses yescrypt, which etcd "

@@ -212,8 +212,8 @@ TABLE = {
     "/keel.api.Releases/Describe": [Attack("a config of many keys", field(1, MANY["key"]), 5),
                                     Attack("many reports", field(1, b"data/config/"), 5),
                                     Attack("too large a config", field(1, LARGE["key"]), 5, result="FAILED_PRECONDITION")],
-    "/keel.api.Releases/TakeStep": [Attack("a release of many keys", field(1, MANY["key"]) + b"\x10\x01" + field(5, field(1, b"new"))
-                                           + field(8, b"\x08\x01"), 3, result="FAILED_PRECONDITION")],
+    "/keel.api.Releases/TakeStep": [Attack("a release of many keys", field(1, MANY["key"]) + b"\x10\x03" + field(5, field(1, b"new"))
+                                           + field(10, b"\x08\x01"), 3, result="FAILED_PRECONDITION")],
     TABLES + "Create": [Attack("eight indexes over many rows", table(b"plain", EIGHT_INDEXES)),
                         Attack("too many indexes", table(b"refused", [[str(number)] for number in range(100_000)]), 3, result="INVALID_ARGUMENT")],
     TABLES + "Drop": [Attack("eight indexes over many rows", table(b"dropped"))],

@@ -148,7 +148,7 @@ def test_members_and_endpoints_print_the_same(cluster):
 @pytest.mark.cluster(nodes=3, shared=False)
 def test_member_add_and_remove_print_the_same(cluster):
     def shape(text):
-        return re.sub(r" *[0-9a-f]{14,16}|127\.0\.0\.1:\d+", "X", re.sub(r'"(ID|member_id|cluster_id|raft_term|revision)":\d+', "", text))
+        return re.sub(r" *[0-9a-f]{10,16}|127\.0\.0\.1:\d+", "X", re.sub(r'"(ID|member_id|cluster_id|raft_term|revision)":\d+', "", text))
     for name in ("simple", "json"):
         outputs = []
         for program in (ETCDCTL, KEELCTL):

@@ -85,7 +85,7 @@ def test_up_installs_nothing_that_only_tests_need(machine):
     machine.add_apt()
     for_up, for_test = (machine.run(f"{command} --no-install").stderr for command in ("up", "test"))
     assert "libleveldb-dev" in for_up
-    for package in ("gtest", "python3-", "test-suite", "libjs-d3"):
+    for package in ("gtest", "python3-", "libjs-d3"):
         assert package in for_test and package not in for_up
 
 

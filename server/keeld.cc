@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <system_error>
 #include <thread>
@@ -116,6 +117,34 @@ int Fail(const Status& why) {
   return kExitFailed;
 }
 
+// Returns the exit code, or nothing if the member must start again.
+std::optional<int> RunMember(const Config& config, const ConfigReader& read_config, Inbox* inbox) {
+  StartMonitor start_monitor(config, read_config);
+  Member member(config, inbox, &start_monitor);
+  Status ending = member.Start();
+  if (ending.ok()) {
+    KEEL_LOG(kInfo, "started").Word("name", config.name);
+    start_monitor.Start();
+    const Event event = inbox->Take();
+    ending = event.status;
+  } else if (ending.code() == Code::kCancelled) {
+    ending = Status();
+  }
+  const bool restarts = ending == node::StoreWasDropped();
+  if (restarts) KEEL_LOG(kWarning, "store_dropped").Text("reason", ending.message());
+  KEEL_LOG(kInfo, "stopping").Word("name", config.name);
+  const Status stopped = member.Stop();
+  if (restarts) return std::nullopt;
+  if (ending.ok()) ending = stopped;
+  if (ending.ok()) {
+    KEEL_LOG(kInfo, "stopped").Word("name", config.name);
+    return ExitSoon(0);
+  }
+  PosixFileSystem files;
+  const int code = Fail(ExplainFullDisk(ending, &files, config.data_dir));
+  return ExitSoon(member.needs_operator() ? kExitUsage : code);
+}
+
 int Run(Config config, const ConfigReader& read_config, uint64_t file_limit, Inbox* inbox) {
   KEEL_LOG(kInfo, "starting")
       .Word("version", config.program_version.name)
@@ -134,27 +163,9 @@ int Run(Config config, const ConfigReader& read_config, uint64_t file_limit, Inb
       .Text("client_urls", Join(config.listen_client_urls, ","))
       .Text("peer_urls", Join(config.listen_peer_urls, ","))
       .Text("metrics_urls", Join(config.listen_metrics_urls, ","));
-  StartMonitor start_monitor(config, read_config);
-  Member member(config, inbox, &start_monitor);
-  Status ending = member.Start();
-  if (ending.ok()) {
-    KEEL_LOG(kInfo, "started").Word("name", config.name);
-    start_monitor.Start();
-    const Event event = inbox->Take();
-    ending = event.status;
-  } else if (ending.code() == Code::kCancelled) {
-    ending = Status();
+  while (true) {
+    if (const std::optional<int> code = RunMember(config, read_config, inbox)) return *code;
   }
-  KEEL_LOG(kInfo, "stopping").Word("name", config.name);
-  const Status stopped = member.Stop();
-  if (ending.ok()) ending = stopped;
-  if (ending.ok()) {
-    KEEL_LOG(kInfo, "stopped").Word("name", config.name);
-    return ExitSoon(0);
-  }
-  PosixFileSystem files;
-  const int code = Fail(ExplainFullDisk(ending, &files, config.data_dir));
-  return ExitSoon(member.needs_operator() ? kExitUsage : code);
 }
 
 Result<Config> ReadConfig(const std::vector<std::string>& arguments,

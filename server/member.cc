@@ -156,12 +156,6 @@ Status Member::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(
       states_, node::LevelEngineStorage::Open(EngineOptionsOf(config_, directory_.files(), &clock_),
                                               directory_.member_files()->kv_directory()));
-  states_->SetRoomCheck([this, has_logged = false](uint64_t store_bytes) mutable {
-    Status fits = CheckRoomForStore(directory_.disk(), config_.data_dir + "/kv", store_bytes);
-    if (!std::exchange(has_logged, !fits.ok()) && !fits.ok())
-      KEEL_LOG(kError, "rebuild_waits").Text("reason", fits.message());
-    return fits;
-  });
   states_->OpenActiveInBackground();
   node::Node::Environment environment;
   environment.clock = &clock_;

@@ -24,11 +24,8 @@ bool Satisfies(const T& have, const T& want, CompareResult result) {
 }
 
 bool IsPut(const RequestOp& op) {
-  if (const auto* settle = std::get_if<SettleOp>(&op))
-    return settle->action != SettleAction::kFinish;
   return std::holds_alternative<PutOp>(op) || std::holds_alternative<AddOp>(op) ||
-         std::holds_alternative<InsertOp>(op) || std::holds_alternative<UpdateOp>(op) ||
-         std::holds_alternative<ClaimOp>(op);
+         std::holds_alternative<InsertOp>(op) || std::holds_alternative<UpdateOp>(op);
 }
 
 void Count(const KeyRange& keys, TxnReadSummary* reads) {
@@ -44,6 +41,7 @@ void Count(const TxnOp& txn, TxnReadSummary* reads) {
       if (const auto* nested = std::get_if<NestedTxn>(&op)) Count(nested->txn.front(), reads);
       if (const auto* query = std::get_if<QueryOp>(&op)) Count(RowsOf(query->table), reads);
       const bool changes = IsPut(op) || std::holds_alternative<DeleteRangeOp>(op) ||
+                           std::holds_alternative<ClaimOp>(op) ||
                            std::holds_alternative<SettleOp>(op);
       reads->only = reads->only && !changes;
     }
@@ -59,6 +57,12 @@ bool AnyOf(const TxnOp& txn, const Matches& matches) {
 }
 
 }  // namespace
+
+bool RewritesTask(const RequestOp& op) {
+  const auto* settle = std::get_if<SettleOp>(&op);
+  return settle != nullptr ? settle->action != SettleAction::kFinish
+                           : std::holds_alternative<ClaimOp>(op);
+}
 
 std::optional<RowAccess> FindRowAccess(const RequestOp& op) {
   if (const auto* insert = std::get_if<InsertOp>(&op)) {
@@ -82,8 +86,7 @@ bool CountsFromNow(const Operation& operation) {
   return txn != nullptr && AnyOf(*txn, [](const RequestOp& op) {
            if (const auto* put = std::get_if<PutOp>(&op)) return put->ttl_ms != 0;
            if (const auto* row = std::get_if<InsertOp>(&op)) return row->after_ms != 0;
-           return std::holds_alternative<ClaimOp>(op) ||
-                  (std::holds_alternative<SettleOp>(op) && IsPut(op));
+           return RewritesTask(op);
          });
 }
 
@@ -141,6 +144,8 @@ bool WritesKeys(const Operation& operation) {
 }
 
 bool Puts(const TxnOp& txn) { return AnyOf(txn, IsPut); }
+
+bool RewritesTasks(const TxnOp& txn) { return AnyOf(txn, RewritesTask); }
 
 bool IsRangeAtRevision(const RequestOp& op) {
   const auto* range = std::get_if<RangeRequest>(&op);

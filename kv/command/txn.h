@@ -58,6 +58,9 @@ struct TxnReadSummary {
 // Returns whether any branch may put a key. etcd refuses such transactions while a NOSPACE
 // alarm is raised.
 [[nodiscard]] bool Puts(const TxnOp& txn);
+// Returns whether a task is written again. That counts as no put, so that a full queue can drain.
+[[nodiscard]] bool RewritesTask(const RequestOp& op);
+[[nodiscard]] bool RewritesTasks(const TxnOp& txn);
 
 // Returns whether the operation reads more than a single key, at a revision that it names.
 [[nodiscard]] bool IsRangeAtRevision(const RequestOp& op);

@@ -234,7 +234,10 @@ SnapshotInstallation::Options Node::InstallationOptions() {
   const auto answer = [this](NodeId to, const SnapshotAck& ack) {
     environment_.transport->Send(to, Traffic::kBulk, ack);
   };
-  const auto take_room = [this](uint64_t bytes) { return disk_.TakeSnapshotChunk(bytes, NowMs()); };
+  const auto take_room = [this](uint64_t bytes) {
+    return disk_.TakeSnapshotChunk(bytes, core_.state_health() == raft::StateHealth::kDamaged,
+                                   NowMs());
+  };
   const auto on_state_replaced = [this](const std::string& config_entry, Index last) {
     members_.Update(config_entry, last);
     maintenance_.OnStateReplaced();

@@ -35,6 +35,7 @@ struct NodeStatus {
   uint64_t log_bytes = 0;
   DiskNeed disk_need = DiskNeed::kUnknown;
   bool is_disk_full = false;  // the member takes no entries, and serves like one without a leader
+  bool must_shorten_history = false;  // this member leads, and the state is too large for a voter
   std::shared_ptr<const raft::Config> config;  // the newest in the log
   std::shared_ptr<const raft::Config> committed_config;
   std::shared_ptr<const Membership> membership;

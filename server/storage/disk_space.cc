@@ -55,6 +55,7 @@ DiskShares ShareDisk(uint64_t total_bytes) {
 Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::string>& directories,
                                   kv::Engine* store) {
   std::optional<DiskRoom> scarcest;
+  uint64_t store_bytes = 0;
   Status failure = InvalidArgument("no directory is given");
   for (const std::string& directory : directories) {
     const Result<DiskSpace> space = files->Space(directory);
@@ -65,8 +66,11 @@ Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::stri
     DiskRoom room{.directory = directory,
                   .available_bytes = space->available_bytes,
                   .free_bytes_min = ShareDisk(space->total_bytes).free_bytes_min};
-    if (store != nullptr && directory == directories.front())
-      room.free_bytes_min += 2 * EstimateDeleteBytes(store, room);
+    if (store != nullptr && directory == directories.front()) {
+      const uint64_t delete_bytes = 2 * EstimateDeleteBytes(store, room);
+      room.free_bytes_min += delete_bytes;
+      store_bytes = store->SizeBytes() + delete_bytes;
+    }
     const auto is_scarcer = [&](const DiskRoom& other) {
       return room.available_bytes + other.free_bytes_min <
              other.available_bytes + room.free_bytes_min;
@@ -74,6 +78,7 @@ Result<DiskRoom> FindScarcestDisk(FileSystem* files, const std::vector<std::stri
     if (!scarcest.has_value() || is_scarcer(*scarcest)) scarcest = room;
   }
   if (!scarcest.has_value()) return failure;
+  scarcest->store_bytes = store_bytes;
   return *scarcest;
 }
 
@@ -87,15 +92,19 @@ bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_lo
   return is_low;
 }
 
-Status CheckRoomForStore(FileSystem* files, const std::string& directory, uint64_t store_bytes) {
+uint64_t MeasureCapacity(FileSystem* files, const std::string& directory) {
   const Result<DiskRoom> room = FindScarcestDisk(files, {directory});
-  if (!room.ok()) return {};
-  const uint64_t needed_bytes = store_bytes + std::min(store_bytes, room->free_bytes_min);
-  if (room->available_bytes >= needed_bytes) return {};
-  return ResourceExhausted("a new store needs " + std::to_string(needed_bytes) +
-                           " free bytes beside the damaged one: free that space. Or, if a majority "
-                           "of the members is healthy without this one, stop it, delete " +
-                           directory + ", and start it");
+  if (!room.ok()) return 0;
+  const auto list = [&](const std::string& path) {
+    return files->List(path).value_or(std::vector<std::string>());
+  };
+  uint64_t size_bytes = room->available_bytes;
+  for (const std::string& store : list(directory + "/kv")) {
+    const std::string path = directory + "/kv/" + store;
+    for (const std::string& name : list(path))
+      size_bytes += files->SizeBytes(path + "/" + name).value_or(0);
+  }
+  return size_bytes - std::min(size_bytes, room->free_bytes_min);
 }
 
 Result<bool> CreateStartReserve(FileSystem* files, const std::string& directory) {

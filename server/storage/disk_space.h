@@ -30,6 +30,7 @@ struct DiskRoom {
   std::string directory;
   uint64_t available_bytes = 0;
   uint64_t free_bytes_min = 0;
+  uint64_t store_bytes = 0;  // see node::DiskReport
 
   [[nodiscard]] bool IsLow() const { return available_bytes < free_bytes_min; }
   // The log for members that are behind may be as large as the space that is still usable. So it
@@ -50,9 +51,9 @@ struct DiskRoom {
 // the data directory records it.
 [[nodiscard]] bool RememberLowDisk(FileSystem* files, const std::string& directory, bool is_low);
 
-// Fails unless the disk has room for a second store of this size, and for the writes meanwhile.
-[[nodiscard]] Status CheckRoomForStore(FileSystem* files, const std::string& directory,
-                                       uint64_t store_bytes);
+// Returns the size of the largest store with which the disk of the data directory would not be
+// nearly full, if all stores that it has now were deleted. Returns 0 if it cannot tell.
+[[nodiscard]] uint64_t MeasureCapacity(FileSystem* files, const std::string& directory);
 
 // Creates the reserve file in the data directory if the disk has plenty of space. Returns whether
 // the file exists now.

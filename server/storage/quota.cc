@@ -17,8 +17,9 @@ namespace {
 constexpr int kCompactionsMax = 4;
 // Under the alarm, a compaction is repeated after this many polls, then after twice as many.
 constexpr uint64_t kFirstRetryPolls = 32;
-
-constexpr uint64_t kFreeOwnSpacePauseUs = 10'000'000;
+// The leader compacts for a voter after 2, 4, 8 and so on polls, up to this many. The first time it
+// keeps the newer half of the history.
+constexpr uint64_t kVoterPollsMax = 1'024;
 
 }  // namespace
 
@@ -69,8 +70,9 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
 }
 
 // A compaction rewrites the state, so under the alarm it needs a reason: it is the first, or
-// deletes have shrunk the live data by a hundredth of the quota, or the live data would fit. In the
-// last case the space is held by a long read, or by keys that the newest revision has deleted.
+// deletes have shrunk the live data by a hundredth of the quota, or there is new history, or the
+// live data would fit. In the last case the space is held by a long read, or by keys that the
+// newest revision has deleted.
 QuotaPlan::Step QuotaPlan::NextUnderAlarm(Revision target, const Now& now) {
   if (!under_alarm_) return CompactHistory(target, now);
   const uint64_t quota_bytes = now.limits.quota_bytes;
@@ -81,9 +83,11 @@ QuotaPlan::Step QuotaPlan::NextUnderAlarm(Revision target, const Now& now) {
   // If members share a disk, the garbage of the others can make any live data seem too large.
   const bool is_mostly_history =
       now.revision > now.compacted && now.live_bytes < now.size_bytes / 2;
-  if (now.live_bytes >= quota_bytes && !is_mostly_history) return {};
+  const bool has_new_history = now.revision > target_.Next();  // such as the claims of tasks
+  if (now.live_bytes >= quota_bytes && !is_mostly_history && !has_new_history) return {};
   const uint64_t polls = ++under_alarm_->idle_polls;
-  const bool is_due = polls >= kFirstRetryPolls && std::has_single_bit(polls);
+  const bool is_due =
+      polls % kFirstRetryPolls == 0 && (has_new_history || std::has_single_bit(polls));
   return is_due ? CompactHistory(now.revision, now) : Step();
 }
 
@@ -102,7 +106,8 @@ void Quota::Start() {
 
 void Quota::PollDisk() {
   options_.pool->Post([this, is_known = has_seen_low_disk_, has_quota = has_had_quota_,
-                       is_first = disk_.directory.empty()] {
+                       is_first = disk_.directory.empty(),
+                       lacks_room = is_disk_low_ || is_disk_full_] {
     const Index applied = options_.node->status().applied;
     const auto view = options_.node->view();
     const Result<DiskRoom> disk =
@@ -112,7 +117,12 @@ void Quota::PollDisk() {
     const bool is_low = has_quota || (disk.ok() && disk->IsLow());
     const bool was_low = !is_known && (is_first || is_low) &&
                          RememberLowDisk(options_.files, options_.directories.front(), is_low);
-    options_.executor->Post([this, disk, applied, was_low] {
+    // A smaller store would not help a log that has a disk of its own.
+    const bool may_shrink =
+        lacks_room && disk.ok() && disk->directory == options_.directories.front();
+    const uint64_t capacity_bytes =
+        may_shrink ? MeasureCapacity(options_.files, disk->directory) : 0;
+    options_.executor->Post([this, disk, applied, was_low, capacity_bytes] {
       has_seen_low_disk_ |= was_low;
       // The leader admits only a part of the room between two measurements.
       const bool is_near = disk.ok() && disk->available_bytes < 2 * disk->free_bytes_min;
@@ -126,7 +136,10 @@ void Quota::PollDisk() {
       options_.node->ReportDisk({.available_bytes = disk->available_bytes,
                                  .reserve_bytes = disk->free_bytes_min,
                                  .applied = applied,
-                                 .is_low = is_disk_low_});
+                                 .is_low = is_disk_low_,
+                                 .capacity_bytes = capacity_bytes,
+                                 .store_bytes = disk->store_bytes,
+                                 .live_bytes = live_bytes_});
     });
   });
 }
@@ -145,6 +158,7 @@ void Quota::Poll() {
     const bool is_corrupt = store.alarms().IsRaised(kv::AlarmKind::kCorrupt);
     options_.executor->Post([this, measured, is_corrupt] {
       is_raised_ = measured.is_raised;
+      live_bytes_ = measured.live_bytes;
       if (!is_needed_.has_value()) return;
       if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
       QuotaPlan::Now now = measured;
@@ -158,6 +172,7 @@ void Quota::Poll() {
       const node::NodeStatus status = options_.node->status();
       if (status.leader.IsNone() || is_corrupt) return;  // proposals would have no effect
       if (has_had_quota_ || has_seen_low_disk_) Act(now);
+      status.must_shorten_history ? CompactForVoter(now) : void(polls_for_voter_ = 0);
       KeepStartReserve();
     });
   });
@@ -203,15 +218,31 @@ void Quota::WatchDisk(const DiskRoom& disk) {
 // new garbage.
 void Quota::FreeOwnSpace(Revision compacted) {
   if (freed_at_ == compacted || std::exchange(is_freeing_own_space_, true)) return;
-  options_.node->Defragment(options_.bulk, [this, compacted](const Status& freed) {
-    if (!freed.ok()) {
-      KEEL_LOG(kWarning, "defragment_failed").Text("reason", freed.message());
-    }
-    options_.executor->Post([this, compacted] {
-      freed_at_ = compacted;
-      options_.executor->PostAfter(kFreeOwnSpacePauseUs, [this] { is_freeing_own_space_ = false; });
-    });
-  });
+  Defragment(compacted, [this] { is_freeing_own_space_ = false; });
+}
+
+void Quota::Defragment(Revision compacted, Task done) {
+  options_.node->Defragment(
+      options_.bulk, [this, compacted, done = std::move(done)](const Status& freed) mutable {
+        if (!freed.ok()) {
+          KEEL_LOG(kWarning, "defragment_failed").Text("reason", freed.message());
+        }
+        options_.executor->Post([this, compacted] { freed_at_ = compacted; });
+        options_.executor->Post(std::move(done));
+      });
+}
+
+// The live data may need more room than its size, and then no compaction helps. So the pauses grow.
+void Quota::CompactForVoter(const QuotaPlan::Now& now) {
+  if (is_compacting_) return;
+  if (freed_at_ != now.compacted) return FreeOwnSpace(now.compacted);  // which may be enough
+  const uint64_t polls = ++polls_for_voter_;
+  const bool is_due = (polls > 1 && std::has_single_bit(polls)) || polls % kVoterPollsMax == 0;
+  const uint64_t revisions = now.revision.value() - now.compacted.value();
+  if (!is_due || revisions == 0) return;
+  const Revision target(now.revision.value() - (polls == 2 ? revisions / 2 : revisions > 1));
+  KEEL_LOG(kWarning, "quota_reached").Word("limit", "voter").Number("compact_revision", target);
+  CompactHistory(target);
 }
 
 void Quota::KeepStartReserve() {
@@ -259,15 +290,10 @@ void Quota::Act(const QuotaPlan::Now& now) {
 void Quota::CompactHistory(Revision target) {
   ++compactions_;
   is_compacting_ = true;
-  const auto finish = [this] { options_.executor->Post([this] { is_compacting_ = false; }); };
-  Propose(kv::CompactOp{target}, [this, finish](const node::ProposalOutcome& outcome) {
-    if (!std::holds_alternative<node::Applied>(outcome)) return finish();
-    options_.node->Defragment(options_.bulk, [finish](const Status& freed) {
-      if (!freed.ok()) {
-        KEEL_LOG(kWarning, "defragment_failed").Text("reason", freed.message());
-      }
-      finish();
-    });
+  const auto finish = [this] { is_compacting_ = false; };
+  Propose(kv::CompactOp{target}, [this, target, finish](const node::ProposalOutcome& outcome) {
+    if (!std::holds_alternative<node::Applied>(outcome)) return options_.executor->Post(finish);
+    Defragment(target, finish);
   });
 }
 

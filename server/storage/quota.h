@@ -7,7 +7,8 @@
 // to the first client thread.
 //
 // The full disk of one member must not stop the others. So a member acts on its nearly full disk
-// only if the leader says that the quorum needs it. Otherwise it only frees its own garbage early.
+// only if the leader says that the quorum needs it. Otherwise it only frees its own garbage early,
+// and the leader compacts for it, because a full member could not apply its own compaction.
 //
 // The alarm does not protect the disk, because it takes time to raise. The node does, with the
 // measurements that it gets from here (server/node/proposals/space_admission.h).
@@ -112,6 +113,8 @@ class Quota {
   void WatchDisk(const DiskRoom& disk);
   void KeepStartReserve();
   void FreeOwnSpace(Revision compacted);
+  void Defragment(Revision compacted, Task done);
+  void CompactForVoter(const QuotaPlan::Now& now);
   void Act(const QuotaPlan::Now& now);
   void CompactHistory(Revision target);
   void SetAlarm(bool raise);
@@ -134,8 +137,10 @@ class Quota {
   // Whether the disk has ever been nearly full, in this boot or an earlier one. If not, and there
   // is no quota, a client must have raised any NOSPACE alarm, so the member does not clear it.
   bool has_seen_low_disk_ = false;
-  bool is_freeing_own_space_ = false;  // also true during the pause afterwards
-  std::optional<Revision> freed_at_;   // the compacted revision when that was last done
+  uint64_t live_bytes_ = 0;
+  uint64_t polls_for_voter_ = 0;  // idle polls since the state became too large for a voter
+  bool is_freeing_own_space_ = false;
+  std::optional<Revision> freed_at_;  // the compacted revision when that was last done
   // Whether the disk is nearly full and the other members cannot form a quorum without this one.
   // Empty while unknown.
   std::optional<bool> is_needed_;

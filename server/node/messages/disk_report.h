@@ -11,6 +11,7 @@ namespace keel::node {
 
 // How many eighths of a disk's reserve must stay free.
 enum class DiskFloor : uint8_t {
+  kWholeReserve = 8,  // with less, the disk is low
   kWrites = 6,        // the leader admits only small commands that store no data
   kSpareMember = 4,   // a member that the quorum does not need takes no more entries
   kNeededMember = 2,  // no member takes a long backlog of entries
@@ -29,6 +30,12 @@ struct DiskReport {
   Index applied;               // the measurement includes the entries up to here
   bool is_low = false;         // the member has begun to use its reserve
   bool is_full = false;        // it had no room for the last entries or snapshot
+  // The largest store with which the disk would not be low. It is 0 unless the member is low or
+  // full, because the measurement lists all files.
+  uint64_t capacity_bytes = 0;
+  // Only a member's own node gets these two.
+  uint64_t store_bytes = 0;  // with the part of the reserve that grows with the store
+  uint64_t live_bytes = 0;
 
   [[nodiscard]] uint64_t RoomAbove(DiskFloor floor) const {
     if (reserve_bytes == 0) return kUnlimitedBytes;
@@ -41,8 +48,9 @@ struct DiskReport {
 // Part of the format of messages between members.
 enum class DiskNeed : uint8_t {
   kUnknown = 0,
-  kSpare = 1,   // the cluster goes on without this member
-  kNeeded = 2,  // this member's disk limits the cluster's writes
+  kSpare = 1,         // the cluster goes on without this member
+  kNeeded = 2,        // this member's disk limits the cluster's writes
+  kMayDropStore = 3,  // it is spare, and should delete its store to make room for a snapshot
 };
 
 }  // namespace keel::node

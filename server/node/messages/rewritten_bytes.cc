@@ -65,9 +65,7 @@ uint64_t RewrittenBytesMax(const kv::Command& command) {
         index_bytes += IndexBytesMax(insert->id.size(), insert->value.size());
       const auto* update = std::get_if<kv::UpdateOp>(&op);
       if (update != nullptr) index_bytes += IndexBytesMax(update->id.size(), kv::kRowBytesMax);
-      if (update != nullptr || std::holds_alternative<kv::ClaimOp>(op) ||
-          std::holds_alternative<kv::SettleOp>(op))
-        ++rows;
+      if (update != nullptr || kv::RewritesTask(op)) ++rows;
     });
   }
   // The command pays for each new index entry, and for each value that it reads.

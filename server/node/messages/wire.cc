@@ -105,6 +105,7 @@ void Write(const DiskReport& from, peer::DiskReport* to) {
   to->set_applied(from.applied.value());
   to->set_is_low(from.is_low);
   to->set_is_full(from.is_full);
+  to->set_capacity_bytes(from.capacity_bytes);
 }
 
 void Write(const CoreMessage& from, peer::Frame* frame) {

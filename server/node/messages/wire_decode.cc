@@ -151,7 +151,7 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
   if (!body.has_value()) return std::nullopt;
   std::vector<raft::Position> voided;
   for (const peer::Position& entry : core->voided()) voided.push_back(Read(entry));
-  if (core->disk_need() > static_cast<uint32_t>(DiskNeed::kNeeded)) return std::nullopt;
+  if (core->disk_need() > static_cast<uint32_t>(DiskNeed::kMayDropStore)) return std::nullopt;
   return CoreMessage{.message = {.from = NodeId(core->from()),
                                  .to = NodeId(core->to()),
                                  .term = Term(core->term()),
@@ -168,7 +168,8 @@ std::optional<PeerMessage> Message(peer::CoreMessage* core) {
                               .reserve_bytes = core->disk().reserve_bytes(),
                               .applied = Index(core->disk().applied()),
                               .is_low = core->disk().is_low(),
-                              .is_full = core->disk().is_full()},
+                              .is_full = core->disk().is_full(),
+                              .capacity_bytes = core->disk().capacity_bytes()},
                      .disk_need = static_cast<DiskNeed>(core->disk_need())};
 }
 

@@ -25,8 +25,8 @@ constexpr uint64_t kReserveBytesPerMs = 256;
 // Within this time, all running members have measured their disks and reported that.
 constexpr uint64_t kReportsArriveMs = 500;
 constexpr uint64_t kStuckMs = 5'000;
-// A member that only restarts keeps its alarm.
-constexpr uint64_t kOrphanedAlarmMs = 10'000;
+// A member that only restarts keeps its alarm, and its turn to drop its store.
+constexpr uint64_t kRestartMs = 10'000;
 // A handover that fails stops the writes for an election timeout.
 constexpr uint64_t kTimeoutsBetweenHandovers = 3;
 
@@ -49,14 +49,16 @@ bool StoresData(const kv::Operation& operation, uint64_t rewritten_bytes, bool h
   return IsRefusedByAlarm(operation) || (stores_without_alarm && !has_alarm);
 }
 
+// Returns whether a snapshot of the leader's store fits beside the member's own.
+bool FitsBeside(const DiskReport& leader, const DiskReport& member) {
+  return leader.store_bytes < member.RoomAbove(DiskFloor::kLowest);
+}
+
 }  // namespace
 
 void SpaceAdmission::OnReport(NodeId member, const DiskReport& report, uint64_t now_ms) {
   Member& known = members_[member];
-  // A member that has just got room needs time to go on with the log.
-  if (!report.is_full || known.report.is_low || report.applied != known.report.applied) {
-    known.advanced_ms = now_ms;
-  }
+  if (report.applied != known.report.applied) known.advanced_ms = now_ms;
   known.report = report;
   known.present_until_ms = now_ms + options_.election_timeout_ms;
 }
@@ -72,6 +74,8 @@ void SpaceAdmission::OnLeaderChanged(uint64_t now_ms) {
   credit_bytes_ = room_bytes_ = DiskReport::kUnlimitedBytes;
   leads_since_ms_ = now_ms;
   rewritten_ = {};
+  skipped_ = Index();
+  dropper_ = NodeId();
   hands_over_at_ms_ = now_ms + kReportsArriveMs;
   for (auto& [id, member] : members_) member.need = DiskNeed::kUnknown;
 }
@@ -94,6 +98,11 @@ NodeId SpaceAdmission::Update(const Now& now) {
     const auto peer = std::ranges::find(now.peers, id, &raft::Progress::id);
     member.can_commit =
         now.now_ms < member.present_until_ms && (peer == now.peers.end() || peer->IsWhole());
+    member.needs_snapshot = peer == now.peers.end()
+                                ? !now.is_store_intact
+                                : peer->status.state_health != raft::StateHealth::kIntact ||
+                                      peer->flow.state == raft::FlowState::kSnapshot ||
+                                      peer->flow.next <= now.log.base();
     const uint64_t room_bytes =
         (member.report.RoomAbove(DiskFloor::kWrites) + kDiskBytesPerLogByte - 1) /
         kDiskBytesPerLogByte;
@@ -117,12 +126,17 @@ NodeId SpaceAdmission::Update(const Now& now) {
   const auto room_of = [](const Member& one) { return one.report.RoomAbove(DiskFloor::kWrites); };
   credit_bytes_ = of_quorum([](const Member& one) { return one.credit_bytes; });
   room_bytes_ = of_quorum(room_of);
+  task_room_bytes_ = DiskReport::kUnlimitedBytes;
   is_out_of_space_ = false;
   for (auto& [id, member] : members_) {
     member.need = has_quorum ? FindNeed(now, id) : DiskNeed::kUnknown;
     const bool is_needed = member.need == DiskNeed::kNeeded;
     if (is_needed || id == options_.self || (!has_quorum && now.config.IsVoter(id))) {
       credit_bytes_ = std::min(credit_bytes_, member.credit_bytes);
+      const uint64_t room_bytes = member.report.RoomAbove(DiskFloor::kSpareMember);
+      task_room_bytes_ =
+          std::min(task_room_bytes_,
+                   room_bytes - std::min(room_bytes, rewritten_.After(member.report.applied)));
     }
     // A leader with a low disk hands over if the others have room, so its own room may not count.
     if (is_needed || (id == options_.self && !now.own.is_low)) {
@@ -142,7 +156,52 @@ NodeId SpaceAdmission::Update(const Now& now) {
   has_alarm_ = std::ranges::any_of(
       now.alarms, [](const auto& alarm) { return alarm.first == kv::AlarmKind::kNoSpace; });
   if (has_alarm_) FindOrphanedAlarm(now);
+  PlanRecovery(now);
   return ChooseSuccessor(now);
+}
+
+void SpaceAdmission::PlanRecovery(const Now& now) {
+  must_shorten_history_ = false;
+  skipped_ = Index();
+  const NodeId last_dropper = std::exchange(dropper_, NodeId());
+  for (const raft::Progress& peer : now.peers) {
+    const auto found = members_.find(peer.id);
+    if (found == members_.end() || now.now_ms >= found->second.present_until_ms + kRestartMs)
+      continue;
+    Member& member = found->second;
+    const DiskReport& disk = member.report;
+    const bool may_drop = MayDropStore(now, peer.id);
+    // A member keeps the turn until it has its new store, unless that no longer fits.
+    const bool has_turn =
+        (peer.id == last_dropper || peer.status.state_health == raft::StateHealth::kLost) &&
+        (disk.capacity_bytes == 0 || now.own.store_bytes < disk.capacity_bytes);
+    if (member.needs_snapshot && (has_turn || (may_drop && dropper_.IsNone()))) dropper_ = peer.id;
+    if (now.now_ms >= member.present_until_ms) continue;
+
+    // A needed member compacts by itself. The last quarter is for the writes while it catches up.
+    const raft::Member& role = *now.config.Find(peer.id);
+    must_shorten_history_ |= (role.IsVoter() || role.promote_when_caught_up) &&
+                             member.need == DiskNeed::kSpare &&
+                             now.own.live_bytes < disk.capacity_bytes &&
+                             now.own.store_bytes > disk.capacity_bytes / 4 * 3;
+    // A full member usually goes on after its next measurement, which costs less than a snapshot.
+    const bool snapshot_helps =
+        disk.is_full && !member.needs_snapshot && (may_drop || FitsBeside(now.own, disk));
+    if (!snapshot_helps) member.advanced_ms = now.now_ms;
+    if (now.now_ms >= member.advanced_ms + kStuckMs)
+      skipped_ = std::max(skipped_, peer.match.Next());
+  }
+  if (!dropper_.IsNone() && MayDropStore(now, dropper_))
+    members_.at(dropper_).need = DiskNeed::kMayDropStore;
+}
+
+bool SpaceAdmission::MayDropStore(const Now& now, NodeId id) const {
+  const DiskReport& disk = members_.at(id).report;
+  const auto is_other_with_store = [&](NodeId voter, const DiskReport& report) {
+    return voter != id && !report.is_full && !members_.at(voter).needs_snapshot;
+  };
+  return now.own.store_bytes < disk.capacity_bytes && !FitsBeside(now.own, disk) &&
+         HasQuorum(now.config, is_other_with_store);
 }
 
 void SpaceAdmission::FindOrphanedAlarm(const Now& now) {
@@ -153,7 +212,7 @@ void SpaceAdmission::FindOrphanedAlarm(const Now& now) {
     if (kind != kv::AlarmKind::kNoSpace || now.config.Find(id) == nullptr) continue;
     const uint64_t present_until_ms = members_.contains(id) ? members_.at(id).present_until_ms : 0;
     const uint64_t since_ms = std::max({present_until_ms, leads_since_ms_, orphaned_at_ms_});
-    if (now.now_ms < since_ms + kOrphanedAlarmMs || !HasQuorum(now.config, has_room)) continue;
+    if (now.now_ms < since_ms + kRestartMs || !HasQuorum(now.config, has_room)) continue;
     orphaned_alarm_ = id;
     orphaned_at_ms_ = now.now_ms;
   }
@@ -205,22 +264,6 @@ DiskNeed SpaceAdmission::NeedOf(NodeId member) const {
   return found == members_.end() ? DiskNeed::kUnknown : found->second.need;
 }
 
-Index SpaceAdmission::FindEntryToSkip(std::span<const raft::Progress> peers,
-                                      const std::function<uint64_t()>& state_bytes) const {
-  Index skipped;
-  for (const raft::Progress& peer : peers) {
-    const auto found = members_.find(peer.id);
-    if (found == members_.end()) continue;
-    const DiskReport& report = found->second.report;
-    // With room to spare, it usually goes on after its next measurement, which costs less.
-    const bool is_stuck = report.is_low || updated_ms_ >= found->second.advanced_ms + kStuckMs;
-    if (report.is_full && is_stuck && state_bytes() < report.RoomAbove(DiskFloor::kLowest)) {
-      skipped = std::max(skipped, peer.match.Next());
-    }
-  }
-  return skipped;
-}
-
 bool SpaceAdmission::TakeCredit(uint64_t size_bytes, uint64_t rewritten_bytes) {
   if (rewritten_bytes > room_bytes_ || credit_bytes_ <= rewritten_bytes / kDiskBytesPerLogByte) {
     return false;
@@ -236,12 +279,19 @@ bool SpaceAdmission::TakeCredit(uint64_t size_bytes, uint64_t rewritten_bytes) {
 void SpaceAdmission::OnStep(Index last) {
   unlogged_bytes_ = 0;
   const uint64_t added_bytes = std::exchange(unlogged_rewritten_bytes_, 0);
+  task_room_bytes_ -= std::min(task_room_bytes_, added_bytes);
   if (added_bytes != 0) rewritten_.Add(last, rewritten_.After(last.Prev()) + added_bytes);
 }
 
 Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_bytes) {
   const uint64_t rewritten_bytes = RewrittenBytesMax(command);
   const bool stores_data = StoresData(command.operation, rewritten_bytes, has_alarm_);
+  // Workers must drain a queue that has filled the disk, but each claim writes its task again.
+  const auto* const txn = std::get_if<kv::TxnOp>(&command.operation);
+  const bool rewrites_tasks = txn != nullptr && !stores_data && kv::RewritesTasks(*txn);
+  if (rewrites_tasks && unlogged_rewritten_bytes_ + rewritten_bytes > task_room_bytes_) {
+    return Rejection::kShortOfSpace;
+  }
   // No flood of clients may delay an alarm, a compaction or an expiry.
   if (command.origin.IsCluster() && !stores_data) return Rejection::kNone;
   const auto cost_bytes = static_cast<int64_t>(size_bytes + kLogBytesPerCommand);
@@ -258,6 +308,7 @@ Rejection SpaceAdmission::TakeReserve(const kv::Command& command, uint64_t size_
   const bool is_paid = reserve_credit_bytes_ >= (cost_bytes > 1'024 ? cost_bytes : 0);
   if (may_ask_log || (may_use_reserve && is_paid)) {
     reserve_credit_bytes_ -= cost_bytes;
+    if (rewrites_tasks) unlogged_rewritten_bytes_ += rewritten_bytes;
     return Rejection::kNone;
   }
   if (may_use_reserve) return Rejection::kAwaitsSpace;

@@ -8,11 +8,14 @@
 // Without credit, small commands that store no data still pass at a low rate. They cannot use up
 // the reserve, because a member with a low disk deletes its log as soon as it is applied.
 //
+// A member that is low or full reports its capacity, and the leader brings it back in up to three
+// steps: it shortens the history until the state fits, deletes the log that the member is stuck on,
+// and lets the member drop its stale store if the snapshot would not fit beside that.
+//
 // This class decides and does no I/O. The ProposalRouter owns it, and it belongs to the node role.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <span>
 #include <utility>
@@ -47,16 +50,16 @@ class SpaceAdmission {
     DiskReport own;
     kv::Alarms::Raised alarms;
     uint64_t now_ms = 0;
+    bool is_store_intact = true;
   };
   // Computes the credit anew. The leader calls it many times a second. Returns the member that
   // should take over because this one's disk is low, or none.
   [[nodiscard]] NodeId Update(const Now& now);
   [[nodiscard]] DiskNeed NeedOf(NodeId member) const;
-  // Returns the first entry that a full member lacks, if it has room for a snapshot of this size
-  // instead. That is how it recovers after keys were deleted: the deletes are behind the entries
-  // that do not fit.
-  [[nodiscard]] Index FindEntryToSkip(std::span<const raft::Progress> peers,
-                                      const std::function<uint64_t()>& state_bytes) const;
+  [[nodiscard]] bool must_shorten_history() const { return must_shorten_history_; }
+  // The first entry that a full member lacks, if it should get a snapshot instead: the deletes and
+  // compactions that would give it room are behind the entries that do not fit.
+  [[nodiscard]] Index skipped() const { return skipped_; }
 
   // Only a member itself lowers its NOSPACE alarm. Returns one that has long been absent while the
   // others have room, or none.
@@ -74,15 +77,18 @@ class SpaceAdmission {
   struct Member {
     DiskReport report;
     uint64_t present_until_ms = 0;
-    uint64_t advanced_ms = 0;  // when it last applied an entry, or was not full
+    uint64_t advanced_ms = 0;  // when it last applied an entry, or a snapshot would not have helped
     // Update() sets the rest.
     bool can_commit = false;
+    bool needs_snapshot = false;
     uint64_t credit_bytes = 0;
     DiskNeed need = DiskNeed::kUnknown;
   };
   // Counts the voters that can commit, and for which `counts(id, report)` is true.
   [[nodiscard]] bool HasQuorum(const raft::Config& config, const auto& counts) const;
   [[nodiscard]] DiskNeed FindNeed(const Now& now, NodeId id) const;
+  void PlanRecovery(const Now& now);
+  [[nodiscard]] bool MayDropStore(const Now& now, NodeId id) const;
   void FindOrphanedAlarm(const Now& now);
   [[nodiscard]] NodeId ChooseSuccessor(const Now& now);
 
@@ -90,9 +96,13 @@ class SpaceAdmission {
   std::map<NodeId, Member> members_;
   uint64_t credit_bytes_ = DiskReport::kUnlimitedBytes;
   uint64_t room_bytes_ = DiskReport::kUnlimitedBytes;  // the most that one command may write again
-  uint64_t unlogged_bytes_ = 0;                        // paid for, but not yet in the log
+  uint64_t task_room_bytes_ = 0;  // what the claims of tasks may write again from the reserve
+  uint64_t unlogged_bytes_ = 0;   // paid for, but not yet in the log
   uint64_t unlogged_rewritten_bytes_ = 0;
   RewrittenBytes rewritten_;
+  bool must_shorten_history_ = false;
+  Index skipped_;
+  NodeId dropper_;  // the one member that may be without a store
   NodeId orphaned_alarm_;
   uint64_t orphaned_at_ms_ = 0;
   int64_t reserve_credit_bytes_ = 0;

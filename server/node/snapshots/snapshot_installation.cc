@@ -54,9 +54,19 @@ Index SnapshotInstallation::AppliedOrNone() const {
   return NeedsNewState() ? Index() : options_.core->applied();
 }
 
+void SnapshotInstallation::DropStore() {
+  const StateMachine& machine = options_.apply->machine();
+  const bool is_empty = machine.view()->applied().IsNone() && machine.damage().ok();
+  if (is_empty || is_dropping_ || receiver_.is_held() || is_running()) return;
+  is_dropping_ = true;
+  receiver_.ActivateEmptyState([this](const Status& status) {
+    options_.on_failed(status.ok() ? StoreWasDropped() : status);
+  });
+}
+
 void SnapshotInstallation::OnChunk(NodeId from, SnapshotChunk chunk) {
   give_up_ms_ = 0;
-  receiver_.OnChunk(from, std::move(chunk), AppliedOrNone());
+  if (!is_dropping_) receiver_.OnChunk(from, std::move(chunk), AppliedOrNone());
 }
 
 void SnapshotInstallation::RunPeriodicTasks(NodeId leader, uint64_t now_ms) {

@@ -59,6 +59,9 @@ class SnapshotInstallation {
   void Write(raft::Persist persist);
   // Handles a failure of the member's own work on its store. Any but damage is final.
   void OnStoreFailed(const Status& status);
+  // Gives the store up, to make room for a snapshot. No view may go back, so the node then ends
+  // with StoreWasDropped(). The next start deletes the store, and keeps the log and the votes.
+  void DropStore();
   // A running installation does not go on to the log.
   void Shutdown() { is_stopped_ = true; }
 
@@ -84,6 +87,7 @@ class SnapshotInstallation {
   // Snapshots that the core has accepted, and whose data is still in the receiver.
   size_t accepted_count_ = 0;
   bool is_stopped_ = false;
+  bool is_dropping_ = false;
   bool has_reported_damage_ = false;
   std::atomic<bool> is_store_usable_ = true;
   Status store_failure_;     // why it is unusable

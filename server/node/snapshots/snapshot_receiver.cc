@@ -58,8 +58,19 @@ void SnapshotReceiver::Discard() {
   transfer_ = 0;
   queue_.clear();
   options_.roles.transfer->Post([this, incoming = std::move(incoming_)] {
-    incoming->installer.reset();
+    if (incoming != nullptr) incoming->installer.reset();
     (void)options_.states->RemoveIncoming();
+  });
+}
+
+void SnapshotReceiver::ActivateEmptyState(OnceCallback<Status> done) {
+  Discard();
+  options_.roles.transfer->Post([this, done = std::move(done)]() mutable {
+    const Result<std::unique_ptr<kv::Engine>> empty = options_.states->OpenIncoming();
+    Status status = empty.ok() ? (*empty)->Sync() : empty.status();
+    if (status.ok()) status = options_.states->ActivateIncoming();
+    options_.roles.node->Post(
+        [status, done = std::move(done)]() mutable { std::move(done)(status); });
   });
 }
 
@@ -74,10 +85,7 @@ void SnapshotReceiver::AddNext() {
   options_.roles.transfer->Post(
       [this, transfer = transfer_, incoming = incoming_, bytes = queue_.front()] {
         Status status;
-        // A member with a damaged store still votes, and a full disk would end that.
-        if (incoming->installer == nullptr && incoming->applied.IsNone())
-          status = options_.states->CheckRoomForRebuild();
-        if (incoming->installer == nullptr && status.ok()) {
+        if (incoming->installer == nullptr) {
           Result<std::unique_ptr<kv::Engine>> engine = options_.states->OpenIncoming();
           status = engine.status();
           if (engine.ok()) {

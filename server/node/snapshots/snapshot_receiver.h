@@ -51,9 +51,12 @@ class SnapshotReceiver {
   // until Finish() or Release() is called.
   void Hold() { held_ = true; }
   void Release() { held_ = false; }
+  [[nodiscard]] bool is_held() const { return held_; }
   // Makes the received state the active one, durably, and passes its engine to `done`. Until then
   // no other snapshot is accepted.
   void Finish(OnceCallback<Result<std::unique_ptr<kv::Engine>>> done);
+  // Makes an empty state the active one, durably. No chunk may arrive afterwards.
+  void ActivateEmptyState(OnceCallback<Status> done);
 
  private:
   void Begin(NodeId from, const SnapshotChunk& chunk, Index applied);

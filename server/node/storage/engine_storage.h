@@ -15,6 +15,11 @@
 
 namespace keel::node {
 
+// A node ends with this after it has made an empty state the active one. Open it again.
+[[nodiscard]] inline Status StoreWasDropped() {
+  return Status(Code::kAborted, "the store was dropped to make room for a snapshot");
+}
+
 class EngineStorage {
  public:
   EngineStorage() = default;
@@ -27,8 +32,6 @@ class EngineStorage {
   // Opens an empty engine that reports `damage`. It stands in for an active state that cannot be
   // opened, which stays on the disk until a snapshot has replaced it.
   virtual Result<std::unique_ptr<kv::Engine>> OpenStandIn(const Status& damage) { return damage; }
-  // Fails if a second store as large as the active one would not fit beside it.
-  virtual Status CheckRoomForRebuild() { return {}; }
   // Opens an empty engine for an incoming snapshot and deletes the rest of an earlier one.
   virtual Result<std::unique_ptr<kv::Engine>> OpenIncoming() = 0;
   // Deletes an incoming snapshot that is no longer needed. Its engine must be closed.

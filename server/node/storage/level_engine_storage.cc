@@ -38,16 +38,6 @@ Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenStandIn(const Status
   return engine;
 }
 
-Status LevelEngineStorage::CheckRoomForRebuild() {
-  if (!check_room_) return {};
-  KEEL_RETURN_IF_ERROR(directory_.ClearIncoming());
-  const std::string store = directory_.active();
-  uint64_t store_bytes = 0;
-  for (const std::string& name : options_.files->List(store).value_or(std::vector<std::string>()))
-    store_bytes += options_.files->SizeBytes(store + "/" + name).value_or(0);
-  return check_room_(store_bytes);
-}
-
 Result<std::unique_ptr<kv::Engine>> LevelEngineStorage::OpenIncoming() {
   KEEL_RETURN_IF_ERROR(directory_.ClearIncoming());
   return OpenAt(directory_.incoming());

@@ -5,7 +5,6 @@
 // (engine_storage.h).
 #pragma once
 
-#include <functional>
 #include <future>
 #include <map>
 #include <string>
@@ -26,11 +25,7 @@ class LevelEngineStorage final : public EngineStorage {
   // Starts the work of the next OpenActive on another thread. After a crash, LevelDB's recovery
   // takes about as long as that of the Raft log.
   void OpenActiveInBackground();
-  // Without this check, any store is taken to fit.
-  using RoomCheck = std::function<Status(uint64_t store_bytes)>;
-  void SetRoomCheck(RoomCheck check) { check_room_ = std::move(check); }
 
-  Status CheckRoomForRebuild() override;
   Result<std::unique_ptr<kv::Engine>> OpenActive() override;
   Result<std::unique_ptr<kv::Engine>> OpenStandIn(const Status& damage) override;
   Result<std::unique_ptr<kv::Engine>> OpenIncoming() override;
@@ -45,7 +40,6 @@ class LevelEngineStorage final : public EngineStorage {
 
   const kv::LevelOptions options_;
   kv::StoreDirectory directory_;
-  RoomCheck check_room_;
   std::map<std::string, std::weak_ptr<const void>> engines_;  // their tokens, by directory
   std::vector<std::string> replaced_;
   std::future<Result<std::unique_ptr<kv::Engine>>> opening_;  // uses the members above

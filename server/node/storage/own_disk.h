@@ -3,7 +3,9 @@
 // The leader admits only what fits on the disks that the quorum needs
 // (server/node/proposals/space_admission.h). Any other member, such as a learner, protects itself:
 // it drops entries that do not fit, as if the network had lost them, and refuses such snapshots.
-// It is then *full*, and the leader's ordinary retries let it catch up when there is room again.
+// It is then *full*, until the leader's ordinary retries find room or a snapshot replaces its
+// store. An entry fits if it and all entries since the measurement stay above the member's
+// DiskFloor.
 //
 // This class decides and does no I/O. The node owns it, and it belongs to the node role.
 #pragma once
@@ -25,7 +27,8 @@ class OwnDisk {
 
   // Returns false for an append that the member must drop. It may cut off the last entries.
   [[nodiscard]] bool TakeMessage(raft::Message* message, const LogSizes& log, uint64_t now_ms);
-  [[nodiscard]] bool TakeSnapshotChunk(uint64_t size_bytes, uint64_t now_ms);
+  // A snapshot can wait if it repairs a store that still works in part.
+  [[nodiscard]] bool TakeSnapshotChunk(uint64_t size_bytes, bool can_wait, uint64_t now_ms);
   void OnSnapshotInstalled() { report_.is_full = false; }
 
   // A member with a low disk is degraded, so it leaves the leadership to others.
@@ -37,7 +40,9 @@ class OwnDisk {
   [[nodiscard]] DiskNeed need() const { return need_; }
 
  private:
-  void CutOffRewrites(raft::AppendRequest* append);
+  [[nodiscard]] bool FitsInLog(const raft::AppendRequest& append, const LogSizes& log) const;
+  // Returns for how many of the entries there is room for what they write beyond the log.
+  [[nodiscard]] size_t TakeRewrites(const raft::AppendRequest& append);
 
   RewrittenBytes rewritten_;
   DiskReport report_;

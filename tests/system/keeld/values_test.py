@@ -166,7 +166,7 @@ def test_a_leader_with_a_damaged_sstable_hands_over_and_rebuilds_its_store(clust
 
 
 @pytest.mark.cluster(make=SmallDiskCluster, extra=FAST_SCRUB)
-def test_a_rebuild_waits_until_a_second_store_fits(cluster):
+def test_a_damaged_store_is_dropped_if_a_second_one_does_not_fit(cluster):
     member = cluster.small
     pairs = write(member, 48, size=1_000_000)
     member.stop()  # writes an SSTable
@@ -176,9 +176,9 @@ def test_a_rebuild_waits_until_a_second_store_fits(cluster):
     with open(cluster.filler, "wb") as filler:
         os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(cluster.mount).free - (60 << 20))
     damage_sstable(member)
-    wait_for("the member says what it needs", lambda: "event=rebuild_waits" in member.log(), 60)
-    cluster.make_room()
-    await_rebuild(cluster, member, pairs)
+    wait_for("the member drops its store", lambda: "event=store_dropped" in member.log(), 60)
+    wait_for("the member is healthy", member.is_healthy, 60)
+    member.await_values(pairs)
 
 
 def test_a_member_whose_store_does_not_open_serves_nothing_until_a_peer_has_sent_one(cluster):

@@ -130,6 +130,15 @@ TEST_F(QuotaPlanTest, RetriesLessAndLessOftenWhileTheAlarmStays) {
   EXPECT_EQ(compactions, 10);
 }
 
+TEST_F(QuotaPlanTest, KeepsCompactingUnderTheAlarmWhatClaimsWrite) {
+  is_raised_ = true;
+  live_bytes_ = 1'050;
+  for (uint64_t revision = 200; revision < 5'000; ++revision) {
+    (void)Next(1'100, revision);
+    ASSERT_LT(revision - compacted_.value(), 40U);
+  }
+}
+
 // Under the alarm, no write may follow the delete.
 TEST_F(QuotaPlanTest, FreesInTheEndWhatTheNewestRevisionHasDeleted) {
   is_raised_ = true;

@@ -21,7 +21,7 @@ class SpaceAdmissionTest : public testing::Test {
   NodeId Update(uint64_t after_ms = 500) {
     now_ms_ += after_ms;
     for (const auto& [id, report] : disks_) admission_.OnReport(NodeId(id), report, now_ms_);
-    return admission_.Update({config_, {}, log_, disks_.at(1), alarms_, now_ms_});
+    return admission_.Update({config_, peers_, log_, disks_.at(1), alarms_, now_ms_});
   }
   // Returns how many commands of a MiB are admitted.
   int Flood(uint64_t after_ms = 500) {
@@ -41,6 +41,7 @@ class SpaceAdmissionTest : public testing::Test {
   raft::Config config_ = raft::Config::OfVoters({NodeId(1), NodeId(2), NodeId(3)});
   SpaceAdmission admission_{{.self = NodeId(1), .election_timeout_ms = 1'000}};
   LogSizes log_{LogSizes::Start()};
+  std::vector<raft::Progress> peers_;
   kv::Alarms::Raised alarms_;
   Index last_;
   uint64_t now_ms_ = 0;
@@ -198,20 +199,133 @@ TEST_F(SpaceAdmissionTest, TheBudgetBoundsAnEstimateAndOneThatNeverFitsDoesNotWa
   EXPECT_EQ(admission_.TakeReserve(ManyUpdates(256 * kMiB), 100), Rejection::kShortOfSpace);
 }
 
-TEST_F(SpaceAdmissionTest, AFullMemberWithRoomGetsASnapshotOnlyIfItIsStuck) {
-  const raft::Progress peer{.id = NodeId(3), .match = Index(7)};
-  const auto skipped_after = [&](uint64_t ms) {
-    Update(ms);
-    return admission_.FindEntryToSkip({&peer, 1}, [] { return kMiB; });
+TEST_F(SpaceAdmissionTest, ClaimsMayUseAQuarterOfTheReserveBetweenTwoReports) {
+  const kv::Command claim{.operation = kv::TxnOp{.success = {kv::ClaimOp()}}};
+  disks_[2] = disks_[3] = Free(24);
+  alarms_ = {{kv::AlarmKind::kNoSpace, NodeId(3)}};
+  for (int round = 0; round < 2; ++round) {
+    disks_[2] = disks_[3] = Free(24);
+    int count = 0;
+    for (int i = 0; i < 20; ++i) {
+      Update(10);
+      count += admission_.TakeReserve(claim, 100) == Rejection::kNone;
+      log_.Append(last_ = last_.Next(), 100);
+      admission_.OnStep(last_);
+    }
+    EXPECT_EQ(count, 8) << "a task may have a MiB";
+  }
+  EXPECT_EQ(Ask(kv::TxnOp{.success = {kv::SettleOp()}}), Rejection::kNone) << "a finish";
+}
+
+// The leader's store has 100 MiB, of which 10 are live. Its log begins after entry 5.
+class RecoveryPlanTest : public SpaceAdmissionTest {
+ protected:
+  RecoveryPlanTest() {
+    for (int i = 0; i < 9; ++i) log_.Append(last_ = last_.Next(), kMiB);
+    log_.CompactTo(Index(5));
+    SetVoters(3);
+  }
+  void SetVoters(uint64_t count) {
+    std::vector<NodeId> voters;
+    peers_.clear();
+    for (uint64_t id = 1; id <= count; ++id) {
+      voters.emplace_back(id);
+      disks_[id] = Free(400);
+      if (id > 1)
+        peers_.push_back({.id = NodeId(id), .match = last_, .flow = {.next = last_.Next()}});
+    }
+    config_ = raft::Config::OfVoters(voters);
+    disks_[1].store_bytes = 100 * kMiB;
+    disks_[1].live_bytes = 10 * kMiB;
+  }
+  raft::Progress& Peer(uint64_t id) { return peers_.at(id - 2); }
+  void MakeFull(uint64_t id, uint64_t match, uint64_t capacity_mib) {
+    disks_[id] = {16 * kMiB, 32 * kMiB, Index(match), true, true, capacity_mib * kMiB};
+    Peer(id).match = Index(match);
+    Peer(id).flow.next = Index(match + 1);
+  }
+  bool MayDrop(uint64_t id, uint64_t after_ms = 500) {
+    Update(after_ms);
+    return NeedOf(id) == DiskNeed::kMayDropStore;
+  }
+};
+
+TEST_F(RecoveryPlanTest, HistoryIsShortenedOnlyIfThatGivesAVoterRoom) {
+  const auto shortens = [&](uint64_t capacity_mib) {
+    MakeFull(3, 7, capacity_mib);
+    Update();
+    return admission_.must_shorten_history();
   };
-  Update();
-  disks_[3].is_full = true;
-  EXPECT_EQ(skipped_after(1'000), Index());
-  EXPECT_EQ(skipped_after(5'000), Index(8));
-  disks_[3].is_low = true;
+  EXPECT_TRUE(shortens(11));
+  EXPECT_TRUE(shortens(130));
+  EXPECT_FALSE(shortens(9)) << "the live data does not fit";
+  EXPECT_FALSE(shortens(140)) << "the history fits too";
+  ASSERT_TRUE(shortens(50));
+  disks_.erase(3);
+  Update(1'000);
+  EXPECT_FALSE(admission_.must_shorten_history()) << "the member is down";
+  for (const bool joins : {false, true}) {
+    config_ = raft::Config::OfMembers(
+        {{.id = NodeId(1), .votes = true},
+         {.id = NodeId(2), .votes = true},
+         {.id = NodeId(3), .learns = true, .promote_when_caught_up = joins}});
+    EXPECT_EQ(shortens(50), joins);
+  }
+}
+
+TEST_F(RecoveryPlanTest, AFullMemberGetsASnapshotOnlyIfItIsStuckAndTheSnapshotFits) {
+  MakeFull(3, 7, 90);
   Update(60'000);
-  disks_[3].is_low = false;
-  EXPECT_EQ(skipped_after(100), Index()) << "the time without room does not count";
+  EXPECT_EQ(admission_.skipped(), Index());
+  MakeFull(3, 7, 110);
+  Update(1'000);
+  EXPECT_EQ(admission_.skipped(), Index()) << "the time without room does not count";
+  EXPECT_FALSE(MayDrop(3, 5'000)) << "the log still has its entries";
+  EXPECT_EQ(admission_.skipped(), Index(8));
+  disks_.erase(2);
+  Update(1'000);
+  EXPECT_EQ(admission_.skipped(), Index()) << "it could not drop its store";
+}
+
+TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyIfTheSnapshotFitsThenAndNotBefore) {
+  MakeFull(3, 2, 90);
+  EXPECT_FALSE(MayDrop(3));
+  MakeFull(3, 2, 110);
+  EXPECT_TRUE(MayDrop(3));
+  disks_[3].available_bytes = 110 * kMiB;
+  EXPECT_FALSE(MayDrop(3));
+}
+
+TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyWhileAMajorityWithWholeStoresAnswers) {
+  MakeFull(3, 2, 110);
+  Peer(2).status.state_health = raft::StateHealth::kDamaged;
+  EXPECT_FALSE(MayDrop(3));
+  Peer(2).status.state_health = raft::StateHealth::kIntact;
+  disks_[2].is_full = true;
+  EXPECT_FALSE(MayDrop(3));
+  disks_[2].is_full = false;
+  ASSERT_TRUE(MayDrop(3));
+  admission_.Update(
+      {config_, peers_, log_, disks_.at(1), alarms_, now_ms_, /*is_store_intact=*/false});
+  EXPECT_NE(NeedOf(3), DiskNeed::kMayDropStore);
+  disks_.erase(2);
+  EXPECT_FALSE(MayDrop(3, 1'000));
+}
+
+TEST_F(RecoveryPlanTest, OneMemberAtATimeIsWithoutAStore) {
+  SetVoters(5);
+  MakeFull(5, 2, 110);
+  ASSERT_TRUE(MayDrop(5));
+  MakeFull(4, 2, 110);
+  EXPECT_FALSE(MayDrop(4));
+  disks_.erase(5);
+  EXPECT_FALSE(MayDrop(4, 3'000)) << "member 5 starts again";
+  disks_[5] = Free(140);
+  Peer(5).status.state_health = raft::StateHealth::kLost;
+  admission_.OnLeaderChanged(now_ms_);
+  EXPECT_FALSE(MayDrop(4, 60'000)) << "member 5 receives its snapshot";
+  disks_.erase(5);
+  EXPECT_TRUE(MayDrop(4, 60'000)) << "member 5 is gone";
 }
 
 using OwnDiskTest = SpaceAdmissionTest;
@@ -277,11 +391,21 @@ TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {
 TEST_F(OwnDiskTest, ASnapshotEndsBeforeTheDiskIsFullAndIsTriedAgainLater) {
   OwnDisk disk;
   disk.OnMeasured(Free(16));
-  EXPECT_TRUE(disk.TakeSnapshotChunk(6 * kMiB, 0));
-  EXPECT_FALSE(disk.TakeSnapshotChunk(1, 0));
+  EXPECT_TRUE(disk.TakeSnapshotChunk(6 * kMiB, false, 0));
+  EXPECT_FALSE(disk.TakeSnapshotChunk(1, false, 0));
   disk.OnMeasured(Free(16));
-  EXPECT_FALSE(disk.TakeSnapshotChunk(1, 1'000));
-  EXPECT_TRUE(disk.TakeSnapshotChunk(1, 10'000));
+  EXPECT_FALSE(disk.TakeSnapshotChunk(1, false, 1'000));
+  EXPECT_TRUE(disk.TakeSnapshotChunk(1, false, 10'000));
+}
+
+TEST_F(OwnDiskTest, TheRepairOfANeededMemberLeavesItsReserveAlone) {
+  for (const DiskNeed need : {DiskNeed::kSpare, DiskNeed::kNeeded}) {
+    OwnDisk disk;
+    disk.SetNeed(need);
+    disk.OnMeasured(Free(40));
+    EXPECT_EQ(disk.TakeSnapshotChunk(6 * kMiB, /*can_wait=*/true, 0), need == DiskNeed::kSpare);
+    EXPECT_FALSE(disk.is_full());
+  }
 }
 
 }  // namespace

@@ -4,6 +4,8 @@
 #include <variant>
 
 #include "kv/command/txn.h"
+#include "kv/table/table.h"
+#include "server/api/limits/serial_tasks.h"
 
 namespace keel::server_api {
 
@@ -41,6 +43,19 @@ bool SkipsTrials(const kv::Operation& operation) {
   return txn != nullptr && kv::HasRangeAtRevision(*txn);
 }
 
+// A change parses its row up to three times: to read it, to merge into it, and for its old index
+// entries. A row that the cache does not know gets only the trial.
+uint64_t FindRowsCost(const kv::TxnOp& txn, kv::KeyCache* keys) {
+  uint64_t size_bytes = 0;
+  kv::ForEachOperation(txn, [&](const kv::RequestOp& op) {
+    if (!std::holds_alternative<kv::UpdateOp>(op) && !std::holds_alternative<kv::SettleOp>(op))
+      return;
+    const auto head = keys->TryFind(keys->HashOf(kv::FindRowAccess(op)->keys.begin));
+    if (head.has_value()) size_bytes += head->value_bytes;
+  });
+  return 3 * kv::kParseCostBytes * size_bytes;
+}
+
 void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* command) {
   command->is_trial = budget_bytes < limits.txn_read_bytes_max;
   command->budget_bytes = std::min(budget_bytes, limits.txn_read_bytes_max);
@@ -51,9 +66,12 @@ void SetBudget(const RequestLimits& limits, uint64_t budget_bytes, kv::Command* 
 
 }  // namespace
 
-void SetFirstBudget(const RequestLimits& limits, kv::Command* command) {
+void SetFirstBudget(const RequestLimits& limits, kv::KeyCache* keys, kv::Command* command) {
   if (!MayReadMuch(command->operation)) return;
-  SetBudget(limits, SkipsTrials(command->operation) ? UINT64_MAX : kFirstBudgetBytes, command);
+  const auto* txn = std::get_if<kv::TxnOp>(&command->operation);
+  const uint64_t rows_bytes = txn == nullptr ? 0 : FindRowsCost(*txn, keys);
+  const bool is_full = SkipsTrials(command->operation) || rows_bytes > SerialTasks::kWholeTurn;
+  SetBudget(limits, is_full ? UINT64_MAX : std::max(kFirstBudgetBytes, rows_bytes), command);
 }
 
 void SetNextBudget(const RequestLimits& limits, kv::Command* command) {
@@ -66,7 +84,7 @@ bool MayHaveHugeReply(const kv::Command& command) {
 }
 
 bool NeedsFirstTurn(const kv::Command& command) {
-  if (SkipsTrials(command.operation)) return true;
+  if (SkipsTrials(command.operation) || command.budget_bytes > kFirstBudgetBytes) return true;
   if (!command.is_trial || command.origin.user.empty()) return false;
   // A user's many walks over ranges add up.
   if (const auto* txn = std::get_if<kv::TxnOp>(&command.operation)) return HasRange(*txn);
@@ -74,11 +92,15 @@ bool NeedsFirstTurn(const kv::Command& command) {
   return remove != nullptr && !remove->keys.IsSingle();
 }
 
-std::string ChooseWriteTurn(const kv::Command& command, uint64_t random) {
-  const uint64_t turns =
-      command.budget_bytes == kFirstBudgetBytes ? kFirstBudgetTurns : kSecondBudgetTurns;
-  const std::string slot = command.is_trial ? std::to_string(turns + random % turns) : "full";
-  return "write " + slot + " " + command.origin.user;
+WriteTurn ChooseWriteTurn(const kv::Command& command) {
+  constexpr uint64_t kWhole = SerialTasks::kWholeTurn;
+  const std::string& user = command.origin.user;
+  if (!command.is_trial) return {"write full " + user, kWhole};
+  if (command.budget_bytes == kFirstBudgetBytes)
+    return {"write first " + user, kWhole / kFirstBudgetTurns};
+  if (command.budget_bytes == kSecondBudgetBytes)
+    return {"write second " + user, kWhole / kSecondBudgetTurns};
+  return {"write rows " + user, command.budget_bytes};
 }
 
 }  // namespace keel::server_api

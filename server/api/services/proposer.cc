@@ -58,7 +58,7 @@ void Proposer::Propose(Proposal&& proposal, ProposeDone done) {
   const RequestLimits limits = context_->limits();
   const auto shared = std::make_shared<Proposal>(std::move(proposal));
   kv::Command& command = shared->command;
-  SetFirstBudget(limits, &command);
+  SetFirstBudget(limits, &context_->view()->key_cache(), &command);
   const kv::KvError bad = kv::ValidateCommand(command, {.txn_ops_max = limits.txn_ops_max});
   if (bad != kv::KvError::kNone) return std::move(done)(StatusOf(bad));
   shared->Encode();
@@ -102,27 +102,28 @@ void Proposer::Send(const ProposalPtr& proposal, ProposeDone done) {
 }
 
 void Proposer::AwaitTurn(const ProposalPtr& proposal, ProposeDone done) {
-  const std::string turn = ChooseWriteTurn(proposal->command, context_->GenerateId());
-  turns_->Run(turn, &context_->client_thread(),
-              [this, proposal, turn, done = std::move(done)]() mutable {
-                ProposeInTurn(proposal, turn, std::move(done));
-              });
+  const WriteTurn turn = ChooseWriteTurn(proposal->command);
+  turns_->Run(
+      turn.key, &context_->client_thread(),
+      [this, proposal, turn, done = std::move(done)]() mutable {
+        ProposeInTurn(proposal, turn, std::move(done));
+      },
+      turn.share);
 }
 
-void Proposer::ProposeInTurn(const ProposalPtr& proposal, const std::string& turn,
-                             ProposeDone done) {
+void Proposer::ProposeInTurn(const ProposalPtr& proposal, const WriteTurn& turn, ProposeDone done) {
   if (proposal->reply.has_value() && !proposal->reply->IsWanted()) {
-    turns_->Leave(turn);
+    turns_->Leave(turn.key, turn.share);
     return std::move(done)(Cancelled("the client left before its turn"));
   }
   Enqueue(proposal.get(), [this, proposal, turn, began_us = context_->clock().MonotonicUs(),
                            done = std::move(done)](Result<node::Applied> applied) mutable {
     if (proposal->command.is_trial) {
-      turns_->Leave(turn);
+      turns_->Leave(turn.key, turn.share);
     } else {
       const uint64_t took_us = context_->clock().MonotonicUs() - began_us;
       context_->client_thread().PostAfter(std::min(took_us, kCostlyWritePauseUsMax),
-                                          [this, turn] { turns_->Leave(turn); });
+                                          [this, turn] { turns_->Leave(turn.key, turn.share); });
     }
     FinishOrRepeat(proposal, std::move(applied), std::move(done));
   });

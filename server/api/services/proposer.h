@@ -12,6 +12,7 @@
 #include "server/api/call/read_queue.h"
 #include "server/api/call/write_queue.h"
 #include "server/api/limits/serial_tasks.h"
+#include "server/api/limits/write_budget.h"
 
 namespace keel::server_api {
 
@@ -28,7 +29,7 @@ class Proposer {
   void Refuse(const Proposal& proposal, const Status& why, ProposeDone done);
   void Send(const ProposalPtr& proposal, ProposeDone done);
   void AwaitTurn(const ProposalPtr& proposal, ProposeDone done);
-  void ProposeInTurn(const ProposalPtr& proposal, const std::string& turn, ProposeDone done);
+  void ProposeInTurn(const ProposalPtr& proposal, const WriteTurn& turn, ProposeDone done);
   void Enqueue(Proposal* proposal, ProposeDone done);
   void FinishOrRepeat(const ProposalPtr& proposal, Result<node::Applied> applied, ProposeDone done);
 

@@ -79,5 +79,24 @@ TEST_F(ClientThreadTest, SerialTasksRunInOrderOnTheirOwnThread) {
   EXPECT_TRUE(runs_at_once("key"));
 }
 
+TEST_F(ClientThreadTest, TasksShareATurnAndSmallOnesDoNotOvertake) {
+  server_api::SerialTasks tasks;
+  constexpr uint64_t kQuarter = server_api::SerialTasks::kWholeTurn / 4;
+  for (const size_t quarters : {2, 1, 3, 1, 4})
+    tasks.Run(
+        "key", threads_[0].get(), [&, quarters] { ran_.push_back(quarters); }, quarters * kQuarter);
+  const auto ran_after_leaving = [&](size_t quarters) {
+    ran_.clear();
+    tasks.Leave("key", quarters * kQuarter);
+    world_.RunFor(1'000);
+    return ran_;
+  };
+  EXPECT_EQ(ran_, (std::vector<size_t>{2, 1}));
+  EXPECT_EQ(ran_after_leaving(1), std::vector<size_t>());
+  EXPECT_EQ(ran_after_leaving(2), (std::vector<size_t>{3, 1}));
+  EXPECT_EQ(ran_after_leaving(3), std::vector<size_t>());
+  EXPECT_EQ(ran_after_leaving(1), std::vector<size_t>{4});
+}
+
 }  // namespace
 }  // namespace keel::api_test

@@ -108,10 +108,12 @@ class QueueWorker::Loop {
     Report(name, status);
     if (ErrorKindOf(status) == ErrorKind::kClaimLost) return;
     // If the commit has succeeded after all, it has ended the claim, and the server refuses this.
-    other.action = SettleRequest::Action::kFail;
+    const bool lacks_space = ErrorKindOf(status) == ErrorKind::kNoSpace;
+    other.action = lacks_space ? SettleRequest::Action::kRelease : SettleRequest::Action::kFail;
     other.error = status.message();
     const Status failed = kv_.Commit(Txn().Then(std::move(other))).status();
     if (!failed.ok()) Report("cannot fail " + name, failed);
+    if (lacks_space) AwaitStop(kPauseAfterFailure);
   }
 
   Status CallFunction(const StoredTask& task, Transaction& txn) const {

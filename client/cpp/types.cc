@@ -32,6 +32,7 @@ constexpr auto kKindRules = std::to_array<KindRule>({
     {Code::kInvalidArgument, "etcdserver: user name is empty", ErrorKind::kDenied},
     {Code::kInvalidArgument, "", ErrorKind::kInvalidArgument},
     {Code::kResourceExhausted, "etcdserver: too many wrong passwords", ErrorKind::kDenied},
+    {Code::kResourceExhausted, "database space exceeded", ErrorKind::kNoSpace},
     {Code::kPermissionDenied, "", ErrorKind::kDenied},
     {Code::kUnauthenticated, "", ErrorKind::kDenied},
     {Code::kOutOfRange, "the counter would", ErrorKind::kOutOfRange},

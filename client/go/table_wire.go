@@ -92,5 +92,6 @@ const (
 	actionFinish           = 0 // SettleRequest.FINISH
 	actionExtend           = 1 // SettleRequest.EXTEND
 	actionFail             = 2 // SettleRequest.FAIL
+	actionRelease          = 4 // SettleRequest.RELEASE
 	fieldSettledIsDead     = 1 // SettleResponse.is_dead
 )

@@ -64,7 +64,7 @@ func (w worker[T]) loop(ctx context.Context) error {
 		task, err := w.queue.Claim(ctx, w.client, ClaimOptions{Duration: w.duration, Wait: claimRoundMax})
 		switch {
 		case task != nil:
-			w.settle(context.WithoutCancel(ctx), task, err)
+			w.settle(ctx, task, err)
 		case err == nil || ctx.Err() != nil:
 		case errors.Is(err, ErrUnavailable), isUncheckedLogin(err), refusesWrites(err):
 			if failures == 0 {
@@ -88,11 +88,18 @@ func refusesWrites(err error) bool {
 }
 
 // settle finishes or fails a task. The error is that of decoding its body.
-func (w worker[T]) settle(ctx context.Context, task *Task[T], err error) {
+func (w worker[T]) settle(loop context.Context, task *Task[T], err error) {
+	ctx := context.WithoutCancel(loop)
 	if err == nil {
 		err = w.run(ctx, task)
 	}
 	if err == nil {
+		return
+	}
+	if strings.Contains(err.Error(), "mvcc: database space exceeded") {
+		_, failure := w.client.commitOne(ctx, task.opSettle(actionRelease, nil, nil))
+		slog.Warn("keel: a task waits for space", "queue", task.queue, "error", errors.Join(err, failure))
+		w.client.tasks.sleep(loop, time.Second)
 		return
 	}
 	// This is safe after an unknown outcome too, because a finished task has no claim.

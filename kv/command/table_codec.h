@@ -43,7 +43,7 @@ void Visit(auto& a, Is<QueryOp> auto& v) {
 void Visit(auto& a, Is<ClaimOp> auto& v) { VisitAll(a, v.queue, v.duration_ms); }
 
 void Visit(auto& a, Is<SettleOp> auto& v) {
-  a.Limited(v.action, SettleAction::kRetry);
+  a.Limited(v.action, SettleAction::kRelease);
   VisitAll(a, v.queue, v.number, v.claim, v.duration_ms, v.error);
 }
 

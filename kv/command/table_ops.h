@@ -112,7 +112,7 @@ struct ClaimOp {
   return duration_ms == 0 ? 30'000 : duration_ms;
 }
 
-enum class SettleAction : uint8_t { kFinish = 0, kExtend = 1, kFail = 2, kRetry = 3 };
+enum class SettleAction : uint8_t { kFinish, kExtend, kFail, kRetry, kRelease };
 struct SettleOp {
   std::string queue;
   uint64_t number = 0;

@@ -138,10 +138,15 @@ MaybeRefusal SettleTask(const Table& queue, const SettleOp& op, uint64_t now_ms,
     return RowRefusal{KvError::kClaimLost};
   if (op.action == SettleAction::kExtend)
     Schedule(kDueField, now_ms + ClaimMs(op.duration_ms), task);
-  if (op.action != SettleAction::kFail) return std::nullopt;
+  if (op.action == SettleAction::kExtend || op.action == SettleAction::kFinish) return std::nullopt;
   task->Remove(kClaimField);
-  task->Set(kErrorField, QuoteJson(std::string_view(op.error).substr(0, kTaskErrorBytesMax)));
   const uint64_t attempts = TaskNumber(*task, kAttemptsField);
+  if (op.action == SettleAction::kRelease) {
+    task->Set(kAttemptsField, std::to_string(std::max<uint64_t>(attempts, 1) - 1));
+    Schedule(kDueField, now_ms, task);
+    return std::nullopt;
+  }
+  task->Set(kErrorField, QuoteJson(std::string_view(op.error).substr(0, kTaskErrorBytesMax)));
   if (attempts >= queue.attempts_max) {
     Schedule(kDeadField, now_ms, task);
   } else {

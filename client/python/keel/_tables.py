@@ -26,7 +26,7 @@ Fields = Mapping[str, object]
 Index = Union[str, Sequence[str]]
 
 # These are the actions of SettleRequest in api/keel/tables.proto.
-FINISH, EXTEND, FAIL = range(3)
+FINISH, EXTEND, FAIL, RELEASE = 0, 1, 2, 4
 _ERROR_CHARACTERS_MAX = 1000
 _DURATION_S_MAX = 9e9
 

@@ -23,7 +23,7 @@ from ._keys import check_integer
 from ._operations import txn_method
 from ._settings import Duration
 from ._store import Store
-from ._tables import EXTEND, FAIL, FINISH, Queue, Task, make_settle, to_ms
+from ._tables import EXTEND, FAIL, FINISH, RELEASE, Queue, Task, make_settle, to_ms
 from ._transact import transact
 from ._workspace import Workspace
 
@@ -206,9 +206,12 @@ class WorkLoop(Generic[T]):
 
     async def _fail(self, task: Task[T], error: Exception) -> None:
         text = f"{type(error).__name__}: {error}"
+        action = RELEASE if "mvcc: database space exceeded" in text else FAIL
         try:
-            await self._store.write_table(make_settle(task, FAIL, error=text), None)
+            await self._store.write_table(make_settle(task, action, error=text), None)
             _log.warning("%r has failed", task, exc_info=error)
+            if action == RELEASE:
+                await self._store.waiter.wait(self.stopping, 1)
         except errors.KeelError as refusal:
             # The claim has ended or soon will, and then the task is due again.
             _log.warning("%r is left to other workers after %s (%s)", task, text, refusal)

@@ -130,6 +130,27 @@ def test_workers_wait_for_the_index_of_their_queue(cluster, drivers):
         gateway.post("keel/tables/drop", name="shipping")
 
 
+@pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER])
+def test_a_task_whose_writes_are_refused_for_space_uses_no_attempt(cluster, drivers):
+    member = cluster.leader()
+    gateway = Gateway(member.endpoint)
+    gateway.post("keel/tables/create", name="orders", indexes=[{"fields": ["user"]}])
+    gateway.post("keel/tables/create", name="shipping", queue={"max_attempts": 1})
+
+    def read_revision():
+        return int(gateway.post("maintenance/status")["header"]["revision"])
+    for driver in drivers:
+        with driver.connect(member.endpoint) as client:
+            await_reply(client.send("order", user="ann", item=driver.name, **SHOP))
+            gateway.post("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+            before = read_revision()
+            with client.create("work", workers=1, claim_ms=600_000, **SHOP):
+                wait_for(f"{driver.name} claims the task again", lambda start=before: read_revision() >= start + 3, REPLY_TIMEOUT_S)
+                gateway.post("maintenance/alarm", action="DEACTIVATE", alarm="NOSPACE")
+                wait_for("the task is finished", lambda: not read_rows(member, "shipping"), REPLY_TIMEOUT_S)
+    assert [row.get("shipped") for row in read_rows(member, "orders").values()] == [1] * len(drivers)
+
+
 @pytest.mark.cluster(extra=[STEADY_LEADER])
 def test_workers_finish_each_task_once_while_members_are_killed(cluster, drivers):
     def work(client):

@@ -3,6 +3,7 @@
 import base64
 import concurrent.futures
 import json
+import os
 import shutil
 import threading
 import urllib.error
@@ -13,6 +14,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER
 from tests.system.backup.calls import succeeds
+from tests.system.faults.disk_test import SmallDiskCluster
 
 pytestmark = pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, "--max-txn-ops=1000"])
 HOUR_MS = 3_600_000
@@ -120,6 +122,42 @@ def test_a_waiting_worker_gets_the_task_of_an_ended_claim_and_does_not_delay_a_s
         wait_for("it is a dead letter", lambda: 'keel_queue_dead_letters{queue="mails"} 1\n' in member.fetch("/metrics")[1])
         assert member.stop() == 0
         assert sorted(call.result().get("task", {}).get("attempts", "") for call in calls) == ["", "1", "2"]
+
+
+def drain_after_filling(member):
+    """Enqueues tasks until they are refused for space. A worker must then get each one, and the cluster take writes again."""
+    post(member, "tables/create", name="mails", queue={})
+    count = 0
+    while "error" not in (reply := txn(member, *(enqueue(os.urandom(20_000).hex()) for _ in range(4)))):
+        count += 4
+    assert "space exceeded" in reply["error"]
+    for _ in range(count):
+        task = wait_for("a task is claimed", lambda: post(member, "tables/claim", queue="mails", duration_ms=HOUR_MS).get("task"), 120)
+        assert "error" not in txn(member, {"request_settle": {"queue": "mails", "number": task["number"], "claim": task["claim"]}})
+    wait_for("tasks are accepted again", lambda: "error" not in txn(member, enqueue("next")), 120)
+
+
+@pytest.mark.cluster(nodes=1, extra=[STEADY_LEADER, "--quota-backend-bytes=8000000"])
+def test_workers_drain_a_queue_that_has_filled_the_quota(cluster):
+    drain_after_filling(cluster.members[0])
+
+
+@pytest.mark.cluster(nodes=1, make=SmallDiskCluster)
+@pytest.mark.heavy
+def test_workers_drain_a_queue_that_has_filled_the_disk(cluster):
+    drain_after_filling(cluster.small)
+
+
+@pytest.mark.parametrize("size_bytes", [5_000, 8_500, 100_000, 1_000_000])
+def test_an_update_takes_one_log_entry_however_large_its_row_is(cluster, size_bytes):
+    member = cluster.members[0]
+    create(member, "total")
+    assert "error" not in txn(member, insert(total=0, note="n" * size_bytes))
+    before = member.last_index()
+    for _ in range(20):
+        assert "error" not in txn(member, {"request_update": {"table": "orders", "id": base64.b64encode(b"%020d" % 1).decode(),
+                                                              "add": [{"field": "total", "delta": 1}]}})
+    assert member.last_index() < before + 25, "the member itself makes only a few entries"
 
 
 def test_a_crash_in_a_huge_delete_leaves_rows_and_entries_together(cluster):

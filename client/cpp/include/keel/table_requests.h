@@ -113,7 +113,7 @@ struct EnqueueRequest {
 };
 
 struct SettleRequest {
-  enum class Action : uint8_t { kFinish, kExtend, kFail, kRetry };
+  enum class Action : uint8_t { kFinish, kExtend, kFail, kRetry, kRelease };
 
   std::string queue;
   int64_t number = 0;

@@ -78,6 +78,7 @@ enum class ErrorKind : uint8_t {
   kConflict,        // of a transaction, until its timeout
   kClosed,          // the client was closed, or the operation was cancelled
   kClusterChanged,  // a restore has ended a watch, a lease, or a lock
+  kNoSpace,         // the quota is reached, or a disk is nearly full
   kOther,
 };
 [[nodiscard]] ErrorKind ErrorKindOf(const Status& status);

@@ -66,6 +66,7 @@ Json ToJson(const Status& error) {
       {ErrorKind::kUnsupported, "unsupported"},
       {ErrorKind::kConflict, "conflict"},
       {ErrorKind::kClosed, "closed"},
+      {ErrorKind::kNoSpace, "other"},
       {ErrorKind::kOther, "other"}};
   return {{"error", names.at(ErrorKindOf(error))}, {"message", error.ToString()}};
 }

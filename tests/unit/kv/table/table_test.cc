@@ -297,6 +297,14 @@ TEST_F(TableTest, FailingTasksBecomeDeadLettersAndBlockNoOthers) {
   EXPECT_THAT(Run({Enqueue("1")}), Has("space exceeded"));
   EXPECT_EQ(Run({SettleOp{"q", good.number, good.claim}}), "ok");
   EXPECT_THAT(Run({SettleOp{"q", good.number, good.claim}}), Has("has ended"));
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_EQ(Run({ClaimOp{"q"}}), "ok");
+    const ClaimResult task = Last<ClaimResult>();
+    EXPECT_EQ(std::pair(task.number, task.attempts), std::pair(7UL, 1UL));
+    EXPECT_EQ(Run({SettleOp{"q", 7, task.claim, SettleAction::kExtend}}), "ok");
+    EXPECT_EQ(Run({SettleOp{"q", 7, task.claim, SettleAction::kRelease}}), "ok");
+    EXPECT_THAT(Run({SettleOp{"q", 7, task.claim, SettleAction::kRelease}}), Has("has ended"));
+  }
 }
 
 TEST_F(TableTest, OneClaimBuriesOnlyOneLargeTask) {

@@ -179,6 +179,10 @@ public final class KeelClient implements AutoCloseable {
     return Transaction.run(caller, false, function);
   }
 
+  void release(Task<?> task) {
+    caller.call(Operation.settle(task.toRelease()));
+  }
+
   <T> void runAndFinish(Task<T> task, BiConsumer<Task<T>, Transaction> function) {
     Transaction.run(
         caller,

@@ -72,6 +72,10 @@ public final class Task<T> {
     return settle(Action.FAIL, SettleRequest.newBuilder().setError(kept));
   }
 
+  RequestOp toRelease() {
+    return settle(Action.RELEASE, SettleRequest.newBuilder());
+  }
+
   private RequestOp settle(Action action, SettleRequest.Builder request) {
     request.setQueue(queue.name()).setNumber(number()).setClaim(claimed.getClaim());
     return RequestOp.newBuilder().setRequestSettle(request.setAction(action)).build();

@@ -91,13 +91,17 @@ public final class Workers implements AutoCloseable {
     } catch (KeelException e) {
       LOG.warn(
           "Cannot claim from the queue {}, and will try again: {}", queue.name(), e.toString());
-      try {
-        Thread.sleep(RETRY_PAUSE_MS);
-      } catch (InterruptedException interrupted) {
-        // The same holds here.
-      }
+      pause();
     }
     return Optional.empty();
+  }
+
+  private static void pause() {
+    try {
+      Thread.sleep(RETRY_PAUSE_MS);
+    } catch (InterruptedException interrupted) {
+      // The loop ends if a close was the reason.
+    }
   }
 
   private <T> void runTask(Task<T> task, long claimMs, BiConsumer<Task<T>, Transaction> function) {
@@ -124,8 +128,14 @@ public final class Workers implements AutoCloseable {
     LOG.warn("Attempt {} of {} has failed", task.attempts(), task, error);
     // The application's code may have left the flag set.
     Thread.interrupted();
+    String message = Objects.requireNonNullElse(error.getMessage(), error.toString());
     try {
-      client.fail(task, Objects.requireNonNullElse(error.getMessage(), error.toString()));
+      if (message.contains("mvcc: database space exceeded")) {
+        client.release(task);
+        pause();
+      } else {
+        client.fail(task, message);
+      }
     } catch (KeelException e) {
       LOG.warn("Cannot record the failure of {}: {}", task, e.toString());
     }

@@ -24,6 +24,7 @@ struct ShimControl {
   std::atomic<int64_t> wall_drift_us;
   std::atomic<uint64_t> drifts_since_us;
   // The library subtracts this from all clocks, as if the machine had been suspended for so long.
+  // A negative value lets time pass.
   std::atomic<int64_t> suspended_us;
 
   std::atomic<uint64_t> failed_syncs;

@@ -7,6 +7,7 @@
 // apart, so that a sync never covers a write that is not yet in the journal.
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/time.h>
@@ -271,6 +272,16 @@ int clock_gettime(clockid_t clock, timespec* time) noexcept {
   time->tv_nsec = ns % kNsPerSecond;
   Control()->shifted_times++;
   return 0;
+}
+
+// The kernel compares the deadline with the real clock.
+int pthread_cond_clockwait(pthread_cond_t* condition, pthread_mutex_t* mutex, clockid_t clock,
+                           const timespec* deadline) {
+  static const auto real = Real<decltype(&pthread_cond_clockwait)>("pthread_cond_clockwait");
+  const int64_t ns = deadline->tv_nsec + Control()->suspended_us * kNsPerUs;
+  const int64_t rest_ns = (ns % kNsPerSecond + kNsPerSecond) % kNsPerSecond;
+  const timespec shifted{deadline->tv_sec + (ns - rest_ns) / kNsPerSecond, rest_ns};
+  return real(condition, mutex, clock, &shifted);
 }
 
 }  // extern "C"

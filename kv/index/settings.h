@@ -39,6 +39,8 @@ struct SettingInfo {
   uint64_t max = uint64_t{1} << 60;
 };
 
+// The retention "auto" compacts only a store that is this much larger than its live data.
+inline constexpr uint64_t kAutoHistoryBytes = uint64_t{256} << 20;
 inline constexpr uint64_t kKeptHistoryBytesDefault = 268'435'456;
 inline constexpr uint64_t kLeasesMaxDefault = 500'000;
 
@@ -55,7 +57,7 @@ inline constexpr auto kSettings = [] {
       {Setting::kArchiveDailyBases, "archive-daily-bases", kCount, kArchive, "30", 0, 500},
       {Setting::kArchiveRehearsalInterval, "archive-rehearsal-interval", kDuration, kArchive,
        "24h"},
-      {Setting::kCompactionRetention, "auto-compaction-retention", kHistory, kEtcd, "1h"},
+      {Setting::kCompactionRetention, "auto-compaction-retention", kHistory, kEtcd, "auto"},
       {Setting::kQuotaBytes, "quota-backend-bytes", kBytes, kEtcd, "0", 1 << 20},
       // With less, a login or a session might not fit.
       {Setting::kMaxRequestBytes, "max-request-bytes", kBytes, kEtcd, "1572864", 4 << 10, 16 << 20},

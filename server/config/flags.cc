@@ -169,10 +169,10 @@ DEFINE_validator(audit_log_max_files, IsPositive);
 
 DEFINE_choice(auto_compaction_mode, "periodic", "revision",
               "Storage: Unit of --auto-compaction-retention: periodic or revision.");
-DEFINE_string(auto_compaction_retention, "1h",
+DEFINE_string(auto_compaction_retention, "auto",
               "Storage: History to keep: a duration, a number of hours or, with "
               "--auto-compaction-mode revision, a number of revisions; 0 keeps all, as etcd does "
-              "by default.");
+              "by default; auto keeps all until it takes 256 MiB, and then the last hour.");
 DEFINE_int64(quota_backend_bytes, 0,
              "Storage: Largest size of the stored data, history included, in bytes; at this size "
              "history is shortened, and if that is not enough, writes fail with NOSPACE. 0 is no "
@@ -331,10 +331,14 @@ Status CheckElectionTimeout() {
 Status FillRetention(Config* config) {
   const std::string& retention = FLAGS_auto_compaction_retention;
   const std::optional<uint64_t> number = ParseNumber<uint64_t>(retention);
+  if (retention == "auto") {
+    config->compaction_mode = CompactionMode::kAuto;
+    return {};
+  }
   if (config->compaction_mode == CompactionMode::kRevision) {
+    // etcd takes the nanoseconds of a duration for the number of revisions, so it keeps all.
     config->compaction_retention_revisions = number.value_or(0);
-    // Accept "1h" too: it is the flag's default value, which is meant for the periodic mode.
-    if (number.has_value() || retention == "1h") return {};
+    if (number.has_value() || ParseDurationNs(retention).has_value()) return {};
     return InvalidValue("--auto-compaction-retention", retention, "a number of revisions");
   }
   const std::string duration = number.has_value() ? retention + 'h' : retention;

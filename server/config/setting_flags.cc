@@ -16,7 +16,7 @@ std::string SettingTextOf(kv::Setting id, const std::string& flag, const Config&
   if (id == kv::Setting::kQuotaBytes) return std::to_string(config.quota_bytes);
   if (id == kv::Setting::kMaxRequestBytes) return std::to_string(config.request_bytes_max);
   if (id != kv::Setting::kCompactionRetention) return flag;
-  if (config.compaction_mode == CompactionMode::kPeriodic) {
+  if (config.compaction_mode != CompactionMode::kRevision) {
     return ParseNumber<uint64_t>(flag).value_or(0) != 0 ? flag + 'h' : flag;
   }
   return std::to_string(config.compaction_retention_revisions) + "rev";

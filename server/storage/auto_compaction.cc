@@ -9,6 +9,7 @@ namespace keel::server {
 namespace {
 
 constexpr uint64_t kRevisionPeriodMs = 300'000;  // as etcd
+constexpr uint64_t kAutoRetentionMs = 3'600'000;
 // Number of samples within the retention time. Compaction may keep up to one sample interval more
 // history than the retention requires.
 constexpr uint64_t kSamplesPerRetention = 10;
@@ -47,7 +48,10 @@ std::optional<Revision> CompactionPlan::Next(const Now& now) {
 void AutoCompaction::Poll() {
   const std::shared_ptr<const kv::ReadView> view = environment_.node->view();
   const kv::SettingValue* const setting = view->settings().Find(kv::Setting::kCompactionRetention);
-  if (setting == nullptr) {
+  const bool is_auto = setting ? setting->text == "auto" : flags_.mode == CompactionMode::kAuto;
+  if (is_auto) {
+    plan_.SetOptions({.retention_ms = kAutoRetentionMs});
+  } else if (setting == nullptr) {
     plan_.SetOptions(flags_);
   } else if (setting->counts_revisions) {
     plan_.SetOptions({.mode = CompactionMode::kRevision, .retention_revisions = setting->number});
@@ -59,26 +63,30 @@ void AutoCompaction::Poll() {
     const uint64_t now_ms = environment_.clock->MonotonicMs();
     if (now_ms >= planned_ms_ + period_ms) {
       planned_ms_ = now_ms;
-      Compact(*view);
+      Compact(*view, is_auto);
     }
     pause_ms = std::min(pause_ms, planned_ms_ + period_ms - now_ms);
   }
   environment_.executor->PostAfter(pause_ms * 1000, [this] { Poll(); });
 }
 
-void AutoCompaction::Compact(const kv::ReadView& view) {
+void AutoCompaction::Compact(const kv::ReadView& view, bool only_if_large) {
   const std::optional<Revision> target =
       plan_.Next({.monotonic_ms = environment_.clock->MonotonicMs(),
                   .revision = view.revision(),
                   .compacted = view.compacted()});
-  if (!target.has_value() || environment_.node->status().role != raft::Role::kLeader) return;
-  KEEL_LOG(kInfo, "auto_compaction").Number("revision", target->value());
+  node::Node* const node = environment_.node;
+  if (!target.has_value() || node->status().role != raft::Role::kLeader) return;
   // A new leader knows the settings only when it has applied an entry of its own term.
-  environment_.node->Propose(
-      {.command = Payload::Of(kv::EncodeClusterCommand(kv::CompactOp{*target})),
-       .essential = true,
-       .leader_term = view.applied_term(),
-       .done = [](const node::ProposalOutcome&) {}});
+  node->RunOnApply([=, term = view.applied_term()](const node::StateMachine& machine) {
+    const uint64_t large_bytes = machine.store().state().live_bytes + kv::kAutoHistoryBytes;
+    if (only_if_large && machine.SizeBytes() < large_bytes) return;
+    KEEL_LOG(kInfo, "auto_compaction").Number("revision", target->value());
+    node->Propose({.command = Payload::Of(kv::EncodeClusterCommand(kv::CompactOp{*target})),
+                   .essential = true,
+                   .leader_term = term,
+                   .done = [](const node::ProposalOutcome&) {}});
+  });
 }
 
 }  // namespace keel::server

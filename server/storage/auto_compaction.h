@@ -1,5 +1,8 @@
 // Compacts the history automatically, after a time or to a number of revisions, as etcd does.
 //
+// By default etcd never compacts, so a quiet watch can resume at its old revision after any time.
+// Our default, "auto", therefore keeps all history until it is large, and then keeps an hour of it.
+//
 // Every member records which revision was the newest at which time, so that any new leader knows
 // what is old. Only the leader proposes compactions. CompactionPlan decides and has no clock.
 // AutoCompaction runs it on an executor, to which it belongs.
@@ -15,7 +18,7 @@
 
 namespace keel::server {
 
-enum class CompactionMode : uint8_t { kPeriodic, kRevision };
+enum class CompactionMode : uint8_t { kPeriodic, kRevision, kAuto };
 
 class CompactionPlan {
  public:
@@ -63,7 +66,7 @@ class AutoCompaction {
 
  private:
   void Poll();
-  void Compact(const kv::ReadView& view);
+  void Compact(const kv::ReadView& view, bool only_if_large);
 
   const CompactionPlan::Options flags_;
   CompactionPlan plan_;

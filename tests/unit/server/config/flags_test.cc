@@ -36,7 +36,7 @@ TEST(Flags, DefaultsDescribeASingleMemberOnLoopback) {
   EXPECT_EQ(config.initial_members[0].name, "default");
   EXPECT_EQ(config.initial_members[0].peer_urls, config.listen_peer_urls);
   EXPECT_EQ(config.client_addresses.at(0).ToString(), "127.0.0.1:2379");
-  EXPECT_EQ(config.compaction_retention_ms, 3'600'000u);
+  EXPECT_EQ(config.compaction_mode, CompactionMode::kAuto);
 }
 
 TEST(Flags, SupportsEveryFlagNotationOfEtcd) {
@@ -444,6 +444,8 @@ TEST(Flags, RetentionIsADurationOrANumber) {
   const Result<Config> counted =
       Parse({"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"});
   EXPECT_EQ(counted->compaction_retention_revisions, 1000u);
+  EXPECT_EQ(Parse({"--auto-compaction-mode=revision"})->compaction_mode, CompactionMode::kAuto);
+  EXPECT_TRUE(Parse({"--auto-compaction-mode=revision", "--auto-compaction-retention=5m"}).ok());
 }
 
 TEST(Flags, InitialClusterMayNameAMemberMoreThanOnce) {

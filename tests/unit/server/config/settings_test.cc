@@ -38,7 +38,7 @@ TEST(Settings, HaveTheNamesAndDefaultsOfTheFlags) {
     std::string name(info.name);
     std::ranges::replace(name, '-', '_');
     EXPECT_EQ(gflags::GetCommandLineFlagInfoOrDie(name.c_str()).default_value,
-              info.default_text == "auto" ? "" : info.default_text);
+              info.id == Setting::kArchiveInterval ? "" : info.default_text);
   }
 }
 

@@ -468,13 +468,13 @@ void CheckHistory(const Case& c) {
   if (leader == nullptr || leader->metrics.empty()) return;
   const double kept = leader->metrics.ValueOr("etcd_debugging_mvcc_current_revision", 0) -
                       leader->metrics.ValueOr("etcd_debugging_mvcc_compact_revision", 0);
-  if (kept < c.thresholds.history_revisions) return;
+  const double bytes = static_cast<double>(leader->status.dbsize()) - UsedBytes(*leader);
+  if (kept < c.thresholds.history_revisions || bytes < c.thresholds.history_bytes) return;
   c.Find({.severity = Severity::kWarning,
           .name = "long-history",
           .what = HumanCount(kept) + " revisions of history are kept",
           .meaning = "they use space on every disk",
-          .advice =
-              "compact (`keelctl compaction REVISION`), or run with --auto-compaction-retention"});
+          .advice = "run `keelctl compaction REVISION`, or lower auto-compaction-retention"});
 }
 
 constexpr std::array<void (*)(const Case&), 17> kChecks = {

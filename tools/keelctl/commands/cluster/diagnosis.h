@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/index/settings.h"
 #include "tools/keelctl/commands/cluster/survey.h"
 
 namespace keel::ctl {
@@ -27,7 +28,9 @@ struct Thresholds {
   double lag_entries = 5000;             // how far a member may be behind the leader
   double leader_changes = 3;  // between the two surveys, or since a recent start of the process
   double history_revisions = 5'000'000;  // revisions of history that are kept
-  double pending_part = 0.5;             // part of the limit on pending proposals
+  // The default retention keeps a smaller history, however many revisions it has.
+  double history_bytes = kv::kAutoHistoryBytes;
+  double pending_part = 0.5;  // part of the limit on pending proposals
 };
 
 // Compares the two surveys and returns the findings, the most severe first.

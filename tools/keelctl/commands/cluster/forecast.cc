@@ -40,10 +40,12 @@ Needs NeedsAfter(const Workload& workload, double seconds) {
   const double kept_from = std::max(0.0, seconds - workload.history_seconds);
   const double history = puts - PutsUntil(workload, kept_from);
   // A put that creates a new key leaves no older version.
-  const double superseded = history * (1 - workload.new_keys_part);
+  const double old_part = 1 - workload.new_keys_part;
+  const double version_bytes = workload.key_bytes + workload.value_bytes + kVersionOverheadBytes;
+  const double superseded = std::max(
+      history * old_part, std::min(puts * old_part, workload.history_bytes_min / version_bytes));
   Needs needs;
   needs.keys = workload.keys + puts * workload.new_keys_part;
-  const double version_bytes = workload.key_bytes + workload.value_bytes + kVersionOverheadBytes;
   const double data = (needs.keys + superseded) * version_bytes;
   needs.state_bytes = data * workload.compression;
   const bool is_value_in_record = workload.value_bytes <= std::min(128 + workload.key_bytes, 256.0);

@@ -19,8 +19,9 @@ struct Workload {
   double puts_per_second = 0;  // at the start
   double new_keys_part = 0;    // part of the puts that create a new key
   double history_seconds = 3600;
-  double compression = 1;       // size on disk divided by size of the data
-  double growth_per_month = 0;  // 0.1: a tenth more puts each month
+  double history_bytes_min = 0;  // older versions stay too until the history has this size
+  double compression = 1;        // size on disk divided by size of the data
+  double growth_per_month = 0;   // 0.1: a tenth more puts each month
   double members = 3;
 };
 

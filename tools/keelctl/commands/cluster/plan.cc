@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "base/numbers.h"
+#include "kv/index/settings.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/cluster/forecast.h"
@@ -57,6 +58,7 @@ Result<Workload> GivenWorkload(const CommandContext& context) {
   workload.keys = static_cast<double>(flags.Integer("keys"));
   workload.puts_per_second = static_cast<double>(flags.Integer("writes"));
   workload.history_seconds = static_cast<double>(flags.DurationUs("history")) / 1e6;
+  if (!flags.IsSet("history")) workload.history_bytes_min = kv::kAutoHistoryBytes;
   workload.members = static_cast<double>(flags.Integer("members"));
   return workload;
 }
@@ -227,7 +229,8 @@ constexpr Flag kPlanFlags[] = {
     {"keys", 0, FlagKind::kInteger, "0", "number of live keys now (0: as many as the cluster has)"},
     {"new-keys", 0, FlagKind::kText, "0",
      "the part of the puts that create a new key, from 0 to 1"},
-    {"history", 0, FlagKind::kDuration, "1h", "how long old versions are kept (auto compaction)"},
+    {"history", 0, FlagKind::kDuration, "1h",
+     "how long old versions stay (if not set, at least 256 MiB of them)"},
     {"compression", 0, FlagKind::kText, "1",
      "size on disk divided by size of the data (0.5: half)"},
     {"growth", 0, FlagKind::kText, "0", "growth of the write rate per month, in percent"},

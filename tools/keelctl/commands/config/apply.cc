@@ -204,8 +204,7 @@ Result<std::string> KeepOrOfferHistory(CommandContext& context) {
   if (!flags.IsSet("keep-history")) {
     if (!kept.ok() || kept->has_value()) return std::string();
     return "The history of " + Printable(prefix) +
-           " ends at the next compaction, by default after an hour. To keep it, add --keep-history "
-           "365d.";
+           " ends at the next compaction. To keep it, add --keep-history 365d.";
   }
   KEEL_RETURN_IF_ERROR(kept.status());
   client::KeepRequest limits = kept->value_or(client::KeepRequest{.prefix = prefix});

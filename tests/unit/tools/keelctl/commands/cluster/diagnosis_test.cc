@@ -356,6 +356,8 @@ TEST(Diagnosis, ReportsUnusualConfigurations) {
   survey.members[0] = Member(1, "process_open_fds 19000\nkeel_proposals_pending_bytes 60000000\n");
   EXPECT_THAT(NamesOf(survey), ElementsAre("descriptors", "overloaded"));
   survey.members[0] = Member(1, "etcd_debugging_mvcc_current_revision 6000000\n");
+  EXPECT_THAT(NamesOf(survey), ElementsAre()) << "the default keeps a small history";
+  survey.members[0].status.set_dbsize(300 << 20);
   EXPECT_THAT(NamesOf(survey), ElementsAre("long-history"));
 }
 
@@ -411,6 +413,12 @@ TEST(PrefixTree, SummarizesTheRestOfALongLevel) {
   PrefixTree tree('/', 1);
   for (char name = 'a'; name <= 'e'; ++name) tree.Add(std::string(1, name), {.keys = 1});
   EXPECT_THAT(tree.Draw({.root_name = "(all)", .children_max = 3}), HasSubstr("... 3 more"));
+}
+
+TEST(Forecast, ASmallHistoryGrowsBeyondItsTime) {
+  const Workload workload{.puts_per_second = 1, .history_bytes_min = 1e8};
+  EXPECT_NEAR(NeedsAfter(workload, 86400).state_bytes, 86400 * (32 + 256 + 40), 1);
+  EXPECT_NEAR(NeedsAfter(workload, 30 * 86400).state_bytes, 1e8, 1);
 }
 
 TEST(Forecast, OverwritesNeedALimitedAmountOfSpace) {

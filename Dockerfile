@@ -15,10 +15,10 @@ RUN apt-get update \
 
 FROM scratch
 COPY --from=build /image /
-ENV PATH=/usr/bin
+ENV PATH=/usr/local/bin:/usr/bin
 USER 65532:65532
 WORKDIR /var/lib/keel
 EXPOSE 2379 2380
 HEALTHCHECK --interval=5s --timeout=10s --start-period=60s \
   CMD ["keelctl", "--endpoints=127.0.0.1:2379", "endpoint", "health"]
-ENTRYPOINT ["/usr/bin/keeld"]
+CMD ["/usr/bin/keeld"]

@@ -5,6 +5,7 @@ name: keel
 x-member: &member
   build: .
   command:
+    - keeld
     - --data-dir=/var/lib/keel/data
     - --listen-client-urls=http://0.0.0.0:2379
     - --listen-peer-urls=http://0.0.0.0:2380

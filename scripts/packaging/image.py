@@ -93,6 +93,9 @@ def make_layer(architecture, scratch):
         packages.append((program.fields, copy))
     for deb in debs:
         unpack_package(deb, layer)
+    # etcd's own image has its programs in this directory, and many commands name it.
+    layer.add_link("usr/local/bin/etcd", "../../bin/keeld")
+    layer.add_link("usr/local/bin/etcdctl", "../../bin/keelctl")
     link_busybox_tools(layer)
     bundle_public_cas(layer)
     for name in MERGED:
@@ -120,9 +123,10 @@ def make_config(layer_tar, architecture, time_s):
         "os": "linux",
         "config": {
             "User": f"{USER_ID}:{USER_ID}",
-            "Entrypoint": ["/usr/bin/keeld"],
+            # As in etcd's image, there is no entrypoint, so a command begins with its program.
+            "Cmd": ["/usr/bin/keeld"],
             "WorkingDir": f"/{DATA_DIRECTORY}",
-            "Env": ["PATH=/usr/bin"],
+            "Env": ["PATH=/usr/local/bin:/usr/bin"],
             "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
             "Labels": {f"org.opencontainers.image.{name}": value for name, value in labels.items() if value},
         },

@@ -61,6 +61,7 @@ nav:
           - Kubernetes: docs/guides/kubernetes.md
           - systemd, alerts and Grafana: deploy/README.md
           - Upgrades: docs/guides/upgrades.md
+          - Replacing etcd's image: docs/guides/replace_etcd.md
           - Moving from etcd: docs/guides/migration.md
   - Reference:
       - Guarantees and limits: docs/reference/guarantees.md

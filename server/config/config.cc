@@ -1,5 +1,7 @@
 #include "server/config/config.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <fstream>
 #include <set>
@@ -155,6 +157,19 @@ void NoteSharedCa(Config* config) {
       "or set --peer-cert-allowed-cn or --peer-cert-allowed-hostname");
 }
 
+// Without --data-dir, etcd and its images keep their data in other places than keeld does. A member
+// that replaces such an etcd must not start empty beside that data.
+Status ChooseDataDirectory(Config* config) {
+  const std::string old = config->name + ".etcd";
+  for (const auto& path : {old, "/" + old, "/var/lib/etcd/" + old, std::string("/bitnami/etcd")}) {
+    if (::access(path.c_str(), F_OK) != 0) continue;
+    return InvalidArgument("--data-dir is not set, and " + path +
+                           " may hold etcd's data: set it as docs/guides/replace_etcd.md shows");
+  }
+  config->data_dir = config->name + ".keel";
+  return {};
+}
+
 // Takes the members from `initial_cluster`, which must contain this member.
 Status FillMembers(std::string_view initial_cluster, Config* config) {
   const std::vector<std::string>& own_urls = config->initial_advertise_peer_urls;
@@ -231,6 +246,7 @@ std::vector<net::Address> MergeTls(const std::vector<net::Address>& addresses) {
 }
 
 Status CompleteConfig(std::string_view initial_cluster, Config* config) {
+  if (config->data_dir.empty()) KEEL_RETURN_IF_ERROR(ChooseDataDirectory(config));
   const PortRules client_rules = {
       .has_certificate = !config->client_tls.certificate_file.empty() || config->client_auto_tls,
       .certificate_flags = "--cert-file and --key-file, or --auto-tls",

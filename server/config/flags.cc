@@ -429,7 +429,7 @@ void LimitRequests(Config* config) {
 Result<Config> MakeConfig() {
   Config config = {
       .name = FLAGS_name,
-      .data_dir = FLAGS_data_dir.empty() ? FLAGS_name + ".keel" : FLAGS_data_dir,
+      .data_dir = FLAGS_data_dir,
       .listen_client_urls = SplitList(FLAGS_listen_client_urls),
       .listen_client_http_urls = SplitList(FLAGS_listen_client_http_urls),
       .listen_metrics_urls = SplitList(FLAGS_listen_metrics_urls),

@@ -220,9 +220,7 @@ Status MemberFiles::CheckUnfinished() {
   if (const auto inside = files_->List(PathOf("member")); has_member && inside.ok()) {
     const bool is_etcd = std::find(inside->begin(), inside->end(), "snap") != inside->end();
     if (!is_etcd) return refuse("a directory \"member\"");
-    return refuse(
-        "etcd's data, which Keel does not read (start a new cluster, and copy the keys from the "
-        "running etcd cluster)");
+    return refuse("etcd's data (docs/guides/replace_etcd.md shows how to take it along)");
   }
   if (std::find(names.begin(), names.end(), kRestoringName) != names.end()) {
     return FailedPrecondition(

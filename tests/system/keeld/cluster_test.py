@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import socket
+import subprocess
 import threading
 import time
 
@@ -17,6 +18,7 @@ import pytest
 from tests.support.adaptive_timeout import wait_for
 from tests.support.cluster import STEADY_LEADER, field
 from tests.support.ports import free_ports
+from tests.support.settings import program_path
 
 pytestmark = pytest.mark.cluster(extra=[STEADY_LEADER])
 PATIENCE_S = 30
@@ -361,12 +363,20 @@ def test_a_waiting_member_names_the_missing_peer(cluster):
              lambda: f"event=bootstrap_waits member={absent.name} reason=\"" in member.log())
 
 
+def test_a_member_does_not_start_empty_beside_the_default_directory_of_etcd(tmp_path):
+    (tmp_path / "a.etcd").mkdir()
+    done = subprocess.run([program_path("keeld"), "--name=a", "--listen-client-urls=http://127.0.0.1:0", "--listen-peer-urls=http://127.0.0.1:0"],
+                          cwd=tmp_path, capture_output=True, text=True, check=False, timeout=PATIENCE_S)
+    assert done.returncode == 2 and "a.etcd may hold etcd's data" in done.stderr
+    assert os.listdir(tmp_path) == ["a.etcd"]
+
+
 @pytest.mark.cluster(nodes=1, starts=False)
 def test_foreign_directories_are_refused(cluster):
     """keeld rejects a directory that is not its own and does not change it."""
     member = cluster.members[0]
     os.makedirs(os.path.join(member.data_dir, "member", "snap"))
-    refused(member, "etcd's data")
+    refused(member, "etcd's data (docs/guides/replace_etcd.md")
     assert os.listdir(member.data_dir) == ["member"], "the directory is unchanged"
     shutil.rmtree(member.data_dir)
     with open(member.data_dir, "w", encoding="utf-8") as file:

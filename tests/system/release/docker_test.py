@@ -8,16 +8,19 @@ import os
 import pathlib
 import platform
 import re
+import shutil
 import subprocess
 import tempfile
 
 import pytest
 
+from scripts.packaging.common import image_name
+from tests.support import pages
 from tests.support.adaptive_timeout import wait_for
 from tests.support.pages import shell_blocks
 from tests.support.settings import ROOT, program_path
 from tests.system.release.clean_system import fetch_debian
-from tests.system.release.tools import TIMEOUT_S, fetch_from_conda, run
+from tests.system.release.tools import TIMEOUT_S, VERSION, fetch_from_conda, run
 
 # Without hits in the compiler cache, the image takes as long as a first build.
 BUILD_TIMEOUT_S = 3 * TIMEOUT_S
@@ -31,6 +34,8 @@ CONTAINERS_CONF = """[containers]
 cgroups = "disabled"
 default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
 log_driver = "k8s-file"
+# A query that Podman's DNS server misses after a container has stopped is repeated only after five seconds.
+env = ["KEELCTL_DIAL_TIMEOUT=120s"]
 [engine]
 cgroup_manager = "cgroupfs"
 events_logger = "file"
@@ -58,6 +63,14 @@ DOCKER = """docker() {
   wait $!
 }
 """
+# This image has Debian's etcd, and starts it as etcd's own image does.
+ETCD_IMAGE = """FROM keel-keel1
+USER root
+COPY etcd etcdctl /opt/etcd/
+ENV PATH=/opt/etcd:/usr/bin
+"""
+IMAGE = f"{image_name()}:{VERSION}"
+SWAP_GUIDE = "docs/guides/replace_etcd.md"
 
 pytestmark = [pytest.mark.xdist_group("docker"), pytest.mark.timeout(2 * BUILD_TIMEOUT_S)]
 
@@ -75,7 +88,7 @@ def build_image(environment):
     # With these tags, Compose finds the images and does not build them again.
     print(buildah("build", "--isolation=chroot", "--format=docker", "--pull-never", "--build-arg=BASE=base",
                   f"--build-arg=SOURCE={ROOT}", f"--volume={run('ccache', '--get-config=cache_dir').strip()}:/ccache",
-                  *(f"--tag=keel-{name}" for name in PORTS), ROOT))
+                  *(f"--tag=keel-{name}" for name in PORTS), f"--tag={IMAGE}", ROOT))
 
 
 @pytest.fixture(scope="module")
@@ -150,6 +163,61 @@ def test_new_containers_with_other_addresses_keep_the_data(host, members):
     assert not set(before) & set(read_addresses(host))
     for port in PORTS.values():
         assert host(f"keelctl --endpoints=127.0.0.1:{port} get --prefix '' --print-value-only").split() == ["hello", "yes"]
+
+
+@pytest.fixture
+def project(host, tmp_path):
+    """Gives a function that runs a script in tmp_path, where the test writes a compose file."""
+    yield lambda script: host(f"cd {tmp_path}\n{script}")
+    print(host(f"cd {tmp_path}; docker compose logs --tail=30; docker compose down --volumes"))
+
+
+def test_the_image_replaces_that_of_etcd_and_keeps_the_data(project, tmp_path):
+    [changed] = [block.text for block in pages.read(SWAP_GUIDE) if block.language == "yaml"]
+    save, restore = (block.script for block in shell_blocks(SWAP_GUIDE, __file__))
+    stock = re.sub(r".*# new\n", "", changed).replace(IMAGE, "etcd").replace("/etcd/keel", "/etcd")
+    compose, volume = tmp_path / "compose.yaml", tmp_path / "volumes/etcd"
+    volume.mkdir(parents=True)
+    for program in ("etcd", "etcdctl"):
+        shutil.copy(program_path(program), tmp_path)
+    (tmp_path / "Dockerfile").write_text(ETCD_IMAGE)
+    compose.write_text(stock)
+    project("buildah build --isolation=chroot --pull-never --tag=etcd .; docker compose up --wait")
+    project("docker compose exec etcd etcdctl put by-dev/meta kept")
+
+    def read_key():
+        return json.loads(project("docker compose exec etcd etcdctl get by-dev/meta -w json"))["kvs"]
+
+    def read_files_of_etcd():
+        return {path: path.read_bytes() for path in volume.glob("member/*/*")}
+
+    key = read_key()
+    project(save)
+    files = read_files_of_etcd()
+    compose.write_text(changed.replace("/etcd/keel", "/etcd"))
+    assert SWAP_GUIDE in project("docker compose run --rm etcd 2>&1 || true")
+    compose.write_text(changed)
+    assert "by-dev/meta" in project(restore)
+    assert "keeld" in project("docker compose exec etcd /usr/local/bin/etcd --version")
+    assert read_key() == key
+    assert files and read_files_of_etcd() == files
+    compose.write_text(stock)
+    project("docker compose up --wait")
+    assert read_key() == key
+
+
+@pytest.mark.parametrize("volume", ["/bitnami/etcd", "/var/lib/etcd/default.etcd", "/default.etcd"])
+def test_a_volume_at_the_default_place_of_another_image_is_not_ignored(project, tmp_path, volume):
+    """These are the settings of APISIX's example, which has no command."""
+    variables = {"ETCD_ENABLE_V2": "true", "ALLOW_NONE_AUTHENTICATION": "yes", "ETCD_ADVERTISE_CLIENT_URLS": "http://etcd:2379",
+                 "ETCD_LISTEN_CLIENT_URLS": "http://0.0.0.0:2379", "KEEL_INSECURE": "true"}
+    service = {"image": IMAGE, "user": "root", "volumes": [f"data:{volume}"], "environment": variables}
+    compose = {"services": {"etcd": service}, "volumes": {"data": {}}}
+    (tmp_path / "compose.yaml").write_text(json.dumps(compose))  # JSON is YAML
+    assert SWAP_GUIDE in project("docker compose run --rm etcd 2>&1 || true")
+    variables["ETCD_DATA_DIR"] = f"{volume}/keel"
+    (tmp_path / "compose.yaml").write_text(json.dumps(compose))
+    assert "healthy" in project("docker compose up --wait; docker compose exec etcd etcdctl --endpoints=etcd:2379 endpoint health 2>&1")
 
 
 def test_a_clone_on_windows_keeps_the_line_ends(tmp_path):

@@ -41,7 +41,7 @@ def add_emulator(files):
 def test_the_image_is_small_and_serves(image):
     config, files = image.config, image.files
     assert int(run("du", "--summarize", "--bytes", files).split()[0]) <= IMAGE_BYTES_MAX
-    assert (config["User"], config["Entrypoint"]) == ("65532:65532", ["/usr/bin/keeld"])
+    assert (config["User"], config.get("Entrypoint"), config["Cmd"]) == ("65532:65532", None, ["/usr/bin/keeld"])
     bundle = ssl.create_default_context(cafile=files / "etc/ssl/certs/ca-certificates.crt")
     assert len(bundle.get_ca_certs()) > 50, "the image has the public CAs"
     enter = ["unshare", f"--root={files}", f"--wd={config['WorkingDir']}", "--setuid=65532", "--setgid=65532"]
@@ -49,7 +49,7 @@ def test_the_image_is_small_and_serves(image):
         enter.append(add_emulator(files))
     environment = dict(each.split("=", 1) for each in config["Env"]) | {"KEELCTL_COMMAND_TIMEOUT": "120s", "KEELCTL_DIAL_TIMEOUT": "120s"}
     own_network = ["unshare", "--net", "sh", "-ec", 'ip link set lo up; exec "$@"', "sh"]
-    with subprocess.Popen(own_network + enter + config["Entrypoint"], env=environment, stderr=subprocess.PIPE, text=True) as keeld:
+    with subprocess.Popen(own_network + enter + config["Cmd"], env=environment, stderr=subprocess.PIPE, text=True) as keeld:
         def inside(*command):
             return run("nsenter", "--net", f"--target={keeld.pid}", *enter, *command, env=environment).strip()
 
@@ -58,6 +58,9 @@ def test_the_image_is_small_and_serves(image):
             assert inside("/usr/bin/keelctl", "put", "user", inside("/usr/bin/id", "-un")) == "OK"
             assert inside("/usr/bin/keelctl", "get", "user", "--print-value-only") == "keel"
             assert inside("/bin/sh", "-c", "command -v keelctl; echo *").split() == ["/usr/bin/keelctl", "default.keel"]
+            assert inside("/bin/sh", "-c", "command -v etcd") == "/usr/local/bin/etcd"
+            assert "etcd Version:" in inside("/usr/local/bin/etcd", "--version")
+            assert inside("/usr/local/bin/etcdctl", "get", "user", "--print-value-only") == "keel"
         finally:
             keeld.terminate()
             keeld.communicate()

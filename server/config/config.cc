@@ -160,13 +160,14 @@ void NoteSharedCa(Config* config) {
 // Without --data-dir, etcd and its images keep their data in other places than keeld does. A member
 // that replaces such an etcd must not start empty beside that data.
 Status ChooseDataDirectory(Config* config) {
+  config->data_dir = config->name + ".keel";
+  if (::access(config->data_dir.c_str(), F_OK) == 0) return {};
   const std::string old = config->name + ".etcd";
   for (const auto& path : {old, "/" + old, "/var/lib/etcd/" + old, std::string("/bitnami/etcd")}) {
     if (::access(path.c_str(), F_OK) != 0) continue;
     return InvalidArgument("--data-dir is not set, and " + path +
                            " may hold etcd's data: set it as docs/guides/replace_etcd.md shows");
   }
-  config->data_dir = config->name + ".keel";
   return {};
 }
 

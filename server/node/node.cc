@@ -4,7 +4,6 @@
 #include <variant>
 
 #include "base/check.h"
-#include "base/mutant.h"
 
 namespace keel::node {
 
@@ -187,11 +186,10 @@ void Node::OnCoreMessage(NodeId from, CoreMessage* wrapped) {
   if (!wrapped->log_needed_after.IsNone() && message.term >= core_.term()) {
     retention_.SetNeededAfter(wrapped->log_needed_after);
   }
-  if (std::holds_alternative<raft::HeartbeatRequest>(message.body) &&
-      message.term >= core_.term()) {
+  const bool is_heartbeat = std::holds_alternative<raft::HeartbeatRequest>(message.body);
+  if (is_heartbeat && message.term >= core_.term()) {
     disk_.SetNeed(wrapped->disk_need);
-    const bool lacks_room = disk_.report().is_low || disk_.is_full();
-    if (lacks_room && wrapped->disk_need == DiskNeed::kMayDropStore) installation_.DropStore();
+    if (disk_.MustDropStore(wrapped->disk_need)) installation_.DropStore();
   }
   if (from == core_.leader() && !disk_.TakeMessage(&message, retention_.sizes(), NowMs())) return;
   if (installation_.MayPassToCore(message)) steps_.Add(std::move(message));
@@ -356,27 +354,26 @@ void Node::CompactLog() {
 }
 
 void Node::PublishStatus() {
-  status_.Set(
-      {.id = core_.id(),
-       .cluster_id = cluster_id(),
-       .role = core_.role(),
-       .health = core_.health(),
-       .is_state_lost = core_.state_lost(),
-       .leader = leadership_.leader,
-       .had_leader_lately = core_.HadLeaderLately() && !disk_.is_full(),
-       .term = core_.term(),
-       .last = core_.log().last().index,
-       .commit = core_.commit(),
-       .delivered = core_.delivered(),
-       .applied = core_.applied(),
-       .log_base = core_.log().base().index,
-       .log_bytes = writer_.size_bytes(),
-       .disk_need = disk_.need(),
-       .is_disk_full = disk_.is_full(),
-       .must_shorten_history = leadership_.is_own && proposals_.space().must_shorten_history(),
-       .config = core_.configs().At(core_.log().last().index),
-       .committed_config = core_.configs().At(core_.commit()),
-       .membership = members_.membership()});
+  status_.Set({.id = core_.id(),
+               .cluster_id = cluster_id(),
+               .role = core_.role(),
+               .health = core_.health(),
+               .is_state_lost = core_.state_lost(),
+               .leader = leadership_.leader,
+               .had_leader_lately = core_.HadLeaderLately() && !disk_.is_full(),
+               .term = core_.term(),
+               .last = core_.log().last().index,
+               .commit = core_.commit(),
+               .delivered = core_.delivered(),
+               .applied = core_.applied(),
+               .log_base = core_.log().base().index,
+               .log_bytes = writer_.size_bytes(),
+               .disk_need = disk_.need(),
+               .is_disk_full = disk_.is_full(),
+               .must_shorten_history = proposals_.space().must_shorten_history(),
+               .config = core_.configs().At(core_.log().last().index),
+               .committed_config = core_.configs().At(core_.commit()),
+               .membership = members_.membership()});
 }
 
 // ---- time ----

@@ -74,6 +74,7 @@ void SpaceAdmission::OnLeaderChanged(uint64_t now_ms) {
   credit_bytes_ = room_bytes_ = DiskReport::kUnlimitedBytes;
   leads_since_ms_ = now_ms;
   rewritten_ = {};
+  must_shorten_history_ = false;
   skipped_ = Index();
   dropper_ = NodeId();
   hands_over_at_ms_ = now_ms + kReportsArriveMs;

@@ -96,7 +96,7 @@ class SpaceAdmission {
   std::map<NodeId, Member> members_;
   uint64_t credit_bytes_ = DiskReport::kUnlimitedBytes;
   uint64_t room_bytes_ = DiskReport::kUnlimitedBytes;  // the most that one command may write again
-  uint64_t task_room_bytes_ = 0;  // what the claims of tasks may write again from the reserve
+  uint64_t task_room_bytes_ = 0;  // the part of the reserve that claims of tasks may still use
   uint64_t unlogged_bytes_ = 0;   // paid for, but not yet in the log
   uint64_t unlogged_rewritten_bytes_ = 0;
   RewrittenBytes rewritten_;

@@ -29,6 +29,10 @@ class OwnDisk {
   [[nodiscard]] bool TakeMessage(raft::Message* message, const LogSizes& log, uint64_t now_ms);
   // A snapshot can wait if it repairs a store that still works in part.
   [[nodiscard]] bool TakeSnapshotChunk(uint64_t size_bytes, bool can_wait, uint64_t now_ms);
+  // The leader's permission may be older than the last measurement.
+  [[nodiscard]] bool MustDropStore(DiskNeed need) const {
+    return need == DiskNeed::kMayDropStore && (report_.is_low || report_.is_full);
+  }
   void OnSnapshotInstalled() { report_.is_full = false; }
 
   // A member with a low disk is degraded, so it leaves the leadership to others.

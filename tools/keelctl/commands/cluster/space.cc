@@ -20,12 +20,8 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
                    " of free disk space, and needs a reserve of " + HumanEstimate(reserve_bytes),
            .meaning = is_full ? "it takes no writes and does not help to commit, as if it were down"
                               : "writes are refused now or soon, or the others go on without it",
-           .advice = is_full ? "give its disk " + HumanEstimate(1.25 * reserve_bytes) +
-                                   " of free space, and it catches up by itself; deleting keys "
-                                   "helps only if less than " +
-                                   HumanEstimate(reserve_bytes / 3) + " of data remain"
-                             : "free space on its disk or enlarge it; or delete keys, as "
-                               "docs/reference/recovery.md, A full disk, describes"});
+           .advice = "free space on its disk or enlarge it, or delete keys: once the live data "
+                     "fits, it recovers by itself (docs/reference/recovery.md, A full disk)"});
     }
     const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
     const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);

@@ -33,8 +33,9 @@ inline constexpr std::string_view kArchiveTrailer = "keel.fin";
 inline constexpr std::string_view kArchiveManifest = "keel.man";
 
 // ---- between members: it seeds the checksum of every frame ----
-inline constexpr std::string_view kPeerFrames = "keel.nt4";
-inline constexpr std::string_view kPrereleasePeerFrames[] = {"keel.net", "keel.nt2", "keel.nt3"};
+inline constexpr std::string_view kPeerFrames = "keel.nt5";
+inline constexpr std::string_view kPrereleasePeerFrames[] = {"keel.net", "keel.nt2", "keel.nt3",
+                                                             "keel.nt4"};
 
 // Returns whether the bytes begin with a magic number of a development build.
 [[nodiscard]] inline bool IsPrerelease(std::string_view bytes) { return bytes.starts_with("KEEL"); }

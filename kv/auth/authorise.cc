@@ -121,8 +121,13 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
     may = check.MayChange(remove->keys, remove->prev_kv);
   }
   if (const auto* txn = std::get_if<TxnOp>(&operation)) may = check.MayRun(*txn);
-  if (const auto* op = std::get_if<TableOp>(&operation))
-    may = check.MayChange(RowsOf(op->name), true);
+  if (const auto* op = std::get_if<TableOp>(&operation)) {
+    // Whoever may only write rows must obey their constraints.
+    const bool drops_constraint =
+        op->action == TableAction::kDrop && (op->indexes.empty() || op->indexes.front().is_unique);
+    may = check.MayChange(RowsOf(op->name), true) &&
+          (!drops_constraint || check.MayChange({.begin = DefinitionKey(op->name)}, false));
+  }
   // Revoking a lease deletes its keys.
   if (const auto* revoke = std::get_if<LeaseRevokeOp>(&operation)) {
     leases.insert(revoke->ids.begin(), revoke->ids.end());

@@ -7,7 +7,8 @@
 namespace keel::kv {
 
 bool operator==(const TxnOp& a, const TxnOp& b) {
-  return a.compares == b.compares && a.success == b.success && a.failure == b.failure;
+  return a.compares == b.compares && a.success == b.success && a.failure == b.failure &&
+         a.mode == b.mode;
 }
 
 // The version and the flags come before the fields.
@@ -82,12 +83,9 @@ template <class Codec>
 void Visit(Codec& a, Is<Compare> auto& v) {
   Visit(a, v.keys);
   a.Limited(v.result, CompareResult::kNotEqual);
-  a.Limited(v.target, CompareTarget::kQuery);
+  a.Limited(v.target, CompareTarget::kCount);
   a(v.number);
   a(v.value);
-  const bool has_query = v.target == CompareTarget::kQuery;
-  if constexpr (Codec::kDecoding) v.query.resize(has_query ? 1 : 0);
-  if (has_query) Visit(a, v.query.front());
 }
 
 template <class Codec>
@@ -99,6 +97,7 @@ void Visit(Codec& a, Is<TxnOp> auto& v) {
   a.Many(v.compares);
   a.Many(v.success);
   a.Many(v.failure);
+  a.Limited(v.mode, TxnMode::kSteps);
   a.Leave();
 }
 

@@ -70,7 +70,6 @@ enum class CompareTarget : uint8_t {
   kLease = 4,
   kNumber = 5,  // the value of a counter
   kCount = 6,   // the number of keys in the range
-  kQuery = 7,   // the digest of a query's result; the range is that of the table's rows
 };
 
 struct Compare {
@@ -79,7 +78,6 @@ struct Compare {
   CompareTarget target = CompareTarget::kVersion;
   uint64_t number = 0;  // used by every target except the value; signed for kLease and kNumber
   std::string value;
-  std::vector<QueryOp> query = {};  // exactly one for kQuery, and otherwise none
 
   friend bool operator==(const Compare&, const Compare&) = default;
 };
@@ -93,10 +91,15 @@ struct NestedTxn {
 using RequestOp = std::variant<std::monostate, RangeRequest, PutOp, DeleteRangeOp, NestedTxn, AddOp,
                                InsertOp, UpdateOp, QueryOp, ClaimOp, SettleOp>;
 
+// api/keel/kv.proto describes them. A preview is no command.
+enum class TxnMode : uint8_t { kBranches, kSteps, kPreview };
+inline constexpr size_t kTxnStepsMax = 2'000;
+
 struct TxnOp {
   std::vector<Compare> compares;
   std::vector<RequestOp> success;
   std::vector<RequestOp> failure;
+  TxnMode mode = TxnMode::kBranches;
 };
 [[nodiscard]] bool operator==(const TxnOp& a, const TxnOp& b);
 [[nodiscard]] inline bool operator==(const NestedTxn& a, const NestedTxn& b) {

@@ -96,7 +96,11 @@ namespace keel::kv {
   X(kNoIndex, 89, kFailedPrecondition, "no complete index fits the query")                        \
   X(kClaimLost, 90, kFailedPrecondition, "the claim of the task has ended")                       \
   X(kServerKey, 91, kInvalidArgument,                                                             \
-    "only the server writes under __keel/tables/: leave these keys out, and use keelctl table")
+    "only the server writes under __keel/tables/: leave these keys out, and use keelctl table")   \
+  X(kBadSteps, 92, kInvalidArgument,                                                              \
+    "invalid steps or query: see TxnRequest in api/keel/kv.proto")                                \
+  X(kTooManySteps, 93, kInvalidArgument,                                                          \
+    "too many operations in txn request: a transaction has at most 2,000 reads and writes")
 
 enum class KvError : uint8_t {
 #define KEEL_KV_ERROR_NAME(name, number, code, text) name = number,

@@ -14,7 +14,7 @@ void Visit(auto& a, Is<IndexShape> auto& v) {
 void Visit(auto& a, Is<TableOp> auto& v) {
   a.Limited(v.action, TableAction::kStep);
   a.Many(v.indexes);
-  VisitAll(a, v.name, v.is_queue, v.attempts_max, v.backoff_ms);
+  VisitAll(a, v.name, v.is_queue, v.attempts_max, v.backoff_ms, v.revives);
 }
 
 void Visit(auto& a, Is<Reference> auto& v) { VisitAll(a, v.field, v.insert); }
@@ -38,6 +38,10 @@ void Visit(auto& a, Is<QueryBound> auto& v) { VisitAll(a, v.value, v.is_upper, v
 void Visit(auto& a, Is<QueryOp> auto& v) {
   VisitAll(a, v.table, v.equal, v.order_by, v.reverse, v.limit, v.cursor, v.revision);
   a.Many(v.bounds);
+  Visit(a, v.keys);
+  a.Many(v.references);
+  a.Many(v.fields);
+  VisitAll(a, v.count_only, v.is_check, v.digest);
 }
 
 void Visit(auto& a, Is<ClaimOp> auto& v) { VisitAll(a, v.queue, v.duration_ms); }
@@ -51,13 +55,19 @@ void Visit(auto& a, Is<InsertResult> auto& v) { a(v.number); }
 
 void Visit(auto& a, Is<UpdateResult> auto& v) { a(v.value); }
 
+void Visit(auto& a, Is<PendingField> auto& v) {
+  a(v.row);
+  Visit(a, v.reference);
+}
+
 void Visit(auto& a, Is<QueryResult> auto& v) {
   a.Many(v.rows);
-  VisitAll(a, v.cursor, v.digest);
+  a.Many(v.pending_fields);
+  VisitAll(a, v.cursor, v.digest, v.count);
 }
 
 void Visit(auto& a, Is<ClaimResult> auto& v) {
-  VisitAll(a, v.number, v.body, v.attempts, v.claim, v.error, v.next_due_in_ms);
+  VisitAll(a, v.number, v.attempts, v.claim, v.queue);
 }
 
 void Visit(auto& a, Is<SettleResult> auto& v) { a(v.is_dead); }

@@ -11,6 +11,10 @@
 
 namespace keel::kv {
 
+inline constexpr std::string_view kDefinedPrefix = "__keel/tables/defined/";
+[[nodiscard]] inline std::string DefinitionKey(std::string_view table) {
+  return std::string(kDefinedPrefix).append(table);
+}
 // Returns the keys of the rows.
 [[nodiscard]] inline KeyRange RowsOf(const std::string& table) { return PrefixRange(table + '/'); }
 [[nodiscard]] inline std::string RowKey(const std::string& table, std::string_view id) {
@@ -39,6 +43,7 @@ struct TableOp {
   bool is_queue = false;
   uint64_t attempts_max = 0;
   uint64_t backoff_ms = 0;
+  bool revives = false;  // kCreate also builds the indexes that were dropped or have failed
   friend bool operator==(const TableOp&, const TableOp&) = default;
 };
 
@@ -99,6 +104,16 @@ struct QueryOp {
   uint64_t limit = 0;
   std::string cursor;
   Revision revision;
+  KeyRange keys = {};  // instead of a table
+  std::vector<Reference> references = {};
+  std::vector<std::string> fields = {};
+  bool count_only = false;
+  bool is_check = false;  // the result must have `digest`
+  uint64_t digest = 0;
+  ReadEffort effort = ReadEffort::kWait;  // for a single key; not encoded
+
+  // Returns the keys that the query may show.
+  [[nodiscard]] KeyRange range() const { return table.empty() ? keys : RowsOf(table); }
   friend bool operator==(const QueryOp&, const QueryOp&) = default;
 };
 
@@ -135,20 +150,30 @@ struct UpdateResult {
   friend bool operator==(const UpdateResult&, const UpdateResult&) = default;
 };
 
+struct PendingField {
+  uint64_t row = 0;
+  Reference reference;
+  friend bool operator==(const PendingField&, const PendingField&) = default;
+};
+
 struct QueryResult {
   std::vector<KeyValue> rows;
   std::string cursor;
   uint64_t digest = 0;
+  uint64_t count = 0;
+  std::vector<PendingField> pending_fields = {};
   friend bool operator==(const QueryResult&, const QueryResult&) = default;
 };
 
+// The body and the error are not encoded, so a session can keep the claim of any task. After a
+// retry they are read from its row.
 struct ClaimResult {
   uint64_t number = 0;  // 0: no task was due
   std::string body;
   uint64_t attempts = 0;
   Revision claim;
   std::string error;
-  uint64_t next_due_in_ms = UINT64_MAX;  // of the other tasks
+  std::string queue = {};
   friend bool operator==(const ClaimResult&, const ClaimResult&) = default;
 };
 

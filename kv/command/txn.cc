@@ -39,7 +39,7 @@ void Count(const TxnOp& txn, TxnReadSummary* reads) {
     for (const RequestOp& op : *branch) {
       if (const auto* range = std::get_if<RangeRequest>(&op)) Count(range->keys, reads);
       if (const auto* nested = std::get_if<NestedTxn>(&op)) Count(nested->txn.front(), reads);
-      if (const auto* query = std::get_if<QueryOp>(&op)) Count(RowsOf(query->table), reads);
+      if (const auto* query = std::get_if<QueryOp>(&op)) Count(query->range(), reads);
       const bool changes = IsPut(op) || std::holds_alternative<DeleteRangeOp>(op) ||
                            std::holds_alternative<ClaimOp>(op) ||
                            std::holds_alternative<SettleOp>(op);
@@ -72,7 +72,7 @@ std::optional<RowAccess> FindRowAccess(const RequestOp& op) {
   }
   if (const auto* update = std::get_if<UpdateOp>(&op))
     return RowAccess{{.begin = RowKey(update->table, update->id)}, true, true};
-  if (const auto* query = std::get_if<QueryOp>(&op)) return RowAccess{RowsOf(query->table), true};
+  if (const auto* query = std::get_if<QueryOp>(&op)) return RowAccess{query->range(), true};
   if (const auto* claim = std::get_if<ClaimOp>(&op))
     return RowAccess{RowsOf(claim->queue), true, true};
   if (const auto* settle = std::get_if<SettleOp>(&op))
@@ -119,8 +119,6 @@ bool Holds(const Compare& compare, const KeyValue& kv) {
     }
     case CompareTarget::kCount:
       return HoldsForCount(compare, kv.version == 0 ? 0 : 1);
-    case CompareTarget::kQuery:
-      break;
   }
   return false;
 }

@@ -38,7 +38,7 @@ struct RowAccess {
 
 // Returns whether the compare needs the values of its keys.
 [[nodiscard]] bool ReadsValues(const Compare& compare);
-// Returns whether a compare of kCount or kQuery is true for this count or digest.
+// Returns whether a compare of kCount is true for this count.
 [[nodiscard]] bool HoldsForCount(const Compare& compare, uint64_t count);
 // Returns whether a compare is true for this key, if the range has no other.
 [[nodiscard]] bool Holds(const Compare& compare, const KeyValue& kv);

@@ -53,7 +53,17 @@ const std::string* WrittenKey(const RequestOp& op) {
 
 KvError CheckShape(const TxnOp& txn, uint64_t ops_max);
 
+KvError CheckQuery(const QueryOp& query) {
+  if (!query.table.empty()) return query.keys == KeyRange() ? KvError::kNone : KvError::kBadSteps;
+  if (query.keys.begin.empty()) return KvError::kEmptyKey;
+  return query.equal.empty() && query.order_by.empty() && query.references.empty()
+             ? KvError::kNone
+             : KvError::kNoSuchTable;
+}
+
 KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
+  if (const auto* query = std::get_if<QueryOp>(&op))
+    return query->is_check ? KvError::kBadSteps : CheckQuery(*query);
   if (const auto* range = std::get_if<RangeRequest>(&op)) return CheckRange(*range);
   if (const auto* put = std::get_if<PutOp>(&op)) return CheckPut(*put);
   if (const auto* remove = std::get_if<DeleteRangeOp>(&op)) {
@@ -62,6 +72,7 @@ KvError CheckOp(const RequestOp& op, uint64_t ops_left) {
   if (const auto* add = std::get_if<AddOp>(&op)) return CheckWrittenKey(add->key);
   if (const auto* nested = std::get_if<NestedTxn>(&op)) {
     if (nested->txn.size() != 1) return KvError::kBadCommand;
+    if (nested->txn.front().mode != TxnMode::kBranches) return KvError::kBadSteps;
     return CheckShape(nested->txn.front(), ops_left);
   }
   // This is etcd's error for an empty request.
@@ -152,10 +163,6 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
   if (ops > ops_max) return KvError::kTooManyOps;
   for (const Compare& compare : txn.compares) {
     if (compare.keys.begin.empty()) return KvError::kEmptyKey;
-    // The permissions are checked for the range.
-    if (!compare.query.empty() && (compare.keys != RowsOf(compare.query.front().table) ||
-                                   !compare.query.front().revision.IsNone()))
-      return KvError::kBadCommand;
   }
   for (const auto* branch : {&txn.success, &txn.failure}) {
     for (const RequestOp& op : *branch) {
@@ -165,9 +172,30 @@ KvError CheckShape(const TxnOp& txn, uint64_t ops_max) {
   return KvError::kNone;
 }
 
+KvError CheckSteps(const TxnOp& txn) {
+  if (txn.success.size() > kTxnStepsMax) return KvError::kTooManySteps;
+  if (!txn.compares.empty() || !txn.failure.empty()) return KvError::kBadSteps;
+  std::optional<Revision> revision;
+  for (const RequestOp& op : txn.success) {
+    const auto* const query = std::get_if<QueryOp>(&op);
+    const auto* const remove = std::get_if<DeleteRangeOp>(&op);
+    if (query != nullptr && !revision.has_value()) revision = query->revision;
+    if ((query != nullptr && query->revision != *revision) ||
+        (remove != nullptr && !remove->keys.IsSingle()) ||
+        std::holds_alternative<RangeRequest>(op) || std::holds_alternative<ClaimOp>(op) ||
+        std::holds_alternative<NestedTxn>(op)) {
+      return KvError::kBadSteps;
+    }
+    const KvError bad = query != nullptr ? CheckQuery(*query) : CheckOp(op, 0);
+    if (bad != KvError::kNone) return bad;
+  }
+  return KvError::kNone;
+}
+
 }  // namespace
 
 KvError ValidateTxn(const TxnOp& txn, const CommandLimits& limits) {
+  if (txn.mode != TxnMode::kBranches) return CheckSteps(txn);
   if (const KvError bad = CheckShape(txn, limits.txn_ops_max); bad != KvError::kNone) return bad;
   if (HasOnlyDistinctPuts(txn.success) && HasOnlyDistinctPuts(txn.failure)) return KvError::kNone;
   return CollectBranches(txn).has_value() ? KvError::kNone : KvError::kDuplicateKey;

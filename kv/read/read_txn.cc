@@ -9,21 +9,7 @@
 
 namespace keel::kv {
 
-Result<size_t> CompareReader::StepQuery() {
-  if (query_ == nullptr) {
-    query_ = std::make_unique<QueryReader>(source_, compare_.query.front(),
-                                           QueryReader::Wanted::kDigest);
-  }
-  KEEL_ASSIGN_OR_RETURN(const size_t bytes, query_->Step());
-  done_ = query_->done();
-  if (!done_) return bytes + kSearchCostBytes / 4;  // each row is looked up by itself
-  refusal_ = query_->refusal();
-  holds_ = !refusal_.has_value() && HoldsForCount(compare_, query_->TakeResult().digest);
-  return bytes;
-}
-
 Result<size_t> CompareReader::Step() {
-  if (compare_.target == CompareTarget::kQuery) return StepQuery();
   const bool with_value = ReadsValues(compare_);
   const bool is_first = cursor_ == nullptr;
   std::optional<KeyValue> kv;
@@ -114,15 +100,15 @@ Result<size_t> TxnReader::StepRange(const RangeRequest& request, OpenTxn* open) 
 }
 
 Result<size_t> TxnReader::StepQuery(const QueryOp& query, OpenTxn* open) {
-  if (!query_.has_value()) query_.emplace(view_, query, QueryReader::Wanted::kRows);
+  if (!query_.has_value()) query_.emplace(view_, query);
   KEEL_ASSIGN_OR_RETURN(const size_t bytes, query_->Step());
-  result_bytes_ += bytes;
-  held_bytes_ += bytes + sizeof(KeyValue);
-  if (result_bytes_ > bytes_max_) {
+  if (result_bytes_ + query_->result_bytes() > bytes_max_) {
     Refuse({.error = KvError::kAnswerTooLarge});
   } else if (query_->done() && query_->refusal().has_value()) {
     Refuse(*query_->refusal());
   } else if (query_->done()) {
+    result_bytes_ += query_->result_bytes();
+    held_bytes_ = held_bytes();
     open->result.results.emplace_back(query_->TakeResult());
     query_.reset();
   }

@@ -34,17 +34,13 @@ class CompareReader {
   [[nodiscard]] bool done() const { return done_; }
   // Requires done().
   [[nodiscard]] bool holds() const { return holds_; }
-  // Requires done(). It is set if a value that is compared as a number is none, or a query is
-  // wrong.
+  // Requires done(). It is set if a value that is compared as a number is none.
   [[nodiscard]] const std::optional<Outcome>& refusal() const { return refusal_; }
 
  private:
-  [[nodiscard]] Result<size_t> StepQuery();
-
   const KeySource& source_;
   const Compare& compare_;
   std::unique_ptr<KeyCursor> cursor_;
-  std::unique_ptr<QueryReader> query_;
   uint64_t count_ = 0;  // the keys so far
   std::optional<Outcome> refusal_;
   bool holds_ = false;
@@ -65,7 +61,10 @@ class TxnReader {
   // Requires done().
   [[nodiscard]] Outcome TakeOutcome() { return std::move(outcome_); }
   [[nodiscard]] size_t held_bytes() const {
-    return held_bytes_ + (range_.has_value() ? range_->held_bytes() : 0);
+    return held_bytes_ + (range_.has_value() ? range_->held_bytes() : 0) +
+           (query_.has_value()
+                ? query_->result_bytes() + query_->result().rows.size() * sizeof(KeyValue)
+                : 0);
   }
 
  private:
@@ -87,7 +86,7 @@ class TxnReader {
   std::optional<CompareReader> compare_;
   std::optional<RangeCollector> range_;
   std::optional<QueryReader> query_;
-  // Totals of the finished ranges, and of all queries.
+  // Totals of the finished ranges and queries.
   uint64_t result_bytes_ = 0;
   size_t held_bytes_ = 0;
   Outcome outcome_;

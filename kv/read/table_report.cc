@@ -44,6 +44,44 @@ Result<TableCounts> CountTable(const ReadView& view, const Table& table, uint64_
   return counts;
 }
 
+Status ReadClaimedTask(const ReadView& view, ClaimResult* claim) {
+  KEEL_ASSIGN_OR_RETURN(const auto row,
+                        view.Get(RowKey(claim->queue, IdOfNumber(claim->number)), view.revision()));
+  const Result<JsonFields> task =
+      JsonFields::Parse(row.has_value() ? std::string_view(row->value) : "");
+  if (!task.ok() ||
+      JsonInteger(task->Get(kClaimField)) != static_cast<int64_t>(claim->claim.value())) {
+    *claim = {};
+    return {};
+  }
+  claim->body = task->Get(kBodyField);
+  claim->error = JsonString(task->Get(kErrorField)).value_or("");
+  return {};
+}
+
+Result<DueTasks> FindDueTasks(const ReadView& view, const DueSearch& search) {
+  KEEL_ASSIGN_OR_RETURN(const std::optional<Table> queue,
+                        ReadTable(view, search.queue, view.revision()));
+  const TableIndex* const due =
+      queue.has_value() && queue->is_queue ? queue->FindIndex(kDueField) : nullptr;
+  if (due == nullptr) return DueTasks{.count = search.count_max};
+  KeyRange keys = PrefixRange(EntriesPrefix(due->id));
+  if (keys.Contains(search.after_entry)) keys.begin = search.after_entry + '\0';
+  DueTasks found{.last_entry = search.after_entry};
+  const std::unique_ptr<KeyCursor> entries = WalkNewest(view, keys);
+  while (entries->Next()) {
+    const uint64_t due_ms = due->TimeIn(entries->key());
+    if (due_ms > search.now_ms || found.count == search.count_max) {
+      found.next_in_ms = due_ms - std::min(due_ms, search.now_ms);
+      break;
+    }
+    ++found.count;
+    found.last_entry = entries->key();
+  }
+  KEEL_RETURN_IF_ERROR(entries->status());
+  return found;
+}
+
 TableVerifier::TableVerifier(const ReadView& view, Table table)
     : view_(view), table_(std::move(table)), cursor_(WalkNewest(view, RowsOf(table_.name), false)) {
   std::erase_if(table_.indexes, [](const auto& one) { return one.state != IndexState::kReady; });

@@ -25,6 +25,23 @@ struct TableCounts {
 [[nodiscard]] Result<TableCounts> CountTable(const ReadView& view, const Table& table,
                                              uint64_t now_ms);
 
+// Completes a claim with its task's body and error. If that has moved on, the claim has none.
+Status ReadClaimedTask(const ReadView& view, ClaimResult* claim);
+
+struct DueTasks {
+  size_t count = 0;
+  std::string last_entry;            // of these tasks
+  uint64_t next_in_ms = UINT64_MAX;  // when the next one is due
+};
+struct DueSearch {
+  std::string queue;
+  std::string after_entry;  // may be empty
+  size_t count_max = 0;
+  uint64_t now_ms = 0;
+};
+// If a claim would be refused, `count_max` tasks count as due, so that their workers learn why.
+[[nodiscard]] Result<DueTasks> FindDueTasks(const ReadView& view, const DueSearch& search);
+
 // Checks that each row fits and has its entries, and then that each entry belongs to its row.
 class TableVerifier {
  public:

@@ -60,6 +60,7 @@ Result<Outcome> OperationApplier::DeleteRange(const DeleteRangeOp& op) {
 Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   // A transaction that may put keys is refused, even if its chosen branch puts none.
   if (parts_.no_space && Puts(op)) return Outcome{.error = KvError::kNoSpace};
+  if (op.mode == TxnMode::kSteps) plan_.BeginSteps();
   Path path;
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
   if (plan_.HasFailed()) return Commit({});
@@ -68,6 +69,8 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   if (refused != KvError::kNone) return Outcome{.error = refused};
   at = 0;
   KEEL_ASSIGN_OR_RETURN(TxnResult result, PlanTxn(op, path, &at));
+  // The rest of the steps would not be the same if their sender had seen today's data.
+  if (rows_.has_conflict() && !plan_.IsOverBudget()) return Outcome{.answer = TxnResult()};
   return Commit(std::move(result));
 }
 
@@ -104,14 +107,16 @@ Status OperationApplier::Choose(const TxnOp& op, Path* path) {
 // ---- counters ----
 
 Result<AddResult> OperationApplier::Sum(const AddOp& op) {
-  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
+  KEEL_ASSIGN_OR_RETURN(auto head, plan_.keys().FindStored(op.key));
+  const bool is_deleted = plan_.keys().IsDeleted(op.key);
+  if (is_deleted) head.reset();
   plan_.Charge(kKeyCostBytes);
   std::string value = head.has_value() ? "" : "0";
   // A longer value is no number, so it need not be read.
-  if (const PutOp* const earlier = plan_.FindComputed(op.key)) {
+  if (const PutOp* const earlier = is_deleted ? nullptr : plan_.keys().FindPut(op.key)) {
     value = earlier->value.substr(0, kCounterBytesMax + 1);
   } else if (head.has_value() && head->value_bytes <= kCounterBytesMax) {
-    KEEL_ASSIGN_OR_RETURN(value, parts_.pending->ValueAt(op.key, head->mod));
+    KEEL_ASSIGN_OR_RETURN(value, plan_.keys().ValueAt(op.key, head->mod));
   }
   const std::optional<int64_t> old = ParseCounter(value);
   AddResult sum;
@@ -143,7 +148,7 @@ KvError OperationApplier::CheckRead(const RangeRequest& request) const {
 Result<KvError> OperationApplier::CheckPut(const PutOp& op) {
   if (parts_.no_space) return KvError::kNoSpace;
   if (!op.lease.IsNone() && !parts_.leases->Contains(op.lease)) return KvError::kLeaseNotFound;
-  if (!op.ignore_value && !op.ignore_lease) return KvError::kNone;
+  if ((!op.ignore_value && !op.ignore_lease) || plan_.has_steps()) return KvError::kNone;
   KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
   return head.has_value() ? KvError::kNone : KvError::kKeyNotFound;
 }
@@ -170,11 +175,28 @@ Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, s
   const std::vector<RequestOp>& requests = Branch(op, result.succeeded);
   result.results.reserve(requests.size());
   for (const RequestOp& request : requests) {
-    if (plan_.HasFailed()) break;
-    KEEL_ASSIGN_OR_RETURN(OpResult one, PlanOp(request, path, at));
+    if (plan_.HasFailed() || rows_.has_conflict()) break;
+    KEEL_ASSIGN_OR_RETURN(OpResult one,
+                          plan_.has_steps() ? PlanStep(request) : PlanOp(request, path, at));
     result.results.push_back(std::move(one));
   }
   return result;
+}
+
+// The row operations resolve pending ids themselves.
+Result<OpResult> OperationApplier::PlanStep(const RequestOp& op) {
+  const OwnInserts& inserts = rows_.inserts();
+  if (const auto* put = std::get_if<PutOp>(&op);
+      put != nullptr && inserts.Resolve(put->key) != put->key) {
+    PutOp* const resolved = plan_.Keep(*put);
+    resolved->key = inserts.Resolve(put->key);
+    KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*resolved));
+    return OpResult(std::move(result));
+  }
+  const auto* const remove = std::get_if<DeleteRangeOp>(&op);
+  if (remove == nullptr) return PlanOp(op, {}, nullptr);
+  return PlanOp(DeleteRangeOp{{.begin = inserts.Resolve(remove->keys.begin)}, remove->prev_kv}, {},
+                nullptr);
 }
 
 Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path, size_t* at) {
@@ -215,8 +237,8 @@ Result<OpResult> OperationApplier::PlanOp(const RequestOp& op, const Path& path,
 Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
   PutResult result;
   if (op.create_only) {
-    KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
-    if (head.has_value()) plan_.Refuse(RefuseForKey(KvError::kKeyExists, op.key));
+    KEEL_ASSIGN_OR_RETURN(const auto old, plan_.keys().Get(op.key, plan_.keys().revision(), false));
+    if (old.has_value()) plan_.Refuse(RefuseForKey(KvError::kKeyExists, op.key));
   }
   if (op.prev_kv) {
     KEEL_ASSIGN_OR_RETURN(RangeResult old, Read({.keys = {.begin = op.key}}));
@@ -230,7 +252,10 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
   if (op.ignore_value || op.ignore_lease) {
     KEEL_ASSIGN_OR_RETURN(std::optional<KeyValue> old,
                           plan_.keys().Get(op.key, plan_.keys().revision(), op.ignore_value));
-    // CheckPut has found the key, so an operation on a table has deleted it since.
+    if (!old.has_value() && op.ignore_value && plan_.has_steps())
+      plan_.Refuse({.error = KvError::kKeyNotFound});
+    // Outside of steps, CheckPut has found the key, so an operation on a table has deleted it
+    // since.
     if (!old.has_value()) old.emplace();
     plan_.Charge(old->value.size());
     if (op.ignore_lease) {
@@ -248,8 +273,8 @@ Result<PutResult> OperationApplier::PlanPut(const PutOp& op) {
 
 Result<AddResult> OperationApplier::PlanAdd(const AddOp& op) {
   KEEL_ASSIGN_OR_RETURN(AddResult sum, Sum(op));
-  KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
-  const KeyMetadata old = head.value_or(KeyMetadata());
+  KEEL_ASSIGN_OR_RETURN(const auto found, plan_.keys().Get(op.key, plan_.keys().revision(), false));
+  const KeyValue old = found.value_or(KeyValue());
   plan_.PutComputed({.key = op.key,
                      .value = std::to_string(sum.value),
                      .lease = old.lease,
@@ -296,7 +321,7 @@ Result<RangeResult> OperationApplier::Read(const RangeRequest& request, Cost cos
 // ---- changes ----
 
 Result<Outcome> OperationApplier::Commit(OutcomeValue answer) {
-  const bool has_dropped_puts = plan_.DropDeletedPuts();
+  const bool has_dropped_puts = plan_.KeepNetChanges() && !plan_.has_steps();
   KEEL_RETURN_IF_ERROR(rows_.PlanEntries());
   if (plan_.IsOverBudget()) return Outcome{.error = KvError::kOverBudget};
   if (plan_.refusal().has_value()) return *plan_.refusal();

@@ -39,11 +39,12 @@ class OperationApplier {
     bool is_trial = false;              // see Command
     // If the reply has more keys and values than this, the outcome is partial.
     uint64_t kept_bytes_max = UINT64_MAX;
-    uint64_t now_ms = 0;  // the time in the entry, from which a TTL counts
+    uint64_t now_ms = 0;             // the time in the entry, from which a TTL counts
+    const ReadView* view = nullptr;  // for a preview, instead of `pending`, `leases` and `counts`
   };
   explicit OperationApplier(const Parts& parts)
       : parts_(parts),
-        plan_(parts.pending, *parts.state, {parts.budget_bytes, parts.is_trial}),
+        plan_(parts.pending, *parts.state, {parts.budget_bytes, parts.is_trial}, parts.view),
         rows_({parts.tables, &plan_, parts.pending, parts.now_ms}) {}
 
   // The outcomes have no revision yet; the store sets it.
@@ -52,6 +53,12 @@ class OperationApplier {
   [[nodiscard]] Result<Outcome> Txn(const TxnOp& op);
   // Returns the size of the keys and values in the complete reply.
   [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_ + rows_.reply_bytes(); }
+
+  // A preview plans its steps one at a time, and never commits.
+  [[nodiscard]] Result<OpResult> PlanStep(const RequestOp& op);
+  [[nodiscard]] WritePlan& plan() { return plan_; }
+  [[nodiscard]] const WritePlan& plan() const { return plan_; }
+  [[nodiscard]] RowApplier& rows() { return rows_; }
 
  private:
   // The results of the compares, in the order in which Txn visits the transactions. They select the

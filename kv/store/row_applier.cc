@@ -5,7 +5,6 @@
 
 #include "base/mutant.h"
 #include "kv/command/counter.h"
-#include "kv/table/query_reader.h"
 
 namespace keel::kv {
 
@@ -50,7 +49,7 @@ Result<std::optional<KeyValue>> RowApplier::Read(const std::string& key) {
 }
 
 void RowApplier::Rewrite(const KeyValue& row, std::string value) {
-  if (plan_.FindComputed(row.key) == nullptr) old_values_.emplace(row.key, row.value);
+  if (plan_.keys().FindPut(row.key) == nullptr) old_values_.emplace(row.key, row.value);
   plan_.PutComputed({.key = row.key,
                      .value = std::move(value),
                      .lease = row.lease,
@@ -90,11 +89,11 @@ Result<uint64_t> RowApplier::TakeNumber(const Table& table) {
   return number;
 }
 
-std::string RowApplier::MakeValue(const InsertOp& op) {
+std::string RowApplier::MakeValue(const InsertOp& op, const std::string& key) {
   std::string value = op.value;
   if (!op.references.empty()) {
     Result<JsonFields> fields = JsonFields::Parse(op.value);
-    Refuse(fields.ok() ? SetReferences(op.references, numbers_, &*fields)
+    Refuse(fields.ok() ? inserts_.SetReferences(op.references, key, &*fields)
                        : RowRefusal{KvError::kBadRow, std::string(fields.status().message())},
            op.table);
     if (fields.ok()) value = fields->ToJson();
@@ -115,15 +114,16 @@ Result<OpResult> RowApplier::Plan(const InsertOp& op) {
   if (op.id.empty()) {
     KEEL_ASSIGN_OR_RETURN(result.number, TakeNumber(*table));
   }
-  PutOp put{.key = RowKey(op.table, op.id.empty() ? IdOfNumber(result.number) : op.id),
-            .value = MakeValue(op)};
+  PutOp put{
+      .key = inserts_.Resolve(RowKey(op.table, op.id.empty() ? IdOfNumber(result.number) : op.id))};
+  put.value = MakeValue(op, put.key);
   if (!op.id.empty()) {
     KEEL_ASSIGN_OR_RETURN(const auto old,
                           plan_.keys().Get(put.key, plan_.keys().revision(), false));
     if (old.has_value()) Refuse(RowRefusal{KvError::kKeyExists}, put.key);
   }
   if (!op.is_task && op.after_ms != 0) put.expires_at_ms = parts_.now_ms + op.after_ms;
-  if (!op.is_task) numbers_.push_back(result.number);
+  inserts_.Add(op, put.key, result.number);
   plan_.PutComputed(std::move(put));
   return OpResult(result);
 }
@@ -133,7 +133,7 @@ Result<OpResult> RowApplier::Plan(const InsertOp& op) {
 Result<OpResult> RowApplier::Plan(const UpdateOp& op) {
   const Table* const table = FindTable(op.table, /*is_queue=*/false);
   if (table == nullptr) return OpResult();
-  const std::string key = RowKey(op.table, op.id);
+  const std::string key = inserts_.Resolve(RowKey(op.table, op.id));
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> row, Read(key));
   if (!row.has_value()) Refuse(RowRefusal{KvError::kRowNotFound}, key);
   const ChargeCost charge = [this](uint64_t bytes) {
@@ -143,7 +143,7 @@ Result<OpResult> RowApplier::Plan(const UpdateOp& op) {
   std::optional<JsonFields> fields =
       plan_.HasFailed() ? std::nullopt : ParseRow(*table, ViewOf(*row));
   if (!fields.has_value() || Refuse(UpdateRow(op, charge, &*fields), key) ||
-      Refuse(SetReferences(op.references, numbers_, &*fields), key)) {
+      Refuse(inserts_.SetReferences(op.references, key, &*fields), key)) {
     return OpResult();
   }
   std::string value = fields->ToJson();
@@ -154,26 +154,32 @@ Result<OpResult> RowApplier::Plan(const UpdateOp& op) {
 }
 
 Result<OpResult> RowApplier::Plan(const QueryOp& op) {
-  // The entries of those writes are planned only at the end.
-  const KeyRange rows = RowsOf(op.table);
-  if (plan_.keys().PutsInto(rows) || plan_.keys().DeletesFrom(rows)) {
-    Refuse(RowRefusal{KvError::kBadTableRequest, "query a table before you write to it"}, op.table);
-    return OpResult();
-  }
   if (!op.revision.IsNone()) {
     Refuse(RowRefusal{KvError::kBadTableRequest, "a write cannot query an earlier revision"},
            op.table);
     return OpResult();
   }
-  QueryReader reader(plan_.keys(), op, QueryReader::Wanted::kRows);
-  while (!reader.done()) {
-    if (plan_.IsOverBudget()) return OpResult();
-    KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader.Step());
-    plan_.Charge(kKeyCostBytes + bytes + (bytes > 0 ? kLookupCostBytes : 0));
-    reply_bytes_ += bytes;
-  }
-  if (reader.refusal().has_value()) plan_.Refuse(*reader.refusal());
-  return OpResult(reader.TakeResult());
+  const std::unique_ptr<QueryReader> reader = BeginQuery(op);
+  while (!reader->done() && !plan_.IsOverBudget())
+    KEEL_RETURN_IF_ERROR(StepQuery(op, reader.get()));
+  return OpResult(op.is_check ? QueryResult() : reader->TakeResult());
+}
+
+std::unique_ptr<QueryReader> RowApplier::BeginQuery(const QueryOp& op) {
+  if (plan_.changes().empty()) return std::make_unique<QueryReader>(plan_.keys(), op);
+  if (!op.table.empty()) PlanProvisionalEntries();
+  const auto changes = [this](std::string_view key) { return plan_.keys().Changes(key); };
+  return std::make_unique<QueryReader>(plan_.keys(), op, OwnWrites{&inserts_, changes});
+}
+
+Status RowApplier::StepQuery(const QueryOp& op, QueryReader* reader) {
+  KEEL_ASSIGN_OR_RETURN(const size_t bytes, reader->Step());
+  plan_.Charge(kKeyCostBytes + bytes + (bytes > 0 ? kLookupCostBytes : 0));
+  if (!reader->done()) return {};
+  reply_bytes_ += reader->result_bytes();
+  if (reader->refusal().has_value()) plan_.Refuse(*reader->refusal());
+  has_conflict_ = op.is_check && !plan_.HasFailed() && reader->result().digest != op.digest;
+  return {};
 }
 
 // ---- tasks ----
@@ -190,7 +196,7 @@ Result<std::optional<ClaimResult>> RowApplier::Claim(const Table& queue, const C
   Rewrite(*row, task->ToJson());
   if (!claimed.has_value()) return claimed;
   claimed->number = NumberOfId(queue.IdIn(key));
-  reply_bytes_ += claimed->body.size();
+  claimed->queue = queue.name;
   return claimed;
 }
 
@@ -205,22 +211,19 @@ Result<OpResult> RowApplier::Plan(const ClaimOp& op) {
   const auto entries = plan_.keys().Walk(PrefixRange(EntriesPrefix(due->id)),
                                          plan_.keys().revision(), Direction::kForward, true);
   size_t buried_bytes = 0;
-  for (int tried = 0; !plan_.HasFailed() && entries->Next();) {
+  for (int tried = 0; result.number == 0 && !plan_.HasFailed() && entries->Next();) {
     plan_.Charge(PassCostBytes(entries->key()));
     const std::string key = RowKey(op.queue, due->RowIdIn(entries->key()));
-    if (plan_.keys().IsDeleted(key) || plan_.keys().PutsInto({.begin = key})) {
+    if (plan_.keys().Changes(key)) {
       plan_.Charge(kLookupCostBytes);
       continue;
     }
-    const uint64_t due_ms = due->TimeIn(entries->key());
-    if (result.number != 0 || due_ms > parts_.now_ms || tried++ == kBuriedTasksMax ||
-        buried_bytes >= kBuriedBytesMax) {
-      result.next_due_in_ms = due_ms - std::min(due_ms, parts_.now_ms);
+    if (due->TimeIn(entries->key()) > parts_.now_ms || tried++ == kBuriedTasksMax ||
+        buried_bytes >= kBuriedBytesMax)
       break;
-    }
     KEEL_ASSIGN_OR_RETURN(std::optional<ClaimResult> claimed, Claim(*queue, op, key));
     if (claimed.has_value()) result = *std::move(claimed);
-    if (const PutOp* const task = plan_.FindComputed(key)) buried_bytes += task->value.size();
+    if (const PutOp* const task = plan_.keys().FindPut(key)) buried_bytes += task->value.size();
   }
   KEEL_RETURN_IF_ERROR(entries->status());
   return OpResult(std::move(result));
@@ -230,9 +233,11 @@ Result<OpResult> RowApplier::Plan(const SettleOp& op) {
   const Table* const queue = FindTable(op.queue, /*is_queue=*/true);
   if (queue == nullptr) return OpResult();
   const std::string key = RowKey(op.queue, IdOfNumber(op.number));
-  // A worker loop finishes the task also if its function has done so.
-  if (op.action == SettleAction::kFinish && !finished_.emplace(key, op.claim).second)
-    return OpResult(SettleResult());
+  // A worker loop finishes the task also if its function has finished or failed it.
+  const bool was_ended =
+      op.action != SettleAction::kExtend && !ended_.emplace(key, op.claim).second;
+  if (op.action == SettleAction::kFinish && was_ended) return OpResult(SettleResult());
+  inserts_.AddTask(key);
   KEEL_ASSIGN_OR_RETURN(const std::optional<KeyValue> row, Read(key));
   if (!row.has_value()) {
     Refuse(
@@ -241,8 +246,9 @@ Result<OpResult> RowApplier::Plan(const SettleOp& op) {
   }
   std::optional<JsonFields> task =
       plan_.HasFailed() ? std::nullopt : ParseRow(*queue, ViewOf(*row));
-  if (!task.has_value() || Refuse(SettleTask(*queue, op, parts_.now_ms, &*task), key))
-    return OpResult();
+  // At the revision of a preview, the claim may lack its latest extensions.
+  const uint64_t now_ms = parts_.pending == nullptr ? 0 : parts_.now_ms;
+  if (!task.has_value() || Refuse(SettleTask(*queue, op, now_ms, &*task), key)) return OpResult();
   if (op.action == SettleAction::kFinish) {
     plan_.Delete({.begin = key});
   } else {
@@ -252,6 +258,23 @@ Result<OpResult> RowApplier::Plan(const SettleOp& op) {
 }
 
 // ---- index entries ----
+
+void RowApplier::PlanProvisionalEntries() {
+  TxnKeys& keys = plan_.keys();
+  while (provisional_changes_ < plan_.changes().size() && !plan_.IsOverBudget()) {
+    const auto* const put = std::get_if<const PutOp*>(&plan_.changes()[provisional_changes_++]);
+    const Table* const table = put == nullptr ? nullptr : parts_.tables->FindIndexedOf((*put)->key);
+    if (table == nullptr || keys.FindPut((*put)->key) != *put) continue;
+    plan_.Charge(kParseCostBytes * (*put)->value.size());
+    std::vector<std::string>& entries = provisional_[(*put)->key];
+    for (const std::string& entry : entries) keys.ForgetPut(entry);
+    entries = table->EntriesOf({.key = (*put)->key, .value = (*put)->value});
+    for (const std::string& entry : entries) {
+      plan_.Charge(kKeyCostBytes + entry.size());
+      keys.PlanPut(plan_.Keep({.key = entry}));
+    }
+  }
+}
 
 Status RowApplier::PlanEntriesOf(const Table& table, const PutOp& put) {
   const std::optional<JsonFields> fields = ParseRow(table, {.key = put.key, .value = put.value});
@@ -298,6 +321,9 @@ Status RowApplier::CheckUnique(const std::string& key, const NewEntry& entry) {
 
 Status RowApplier::PlanEntries() {
   if (parts_.tables->empty()) return {};
+  for (const auto& [row, entries] : provisional_) {
+    for (const std::string& entry : entries) plan_.keys().ForgetPut(entry);
+  }
   for (const WritePlan::Change& change : plan_.changes()) {
     const auto* const put = std::get_if<const PutOp*>(&change);
     const Table* const table = put == nullptr ? nullptr : parts_.tables->FindOf((*put)->key);

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,7 +15,7 @@
 #include <vector>
 
 #include "kv/store/write_plan.h"
-#include "kv/table/row_changes.h"
+#include "kv/table/query_reader.h"
 #include "kv/table/tables.h"
 
 namespace keel::kv {
@@ -24,7 +25,7 @@ class RowApplier {
   struct Parts {
     const Tables* tables = nullptr;
     WritePlan* plan = nullptr;
-    PendingWrites* pending = nullptr;
+    PendingWrites* pending = nullptr;  // null in a preview
     uint64_t now_ms = 0;
   };
   explicit RowApplier(const Parts& parts) : parts_(parts), plan_(*parts.plan) {}
@@ -34,6 +35,12 @@ class RowApplier {
   [[nodiscard]] Result<OpResult> Plan(const QueryOp& op);
   [[nodiscard]] Result<OpResult> Plan(const ClaimOp& op);
   [[nodiscard]] Result<OpResult> Plan(const SettleOp& op);
+  // These two plan a query in parts. The second requires that the reader is not done.
+  [[nodiscard]] std::unique_ptr<QueryReader> BeginQuery(const QueryOp& op);
+  Status StepQuery(const QueryOp& op, QueryReader* reader);
+  // Returns whether a query has lacked the digest that it should check.
+  [[nodiscard]] bool has_conflict() const { return has_conflict_; }
+  [[nodiscard]] const OwnInserts& inserts() const { return inserts_; }
   // Returns the size of the rows in these results.
   [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_; }
 
@@ -59,21 +66,26 @@ class RowApplier {
 
   [[nodiscard]] Result<uint64_t> TakeNumber(const Table& table);
   [[nodiscard]] Result<uint64_t> FindHighestNumber(const Table& table, uint64_t last);
-  [[nodiscard]] std::string MakeValue(const InsertOp& op);
+  [[nodiscard]] std::string MakeValue(const InsertOp& op, const std::string& key);
   [[nodiscard]] Result<std::optional<ClaimResult>> Claim(const Table& queue, const ClaimOp& op,
                                                          const std::string& key);
 
+  void PlanProvisionalEntries();
   Status PlanEntriesOf(const Table& table, const PutOp& put);
   Status CheckUnique(const std::string& key, const NewEntry& entry);
 
   const Parts parts_;
   WritePlan& plan_;
-  std::vector<uint64_t> numbers_;                  // of the inserts so far
+  OwnInserts inserts_;
+  // Queries need entries for the rows of the first `provisional_changes_` changes.
+  std::map<std::string_view, std::vector<std::string>> provisional_;
+  size_t provisional_changes_ = 0;
   std::map<std::string, std::string> old_values_;  // saves a second read of a row
   std::map<std::string, NewEntry> added_;
   std::set<std::string, std::less<>> removed_;
-  std::set<std::pair<std::string, Revision>> finished_;  // tasks with their claims
+  std::set<std::pair<std::string, Revision>> ended_;  // tasks with their claims
   uint64_t reply_bytes_ = 0;
+  bool has_conflict_ = false;
 };
 
 }  // namespace keel::kv

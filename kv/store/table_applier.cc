@@ -88,6 +88,9 @@ Result<Outcome> TableApplier::Drop(const TableOp& op) {
   const auto is_dropped = [&op](const TableIndex& index) {
     return op.indexes.empty() || index.shape == op.indexes.front();
   };
+  // So a program may drop an index at each start.
+  if (!op.indexes.empty() && std::ranges::count(old->dropped, op.indexes.front()) > 0)
+    return Outcome();
   if (!op.indexes.empty() && (old->is_queue || std::ranges::none_of(old->indexes, is_dropped))) {
     return RefuseForKey(KvError::kBadTableRequest, op.name,
                         old->is_queue ? "a queue needs its indexes" : "it has no such index");
@@ -96,12 +99,12 @@ Result<Outcome> TableApplier::Drop(const TableOp& op) {
   for (const TableIndex& index : table.indexes) {
     if (is_dropped(index)) KEEL_RETURN_IF_ERROR(DropIndex(index));
   }
-  std::erase_if(table.indexes, is_dropped);
   if (op.indexes.empty()) {
     parts_.tables->by_prefix.erase(op.name + '/');
     parts_.tables->building.erase(op.name);
     KEEL_RETURN_IF_ERROR(parts_.pending->Delete(DefinitionKey(op.name)).status());
   } else {
+    table.RemoveIndex(op.indexes.front());
     KEEL_RETURN_IF_ERROR(Save(std::move(table)));
   }
   return Outcome();

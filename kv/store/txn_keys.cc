@@ -22,7 +22,10 @@ class TxnKeys::Cursor final : public KeyCursor {
   Cursor(const TxnKeys* source, const KeyRange& keys, Revision at, Direction direction)
       : source_(source),
         is_newest_(at == source->next_),
-        stored_(source->pending_->key_map().Walk(keys, at, direction)),
+        pending_(source->pending_),
+        stored_(pending_ != nullptr
+                    ? pending_->key_map().Walk(keys, at, direction)
+                    : source->view_->Walk(keys, source->next_.Prev(), direction, true)),
         keys_(keys),
         is_forward_(direction == Direction::kForward) {
     stored_->AllowPauses();
@@ -31,7 +34,7 @@ class TxnKeys::Cursor final : public KeyCursor {
 
   [[nodiscard]] bool Next() override {
     while (Advance()) {
-      source_->pending_->CountPassedKeys(1);
+      if (pending_ != nullptr) pending_->CountPassedKeys(1);
       if (!record_.deleted && !(is_newest_ && source_->IsDeleted(key_))) return true;
       // A key that an earlier command of the batch has deleted is free, like any deleted key.
       if (record_.deleted && !is_stored_) continue;
@@ -70,7 +73,8 @@ class TxnKeys::Cursor final : public KeyCursor {
   }
 
   void FindNewer(std::optional<std::string_view> after) {
-    const auto* const event = FindNext(source_->pending_->SortEarlierEvents(), after);
+    const auto* const event =
+        pending_ == nullptr ? nullptr : FindNext(pending_->SortEarlierEvents(), after);
     const auto* const put = FindNext(source_->puts_, after);
     newer_.reset();
     if (put != nullptr && (event == nullptr || !Precedes(event->first, put->first))) {
@@ -78,7 +82,7 @@ class TxnKeys::Cursor final : public KeyCursor {
       failure_ = version.status();
       if (version.ok()) newer_ = *version;
     } else if (event != nullptr) {
-      newer_ = source_->pending_->events()[event->second].kv;
+      newer_ = pending_->events()[event->second].kv;
     }
   }
 
@@ -86,7 +90,7 @@ class TxnKeys::Cursor final : public KeyCursor {
   [[nodiscard]] bool Advance() {
     if (failure_.ok() && std::exchange(is_stored_used_, false)) {
       while ((has_stored_ = stored_->Next()) && stored_->is_paused()) {
-        source_->pending_->CountPassedKeys(kKeysPerPause);
+        if (pending_ != nullptr) pending_->CountPassedKeys(kKeysPerPause);
       }
       if (!has_stored_) failure_ = stored_->status();
     }
@@ -115,6 +119,7 @@ class TxnKeys::Cursor final : public KeyCursor {
 
   const TxnKeys* const source_;
   const bool is_newest_;
+  PendingWrites* const pending_;  // null in a preview
   const std::unique_ptr<KeyCursor> stored_;
   const KeyRange keys_;
   const bool is_forward_;
@@ -131,8 +136,17 @@ bool TxnKeys::MayRead(uint64_t value_bytes) const {
   return false;
 }
 
+Result<std::optional<KeyMetadata>> TxnKeys::FindStored(std::string_view key) const {
+  if (pending_ != nullptr) return pending_->FindHead(key);
+  const auto stored =
+      view_->Walk({.begin = std::string(key)}, next_.Prev(), Direction::kForward, true);
+  if (stored->Next()) return std::optional(stored->record().MetadataAt(stored->mod()));
+  KEEL_RETURN_IF_ERROR(stored->status());
+  return std::optional<KeyMetadata>();
+}
+
 Result<KeyValueView> TxnKeys::VersionOf(const PutOp& op) const {
-  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, pending_->FindHead(op.key));
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> old, FindStored(op.key));
   return KeyValueView{.key = op.key,
                       .value = op.value,
                       .create = old.has_value() ? old->create : next_,
@@ -161,10 +175,10 @@ Result<std::optional<KeyValue>> TxnKeys::Get(std::string_view key, Revision at, 
     if (!with_value) version.value = {};
     return std::optional(CopyOf(version));
   }
-  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, pending_->FindHead(key));
+  KEEL_ASSIGN_OR_RETURN(const std::optional<KeyMetadata> head, FindStored(key));
   if (head.has_value()) kv = MetadataOf(key, *head);
   if (head.has_value() && with_value && MayRead(head->value_bytes)) {
-    KEEL_ASSIGN_OR_RETURN(kv->value, pending_->ValueAt(key, head->mod));
+    KEEL_ASSIGN_OR_RETURN(kv->value, ValueAt(key, head->mod));
   }
   return kv;
 }
@@ -177,7 +191,7 @@ std::unique_ptr<KeyCursor> TxnKeys::Walk(const KeyRange& keys, Revision at, Dire
 
 // The members' blocks differ, so the price depends only on the results.
 Result<CountedKeys> TxnKeys::Count(const KeyRange& keys, Revision at) const {
-  if (at != next_) return CountedKeys{.rest = {keys}};
+  if (at != next_ || pending_ == nullptr) return CountedKeys{.rest = {keys}};
   ++cursors_;
   CountedKeys all;
   const std::vector<KeyRange> parts = deleted_.RemoveFrom(keys);
@@ -206,7 +220,13 @@ Result<uint64_t> TxnKeys::CountUndeleted(const KeyRange& keys) const {
   return count;
 }
 
+void TxnKeys::PlanPut(const PutOp* op) {
+  if (IsDeleted(op->key)) revived_.insert(op->key);
+  puts_.insert_or_assign(op->key, op);
+}
+
 std::vector<KeyRange> TxnKeys::PlanDelete(const KeyRange& keys) {
+  revived_.erase(keys.begin);  // only steps revive keys, and they delete no ranges
   std::vector<KeyRange> parts = deleted_.RemoveFrom(keys);
   deleted_.Add(keys);
   return parts;
@@ -214,7 +234,7 @@ std::vector<KeyRange> TxnKeys::PlanDelete(const KeyRange& keys) {
 
 Result<std::string> TxnKeys::ValueAt(std::string_view key, Revision mod) const {
   if (mod == next_) return puts_.at(key)->value;
-  return pending_->ValueAt(key, mod);
+  return pending_ != nullptr ? pending_->ValueAt(key, mod) : view_->ValueAt(key, mod);
 }
 
 }  // namespace keel::kv

@@ -5,33 +5,26 @@
 namespace keel::kv {
 
 void WritePlan::Put(const PutOp* op) {
-  if (keys_.IsDeleted(op->key) || !keys_.PlanPut(op))
-    Refuse(RefuseForKey(KvError::kDuplicateKey, op->key));
+  if (!has_steps_ && keys_.Changes(op->key))
+    return Refuse(RefuseForKey(KvError::kDuplicateKey, op->key));
+  keys_.PlanPut(op);
   changes_.emplace_back(op);
 }
 
-bool WritePlan::DropDeletedPuts() {
-  const auto is_deleted = [this](const Change& change) {
-    const auto* const put = std::get_if<const PutOp*>(&change);
-    return put != nullptr && keys_.IsDeleted((*put)->key);
+bool WritePlan::KeepNetChanges() {
+  const auto is_replaced = [this](const Change& change) {
+    if (const auto* const put = std::get_if<const PutOp*>(&change))
+      return keys_.IsDeleted((*put)->key) || keys_.FindPut((*put)->key) != *put;
+    const auto& parts = std::get<std::vector<KeyRange>>(change);
+    return has_steps_ && !parts.empty() && !keys_.IsDeleted(parts.front().begin);
   };
-  return std::erase_if(changes_, is_deleted) > 0;
+  return std::erase_if(changes_, is_replaced) > 0;
 }
 
 void WritePlan::PutComputed(PutOp op) {
-  const auto earlier = computed_.find(op.key);
-  if (earlier != computed_.end() && !keys_.IsDeleted(op.key)) {
-    earlier->second->value = std::move(op.value);
-    return;
-  }
-  PutOp* const kept = Keep(std::move(op));
-  computed_.emplace(kept->key, kept);
+  const PutOp* const kept = Keep(std::move(op));
+  if (!computed_.insert(kept->key).second) keys_.ForgetPut(kept->key);
   Put(kept);
-}
-
-const PutOp* WritePlan::FindComputed(std::string_view key) const {
-  const auto found = computed_.find(key);
-  return found == computed_.end() ? nullptr : found->second;
 }
 
 bool WritePlan::IsOverBudget(uint64_t more_bytes) const {

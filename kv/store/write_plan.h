@@ -6,8 +6,8 @@
 
 #include <cstdint>
 #include <list>
-#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -24,27 +24,33 @@ class WritePlan {
     uint64_t bytes = 0;  // see Command, like the next field
     bool is_trial = false;
   };
-  WritePlan(PendingWrites* pending, const StoreState& state, const Budget& budget)
-      : keys_(pending, state, budget.bytes), budget_(budget) {}
+  WritePlan(PendingWrites* pending, const StoreState& state, const Budget& budget,
+            const ReadView* view)
+      : keys_(pending, state, budget.bytes, view), budget_(budget) {}
+
+  // From now on a key may be written several times.
+  void BeginSteps() { has_steps_ = true; }
+  [[nodiscard]] bool has_steps() const { return has_steps_; }
 
   // The keys with all planned changes.
   [[nodiscard]] const TxnKeys& keys() const { return keys_; }
+  [[nodiscard]] TxnKeys& keys() { return keys_; }
   using Change = std::variant<const PutOp*, std::vector<KeyRange>>;  // a put or a delete
   [[nodiscard]] const std::vector<Change>& changes() const { return changes_; }
 
-  // A revision changes a key at most once, so a put after a put or a delete refuses the command.
+  // Except in steps, a put after a put or a delete refuses the command, as in etcd.
   // `op` must outlive the plan, and must have its final value, lease and deadline.
   void Put(const PutOp* op);
   void Delete(const KeyRange& keys) { changes_.emplace_back(keys_.PlanDelete(keys)); }
   // Leaves only the net changes, after the last operation. Returns whether it has dropped a put.
-  [[nodiscard]] bool DropDeletedPuts();
-  // Plans a put whose value the server has computed. A second one replaces the value of the first.
+  [[nodiscard]] bool KeepNetChanges();
+  // Plans a put whose value the server has computed. A second one replaces the first.
   void PutComputed(PutOp op);
-  [[nodiscard]] const PutOp* FindComputed(std::string_view key) const;
   // Keeps an operation for as long as the plan lives.
   [[nodiscard]] PutOp* Keep(PutOp op) { return &kept_.emplace_back(std::move(op)); }
 
   void Charge(uint64_t bytes) { spent_bytes_ += bytes; }
+  [[nodiscard]] uint64_t spent_bytes() const { return spent_bytes_; }
   [[nodiscard]] bool IsOverBudget(uint64_t more_bytes = 0) const;
   void Refuse(Outcome refusal);
   [[nodiscard]] const std::optional<Outcome>& refusal() const { return refusal_; }
@@ -55,9 +61,10 @@ class WritePlan {
   const Budget budget_;
   std::vector<Change> changes_;
   std::list<PutOp> kept_;
-  std::map<std::string_view, PutOp*> computed_;
+  std::set<std::string_view> computed_;
   std::optional<Outcome> refusal_;
   uint64_t spent_bytes_ = 0;
+  bool has_steps_ = false;
 };
 
 }  // namespace keel::kv

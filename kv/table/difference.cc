@@ -1,6 +1,7 @@
 #include "kv/table/difference.h"
 
 #include <algorithm>
+#include <list>
 #include <optional>
 #include <set>
 #include <string>
@@ -71,7 +72,40 @@ class RowMerger {
     return std::nullopt;
   }
 
+  // A program's type has a value for each field, also for those that the stored row lacks. The
+  // program cannot see that, and may have assigned just that value. So the row gets these fields.
+  // Returns whether it has lacked any.
+  bool FillFields(const JsonFields& known, JsonFields* row) {
+    bool is_filled = false;
+    for (const auto& [name, field] : known.all()) {
+      std::optional<std::string> filled = Fill(row->Get(name), field.value);
+      is_filled |= filled.has_value();
+      if (filled.has_value()) row->Set(name, *std::move(filled));
+    }
+    return is_filled;
+  }
+
  private:
+  std::optional<std::string> Fill(std::string_view stored, std::string_view known) {
+    if (stored == known) return std::nullopt;
+    if (stored == "null") return std::string(known);
+    if (auto object = ParseObject(stored)) {
+      const bool is_filled = FillFields(ParseObject(known).value_or(JsonFields()), &*object);
+      return is_filled ? std::optional(object->ToJson()) : std::nullopt;
+    }
+    JsonList elements = ParseList(stored).value_or(JsonList());
+    const JsonList others = ParseList(known).value_or(JsonList());
+    std::list<std::string> filled;
+    for (size_t i = 0; i < elements.size(); ++i) {
+      // A program that reads the list as a set has changed its order.
+      if (elements.size() != others.size() || CompareFields(elements[i], others[i]).changed > 0)
+        return std::nullopt;
+      if (auto element = elements[i].starts_with('{') ? Fill(elements[i], others[i]) : std::nullopt)
+        elements[i] = filled.emplace_back(*std::move(element));
+    }
+    return filled.empty() ? std::nullopt : std::optional(JoinJsonList(elements));
+  }
+
   // These two return nothing if the value has another type.
   std::optional<JsonFields> ParseObject(std::string_view text) {
     if (!text.starts_with('{') || !charge_(kParseCostBytes * text.size())) return std::nullopt;
@@ -212,7 +246,9 @@ class RowMerger {
 
 MaybeRefusal ApplyDifference(const RowDifference& difference, const ChargeCost& charge,
                              JsonFields* row) {
-  const std::optional<std::string> field = RowMerger(charge).MergeFields(difference, row);
+  RowMerger merger(charge);
+  merger.FillFields(difference.before, row);
+  const std::optional<std::string> field = merger.MergeFields(difference, row);
   if (!field.has_value() || !charge(0)) return std::nullopt;
   return RowRefusal{KvError::kBadTableRequest,
                     "a list in the " + NameField(*field) +

@@ -1,11 +1,14 @@
 #include "kv/table/query_reader.h"
 
 #include <algorithm>
+#include <charconv>
 #include <span>
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/coding.h"
 #include "base/mutant.h"
+#include "base/table_prefixes.h"
 
 namespace keel::kv {
 
@@ -37,6 +40,17 @@ void NarrowRange(const KeyRange& other, KeyRange* keys) {
   keys->end = std::min(keys->end, other.end);
 }
 
+// Returns an empty key unless the cursor is hexadecimal.
+std::string KeyOfCursor(std::string_view cursor) {
+  std::string key;
+  for (size_t at = 0; at + 1 < cursor.size(); at += 2) {
+    uint8_t byte = 0;
+    std::from_chars(&cursor[at], &cursor[at] + 2, byte, 16);
+    key += static_cast<char>(byte);
+  }
+  return Hex(key) == cursor ? key : "";
+}
+
 }  // namespace
 
 MaybeRefusal QueryReader::FindEntries(const JsonFields& equal, KeyRange* keys) {
@@ -58,11 +72,14 @@ MaybeRefusal QueryReader::FindEntries(const JsonFields& equal, KeyRange* keys) {
   std::string prefix = EntriesPrefix(index_->id);
   for (size_t i = 0; i < equal.all().size(); ++i) {
     const std::string& field = index_->shape.fields[i];
-    // The index lacks the rows without its first field.
-    if ((i == 0 && equal.Get(field) == "null") || !AppendSortable(equal.Get(field), &prefix))
+    if ((index_->is_sparse && equal.Get(field) == "null") ||
+        !AppendSortable(equal.Get(field), &prefix))
       return RefuseQueryValue(field);
   }
   *keys = PrefixRange(prefix);
+  // An order by the first field leaves out the rows without it.
+  if (equal.all().empty() && AppendSortable("null", &keys->begin))
+    keys->begin = PrefixRange(keys->begin).end;
   for (const QueryBound& bound : query_.bounds) {
     std::string key = prefix;
     const std::string_view value = ParseJsonValue(bound.value).value_or("null");
@@ -76,72 +93,149 @@ MaybeRefusal QueryReader::FindEntries(const JsonFields& equal, KeyRange* keys) {
 }
 
 MaybeRefusal QueryReader::FindKeys(KeyRange* keys) {
-  const auto equal =
-      JsonFields::Parse(query_.equal.empty() ? "{}" : std::string_view(query_.equal));
+  auto equal = JsonFields::Parse(query_.equal.empty() ? "{}" : std::string_view(query_.equal));
   if (!equal.ok()) {
     return RowRefusal{KvError::kBadTableRequest,
                       std::string(equal.status().WithContext("equal").message())};
   }
+  OwnInserts none;
+  OwnInserts& inserts = own_.inserts != nullptr ? *own_.inserts : none;
+  if (MaybeRefusal refusal = inserts.SetReferences(query_.references, "", &*equal)) return refusal;
   if (query_.order_by.empty() && !query_.bounds.empty())
     return RowRefusal{KvError::kBadTableRequest, "a bound needs the field to order by"};
   if (equal->all().empty() && query_.order_by.empty()) {
-    *keys = RowsOf(table_.name);
+    *keys = {inserts.Resolve(query_.range().begin), inserts.Resolve(query_.range().end)};
   } else if (MaybeRefusal refusal = FindEntries(*equal, keys)) {
     return refusal;
   }
   if (query_.cursor.empty()) return std::nullopt;
-  if (!keys->Contains(query_.cursor))
+  const std::string last = KeyOfCursor(query_.cursor);
+  if (keys->IsSingle() || !keys->Contains(last))
     return RowRefusal{KvError::kBadTableRequest, "the cursor belongs to another query or index"};
-  (query_.reverse ? keys->end : keys->begin) =
-      query_.reverse ? query_.cursor : query_.cursor + '\0';
+  (query_.reverse ? keys->end : keys->begin) = query_.reverse ? last : last + '\0';
   return std::nullopt;
 }
 
-Status QueryReader::Begin() {
+Result<size_t> QueryReader::Begin() {
   if (const KvError refused = source_.CheckRevision(at_); refused != KvError::kNone) {
     refusal_ = Outcome{.error = refused};
-    return {};
+    return End();
   }
-  KEEL_ASSIGN_OR_RETURN(std::optional<Table> table, ReadTable(source_, query_.table, at_));
-  if (table.has_value()) table_ = *std::move(table);
+  if (!query_.table.empty()) {
+    KEEL_ASSIGN_OR_RETURN(std::optional<Table> table, ReadTable(source_, query_.table, at_));
+    if (table.has_value()) table_ = *std::move(table);
+  }
   KeyRange keys;
   if (const auto refusal =
-          table.has_value() ? FindKeys(&keys) : RowRefusal{KvError::kNoSuchTable}) {
+          table_.name == query_.table ? FindKeys(&keys) : RowRefusal{KvError::kNoSuchTable}) {
     refusal_ = RefuseForKey(refusal->error, query_.table, refusal->details);
-  } else if (keys.begin < keys.end) {
-    cursor_ =
-        source_.Walk(keys, at_, query_.reverse ? Direction::kBackward : Direction::kForward, true);
-    cursor_->AllowPauses();
+    return End();
   }
-  return {};
+  if (keys.IsSingle()) {
+    KEEL_ASSIGN_OR_RETURN(auto row,
+                          source_.Get(keys.begin, at_, NeedsValue(keys.begin), query_.effort));
+    count_ = row.has_value() ? 1 : 0;
+    const size_t cost_bytes = row.has_value() && !query_.count_only ? AddRow(*std::move(row)) : 0;
+    return cost_bytes + End();
+  }
+  if (!keys.Contains(keys.begin)) return End();
+  CountedKeys counted{.rest = {keys}};
+  if (query_.count_only && !own_.changes) {
+    KEEL_ASSIGN_OR_RETURN(counted, source_.Count(keys, at_));
+  }
+  count_ = counted.count;
+  ranges_ = std::move(counted.rest);
+  return counted.cost_bytes;
 }
 
 Result<size_t> QueryReader::Step() {
-  if (cursor_ == nullptr) KEEL_RETURN_IF_ERROR(Begin());
-  done_ = cursor_ == nullptr || !cursor_->Next();
-  if (cursor_ != nullptr) KEEL_RETURN_IF_ERROR(cursor_->status());
-  if (done_ || cursor_->is_paused()) return size_t{0};
-  if (count_ == query_.limit && count_ != 0) {
-    done_ = true;
-    result_.cursor = std::move(last_key_);
-    ++result_.digest;
+  if (!std::exchange(has_begun_, true)) {
+    KEEL_ASSIGN_OR_RETURN(const size_t cost_bytes, Begin());
+    if (done_ || query_.count_only) return cost_bytes;
+  }
+  if (cursor_ == nullptr && !ranges_.empty()) {
+    cursor_ = source_.Walk(ranges_.back(), at_,
+                           query_.reverse ? Direction::kBackward : Direction::kForward, true);
+    cursor_->AllowPauses();
+    ranges_.pop_back();
+  }
+  if (cursor_ == nullptr) return End();
+  if (cursor_->Next()) return cursor_->is_paused() ? size_t{0} : TakeCurrent();
+  KEEL_RETURN_IF_ERROR(std::exchange(cursor_, nullptr)->status());
+  return ranges_.empty() ? End() : 0;
+}
+
+bool QueryReader::NeedsValue(std::string_view key) const {
+  return !query_.count_only && (!query_.is_check || !fields_.empty() || IsOwn(key));
+}
+
+Result<size_t> QueryReader::TakeCurrent() {
+  const std::string key = index_ == nullptr ? std::string(cursor_->key())
+                                            : RowKey(table_.name, index_->RowIdIn(cursor_->key()));
+  // The stored entries of an own row may be outdated, and its provisional ones are no real keys.
+  if (IsOwn(key) && (index_ == nullptr ? key.starts_with(kTablesPrefix) : !IsOwn(cursor_->key())))
     return size_t{0};
-  }
-  const bool with_value = wanted_ == Wanted::kRows;
-  std::optional<KeyValue> row;
+  const bool is_full = count_ >= query_.limit && query_.limit != 0;
+  std::optional<KeyValue> row = KeyValue();
   if (index_ == nullptr) {
-    KEEL_ASSIGN_OR_RETURN(row, cursor_->ToKeyValue(with_value));
-  } else {
-    const std::string key = RowKey(table_.name, index_->RowIdIn(cursor_->key()));
-    KEEL_ASSIGN_OR_RETURN(row, source_.Get(key, at_, with_value));
+    KEEL_ASSIGN_OR_RETURN(row, cursor_->ToKeyValue(!is_full && NeedsValue(key)));
+  } else if (IsOwn(key) || (!is_full && !query_.count_only)) {
+    KEEL_ASSIGN_OR_RETURN(row, source_.Get(key, at_, !is_full && NeedsValue(key)));
   }
-  if (!row.has_value()) return size_t{0};  // only an index that etcd has held can be wrong
+  if (!row.has_value()) return size_t{0};  // a step has deleted it, or etcd has held the index
+  if (is_full && !query_.count_only) result_.cursor = Hex(last_key_);
+  if (is_full) return End();
   if (++count_ == query_.limit) last_key_ = cursor_->key();
-  const uint64_t version = KEEL_MUTANT(kDigestIgnoresChanges) ? 0 : row->mod.value();
-  result_.digest = Checksum(row->key, result_.digest + version);
-  const size_t bytes = row->key.size() + row->value.size();
-  if (with_value) result_.rows.push_back(*std::move(row));
-  return bytes;
+  return query_.count_only ? 0 : AddRow(*std::move(row));
+}
+
+size_t QueryReader::AddRow(KeyValue row) {
+  const bool is_own = IsOwn(row.key);
+  const size_t cost_bytes =
+      row.key.size() + row.value.size() * (is_own || !fields_.empty() ? kParseCostBytes : 1);
+  if (!fields_.empty()) {
+    const Result<JsonFields> all = JsonFields::Parse(row.value);
+    if (!all.ok()) {
+      refusal_ = RefuseForKey(KvError::kBadRow, row.key, all.status().message());
+      return cost_bytes + End();
+    }
+    JsonFields named;
+    for (const auto& [name, field] : all->all()) {
+      if (fields_.contains(name)) named.Set(name, std::string(field.value));
+    }
+    row.value = named.ToJson();
+  }
+  const bool is_task = is_own && own_.inserts->IsTask(row.key);
+  for (Reference& reference : is_own ? own_.inserts->HideNumbers(&row) : std::vector<Reference>()) {
+    AddToDigest(reference.field + std::to_string(reference.insert));
+    result_.pending_fields.push_back({result_.rows.size(), std::move(reference)});
+  }
+  AddToDigest(row.key);
+  if (is_own || !fields_.empty()) {
+    AddToDigest(is_task ? "task" : "value" + row.value);
+  } else if (!KEEL_MUTANT(kDigestIgnoresChanges)) {
+    AddToDigest(std::to_string(row.mod.value()));
+  }
+  if (query_.is_check) return cost_bytes;
+  result_bytes_ += row.key.size() + row.value.size();
+  result_.rows.push_back(std::move(row));
+  return cost_bytes;
+}
+
+// The last digest goes in as bytes. As a seed, it could cancel a difference in short input.
+void QueryReader::AddToDigest(std::string_view bytes) {
+  std::string input;
+  AppendFixed64(&input, result_.digest);
+  result_.digest = Checksum(input.append(bytes));
+}
+
+size_t QueryReader::End() {
+  done_ = true;
+  if (query_.limit != 0) count_ = std::min(count_, query_.limit);
+  if (query_.count_only) result_.count = count_;
+  if (query_.is_check) result_.pending_fields.clear();
+  AddToDigest(std::to_string(count_) + (result_.cursor.empty() ? "" : " and more"));
+  return 0;
 }
 
 }  // namespace keel::kv

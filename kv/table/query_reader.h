@@ -4,48 +4,70 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <set>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "kv/command/outcome.h"
 #include "kv/index/key_source.h"
-#include "kv/table/row_changes.h"
+#include "kv/table/own_inserts.h"
 #include "kv/table/table.h"
 
 namespace keel::kv {
 
+// The writes of a transaction before its query. The source must show them, with entries for their
+// rows.
+struct OwnWrites {
+  OwnInserts* inserts = nullptr;                       // null: there are none
+  std::function<bool(std::string_view)> changes = {};  // whether the key is put or deleted
+};
+
 class QueryReader {
  public:
-  // A condition needs only the digest.
-  enum class Wanted : uint8_t { kRows, kDigest };
-  QueryReader(const KeySource& source, const QueryOp& query, Wanted wanted)
-      : source_(source), query_(query), wanted_(wanted) {}
+  QueryReader(const KeySource& source, const QueryOp& query, OwnWrites own = {})
+      : source_(source), query_(query), own_(std::move(own)) {}
 
-  // Handles at most one row, and returns the number of bytes that it has read. Requires !done().
+  // Handles at most one row, and returns the cost of that in bytes. Requires !done().
   [[nodiscard]] Result<size_t> Step();
   [[nodiscard]] bool done() const { return done_; }
+  // Returns the size of the rows so far. A check keeps none.
+  [[nodiscard]] size_t result_bytes() const { return result_bytes_; }
+  [[nodiscard]] const QueryResult& result() const { return result_; }
   // These two require done().
   [[nodiscard]] const std::optional<Outcome>& refusal() const { return refusal_; }
   [[nodiscard]] QueryResult TakeResult() { return std::move(result_); }
 
  private:
-  Status Begin();
+  [[nodiscard]] Result<size_t> Begin();
   // Chooses the index, and returns the keys to walk.
   [[nodiscard]] MaybeRefusal FindKeys(KeyRange* keys);
   [[nodiscard]] MaybeRefusal FindEntries(const JsonFields& equal, KeyRange* keys);
+  [[nodiscard]] bool IsOwn(std::string_view key) const { return own_.changes && own_.changes(key); }
+  [[nodiscard]] bool NeedsValue(std::string_view key) const;
+  [[nodiscard]] Result<size_t> TakeCurrent();
+  [[nodiscard]] size_t AddRow(KeyValue row);
+  void AddToDigest(std::string_view bytes);
+  size_t End();
 
   const KeySource& source_;
   const QueryOp& query_;
-  const Wanted wanted_;
+  const OwnWrites own_;
   const Revision at_ = query_.revision.IsNone() ? source_.revision() : query_.revision;
+  const std::set<std::string_view> fields_{query_.fields.begin(), query_.fields.end()};
   Table table_;
-  const TableIndex* index_ = nullptr;  // null: the rows are read by their ids
+  const TableIndex* index_ = nullptr;  // null: the rows are read by their keys
+  std::vector<KeyRange> ranges_;       // that are still to be walked
   std::unique_ptr<KeyCursor> cursor_;
   uint64_t count_ = 0;
   std::string last_key_;
   QueryResult result_;
+  size_t result_bytes_ = 0;
   std::optional<Outcome> refusal_;
+  bool has_begun_ = false;
   bool done_ = false;
 };
 

@@ -56,19 +56,6 @@ void Schedule(std::string_view field, uint64_t time_ms, JsonFields* task) {
 
 }  // namespace
 
-MaybeRefusal SetReferences(std::span<const Reference> references, std::span<const uint64_t> numbers,
-                           JsonFields* row) {
-  for (const Reference& reference : references) {
-    if (reference.insert >= numbers.size() || numbers[reference.insert] == 0) {
-      return RowRefusal{KvError::kBadTableRequest,
-                        "the " + NameField(reference.field) +
-                            " must refer to an earlier insert of the transaction, without an id"};
-    }
-    row->Set(reference.field, std::to_string(numbers[reference.insert]));
-  }
-  return std::nullopt;
-}
-
 MaybeRefusal UpdateRow(const UpdateOp& op, const ChargeCost& charge, JsonFields* row) {
   JsonFields objects[3];
   const std::pair<const char*, std::string_view> texts[] = {

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <span>
 #include <string>
 
 #include "kv/command/error.h"
@@ -20,9 +19,6 @@ struct RowRefusal {
 };
 using MaybeRefusal = std::optional<RowRefusal>;
 
-// `numbers` are those of the transaction's inserts so far.
-[[nodiscard]] MaybeRefusal SetReferences(std::span<const Reference> references,
-                                         std::span<const uint64_t> numbers, JsonFields* row);
 // Gets the cost of nested objects. Once it has returned false, the row is meaningless.
 using ChargeCost = std::function<bool(uint64_t bytes)>;
 [[nodiscard]] MaybeRefusal UpdateRow(const UpdateOp& op, const ChargeCost& charge, JsonFields* row);

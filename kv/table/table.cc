@@ -18,19 +18,21 @@ namespace keel::kv {
 static void Visit(auto& a, Is<TableIndex> auto& v) {
   Visit(a, v.shape);
   a.Limited(v.state, IndexState::kFailed);
-  VisitAll(a, v.id, v.built_until, v.rows_done, v.failure);
+  VisitAll(a, v.id, v.built_until, v.rows_done, v.failure, v.is_sparse);
 }
 
 static void Visit(auto& a, Is<Table> auto& v) {
   a.Many(v.indexes);
+  a.Many(v.dropped);
   VisitAll(a, v.is_queue, v.attempts_max, v.backoff_ms);
 }
 
 namespace {
 
-constexpr char kDefinitionFormat = 1;
+constexpr char kDefinitionFormat = 2;
 constexpr size_t kTableNameBytesMax = 128;
 constexpr size_t kIndexesMax = 8;
+constexpr size_t kDroppedIndexesMax = 64;
 constexpr size_t kIndexFieldsMax = 3;
 constexpr size_t kFieldNameBytesMax = 128;
 constexpr size_t kIndexedStringBytesMax = 512;
@@ -107,10 +109,6 @@ Status CheckTask(const JsonFields& task, std::string_view id) {
 
 }  // namespace
 
-std::string DefinitionKey(std::string_view table) {
-  return std::string(kDefinedPrefix).append(table);
-}
-
 std::string CounterKey(std::string_view table) {
   return std::string(kCountersPrefix).append(table);
 }
@@ -172,7 +170,7 @@ Result<std::optional<IndexEntry>> TableIndex::EntryOf(const JsonFields& row,
     }
     has_all = has_all && value != "null";
   }
-  if (row.Get(shape.fields.front()) == "null") return std::optional<IndexEntry>();
+  if (is_sparse && row.Get(shape.fields.front()) == "null") return std::optional<IndexEntry>();
   if (shape.is_unique && has_all) entry.unique_bytes = entry.key.size();
   entry.key += row_id;
   if (entry.key.size() > EntriesPrefix(id).size() + kEntryBytesMax) {
@@ -248,18 +246,29 @@ Status Table::Extend(const TableOp& op, Revision revision) {
   if (op.backoff_ms != 0) backoff_ms = op.backoff_ms;
   const std::vector<IndexShape> of_queue{{.fields = {kDueField}}, {.fields = {kDeadField}}};
   for (const IndexShape& shape : is_queue ? of_queue : op.indexes) {
+    if (op.revives) std::erase(dropped, shape);
+    if (std::ranges::count(dropped, shape) > 0) continue;
     const auto position = static_cast<size_t>(
         std::ranges::find(indexes, shape, &TableIndex::shape) - indexes.begin());
-    if (position == indexes.size()) indexes.push_back({shape, "", IndexState::kFailed});
-    if (indexes[position].state == IndexState::kFailed) RestartIndex(position, revision);
+    const bool is_new = position == indexes.size();
+    if (is_new) indexes.push_back({shape});
+    const bool revives = (op.revives || is_queue) && indexes[position].state == IndexState::kFailed;
+    if (is_new || revives) RestartIndex(position, revision);
     if (indexes.size() > kIndexesMax) break;
   }
   return CheckDefinition(*this);
 }
 
+void Table::RemoveIndex(const IndexShape& shape) {
+  if (dropped.size() >= kDroppedIndexesMax) dropped.erase(dropped.begin());
+  dropped.push_back(shape);
+  std::erase_if(indexes, [&](const TableIndex& index) { return index.shape == shape; });
+}
+
 void Table::RestartIndex(size_t position, Revision revision) {
   indexes[position] = {.shape = indexes[position].shape,
-                       .id = HexNumber(revision.value()) + "." + std::to_string(position)};
+                       .id = HexNumber(revision.value()) + "." + std::to_string(position),
+                       .is_sparse = is_queue};
 }
 
 std::string Table::Encode() const {

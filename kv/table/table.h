@@ -17,7 +17,6 @@
 
 namespace keel::kv {
 
-inline constexpr std::string_view kDefinedPrefix = "__keel/tables/defined/";
 inline constexpr std::string_view kDroppedPrefix = "__keel/tables/dropped/";
 inline constexpr size_t kRowBytesMax = size_t{1} << 20;
 // A step that builds indexes ends when it has read this many bytes of rows.
@@ -34,7 +33,6 @@ inline constexpr char kClaimField[] = "claim";
 inline constexpr char kErrorField[] = "error";
 inline constexpr size_t kTaskErrorBytesMax = 1'000;
 
-[[nodiscard]] std::string DefinitionKey(std::string_view table);
 [[nodiscard]] std::string CounterKey(std::string_view table);
 [[nodiscard]] std::string EntriesPrefix(std::string_view index_id);
 // Returns 0 unless the id is a padded number.
@@ -62,6 +60,7 @@ struct TableIndex {
   std::string built_until;  // the rows with lower ids have their entries
   uint64_t rows_done = 0;
   std::string failure;
+  bool is_sparse = false;  // it lacks the rows without its first field
 
   // Returns nothing if the row is not in the index, and INVALID_ARGUMENT if a field does not fit.
   [[nodiscard]] Result<std::optional<IndexEntry>> EntryOf(const JsonFields& row,
@@ -81,6 +80,7 @@ struct Table {
   bool is_queue = false;
   uint64_t attempts_max = 10;
   uint64_t backoff_ms = 1'000;
+  std::vector<IndexShape> dropped = {};  // the newest ones, which only an explicit request revives
 
   [[nodiscard]] std::string_view IdIn(std::string_view row_key) const {
     return row_key.substr(name.size() + 1);
@@ -95,6 +95,7 @@ struct Table {
   // Adds what a kCreate asks for. New indexes get ids from the revision. Returns INVALID_ARGUMENT
   // if the request is wrong.
   Status Extend(const TableOp& op, Revision revision);
+  void RemoveIndex(const IndexShape& shape);
   // Lets the index at this position begin again, without any entries.
   void RestartIndex(size_t position, Revision revision);
 

@@ -14,7 +14,7 @@
 
 namespace keel::backup {
 
-inline constexpr uint32_t kFileFormat = 4;
+inline constexpr uint32_t kFileFormat = 5;
 inline constexpr size_t kFileHeaderBytes = 128;
 inline constexpr size_t kFileTrailerBytes = 104;
 

@@ -29,6 +29,7 @@ bool HasRange(const kv::TxnOp& txn) {
   const auto is_range = [](const kv::RequestOp& op) {
     if (const auto* range = std::get_if<kv::RangeRequest>(&op)) return !range->keys.IsSingle();
     if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return !remove->keys.IsSingle();
+    if (const auto* query = std::get_if<kv::QueryOp>(&op)) return !query->range().IsSingle();
     const auto* nested = std::get_if<kv::NestedTxn>(&op);
     return nested != nullptr && HasRange(nested->txn.front());
   };

@@ -50,7 +50,7 @@ constexpr std::pair<std::string_view, RequestClass> kMethodClasses[] = {
     {"Tables/Drop", kDeleteClass},
     {"Tables/List", kReadClass},
     {"Tables/Verify", kReadClass},
-    {"Tables/Claim", kWriteClass},
+    {"Tables/AwaitTask", kReadClass},
     {"Releases/Describe", kReadClass},
     {"Releases/TakeStep", kWriteClass},
     {"Session/Open", kWriteClass},
@@ -80,6 +80,7 @@ constexpr std::string_view kArgumentFields[] = {
 
 RequestClass ClassOfTxn(const api::TxnRequest& txn) {
   RequestClass found = kReadClass;
+  if (txn.mode() == api::TxnRequest::PREVIEW) return found;
   for (const auto* branch : {&txn.success(), &txn.failure()}) {
     for (const api::RequestOp& op : *branch) {
       const Lane nested = op.has_request_txn() ? ClassOfTxn(op.request_txn()).lane : Lane::kReads;
@@ -203,7 +204,11 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
     return ReadReleaseDescription(static_cast<const api::DescribeReleaseRequest&>(request), this);
   const google::protobuf::Reflection& read = *request.GetReflection();
   const bool is_admin = request_class.kind == RequestKind::kAdmin;
-  const bool only_reads = request_class.kind == RequestKind::kRead ||
+  const bool is_step = type.file() == api::TxnRequest::descriptor()->file() ||
+                       type.name() == "DeleteRangeRequest" || type.name() == "InsertRequest" ||
+                       type.name() == "UpdateRequest" || type.name() == "EnqueueRequest" ||
+                       type.name() == "SettleRequest";
+  const bool only_reads = (request_class.kind == RequestKind::kRead && !is_step) ||
                           type.name() == "RangeRequest" || type.name() == "Compare" ||
                           type.name() == "QueryRequest";
   KeyAccess access{.reads = only_reads || type.name() == "AddRequest" ||
@@ -219,7 +224,7 @@ void RequestSummary::Read(const google::protobuf::Message& request) {
       }
     } else if (field->message_type() != nullptr) {
       if (read.HasField(request, field)) Read(read.GetMessage(request, field));
-    } else if (name == "key") {
+    } else if (name == "key" && !(has_key && read.GetString(request, field).empty())) {
       has_key = true;
       access.keys = {.begin = read.GetString(request, field)};
       const Field* const end = type.FindFieldByName("range_end");

@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "api/keel/kv.pb.h"
@@ -12,6 +13,8 @@
 #include "kv/command/txn.h"
 #include "kv/command/validate.h"
 #include "kv/read/read_txn.h"
+#include "kv/read/table_report.h"
+#include "kv/store/preview.h"
 #include "server/api/scan/range_scan.h"
 #include "server/api/scan/reply_encoding.h"
 #include "server/api/scan/scan_queue.h"
@@ -140,7 +143,9 @@ std::string_view KeyOf(const api::TxnRequest& message) {
   if (op.has_request_add()) return op.request_add().key();
   if (op.has_request_insert()) return op.request_insert().table();
   if (op.has_request_update()) return op.request_update().table();
-  if (op.has_request_query()) return op.request_query().table();
+  if (op.has_request_query())
+    return op.request_query().table().empty() ? op.request_query().key()
+                                              : op.request_query().table();
   if (op.has_request_enqueue()) return op.request_enqueue().queue();
   if (op.has_request_settle()) return op.request_settle().queue();
   if (op.has_request_delete_range()) return op.request_delete_range().key();
@@ -196,14 +201,39 @@ Payload EncodeTxn(ApiContext& context, TxnService service, kv::Outcome&& outcome
   return net::SerializeMessage(response);
 }
 
+// Returns the claims that come from a session's stored reply, which has no bodies.
+void FindRepeatedClaims(kv::TxnResult* txn, std::vector<kv::ClaimResult*>* claims) {
+  for (kv::OpResult& result : txn->results) {
+    if (auto* nested = std::get_if<kv::NestedTxnResult>(&result))
+      FindRepeatedClaims(&nested->txn.front(), claims);
+    auto* const claim = std::get_if<kv::ClaimResult>(&result);
+    if (claim != nullptr && claim->number != 0 && claim->body.empty()) claims->push_back(claim);
+  }
+}
+
+void AnswerTxn(const Reply& reply, TxnService service, kv::Outcome&& outcome, bool may_block) {
+  std::vector<kv::ClaimResult*> claims;
+  FindRepeatedClaims(&std::get<kv::TxnResult>(outcome.answer), &claims);
+  if (!claims.empty() && !may_block) {
+    return reply.context().ToPool(reply.consumer(), [reply, service, outcome]() mutable {
+      AnswerTxn(reply, service, std::move(outcome), /*may_block=*/true);
+    });
+  }
+  for (kv::ClaimResult* const claim : claims) {
+    const Status read = kv::ReadClaimedTask(*reply.context().view(), claim);
+    if (!read.ok()) return reply.Fail(ReadFailure(read));
+  }
+  reply.Send(EncodeTxn(reply.context(), service, std::move(outcome)));
+}
+
 void ProposeTxn(const PartsPtr& parts, TxnService service, kv::TxnOp&& txn, const Caller& caller,
                 const Reply& reply) {
-  parts->proposer.Propose(
-      {.command = {caller.origin, std::move(txn)}, .reply = reply},
-      [reply, service](Result<node::Applied> applied) {
-        if (!applied.ok()) return reply.Fail(applied.status());
-        reply.Send(EncodeTxn(reply.context(), service, std::move(applied->outcome)));
-      });
+  parts->proposer.Propose({.command = {caller.origin, std::move(txn)}, .reply = reply},
+                          [reply, service](Result<node::Applied> applied) {
+                            if (!applied.ok()) return reply.Fail(applied.status());
+                            AnswerTxn(reply, service, std::move(applied->outcome),
+                                      /*may_block=*/false);
+                          });
 }
 
 uint64_t CountRanges(const kv::TxnResult& txn) {
@@ -221,7 +251,8 @@ Result<Payload> EncodeReadTxn(ApiContext* context, TxnService service, kv::Outco
   return EncodeTxn(*context, service, std::move(outcome));
 }
 
-// A read-only transaction over ranges or many keys. Its reply is collected in memory.
+// A read-only transaction over ranges or many keys, or a preview. Its reply is collected in memory.
+template <class Reader>
 class TxnScan final : public Scan {
  public:
   TxnScan(ApiContext* context, TxnService service, kv::TxnOp txn, kv::Origin origin)
@@ -259,13 +290,14 @@ class TxnScan final : public Scan {
   const TxnService service_;
   const kv::TxnOp txn_;
   const kv::Origin origin_;
-  std::optional<kv::TxnReader> reader_;
+  std::optional<Reader> reader_;
 };
 
 // Returns whether the transaction has only a few gets, and compares no values.
 bool IsSmall(const kv::TxnOp& txn, const kv::TxnReadSummary& reads) {
   const auto is_get = [](const kv::RequestOp& op) {
-    return std::holds_alternative<kv::RangeRequest>(op);
+    const auto* const query = std::get_if<kv::QueryOp>(&op);
+    return query != nullptr ? query->fields.empty() : std::holds_alternative<kv::RangeRequest>(op);
   };
   return reads.single_keys && reads.count <= kClientThreadReadsMax &&
          std::ranges::all_of(txn.success, is_get) && std::ranges::all_of(txn.failure, is_get) &&
@@ -276,6 +308,7 @@ void SetEffort(kv::ReadEffort effort, kv::TxnOp* txn) {
   for (auto* branch : {&txn->success, &txn->failure}) {
     for (kv::RequestOp& op : *branch) {
       if (auto* range = std::get_if<kv::RangeRequest>(&op)) range->effort = effort;
+      if (auto* query = std::get_if<kv::QueryOp>(&op)) query->effort = effort;
     }
   }
 }
@@ -290,8 +323,8 @@ void AnswerSmallTxn(const PartsPtr& parts, TxnService service, const kv::ReadVie
   auto outcome = kv::ReadTxn(view, txn, context.options().memory.reply_bytes);
   if (!outcome.ok()) {
     SetEffort(kv::ReadEffort::kWait, &txn);
-    return parts->scans->Add(reply,
-                             std::make_unique<TxnScan>(&context, service, std::move(txn), origin));
+    return parts->scans->Add(
+        reply, std::make_unique<TxnScan<kv::TxnReader>>(&context, service, std::move(txn), origin));
   }
   reply.NoteRead();
   Result<Payload> message = EncodeReadTxn(&context, service, std::move(*outcome));
@@ -308,18 +341,26 @@ void Txn(const PartsPtr& parts, api::TxnRequest& message, const Caller& caller,
   const kv::TxnReadSummary reads = kv::SummarizeReads(*txn);
   // In a session, a few gets are a command too, so that a retry gets the reply of the first
   // attempt. Other reads never are: a user who may only read could delay all writes with them.
-  const bool is_in_session = !caller.origin.session.IsNone();
-  if (!reads.only ||
+  const bool is_in_session = !caller.origin.session.IsNone() && txn->mode == kv::TxnMode::kBranches;
+  if ((!reads.only && txn->mode != kv::TxnMode::kPreview) ||
       (is_in_session && IsSmall(*txn, reads) && reply.request_bytes() <= kSessionReadBytesMax)) {
     return ProposeTxn(parts, kService, std::move(*txn), caller, reply);
   }
   const kv::KvError bad =
       kv::ValidateTxn(*txn, {.txn_ops_max = parts->context->limits().txn_ops_max});
   if (bad != kv::KvError::kNone) return reply.Fail(StatusOf(bad));
+  const auto is_check = [](const kv::RequestOp& op) {
+    return std::holds_alternative<kv::QueryOp>(op) && std::get<kv::QueryOp>(op).is_check;
+  };
+  if (!reads.only || std::ranges::any_of(txn->success, is_check)) {
+    return QueueScan(parts, /*serializable=*/false, reply,
+                     std::make_unique<TxnScan<kv::Preview>>(parts->context.get(), kService,
+                                                            std::move(*txn), caller.origin));
+  }
   if (!IsSmall(*txn, reads)) {
-    return QueueScan(
-        parts, IsSerializable(message), reply,
-        std::make_unique<TxnScan>(parts->context.get(), kService, std::move(*txn), caller.origin));
+    return QueueScan(parts, IsSerializable(message), reply,
+                     std::make_unique<TxnScan<kv::TxnReader>>(parts->context.get(), kService,
+                                                              std::move(*txn), caller.origin));
   }
   Read(parts, IsSerializable(message), reply,
        [parts, txn = std::move(*txn), origin = caller.origin,

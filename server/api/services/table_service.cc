@@ -7,7 +7,7 @@
 #include "api/keel/tables.pb.h"
 #include "kv/read/table_report.h"
 #include "server/api/services/add_services.h"
-#include "server/api/services/claim_call.h"
+#include "server/api/services/await_task.h"
 #include "server/api/services/methods.h"
 #include "server/api/translate/table_messages.h"
 
@@ -172,7 +172,7 @@ void AddTables(const PartsPtr& parts, net::MethodTable* methods) {
   methods->AddUnary(service + "Verify",
                     Unary<api::VerifyTableRequest>(
                         parts, {}, ScanTable<TableVerifyScan, api::VerifyTableRequest>));
-  methods->AddStreaming(service + "Claim", MakeClaimMethod(parts));
+  methods->AddStreaming(service + "AwaitTask", MakeAwaitTaskMethod(parts));
 }
 
 }  // namespace keel::server_api

@@ -30,7 +30,8 @@ kv::TableOp ToTableOp(const api::CreateTableRequest& from) {
   kv::TableOp to{.name = from.name(),
                  .is_queue = from.has_queue(),
                  .attempts_max = AsUnsigned(from.queue().max_attempts()),
-                 .backoff_ms = AsUnsigned(from.queue().backoff_ms())};
+                 .backoff_ms = AsUnsigned(from.queue().backoff_ms()),
+                 .revives = from.revive()};
   for (const api::Index& index : from.indexes()) to.indexes.push_back(ToShape(index));
   return to;
 }
@@ -87,7 +88,14 @@ kv::QueryOp ToQuery(const api::QueryRequest& from) {
                  .reverse = from.reverse(),
                  .limit = AsUnsigned(std::max<int64_t>(from.limit(), 0)),
                  .cursor = from.cursor(),
-                 .revision = Revision(AsUnsigned(std::max<int64_t>(from.revision(), 0)))};
+                 .revision = Revision(
+                     AsUnsigned(from.has_digest() ? 0 : std::max<int64_t>(from.revision(), 0))),
+                 .keys = {from.key(), from.range_end()},
+                 .references = ToReferences(from.references()),
+                 .fields = {from.fields().begin(), from.fields().end()},
+                 .count_only = from.count_only(),
+                 .is_check = from.has_digest(),
+                 .digest = from.digest()};
   std::erase_if(to.bounds, [](const kv::QueryBound& bound) { return bound.value.empty(); });
   return to;
 }

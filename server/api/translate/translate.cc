@@ -131,8 +131,7 @@ Result<kv::Compare> ToCompare(api::Compare* from) {
   kv::Compare to;
   to.keys = {std::move(*from->mutable_key()), std::move(*from->mutable_range_end())};
   to.result = static_cast<kv::CompareResult>(from->result());
-  to.target = from->target() == api::Compare::NUMBER  ? kv::CompareTarget::kNumber
-              : from->target() == api::Compare::QUERY ? kv::CompareTarget::kQuery
+  to.target = from->target() == api::Compare::NUMBER ? kv::CompareTarget::kNumber
               : from->target() == api::Compare::COUNT
                   ? kv::CompareTarget::kCount
                   : static_cast<kv::CompareTarget>(from->target());
@@ -157,11 +156,6 @@ Result<kv::Compare> ToCompare(api::Compare* from) {
       break;
     case kv::CompareTarget::kValue:
       to.value = from->value();
-      break;
-    case kv::CompareTarget::kQuery:
-      to.query.emplace_back(ToQuery(from->query().query())).revision = Revision();
-      to.keys = kv::RowsOf(to.query.front().table);
-      to.number = from->query().digest();
       break;
   }
   return to;
@@ -247,6 +241,13 @@ struct OpWriter {
     for (kv::KeyValue& row : result.rows) Write(std::move(row), response->add_rows());
     response->set_cursor(std::move(result.cursor));
     response->set_digest(result.digest);
+    response->set_count(Signed(result.count));
+    for (const kv::PendingField& field : result.pending_fields) {
+      api::QueryResponse::PendingField* const added = response->add_pending_fields();
+      added->set_row(static_cast<uint32_t>(field.row));
+      added->mutable_reference()->set_field(field.reference.field);
+      added->mutable_reference()->set_insert(static_cast<uint32_t>(field.reference.insert));
+    }
   }
   void operator()(kv::ClaimResult& result) const {
     Write(std::move(result), to->mutable_response_claim());
@@ -310,7 +311,8 @@ bool IsSerializable(const api::TxnRequest& txn) {
 }
 
 Result<kv::TxnOp> ToTxn(api::TxnRequest* from) {
-  kv::TxnOp to;
+  if (!api::TxnRequest::Mode_IsValid(from->mode())) return StatusOf(ApiError::kBadRequest);
+  kv::TxnOp to{.mode = static_cast<kv::TxnMode>(from->mode())};
   for (api::Compare& compare : *from->mutable_compare()) {
     KEEL_ASSIGN_OR_RETURN(kv::Compare translated, ToCompare(&compare));
     to.compares.push_back(std::move(translated));

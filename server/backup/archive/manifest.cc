@@ -18,7 +18,7 @@ namespace keel::backup {
 
 namespace {
 
-constexpr uint32_t kManifestFormat = 2;
+constexpr uint32_t kManifestFormat = 3;
 constexpr size_t kNameCheckDigits = 8;
 
 // A second call takes the masks off again.

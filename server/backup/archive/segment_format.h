@@ -19,7 +19,7 @@
 
 namespace keel::backup {
 
-inline constexpr uint32_t kSegmentFormat = 4;
+inline constexpr uint32_t kSegmentFormat = 5;
 // The version of the commands' encoding and effects. Readers refuse greater levels than they know.
 inline constexpr uint8_t kArchiveLevel = 1;
 inline constexpr size_t kSegmentHeaderBytes = 128;

@@ -29,8 +29,8 @@ bool MayBeRow(std::string_view value) {
 bool ReturnsData(const kv::RequestOp& op) {
   if (const auto* remove = std::get_if<kv::DeleteRangeOp>(&op)) return remove->prev_kv;
   if (const auto* update = std::get_if<kv::UpdateOp>(&op)) return update->returns_row;
-  return std::holds_alternative<kv::RangeRequest>(op) || std::holds_alternative<kv::QueryOp>(op) ||
-         std::holds_alternative<kv::ClaimOp>(op);
+  if (const auto* query = std::get_if<kv::QueryOp>(&op)) return !query->is_check;
+  return std::holds_alternative<kv::RangeRequest>(op);
 }
 
 }  // namespace

@@ -16,7 +16,7 @@ namespace {
 
 constexpr uint8_t kRecordFormat = 1;
 constexpr uint64_t kRecordBytesMax = uint64_t{16} << 20;
-constexpr uint64_t kDirectoryFormat = 5;
+constexpr uint64_t kDirectoryFormat = 6;
 constexpr std::string_view kPrereleaseVersionPrefix = "keel ";
 
 // The files that an interrupted first start may leave behind, and the first bytes of each.

@@ -25,7 +25,7 @@ using StoredValues = std::map<std::string, std::string>;
 kv::TableOp MakeCreate(const std::string& name) {
   if (name == kTaskQueue)
     return {.name = name, .is_queue = true, .attempts_max = 3, .backoff_ms = 50};
-  kv::TableOp op{.name = name};
+  kv::TableOp op{.name = name, .revives = true};
   // No row has these fields. Their indexes use up the first steps, even if the table is small.
   for (const char* field : {"a", "b", "c", "d", "e", "f"}) op.indexes.push_back({{field}});
   op.indexes.push_back({{"code"}, /*is_unique=*/true});
@@ -60,8 +60,8 @@ std::string CheckIndexes(const StoredValues& values, const std::string& name) {
     std::set<std::string_view> seen;
     for (const auto& [id, row] : rows) {
       const std::string_view value = row.Get(index.shape.fields.front());
-      if (value == "null") continue;
-      if (is_ready && index.shape.is_unique && !seen.insert(value).second)
+      if (value == "null" && table.is_queue) continue;
+      if (is_ready && index.shape.is_unique && value != "null" && !seen.insert(value).second)
         return "two rows have the same " + index.NameFields();
       wanted.insert(index.EntryOf(row, id).value()->key);
     }

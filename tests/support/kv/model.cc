@@ -42,7 +42,6 @@ bool HoldsOf(const Compare& compare, const KeyValue& kv) {
     case CompareTarget::kCount:  // the caller passes the count as the version
       by(kv.version, compare.number);
       break;
-    case CompareTarget::kQuery:  // see table_model.h
       break;
   }
   switch (compare.result) {

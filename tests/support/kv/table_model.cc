@@ -162,7 +162,8 @@ class TableModelRun {
       case 3:
         Send(TableOp{.action = prng_.OneIn(4) ? TableAction::kDrop : TableAction::kCreate,
                      .name = "t",
-                     .indexes = {total}});
+                     .indexes = {total},
+                     .revives = true});
         break;
       case 4:
         world_.Restart();
@@ -259,15 +260,15 @@ class TableModelRun {
   void CheckDigest(const QueryOp& query, const QueryResult& page) {
     if (!guarded_.has_value() || prng_.OneIn(20)) guarded_ = {query, page};
     const auto& [earlier, result] = *guarded_;
-    const TxnOp txn{.compares = {{.keys = RowsOf("t"),
-                                  .target = CompareTarget::kQuery,
-                                  .number = result.digest,
-                                  .query = {earlier}}},
-                    .success = {earlier},
-                    .failure = {earlier}};
-    const auto now = std::get<TxnResult>(ReadTxn(*world_.store().view(), txn, 0)->answer);
+    QueryOp check = earlier;
+    check.is_check = true;
+    check.digest = result.digest;
+    const Outcome checked = Send(TxnOp{.success = {check}, .mode = TxnMode::kSteps});
+    const auto now =
+        std::get<TxnResult>(ReadTxn(*world_.store().view(), {.success = {earlier}}, 0)->answer);
     const auto& same = std::get<QueryResult>(now.results.at(0));
-    Expect(now.succeeded == (same.rows == result.rows && same.cursor == result.cursor),
+    Expect(std::get<TxnResult>(checked.answer).succeeded ==
+               (same.rows == result.rows && same.cursor == result.cursor),
            "the digest of a query is wrong");
   }
 
@@ -298,7 +299,8 @@ class TableModelRun {
     }
     KEEL_CHECK(store->Apply(batch, &outcomes).ok());
     for (size_t i = 0; i < log_.size(); ++i) {
-      Expect(DecodeOutcome(EncodeOutcome(outcomes[i])) == std::get<Outcome>(log_[i]),
+      Expect(DecodeOutcome(EncodeOutcome(outcomes[i])) ==
+                 DecodeOutcome(EncodeOutcome(std::get<Outcome>(log_[i]))),
              "the outcome of entry " + std::to_string(i + 1) + " depends on the batches");
     }
     Expect(store->state().chain_hash == world_.store().state().chain_hash, "the states differ");

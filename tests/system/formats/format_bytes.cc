@@ -97,21 +97,25 @@ void PrintKeyCommands() {
 }
 
 void PrintTableFormats() {
-  const kv::TableOp create{kv::TableAction::kCreate, "t", {{{"a", "b", "c"}, true}}, false, 2, 3};
+  const kv::TableOp create{
+      kv::TableAction::kCreate, "t", {{{"a", "b", "c"}, true}}, false, 2, 3, true};
   PrintCommand("command/table", create);
-  const kv::QueryOp query{"t", "e", "o", {{"1", true, false}}, true, 2, "c", Revision(3)};
+  const kv::QueryOp query{"t",        "e",        "o",   {{"1", true, false}},
+                          true,       2,          "c",   Revision(3),
+                          {"k", "l"}, {{"f", 4}}, {"g"}, true,
+                          true,       5};
   PrintCommand(
       "command/rows",
-      kv::TxnOp{.compares = {{.target = kv::CompareTarget::kQuery, .number = 1, .query = {query}}},
-                .success = {kv::InsertOp{"t", "i", "v", {{"f", 1}}, true, 2},
+      kv::TxnOp{.success = {kv::InsertOp{"t", "i", "v", {{"f", 1}}, true, 2},
                             kv::UpdateOp{
                                 "t", "i", "e", "s", "b", {"r"}, {{"f", 1, 2, 3}}, {{"f", 4}}, true},
                             query, kv::ClaimOp{"q", 1},
-                            kv::SettleOp{"q", 1, Revision(2), kv::SettleAction::kFail, 3, "e"}}});
-  const kv::TxnResult results{.results = {kv::InsertResult{1}, kv::UpdateResult{"v"},
-                                          kv::QueryResult{{SampleKey()}, "c", 2},
-                                          kv::ClaimResult{1, "b", 2, Revision(3), "e", 4},
-                                          kv::SettleResult{true}}};
+                            kv::SettleOp{"q", 1, Revision(2), kv::SettleAction::kFail, 3, "e"}},
+                .mode = kv::TxnMode::kSteps});
+  const kv::TxnResult results{
+      .results = {kv::InsertResult{1}, kv::UpdateResult{"v"},
+                  kv::QueryResult{{SampleKey()}, "c", 2, 3, {{4, {"f", 5}}}},
+                  kv::ClaimResult{1, "b", 2, Revision(3), "e", "q"}, kv::SettleResult{true}}};
   Print("outcome/rows", kv::EncodeOutcome({.answer = results}));
   kv::Table table{.name = "t"};
   KEEL_CHECK(table.Extend(create, Revision(26)).ok());

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/table_prefixes.h"
 #include "kv/read/read_txn.h"
 #include "kv/read/table_report.h"
@@ -126,7 +127,7 @@ TEST_F(TableTest, AnUpdateKeepsUnknownFieldsAndTheDeadline) {
   const UpdateOp count{.table = "t", .id = "a", .add = {{"n", 2, 0, 4}}, .returns_row = true};
   EXPECT_EQ(Run({pay, count, count}), "ok");
   EXPECT_EQ(Last<UpdateResult>().value,
-            R"({"state":"paid","price":1.10,"to":{"city":"y","zip":7},"n":4})");
+            R"({"state":"paid","price":1.10,"to":{"city":"y","zip":7},"zero":0,"n":4})");
   EXPECT_THAT(Run({pay}), Has("expected value: field \"state\""));
   EXPECT_THAT(Run({count}), Has("outside its bounds: field \"n\", value 4, delta 2, max 4"));
   EXPECT_EQ(world_.store().view()->Get("t/a", last_.revision)->value().expires_at_ms, 1'500u);
@@ -145,6 +146,7 @@ TEST_F(TableTest, AChangedListKeepsUnknownFieldsOrIsRefused) {
            {stored, known, "7," + known + ",8", R"(7,{'id':'a,]\'','x':1.0},{'x':2, 'id':'b'},8)"},
            {stored, known, "{'id':'b'}", "{'x':2, 'id':'b'}"},
            {stored, known, "", ""},
+           {"{'id':1,'x':1}", "{'id':1,'n':0}", "{'id':1,'n':0}", "{'id':1,'x':1,'n':0}"},
            {stored, known, a + ",{'id':'b','n':1}",
             R"({'id':'a,]\'','x':1.0},{'x':2,'id':'b','n':1})"},
            {stored, known, a + ",{'id':'c'}", refused},
@@ -190,7 +192,6 @@ TEST_F(TableTest, ATransactionSwapsUniqueValuesButChangesNoKeyInTwoWays) {
            {Insert("{}"), PutOp{.key = CounterKey("t"), .value = "0"}}}) {
     EXPECT_THAT(Run(ops), Has("duplicate key"));
   }
-  EXPECT_THAT(Run({first, QueryOp{.table = "t"}}), Has("before you write"));
 }
 
 TEST_F(TableTest, ADeleteTakesBackAnEarlierWriteOfARowWithItsEntries) {
@@ -218,7 +219,7 @@ TEST_F(TableTest, ClientsCannotChangeEntriesButCanDeleteEverything) {
   for (int i = 0; i < 50; ++i) Run({Insert(R"({"user":"ann"})"), Enqueue("1")});
   EXPECT_THAT(Try(PutOp{.key = DefinitionKey("t")}), Has("only the server"));
   EXPECT_THAT(Try(DeleteRangeOp{.keys = PrefixRange(kTablesPrefix)}), Has("only the server"));
-  EXPECT_EQ(CountEntries(), 100u);
+  EXPECT_EQ(CountEntries(), 150u);
   EXPECT_EQ(Try(DeleteRangeOp{.keys = {{'\0'}, {'\0'}}}), "ok");
   EXPECT_EQ(std::get<DeleteRangeResult>(last_.answer).deleted, 102u) << "rows, tasks and counters";
   EXPECT_EQ(world_.store().state().live_keys, 2u) << "the definitions";
@@ -234,9 +235,11 @@ TEST_F(TableTest, AnIndexIsBuiltInStepsAndFailsWithTheNamesOfDuplicates) {
   EXPECT_GE(Step(), 4);
   EXPECT_THAT(Defined().indexes.back().failure,
               Has("\"t/" + IdOfNumber(1) + "\" and \"t/" + IdOfNumber(1'000) + "\""));
-  EXPECT_EQ(CountEntries(), 0u);
+  EXPECT_EQ(CountEntries(), 2'000u) << "those of the other two indexes";
   world_.Apply(DeleteRangeOp{.keys = {.begin = "t/" + IdOfNumber(1)}});
   EXPECT_EQ(Try(create), "ok");
+  EXPECT_EQ(Defined().indexes.back().state, IndexState::kFailed);
+  EXPECT_EQ(Try(TableOp{.name = "t", .indexes = create.indexes, .revives = true}), "ok");
   Step();
   EXPECT_EQ(Run({query}), "ok");
   EXPECT_THAT(Last<QueryResult>().rows, testing::SizeIs(1));
@@ -260,8 +263,10 @@ TEST_F(TableTest, WrongDefinitionsAndQueriesAreRefused) {
   EXPECT_THAT(Try(TableOp{.name = "t", .indexes = {{{"a", "b", "c", "d"}}}}), Has("one to three"));
   EXPECT_THAT(Run({QueryOp{.table = "none"}}), Has("no such table"));
   EXPECT_THAT(Run({QueryOp{.table = "t", .equal = R"({"other":1})"}}), Has("no complete index"));
-  EXPECT_THAT(Run({QueryOp{.table = "t", .equal = R"({"user":null})"}}), Has("needs a string"));
-  EXPECT_THAT(Run({QueryOp{.table = "t", .cursor = "secret/"}}), Has("another query"));
+  EXPECT_THAT(Run({QueryOp{.table = "t", .equal = R"({"user":1.5})"}}), Has("needs a string"));
+  EXPECT_THAT(Run({QueryOp{.table = "q", .equal = R"({"due_ms":null})"}}), Has("needs a string"));
+  EXPECT_THAT(Run({QueryOp{.table = "t", .cursor = Hex("secret/")}}), Has("another query"));
+  EXPECT_THAT(Run({QueryOp{.table = "t", .cursor = "t/1"}}), Has("another query"));
 }
 
 TEST_F(TableTest, ABoundMatchesOnlyValuesOfItsType) {
@@ -284,9 +289,7 @@ TEST_F(TableTest, FailingTasksBecomeDeadLettersAndBlockNoOthers) {
   for (int i = 0; i < 50; ++i) Run({ClaimOp{"q", 100}});
   world_.now_ms += 200;
   Run({Enqueue("\"good\"")});
-  do {
-    Run({ClaimOp{"q"}});
-  } while (Last<ClaimResult>().number == 0 && Last<ClaimResult>().next_due_in_ms == 0);
+  for (int i = 0; i < 4; ++i) Run({ClaimOp{"q"}});  // each buries 16
   const ClaimResult good = Last<ClaimResult>();
   EXPECT_EQ(good.body, "\"good\"");
   EXPECT_EQ(Run({SettleOp{"q", 7, {}, SettleAction::kRetry}}), "ok");
@@ -372,6 +375,23 @@ TEST_F(TableTest, PermissionsAreThoseOfTheRows) {
     }
     EXPECT_THAT(Try(TableOp{.action = TableAction::kDrop, .name = "t"}, origin), Has("denied"));
   }
+  // Only a plain index is the matter of those who write the rows.
+  const auto drop = [&](std::vector<IndexShape> indexes) {
+    return Try(TableOp{.action = TableAction::kDrop, .name = "t", .indexes = std::move(indexes)},
+               {.user = "writer", .auth_revision = world_.store().auth().revision()});
+  };
+  const auto grant = [&](const KeyRange& keys) {
+    world_.Apply(AuthOp{.action = AuthAction::kRoleGrantPermission,
+                        .role = "writer",
+                        .permission = {PermissionKind::kReadWrite, keys}},
+                 {.user = "root", .auth_revision = world_.store().auth().revision()});
+  };
+  grant(RowsOf("t"));
+  EXPECT_EQ(drop({{{"user"}}}), "ok");
+  EXPECT_THAT(drop({{{"mail"}, true}}), Has("denied"));
+  EXPECT_THAT(drop({}), Has("denied"));
+  grant({.begin = DefinitionKey("t")});
+  EXPECT_EQ(drop({{{"mail"}, true}}), "ok");
 }
 
 TEST_F(TableTest, AStandbyCopiesEntriesAndBuildsThemAgainOnlyAfterEtcd) {

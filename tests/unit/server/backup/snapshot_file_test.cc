@@ -104,7 +104,7 @@ TEST_F(SnapshotFileTest, RefusesAnUnknownFormatAndNamesIt) {
   WriteBytes(&files_, kSnapshotPath, bytes);
   const auto found = VerifyFile(&files_);
   EXPECT_EQ(found.status().code(), Code::kFailedPrecondition);
-  EXPECT_THAT(std::string(found.status().message()), HasSubstr("format 4"));
+  EXPECT_THAT(std::string(found.status().message()), HasSubstr("format 5"));
 }
 
 TEST_F(SnapshotFileTest, DamagedMissingRepeatedOrExtraChunksLeaveNoFile) {

@@ -81,11 +81,11 @@ TEST(MemberFiles, RefusesTheFormatOfANewerVersion) {
   simfs::SimulatedFileSystem files;
   ASSERT_TRUE(MemberFiles::Open(&files, {.directory = "/d", .random = 1}).ok());
   const auto file = files.OpenWritable("/d/VERSION", OpenMode::kCreateOrEmpty).value();
-  const std::string_view newer = "keel.dir 6\n";
+  const std::string_view newer = "keel.dir 7\n";
   ASSERT_TRUE(file->WriteAt(0, {&newer, 1}).ok());
   const Status refused = MemberFiles::Open(&files, {.directory = "/d"}).status();
   EXPECT_EQ(refused.code(), Code::kFailedPrecondition);
-  EXPECT_NE(refused.message().find("/d has format 6"), std::string_view::npos) << refused;
+  EXPECT_NE(refused.message().find("/d has format 7"), std::string_view::npos) << refused;
 }
 
 TEST(MemberFiles, DeletesNoFileThatItDidNotWrite) {

@@ -1,0 +1,54 @@
+#include "kv/table/own_inserts.h"
+
+#include "kv/table/table.h"
+
+namespace keel::kv {
+
+void OwnInserts::Add(const InsertOp& op, const std::string& key, uint64_t number) {
+  const std::string id =
+      op.is_task ? "task" + std::to_string(tasks_.size()) : std::to_string(numbers_.size());
+  const std::string pending = RowKey(op.table, '\0' + id);
+  keys_.emplace(pending, key);
+  if (number != 0) pending_keys_.emplace(key, pending);
+  op.is_task ? AddTask(key) : numbers_.push_back(number);
+}
+
+MaybeRefusal OwnInserts::SetReferences(std::span<const Reference> references,
+                                       const std::string& key, JsonFields* row) {
+  for (const Reference& reference : references) {
+    if (reference.insert >= numbers_.size() || numbers_[reference.insert] == 0) {
+      return RowRefusal{KvError::kBadTableRequest,
+                        "the " + NameField(reference.field) +
+                            " must refer to an earlier insert of the transaction, without an id"};
+    }
+    row->Set(reference.field, std::to_string(numbers_[reference.insert]));
+    if (!key.empty()) references_[key][reference.field] = reference.insert;
+  }
+  return std::nullopt;
+}
+
+std::string OwnInserts::Resolve(const std::string& key) const {
+  // The next page of a range begins just after a key.
+  const size_t size = key.size() - (key.ends_with('\0') ? 1 : 0);
+  const auto found = keys_.empty() ? keys_.end() : keys_.find(key.substr(0, size));
+  return found == keys_.end() ? key : found->second + key.substr(size);
+}
+
+std::vector<Reference> OwnInserts::HideNumbers(KeyValue* row) const {
+  std::vector<Reference> hidden;
+  const auto references = references_.find(row->key);
+  if (const auto found = pending_keys_.find(row->key); found != pending_keys_.end())
+    row->key = found->second;
+  if (references == references_.end()) return hidden;
+  Result<JsonFields> fields = JsonFields::Parse(row->value);
+  for (const auto& [field, insert] : references->second) {
+    // A later step may have given the field another value.
+    if (!fields.ok() || fields->Get(field) != std::to_string(numbers_[insert])) continue;
+    fields->Set(field, "0");
+    hidden.push_back({field, insert});
+  }
+  if (!hidden.empty()) row->value = fields->ToJson();
+  return hidden;
+}
+
+}  // namespace keel::kv

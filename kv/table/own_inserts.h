@@ -1,0 +1,43 @@
+// The inserts of one transaction so far, whose numbers its sender cannot know before the commit.
+//
+// It translates between the keys of these rows and their pending keys, and hides the numbers from
+// the transaction's queries (docs/design/transactions.md). A plain value.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "kv/table/row_changes.h"
+
+namespace keel::kv {
+
+class OwnInserts {
+ public:
+  // `number` is 0 if the insert has named its id.
+  void Add(const InsertOp& op, const std::string& key, uint64_t number);
+  // The times in a task differ between a preview and the commit.
+  void AddTask(const std::string& key) { tasks_.insert(key); }
+  [[nodiscard]] bool IsTask(const std::string& key) const { return tasks_.contains(key); }
+
+  // Sets the fields to their numbers. Without a key, they belong to no row.
+  [[nodiscard]] MaybeRefusal SetReferences(std::span<const Reference> references,
+                                           const std::string& key, JsonFields* row);
+  // Returns the key for which a pending key stands, and any other key as it is.
+  [[nodiscard]] std::string Resolve(const std::string& key) const;
+  // Replaces the numbers in the key and the value. Returns the fields that had one.
+  [[nodiscard]] std::vector<Reference> HideNumbers(KeyValue* row) const;
+
+ private:
+  std::vector<uint64_t> numbers_;
+  std::map<std::string, std::string> keys_;  // by their pending keys
+  std::map<std::string, std::string>
+      pending_keys_;  // of the numbered rows and tasks, by their keys
+  std::map<std::string, std::map<std::string, uint64_t>> references_;  // by key and field
+  std::set<std::string> tasks_;
+};
+
+}  // namespace keel::kv

@@ -49,11 +49,12 @@ Raft::Fitness Raft::FitnessOf(const Progress& peer) const {
 // because a slow command or a shared disk delays every member alike. Otherwise the peer must be
 // about as fast as this leader, or it would soon hand the leadership back.
 bool Raft::KeepsUp(const Progress& peer) const {
-  if (IsDiskTooSlowToLead()) {
-    return peer.match > durability_.index() ||
-           peer.status.disk_ms <= durability_.WaitingMs(now_) / 3;
+  if (IsDiskTooSlowToLead()) return peer.status.disk_ms <= durability_.WaitingMs(now_) / 3;
+  // Slow disks also stall the state machines in turns, and an election might fail on them for ever.
+  if (IsApplyStalled()) {
+    return peer.status.applied > applied_ &&
+           peer.status.disk_ms <= 3 * options_.election_timeout_ms;
   }
-  if (IsApplyStalled()) return peer.status.applied > applied_;
   return peer.status.applied >= std::max(term_start_, checked_.commit_before) &&
          peer.status.disk_ms <= std::max(options_.election_timeout_ms / 2, 2 * DiskMs());
 }
@@ -65,13 +66,7 @@ bool Raft::IsDiskTooSlowToLead() const {
   if (KEEL_MUTANT(kStalledDiskLeads28)) return false;
   const std::optional<DurationMs> followers_ms = FollowersDiskMs();
   if (!followers_ms.has_value() || KEEL_MUTANT(kDegradedDiskLeads73)) return IsDiskStalled();
-  DurationMs usual_ms = *followers_ms;
-  if (commit_ > durability_.index()) {
-    // The followers have finished this write, so their figure may come from a stall that is over.
-    usual_ms =
-        std::min(usual_ms, std::max(durability_.slowest_ms(), 3 * options_.election_timeout_ms));
-  }
-  return durability_.WaitingMs(now_) >= std::max(options_.election_timeout_ms, 3 * usual_ms);
+  return durability_.WaitingMs(now_) >= std::max(options_.election_timeout_ms, 3 * *followers_ms);
 }
 
 // Returns how long the writes of the quickest majority without this leader take, or nothing if no

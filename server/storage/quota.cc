@@ -241,7 +241,7 @@ void Quota::CompactForVoter(const QuotaPlan::Now& now) {
   const uint64_t revisions = now.revision.value() - now.compacted.value();
   if (!is_due || revisions == 0) return;
   const Revision target(now.revision.value() - (polls == 2 ? revisions / 2 : revisions > 1));
-  KEEL_LOG(kWarning, "quota_reached").Word("limit", "voter").Number("compact_revision", target);
+  KEEL_LOG(kWarning, "compaction_for_voter").Number("compact_revision", target);
   CompactHistory(target);
 }
 

@@ -179,12 +179,13 @@ void SpaceAdmission::PlanRecovery(const Now& now) {
     if (member.needs_snapshot && (has_turn || (may_drop && dropper_.IsNone()))) dropper_ = peer.id;
     if (now.now_ms >= member.present_until_ms) continue;
 
-    // A needed member compacts by itself. The last quarter is for the writes while it catches up.
+    // A needed member compacts by itself. A quarter of the room for history is for the writes while
+    // it catches up.
     const raft::Member& role = *now.config.Find(peer.id);
-    must_shorten_history_ |= (role.IsVoter() || role.promote_when_caught_up) &&
-                             member.need == DiskNeed::kSpare &&
-                             now.own.live_bytes < disk.capacity_bytes &&
-                             now.own.store_bytes > disk.capacity_bytes / 4 * 3;
+    must_shorten_history_ |=
+        (role.IsVoter() || role.promote_when_caught_up) && member.need == DiskNeed::kSpare &&
+        now.own.live_bytes < disk.capacity_bytes &&
+        now.own.store_bytes > (3 * disk.capacity_bytes + now.own.live_bytes) / 4;
     // A full member usually goes on after its next measurement, which costs less than a snapshot.
     const bool snapshot_helps =
         disk.is_full && !member.needs_snapshot && (may_drop || FitsBeside(now.own, disk));

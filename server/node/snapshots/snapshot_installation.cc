@@ -57,7 +57,8 @@ Index SnapshotInstallation::AppliedOrNone() const {
 void SnapshotInstallation::DropStore() {
   const StateMachine& machine = options_.apply->machine();
   const bool is_empty = machine.view()->applied().IsNone() && machine.damage().ok();
-  if (is_empty || is_dropping_ || receiver_.is_held() || is_running()) return;
+  if (is_empty || is_dropping_ || receiver_.is_held() || is_running() || has_replaced_state_)
+    return;
   is_dropping_ = true;
   receiver_.ActivateEmptyState([this](const Status& status) {
     options_.on_failed(status.ok() ? StoreWasDropped() : status);
@@ -115,6 +116,7 @@ void SnapshotInstallation::SaveConfig(const std::string& config_entry) {
   is_store_usable_ = true;
   give_up_ms_ = 0;
   if (std::exchange(has_reported_damage_, false)) options_.on_damage(Status());
+  has_replaced_state_ = true;
   RemoveOldStateLater();
   options_.record->SaveConfig(meta.last, meta.config->Encode(membership), [this] { RestartLog(); });
 }
@@ -133,7 +135,8 @@ void SnapshotInstallation::RestartLog() {
 void SnapshotInstallation::RemoveOldStateLater() {
   options_.receiver.roles.transfer->PostAfter(kUsPerSecond, [this] {
     const Result<bool> is_removed = options_.receiver.states->RemoveReplaced();
-    if (is_removed.ok() && !*is_removed) RemoveOldStateLater();
+    has_replaced_state_ = is_removed.ok() && !*is_removed;
+    if (has_replaced_state_) RemoveOldStateLater();
   });
 }
 

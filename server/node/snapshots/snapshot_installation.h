@@ -88,6 +88,7 @@ class SnapshotInstallation {
   size_t accepted_count_ = 0;
   bool is_stopped_ = false;
   bool is_dropping_ = false;
+  std::atomic<bool> has_replaced_state_ = false;  // it still takes room on the disk
   bool has_reported_damage_ = false;
   std::atomic<bool> is_store_usable_ = true;
   Status store_failure_;     // why it is unusable

@@ -96,10 +96,10 @@ bool OwnDisk::TakeSnapshotChunk(uint64_t size_bytes, bool can_wait, uint64_t now
   // A low disk would stop the writes of a quorum that needs this member.
   const bool keeps_reserve = can_wait && need_ != DiskNeed::kSpare;
   const DiskFloor floor = keeps_reserve ? DiskFloor::kWholeReserve : DiskFloor::kLowest;
-  if (snapshot_bytes_ <= report_.RoomAbove(floor)) return true;
-  report_.is_full |= !keeps_reserve;
-  refuses_snapshots_until_ms_ = now_ms + kFullSnapshotPauseMs;
-  return false;
+  const bool fits = snapshot_bytes_ <= report_.RoomAbove(floor);
+  if (!keeps_reserve) report_.is_full = !fits;
+  if (!fits) refuses_snapshots_until_ms_ = now_ms + kFullSnapshotPauseMs;
+  return fits;
 }
 
 }  // namespace keel::node

@@ -43,7 +43,7 @@ def demand_that_it_can_replace_another(cluster):
 
 
 def shortened_history(cluster):
-    return any("event=quota_reached" in member.log() for member in cluster.members)
+    return any("event=quota_reached" in member.log() or "event=compaction_for_voter" in member.log() for member in cluster.members)
 
 
 @pytest.mark.cluster(make=EqualDiskCluster)
@@ -68,7 +68,7 @@ def test_the_cluster_compacts_for_a_voter_whose_disk_has_other_files(cluster):
     leave_free(cluster, 120)
     write(rest, 120)
     demand_that_it_can_replace_another(cluster)
-    assert "limit=voter" in rest[0].log()
+    assert "event=compaction_for_voter" in rest[0].log()
 
 
 @pytest.mark.cluster(make=SmallDiskCluster)

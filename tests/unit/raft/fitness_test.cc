@@ -103,6 +103,27 @@ TEST_F(FitnessTest, AStalledStateMachineIsWorseThanADamagedState) {
   EXPECT_NE(cluster_->leader(), 1_node);
 }
 
+// The followers finish the same slow write a little earlier, or apply it a little earlier.
+TEST_F(FitnessTest, NoLeaderYieldsToAPeerWhoseDiskIsJustAsSlow) {
+  for (auto& [id, member] : cluster_->nodes()) member.disk_stalled = true;
+  cluster_->node(1_node).apply_paused = true;
+  cluster_->Propose(1_node, {"x"});
+  cluster_->Advance(15'000);
+  for (const NodeId id : Ids({2, 3, 1})) {
+    cluster_->node(id).disk_stalled = false;
+    cluster_->Advance(1'000);
+  }
+  cluster_->Advance(30'000);
+  EXPECT_EQ(cluster_->core(2_node).term(), 1_term);
+  // Once their disks have shown to be quick again, a follower takes over.
+  for (int i = 0; i < 30; ++i) {
+    cluster_->Propose(1_node, {"y"});
+    cluster_->Settle();
+  }
+  cluster_->Advance(3'000);
+  EXPECT_EQ(cluster_->core(2_node).term(), 2_term);
+}
+
 TEST_F(FitnessTest, AStalledLeaderYieldsEvenIfItHearsOnlyOneFollower) {
   cluster_->Cut(Ids({1}), Ids({3}));
   cluster_->Advance(3'000);

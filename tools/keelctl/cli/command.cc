@@ -116,7 +116,8 @@ void CommandContext::ExplainError(std::string_view words) const {
   if (IsCompacted(words)) {
     terminal().Note(
         "by default, keeld shortens the history to 1 hour when it takes 256 MiB; "
-        "--auto-compaction-retention=0 keeps all of it. A watch also ends like this if its member "
+        "--auto-compaction-retention=0 keeps all of it, unless a disk or the quota is nearly full. "
+        "A watch also ends like this if its member "
         "logs event=revision_too_large");
   } else if (says("etcdserver: too many operations in txn request")) {
     terminal().Note("split the transaction, or raise keeld's --max-txn-ops (128 by default)");

@@ -19,9 +19,11 @@ std::vector<Finding> DiagnoseSpace(const Survey& survey) {
            .what = "member " + each.name() + " has " + HumanEstimate(free_bytes) +
                    " of free disk space, and needs a reserve of " + HumanEstimate(reserve_bytes),
            .meaning = is_full ? "it takes no writes and does not help to commit, as if it were down"
-                              : "writes are refused now or soon, or the others go on without it",
-           .advice = "free space on its disk or enlarge it, or delete keys: once the live data "
-                     "fits, it recovers by itself (docs/reference/recovery.md, A full disk)"});
+                              : "the cluster shortens its history for it; if that is not enough, "
+                                "writes are refused or go on without it",
+           .advice = "give its disk " + HumanEstimate(1.25 * reserve_bytes) +
+                     " of free space, or delete keys: once the live data and the reserve fit, it "
+                     "recovers by itself"});
     }
     const double used_bytes = each.metrics.ValueOr("process_resident_memory_bytes", 0);
     const double limit_bytes = each.metrics.ValueOr("keel_memory_limit_bytes", 0);

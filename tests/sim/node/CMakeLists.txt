@@ -4,8 +4,9 @@ file(GLOB nodesim_sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
 list(FILTER nodesim_sources EXCLUDE REGEX "(_test|simulator|known_mutants)\\.cc$")
 keel_library(nodesim DEPS base raft node archiver backup restore node_support kv_support sim MUTANTS
              SOURCES ${nodesim_sources})
+add_subdirectory(small_disks)
 keel_program(keel-sim-node SOURCES ../raft/main.cc simulator.cc
-             DEPS nodesim node_support node sim raft base)
+             DEPS small_disks nodesim node_support node sim raft base)
 keel_program(keel-node-mutants SOURCES ../raft/mutants_main.cc ../raft/mutant_hunt.cc known_mutants.cc
              simulator.cc
              DEPS nodesim node_support node sim raft_scenarios raft base MUTANTS)
@@ -17,3 +18,4 @@ keel_test(nodesim_test DEPS nodesim node_support node sim raft base)
 
 # The stage `mutants` runs more seeds, until every fault has met every phase.
 keel_check(sim_nodes COMMAND keel-sim-node --seeds 4 LABELS sim)
+keel_check(sim_small_disks COMMAND keel-sim-node --small-disks --seeds 3 LABELS sim)

@@ -47,13 +47,15 @@ void RequestTracker::Tally(const node::ProposalOutcome* outcome) {
   }
 }
 
-void RequestTracker::Propose(SimMember* member, kv::Command command, ProposalEnd end) {
+void RequestTracker::Propose(SimMember* member, kv::Command command, ProposalEnd end,
+                             bool is_essential) {
   const uint64_t request = Enter("proposal", member, [this, end] {
     Tally(nullptr);
     end(nullptr);
   });
   const bool has_session = !command.origin.session.IsNone();
   member->node().Propose({.command = Payload::Of(kv::EncodeCommand(command)),
+                          .essential = is_essential,
                           .done = [this, request, end, has_session](node::ProposalOutcome outcome) {
                             if (!Leave(request)) return;
                             Tally(&outcome);

@@ -34,7 +34,8 @@ class RequestTracker {
   using ProposalEnd = std::function<void(const node::ProposalOutcome*)>;
   using ReadEnd = std::function<void(const node::ReadOutcome*)>;
   using RenewalEnd = std::function<void(const node::LeaseQueryResult*)>;
-  void Propose(node_test::SimMember* member, kv::Command command, ProposalEnd end);
+  void Propose(node_test::SimMember* member, kv::Command command, ProposalEnd end,
+               bool is_essential = false);
   void Read(node_test::SimMember* member, ReadEnd end);
   void Renew(node_test::SimMember* member, kv::LeaseId lease, RenewalEnd end);
 

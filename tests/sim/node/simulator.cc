@@ -2,8 +2,22 @@
 
 #include "tests/sim/node/chart.h"
 #include "tests/sim/node/runner.h"
+#include "tests/sim/node/small_disks/oracle.h"
 
 namespace keel::sim {
+
+namespace {
+
+constexpr uint64_t kSmallDisksEvery = 20;
+
+SeedResult RunAnySeed(uint64_t seed, uint32_t voters, TraceLog* trace_log) {
+#ifndef KEEL_MUTANTS  // the known bugs need no small disks
+  if (seed % kSmallDisksEvery == 0) return nodesim::RunSmallDiskSeed(seed, voters, trace_log);
+#endif
+  return nodesim::RunNodeSeed(nodesim::MakeNodeProfile(seed, voters), trace_log);
+}
+
+}  // namespace
 
 const Simulator& TheSimulator() {
   static const Simulator simulator{
@@ -12,9 +26,8 @@ const Simulator& TheSimulator() {
       .command = "./run sim --nodes",
       .chart = &nodesim::NodeChart(),
       .covering_seeds = 150,  // about 70 seeds cover every cell
-      .run = [](uint64_t seed, uint32_t voters, TraceLog* trace_log) {
-        return nodesim::RunNodeSeed(nodesim::MakeNodeProfile(seed, voters), trace_log);
-      }};
+      .small_disks_every = kSmallDisksEvery,
+      .run = &RunAnySeed};
   return simulator;
 }
 

@@ -32,6 +32,7 @@ struct Flags {
   bool verbose = false;
   bool matrix = false;
   bool cover = false;
+  bool small_disks = false;
 };
 
 constexpr char kHelp[] =
@@ -44,6 +45,7 @@ constexpr char kHelp[] =
   --first-seed N   the first seed to run (default 1)
   --seed N         run only seed N (1 or more) and print its trace hash
   --nodes N        use clusters of N voters, 1 to 7 (default: the seed decides)
+  --small-disks    run only the seeds with small disks, which only whole nodes have
   --verbose        with --seed: print every trace line
   --matrix         print the coverage matrix of a short run as well
   --help           print this help
@@ -80,6 +82,10 @@ bool Parse(int argc, char** argv, Flags* flags) {
       flags->verbose |= name == "--verbose";
       flags->matrix |= name == "--matrix";
       flags->cover |= name == "--cover";
+      continue;
+    }
+    if (name == "--small-disks" && TheSimulator().small_disks_every != 0) {
+      flags->small_disks = true;
       continue;
     }
     uint64_t number = 0;
@@ -139,12 +145,14 @@ int RunMany(const Flags& flags) {
   Campaign campaign(flags.first_seed, *TheSimulator().chart);
   const Clock::time_point start = Clock::now();
   const Totals& totals = campaign.totals();
-  const bool is_full = flags.cover || flags.seconds >= kFullRunSeconds;
+  const bool is_full = !flags.small_disks && (flags.cover || flags.seconds >= kFullRunSeconds);
   const RunLimits limits{.seeds = flags.seeds,
                          .seconds = flags.seconds,
                          .covering_seeds = is_full ? TheSimulator().covering_seeds : 0};
   while (totals.failed_seeds < kFailuresShown && !IsDone(totals, limits, SecondsSince(start))) {
-    running_seed = campaign.PickSeed();
+    const uint64_t every = TheSimulator().small_disks_every;
+    running_seed = flags.small_disks ? ((flags.first_seed - 1) / every + 1 + totals.seeds) * every
+                                     : campaign.PickSeed();
     const SeedResult result = TheSimulator().run(running_seed, flags.nodes, nullptr);
     campaign.Add(result);
     if (!result.IsClean()) PrintFailedAgain(result, flags.nodes);

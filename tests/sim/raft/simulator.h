@@ -16,6 +16,7 @@ struct Simulator {
   const Chart* chart = nullptr;
   // The value of RunLimits::covering_seeds for a full run.
   uint64_t covering_seeds = 0;
+  uint64_t small_disks_every = 0;  // its multiples are the seeds with small disks; 0: none
   // If `voters` is 0, the seed decides. `trace_log` may be null.
   SeedResult (*run)(uint64_t seed, uint32_t voters, TraceLog* trace_log) = nullptr;
 };

@@ -110,6 +110,9 @@ Status SimMember::Start() {
 Status SimMember::OpenNode() {
   KEEL_ASSIGN_OR_RETURN(auto files, OpenFiles());
   id_ = files->record().member;
+  node::NodeOptions node_options = options_.node;
+  kv::LevelOptions level_options = LevelOptionsOf(&files_, &clock_);
+  if (tune_) tune_(&node_options, &level_options);
   node::Node::Environment environment;
   environment.clock = &clock_;
   environment.roles = {node_role_.get(), wal_role_.get(), apply_role_.get(), pool_role_.get(),
@@ -117,16 +120,14 @@ Status SimMember::OpenNode() {
   environment.files = &files_;
   environment.states = &states_;
   if (options_.level_engine) {
-    KEEL_ASSIGN_OR_RETURN(
-        level_states_,
-        node::LevelEngineStorage::Open(LevelOptionsOf(&files_, &clock_), files->kv_directory()));
+    KEEL_ASSIGN_OR_RETURN(level_states_,
+                          node::LevelEngineStorage::Open(level_options, files->kv_directory()));
     environment.states = level_states_.get();
   }
   MakeTransport(*files, &environment);
   environment.on_failed = [this](const Status& status) { failure_ = status; };
   environment.on_notice = [this](const raft::Notice& notice) { notices_.push_back(notice); };
   if (options_.on_environment) options_.on_environment(this, &environment);
-  node::NodeOptions node_options = options_.node;
   node_options.directory = kDirectory;
   node_options.program_version = program_version_;
   node_options.force_new_cluster = forces_new_cluster_;

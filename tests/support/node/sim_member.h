@@ -64,6 +64,9 @@ class SimMember {
     program_version_ = std::move(program_version);
   }
   [[nodiscard]] const node::ProgramVersion& program_version() const { return program_version_; }
+  // `tune` is called at all later starts, when the directory is open, and may change the options.
+  using Tune = std::function<void(node::NodeOptions*, kv::LevelOptions*)>;
+  void SetTune(Tune tune) { tune_ = std::move(tune); }
   // Simulates a power failure of this member's machine, with a random loss of unsynced data.
   void Kill();
   // Simulates a power failure with the given loss.
@@ -120,6 +123,7 @@ class SimMember {
   bool forces_new_cluster_ = false;
   std::optional<raft::Position> void_entry_;
   node::ProgramVersion program_version_;
+  Tune tune_;
   bool has_stopped_ = false;
   Status stopped_with_;
   uint64_t starts_ = 0;

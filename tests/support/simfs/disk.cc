@@ -151,6 +151,8 @@ class ImageBuilder {
   Image image_;
 };
 
+bool IsGone(const std::weak_ptr<Node>& file) { return file.expired(); }
+
 // Collects every node that has a name now or on the durable disk.
 void ForEachNode(const Node& directory, std::map<uint64_t, NodeRef>* found) {
   const auto visit = [found](const NodeRef& node) {
@@ -206,6 +208,9 @@ NodeRef Disk::NewNode(bool is_directory) {
   auto node = std::make_shared<Node>();
   node->id = ++newest_node_;
   node->is_directory = is_directory;
+  if (is_directory) return node;
+  if (files_.size() == files_.capacity()) std::erase_if(files_, IsGone);
+  files_.push_back(node);
   return node;
 }
 
@@ -314,6 +319,13 @@ void Disk::SyncDirectory(Node* directory) {
   MakeNamesDurable(root_.get(), crossing);
 }
 
+void Disk::SyncNames() {
+  std::map<uint64_t, NodeRef> nodes;
+  ForEachNode(*root_, &nodes);
+  for (const auto& [id, node] : nodes) MakeNamesDurable(node.get(), newest_change_);
+  MakeNamesDurable(root_.get(), newest_change_);
+}
+
 void Disk::MakeNamesDurable(Node* directory, uint64_t up_to) {
   std::vector<NameChange> later;
   for (NameChange& change : directory->name_changes) {
@@ -368,6 +380,17 @@ uint64_t Disk::UsedBytes() const {
   uint64_t used_bytes = 0;
   for (const auto& [id, node] : nodes) used_bytes += node->bytes->size();
   return used_bytes;
+}
+
+Disk::Occupied Disk::CountOccupied() {
+  std::erase_if(files_, IsGone);
+  Occupied occupied;
+  for (const std::weak_ptr<Node>& weak : files_) {
+    const NodeRef file = weak.lock();
+    const bool is_removed = file->name_count == 0 && file->open_token.use_count() == 1;
+    (is_removed ? occupied.removed_bytes : occupied.bytes) += file->bytes->size();
+  }
+  return occupied;
 }
 
 }  // namespace keel::simfs

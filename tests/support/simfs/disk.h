@@ -46,7 +46,8 @@ struct NameChange {
 struct Node {
   uint64_t id = 0;
   bool is_directory = false;
-  int name_count = 0;  // its current names
+  int name_count = 0;                                           // its current names
+  std::shared_ptr<char> open_token = std::make_shared<char>();  // each open file has a copy
 
   std::shared_ptr<std::string> bytes = std::make_shared<std::string>();
   std::shared_ptr<std::string> durable_bytes = bytes;
@@ -88,6 +89,8 @@ class Disk {
   // ---- durability ----
   void SyncFile(Node* file);
   void SyncDirectory(Node* directory);
+  // Makes the names in all directories durable, as a commit of the journal does.
+  void SyncNames();
   // Called after a failed sync: programs still see the changes, but no later sync makes them
   // durable.
   void DropFileChanges(Node* file);
@@ -104,12 +107,18 @@ class Disk {
 
   // Returns the total size of all files that have a name.
   [[nodiscard]] uint64_t UsedBytes() const;
+  struct Occupied {
+    uint64_t bytes = 0;          // of the files that have a name now, or are open
+    uint64_t removed_bytes = 0;  // of the other files that a crash could bring back
+  };
+  [[nodiscard]] Occupied CountOccupied();
 
  private:
   NodeRef NewNode(bool is_directory);
   void SetName(Node* directory, NameChange change);
   static void MakeNamesDurable(Node* directory, uint64_t up_to);
 
+  std::vector<std::weak_ptr<Node>> files_;
   NodeRef root_;
   uint64_t newest_change_ = 0;
   uint64_t newest_node_ = 0;

@@ -142,4 +142,11 @@ Status SimulatedFile::Close() {
   return {};
 }
 
+void SimulatedFile::ShareBytes() {
+  const std::lock_guard lock(state_->mutex);
+  if (node_->file_changes.empty() && *node_->bytes == *node_->durable_bytes) {
+    node_->durable_bytes = node_->bytes;
+  }
+}
+
 }  // namespace keel::simfs

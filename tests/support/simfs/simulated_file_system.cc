@@ -40,6 +40,7 @@ class Readable final : public ReadableFile {
 class Appendable final : public AppendableFile {
  public:
   explicit Appendable(SimulatedFile file) : file_(std::move(file)) {}
+  ~Appendable() override { file_.ShareBytes(); }
   Status Append(std::string_view bytes) override { return file_.Append(std::string(bytes)); }
   Status Sync() override { return file_.Sync(); }
   Status Close() override { return file_.Close(); }
@@ -51,6 +52,7 @@ class Appendable final : public AppendableFile {
 class Writable final : public WritableFile {
  public:
   explicit Writable(SimulatedFile file) : file_(std::move(file)) {}
+  ~Writable() override { file_.ShareBytes(); }
   Result<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const override {
     return file_.ReadAt(offset, buffer);
   }
@@ -93,6 +95,24 @@ bool ChangesDisk(OperationKind kind) {
          kind != OperationKind::kList;
 }
 
+uint64_t SimulatedFileSystem::State::AvailableBytes() {
+  const uint64_t used_bytes =
+      other_bytes.has_value() ? *other_bytes + disk.CountOccupied().bytes : disk.UsedBytes();
+  return capacity_bytes - std::min(capacity_bytes, used_bytes);
+}
+
+Status SimulatedFileSystem::State::CheckRoom(uint64_t more_bytes, const std::string& path) {
+  if (capacity_bytes == 0 || more_bytes == 0) return {};
+  const uint64_t available_bytes = AvailableBytes();
+  const uint64_t left_bytes = available_bytes - std::min(available_bytes, more_bytes);
+  if (left_bytes < scarcity.available_bytes) scarcity = {left_bytes, path};
+  if (more_bytes > available_bytes) {
+    return ResourceExhausted("write " + path + ": No space left on device");
+  }
+  if (other_bytes.has_value() && left_bytes < disk.CountOccupied().removed_bytes) disk.SyncNames();
+  return {};
+}
+
 SimulatedFileSystem::SimulatedFileSystem() : state_(std::make_shared<State>()) {}
 
 SimulatedFileSystem::SimulatedFileSystem(const Image& image) : SimulatedFileSystem() {
@@ -114,6 +134,19 @@ void SimulatedFileSystem::SetPrefetchHook(std::function<void(const Operation&)> 
 void SimulatedFileSystem::SetCapacity(uint64_t capacity_bytes) {
   const std::lock_guard lock(state_->mutex);
   state_->capacity_bytes = capacity_bytes;
+}
+
+void SimulatedFileSystem::SetOtherBytes(uint64_t size_bytes) {
+  const std::lock_guard lock(state_->mutex);
+  state_->other_bytes = size_bytes;
+  state_->disk.SyncNames();
+}
+
+Scarcity SimulatedFileSystem::TakeScarcity() {
+  const std::lock_guard lock(state_->mutex);
+  const Scarcity now{.available_bytes = state_->AvailableBytes()};
+  const Scarcity lowest = std::exchange(state_->scarcity, {});
+  return lowest.available_bytes <= now.available_bytes ? lowest : now;
 }
 
 uint64_t SimulatedFileSystem::UsedBytes() const {
@@ -338,9 +371,7 @@ Result<DiskSpace> SimulatedFileSystem::Space(const std::string& path) {
   KEEL_ASSIGN_OR_RETURN(const NodeRef node, state_->disk.Find(path));
   // Without a capacity the disk reports more space than any program needs.
   if (state_->capacity_bytes == 0) return DiskSpace{uint64_t{1} << 50, uint64_t{1} << 50};
-  const uint64_t used_bytes = state_->disk.UsedBytes();
-  const uint64_t total_bytes = state_->capacity_bytes;
-  return DiskSpace{used_bytes < total_bytes ? total_bytes - used_bytes : 0, total_bytes};
+  return DiskSpace{state_->AvailableBytes(), state_->capacity_bytes};
 }
 
 }  // namespace keel::simfs

@@ -71,6 +71,12 @@ struct Fault {
 
 using OperationHook = std::function<Fault(const Operation&)>;
 
+// The moment at which a disk had the least free space.
+struct Scarcity {
+  uint64_t available_bytes = UINT64_MAX;  // 0 also if a write did not fit
+  std::string path = {};                  // of the file that grew then, if any
+};
+
 class SimulatedFileSystem final : public FileSystem {
  public:
   // Creates a file system that contains only the root directory.
@@ -86,6 +92,12 @@ class SimulatedFileSystem final : public FileSystem {
   // Limits the total size of all files. Operations that would exceed the limit fail with
   // RESOURCE_EXHAUSTED. 0 means no limit.
   void SetCapacity(uint64_t capacity_bytes);
+  // Gives a part of the capacity to the files of other programs. From the first call on, space is
+  // counted as a journaling file system does: a removed file frees its space when it is closed, and
+  // all names become durable before that space is used again.
+  void SetOtherBytes(uint64_t size_bytes);
+  // Covers the time since the last call. Requires a capacity.
+  [[nodiscard]] Scarcity TakeScarcity();
 
   [[nodiscard]] uint64_t UsedBytes() const;
 

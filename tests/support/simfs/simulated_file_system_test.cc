@@ -200,6 +200,22 @@ TEST_F(SimulatedDisk, FullDiskRefusesToGrowFiles) {
   EXPECT_EQ(files_.Space("/d").value().available_bytes, 0u);
 }
 
+TEST_F(SimulatedDisk, BesideOtherFilesARemovedFileFreesItsSpaceWhenItIsClosed) {
+  files_.SetCapacity(10);
+  files_.SetOtherBytes(3);
+  auto file = OpenDurable("/d/a");
+  Write(file.get(), 0, "01234");
+  EXPECT_EQ(file->Sync(), Status::Ok());
+  EXPECT_EQ(files_.Remove("/d/a"), Status::Ok());
+  EXPECT_EQ(files_.Space("/d").value().available_bytes, 2u);
+  file.reset();
+  EXPECT_EQ(files_.TakeScarcity().available_bytes, 2u);
+  EXPECT_EQ(files_.TakeScarcity().available_bytes, 7u);
+  EXPECT_EQ(After({.mode = LossMode::kEverything}, "/d/a"), "01234");
+  Write(Open("/d/b").get(), 0, "012");
+  EXPECT_EQ(After({.mode = LossMode::kEverything}, "/d/a"), "(none)") << "its space is in use";
+}
+
 TEST_F(SimulatedDisk, CrashInvalidatesOpenFilesAndLocks) {
   const auto file = OpenDurable("/d/a");
   const auto lock = files_.Lock("/d/lock");

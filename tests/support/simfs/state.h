@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -24,6 +25,8 @@ struct SimulatedFileSystem::State {
   OperationHook hook;
   std::function<void(const Operation&)> prefetch_hook;
   uint64_t capacity_bytes = 0;
+  std::optional<uint64_t> other_bytes;  // see SetOtherBytes
+  Scarcity scarcity;
   uint64_t generation = 1;  // increases with each crash
   std::set<std::string> locks;
 
@@ -37,12 +40,10 @@ struct SimulatedFileSystem::State {
     return called ? called(operation) : Fault{};
   }
 
-  // Returns an error if the files may not grow by this many bytes. Requires the mutex.
-  [[nodiscard]] Status CheckRoom(uint64_t more_bytes, const std::string& path) const {
-    if (capacity_bytes == 0 || more_bytes == 0) return {};
-    if (disk.UsedBytes() + more_bytes <= capacity_bytes) return {};
-    return ResourceExhausted("write " + path + ": No space left on device");
-  }
+  // Both require the mutex.
+  [[nodiscard]] uint64_t AvailableBytes();
+  // Returns an error if the files may not grow by this many bytes.
+  [[nodiscard]] Status CheckRoom(uint64_t more_bytes, const std::string& path);
 };
 
 // An open file of any mode. The three interfaces of base/file_system.h wrap this class.
@@ -61,6 +62,8 @@ class SimulatedFile {
   Status Truncate(uint64_t size_bytes);
   Status Sync();
   Status Close();
+  // Keeps only one copy of the file's bytes in memory if all of them are durable.
+  void ShareBytes();
 
  private:
   // Writes with the given fault. Requires the mutex.
@@ -70,6 +73,7 @@ class SimulatedFile {
 
   std::shared_ptr<State> state_;
   NodeRef node_;
+  std::shared_ptr<char> open_token_ = node_->open_token;
   std::string path_;
   uint64_t generation_;
   bool closed_ = false;

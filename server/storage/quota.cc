@@ -17,6 +17,8 @@ namespace {
 constexpr int kCompactionsMax = 4;
 // Under the alarm, a compaction is repeated after this many polls, then after twice as many.
 constexpr uint64_t kFirstRetryPolls = 32;
+// Claims may take a quarter of the reserve, so they must be compacted well before.
+constexpr uint64_t kAlarmStepBytesMax = uint64_t{32} << 20;
 // The leader compacts for a voter after 2, 4, 8 and so on polls, up to this many. The first time it
 // keeps the newer half of the history.
 constexpr uint64_t kVoterPollsMax = 1'024;
@@ -70,24 +72,26 @@ QuotaPlan::Step QuotaPlan::Next(const Now& now) {
 }
 
 // A compaction rewrites the state, so under the alarm it needs a reason: it is the first, or
-// deletes have shrunk the live data by a hundredth of the quota, or there is new history, or the
-// live data would fit. In the last case the space is held by a long read, or by keys that the
-// newest revision has deleted.
+// deletes have shrunk the live data, or claims of tasks have added history, or the live data would
+// fit. In the last case the space is held by a long read, or by keys that the newest revision has
+// deleted.
 QuotaPlan::Step QuotaPlan::NextUnderAlarm(Revision target, const Now& now) {
   if (!under_alarm_) return CompactHistory(target, now);
   const uint64_t quota_bytes = now.limits.quota_bytes;
-  if (now.revision > target_ && now.live_bytes + quota_bytes / 100 < under_alarm_->live_bytes) {
+  const uint64_t step_bytes = std::min(quota_bytes / 100, kAlarmStepBytesMax);
+  under_alarm_->size_bytes = std::min(under_alarm_->size_bytes, now.size_bytes);
+  const bool has_new_history = now.revision > target_.Next();
+  if ((now.revision > target_ && now.live_bytes + step_bytes < under_alarm_->live_bytes) ||
+      (has_new_history && now.size_bytes > under_alarm_->size_bytes + step_bytes)) {
     under_alarm_.reset();
     return CompactHistory(target, now);
   }
   // If members share a disk, the garbage of the others can make any live data seem too large.
   const bool is_mostly_history =
       now.revision > now.compacted && now.live_bytes < now.size_bytes / 2;
-  const bool has_new_history = now.revision > target_.Next();  // such as the claims of tasks
   if (now.live_bytes >= quota_bytes && !is_mostly_history && !has_new_history) return {};
   const uint64_t polls = ++under_alarm_->idle_polls;
-  const bool is_due =
-      polls % kFirstRetryPolls == 0 && (has_new_history || std::has_single_bit(polls));
+  const bool is_due = polls >= kFirstRetryPolls && std::has_single_bit(polls);
   return is_due ? CompactHistory(now.revision, now) : Step();
 }
 
@@ -139,7 +143,8 @@ void Quota::PollDisk() {
                                  .is_low = is_disk_low_,
                                  .capacity_bytes = capacity_bytes,
                                  .store_bytes = disk->store_bytes,
-                                 .live_bytes = live_bytes_});
+                                 .live_bytes = static_cast<uint64_t>(
+                                     live_part_ * static_cast<double>(disk->store_bytes))});
     });
   });
 }
@@ -158,7 +163,8 @@ void Quota::Poll() {
     const bool is_corrupt = store.alarms().IsRaised(kv::AlarmKind::kCorrupt);
     options_.executor->Post([this, measured, is_corrupt] {
       is_raised_ = measured.is_raised;
-      live_bytes_ = measured.live_bytes;
+      live_part_ = std::min(1.0, static_cast<double>(measured.live_bytes) /
+                                     static_cast<double>(measured.size_bytes + 1));
       if (!is_needed_.has_value()) return;
       if (is_disk_low_ && !*is_needed_) FreeOwnSpace(measured.compacted);
       QuotaPlan::Now now = measured;

@@ -80,6 +80,7 @@ class QuotaPlan {
   struct UnderAlarm {
     uint64_t live_bytes = 0;  // at the last compaction
     uint64_t idle_polls = 0;
+    uint64_t size_bytes = std::numeric_limits<uint64_t>::max();  // the least since then
   };
   std::optional<UnderAlarm> under_alarm_;
 };
@@ -137,7 +138,7 @@ class Quota {
   // Whether the disk has ever been nearly full, in this boot or an earlier one. If not, and there
   // is no quota, a client must have raised any NOSPACE alarm, so the member does not clear it.
   bool has_seen_low_disk_ = false;
-  uint64_t live_bytes_ = 0;
+  double live_part_ = 1;          // of the stored data
   uint64_t polls_for_voter_ = 0;  // idle polls since the state became too large for a voter
   bool is_freeing_own_space_ = false;
   std::optional<Revision> freed_at_;  // the compacted revision when that was last done

@@ -101,7 +101,8 @@ WriteTurn ChooseWriteTurn(const kv::Command& command) {
     return {"write first " + user, kWhole / kFirstBudgetTurns};
   if (command.budget_bytes == kSecondBudgetBytes)
     return {"write second " + user, kWhole / kSecondBudgetTurns};
-  return {"write rows " + user, command.budget_bytes};
+  // Huge rows must not hold up the others.
+  return {(MayHaveHugeReply(command) ? "write huge " : "write rows ") + user, command.budget_bytes};
 }
 
 }  // namespace keel::server_api

@@ -35,7 +35,7 @@ struct DiskReport {
   uint64_t capacity_bytes = 0;
   // Only a member's own node gets these two.
   uint64_t store_bytes = 0;  // with the part of the reserve that grows with the store
-  uint64_t live_bytes = 0;
+  uint64_t live_bytes = 0;   // the share of that which the live data takes
 
   [[nodiscard]] uint64_t RoomAbove(DiskFloor floor) const {
     if (reserve_bytes == 0) return kUnlimitedBytes;

@@ -175,7 +175,7 @@ void SpaceAdmission::PlanRecovery(const Now& now) {
     // A member keeps the turn until it has its new store, unless that no longer fits.
     const bool has_turn =
         (peer.id == last_dropper || peer.status.state_health == raft::StateHealth::kLost) &&
-        (disk.capacity_bytes == 0 || now.own.store_bytes < disk.capacity_bytes);
+        ((!disk.is_low && !disk.is_full) || now.own.store_bytes < disk.capacity_bytes);
     if (member.needs_snapshot && (has_turn || (may_drop && dropper_.IsNone()))) dropper_ = peer.id;
     if (now.now_ms >= member.present_until_ms) continue;
 

@@ -133,10 +133,10 @@ TEST_F(QuotaPlanTest, RetriesLessAndLessOftenWhileTheAlarmStays) {
 TEST_F(QuotaPlanTest, KeepsCompactingUnderTheAlarmWhatClaimsWrite) {
   is_raised_ = true;
   live_bytes_ = 1'050;
-  for (uint64_t revision = 200; revision < 5'000; ++revision) {
-    (void)Next(1'100, revision);
-    ASSERT_LT(revision - compacted_.value(), 40U);
-  }
+  EXPECT_EQ(Next(1'100, 200), CompactHistoryTo(199));
+  EXPECT_EQ(Next(1'060, 201), QuotaPlan::Step());
+  EXPECT_EQ(Next(1'070, 202), QuotaPlan::Step());
+  EXPECT_EQ(Next(1'071, 203), CompactHistoryTo(202));
 }
 
 // Under the alarm, no write may follow the delete.

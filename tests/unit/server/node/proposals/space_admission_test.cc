@@ -324,8 +324,8 @@ TEST_F(RecoveryPlanTest, OneMemberAtATimeIsWithoutAStore) {
   Peer(5).status.state_health = raft::StateHealth::kLost;
   admission_.OnLeaderChanged(now_ms_);
   EXPECT_FALSE(MayDrop(4, 60'000)) << "member 5 receives its snapshot";
-  disks_.erase(5);
-  EXPECT_TRUE(MayDrop(4, 60'000)) << "member 5 is gone";
+  MakeFull(5, 2, 0);
+  EXPECT_TRUE(MayDrop(4)) << "other files have filled the disk of member 5";
 }
 
 using OwnDiskTest = SpaceAdmissionTest;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <string_view>
 #include <utility>
 #include <variant>
 
@@ -93,6 +94,11 @@ bool MayHaveRun(const Status& status) {
   return IsOutcomeUnknown(status) || status.code() == Code::kCancelled;
 }
 
+bool IsRowRefused(const Status& status) {
+  return status.code() == Code::kAlreadyExists ||
+         status.message().find("the value does not fit its table") != std::string_view::npos;
+}
+
 Status ConflictError() { return Aborted("another client has changed keys since they were read"); }
 
 Status WriteOneTxn(const Kv& kv, std::span<const Change> changes, OnConflict on_conflict,
@@ -165,21 +171,30 @@ Txn NestSteps(std::vector<Txn::Step> steps) {
 WriteReport WriteChanges(const Kv& kv, std::span<const Change> changes,
                          const WriteOptions& options) {
   WriteReport report;
-  size_t count_max = options.on_conflict == OnConflict::kStop ? kFlatChangesMax : kNestedChangesMax;
+  const bool stops = options.on_conflict == OnConflict::kStop;
+  size_t count_max = stops ? kFlatChangesMax : kNestedChangesMax;
+  // A refused row fails its whole transaction. So a refusal halves the next one, and a success
+  // doubles it.
+  size_t count_next = count_max;
   for (size_t finished = 0; finished < changes.size() && report.status.ok();) {
     if (options.on_progress && !options.on_progress(finished)) {
       report.status = Cancelled("interrupted");
       break;
     }
     const std::span<const Change> rest = changes.subspan(finished);
-    const size_t count = CountFitting(rest, count_max, options.on_conflict);
+    const size_t count = CountFitting(rest, std::min(count_next, count_max), options.on_conflict);
     Status status =
         WriteOneTxn(kv, rest.first(count), options.on_conflict, /*unchanged=*/{}, &report);
     if (IsTooLarge(status) && count > 1 && report.unknown.empty()) {
       count_max = (count + 1) / 2;
-    } else {
+    } else if (stops || !IsRowRefused(status)) {
       report.status = std::move(status);
       finished += count;
+      count_next = std::min(2 * count_next, count_max);
+    } else if (count > 1) {
+      count_next = count / 2;
+    } else {
+      report.refused.push_back({changes[finished++], std::move(status)});
     }
   }
   return report;

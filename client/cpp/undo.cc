@@ -1,6 +1,7 @@
 // Plans and writes an undo (keel/history.h).
 #include <algorithm>
 #include <cstdlib>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <string>
@@ -55,19 +56,45 @@ std::vector<Change> OrderDeletesFirst(std::vector<Change> changes) {
   return changes;
 }
 
+// A row may be refused only because a later change has yet to free its unique value. So the refused
+// rows get a second attempt, the last one first.
+WriteReport WriteAndRetryRefused(const Kv& kv, std::vector<Change> changes, WriteOptions options) {
+  const size_t total = changes.size();
+  WriteReport report = WriteChanges(kv, OrderDeletesFirst(std::move(changes)), options);
+  if (!report.status.ok() || report.refused.empty()) return report;
+  std::vector<Change> again;
+  for (RefusedChange& refused : report.refused) again.push_back(std::move(refused.change));
+  std::ranges::reverse(again);
+  if (options.on_progress) {
+    options.on_progress = [first = options.on_progress, done = total - again.size()](
+                              size_t finished) { return first(done + finished); };
+  }
+  WriteReport second = WriteChanges(kv, again, options);
+  report.status = std::move(second.status);
+  report.unknown = std::move(second.unknown);
+  report.refused.assign(second.refused.rbegin(), second.refused.rend());
+  std::ranges::move(second.written, std::back_inserter(report.written));
+  std::ranges::move(second.conflicts, std::back_inserter(report.conflicts));
+  std::ranges::move(second.revisions, std::back_inserter(report.revisions));
+  return report;
+}
+
 }  // namespace
 
+// The changes begin at the versions of `until`. Afterwards they begin at the current ones.
 Status History::FindLastChanges(UndoPlan* plan) const {
   const auto note = [plan](HistoryEntry entry) {
-    if (HasKey(plan->changes, entry.change.key)) {
-      plan->last_changes.try_emplace(std::move(entry.change.key), std::move(entry.origin));
+    const auto change = std::ranges::lower_bound(plan->changes, entry.change.key, {}, &Change::key);
+    if (change != plan->changes.end() && change->key == entry.change.key) {
+      const bool is_last = plan->last_changes.try_emplace(change->key, entry.origin).second;
+      if (is_last && entry.origin.revision > plan->until) {
+        change->before = std::move(entry.change.after);
+      }
     }
     return plan->last_changes.size() < plan->changes.size();
   };
-  HistoryRequest request{.range = plan->range,
-                         .revision_min = plan->until.Next(),
-                         .revision_max = plan->read_at,
-                         .keys_only = true};
+  HistoryRequest request{
+      .range = plan->range, .revision_min = plan->until.Next(), .revision_max = plan->read_at};
   // The changes after `until` decide which keys are left alone, so none of them may be missing.
   if (plan->until < plan->read_at) {
     KEEL_ASSIGN_OR_RETURN(const Origin start, VisitChanges(request, note));
@@ -78,6 +105,7 @@ Status History::FindLastChanges(UndoPlan* plan) const {
   }
   request.revision_min = plan->to.Next();
   request.revision_max = plan->until;
+  request.keys_only = true;
   for (int i = 0; i < kOriginPagesMax && plan->last_changes.size() < plan->changes.size(); ++i) {
     Result<HistoryPage> page = ListChanges(request);
     if (!page.ok()) break;
@@ -110,9 +138,10 @@ Status History::SkipProtectedKeys(UndoPlan* plan) const {
     const bool is_changed = last != plan->last_changes.end() && last->second.revision > plan->until;
     if (!is_alive[lease] || (deadline_ms != 0 && deadline_ms <= now_ms)) {
       plan->skipped.push_back({std::move(change), Reason::kLeaseEnded});
-    } else if (!plan->force && (is_changed || InterferesWithLease(change))) {
-      plan->skipped.push_back(
-          {std::move(change), is_changed ? Reason::kChangedSince : Reason::kHasLease});
+    } else if (is_changed && !plan->force) {
+      plan->skipped.push_back({std::move(change), Reason::kChangedSince});
+    } else if (InterferesWithLease(change) && !plan->with_leases) {
+      plan->skipped.push_back({std::move(change), Reason::kHasLease});
     } else {
       plan->changes.push_back(std::move(change));
     }
@@ -121,7 +150,7 @@ Status History::SkipProtectedKeys(UndoPlan* plan) const {
 }
 
 Result<UndoPlan> History::PlanUndo(const UndoRequest& request) const {
-  UndoPlan plan{.range = request.range, .force = request.force};
+  UndoPlan plan{.range = request.range, .force = request.force, .with_leases = request.with_leases};
   KEEL_ASSIGN_OR_RETURN(plan.read_at, ReadCurrentRevision(request.range));
   KEEL_ASSIGN_OR_RETURN(plan.to, ResolveBefore(request.to, plan.range, plan.read_at));
   KEEL_ASSIGN_OR_RETURN(plan.until, ResolveBefore(request.until, plan.range, plan.read_at));
@@ -130,11 +159,12 @@ Result<UndoPlan> History::PlanUndo(const UndoRequest& request) const {
                            std::to_string(plan.until.value()) + ", before they begin at " +
                            std::to_string(plan.to.value()));
   }
-  KEEL_ASSIGN_OR_RETURN(plan.changes, DiffRevisions(plan.range, plan.read_at, plan.to));
-  std::erase_if(plan.changes,
-                [&](const Change& change) { return LowersTableCounter(view_.prefix, change); });
+  KEEL_ASSIGN_OR_RETURN(plan.changes, DiffRevisions(plan.range, plan.until, plan.to));
   if (plan.changes.empty()) return plan;
   KEEL_RETURN_IF_ERROR(FindLastChanges(&plan));
+  std::erase_if(plan.changes, [&](const Change& change) {
+    return change.IsEmpty() || LowersTableCounter(view_.prefix, change);
+  });
   KEEL_RETURN_IF_ERROR(SkipProtectedKeys(&plan));
   return plan;
 }
@@ -145,7 +175,7 @@ WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_p
                        .on_progress = std::move(on_progress)};
   const auto creates = [](const Change& change) { return !change.before.has_value(); };
   if (plan.force || std::ranges::none_of(plan.changes, creates)) {
-    return WriteChanges(MakeKv(), OrderDeletesFirst(plan.changes), options);
+    return WriteAndRetryRefused(MakeKv(), plan.changes, options);
   }
   // A transaction cannot see that a missing key was created and deleted again. The history can.
   std::map<std::string, bool> is_deleted;
@@ -165,7 +195,7 @@ WriteReport History::Undo(const UndoPlan& plan, std::function<bool(size_t)> on_p
   for (const Change& change : plan.changes) {
     (creates(change) && is_deleted[change.key] ? conflicts : changes).push_back(change);
   }
-  WriteReport report = WriteChanges(MakeKv(), OrderDeletesFirst(std::move(changes)), options);
+  WriteReport report = WriteAndRetryRefused(MakeKv(), std::move(changes), options);
   report.conflicts.insert(report.conflicts.end(), conflicts.begin(), conflicts.end());
   std::ranges::sort(report.conflicts, {}, &Change::key);
   return report;

@@ -169,6 +169,23 @@ def test_keys_that_were_touched_since_are_left_alone_unless_forced(cluster):
     assert summary(done["written"]) == [("k/new", "theirs", None), ("k/quiet", "bad", "good")]
 
 
+def test_an_undo_of_a_revision_writes_only_its_keys_even_if_forced(cluster):
+    put_many(cluster, {b"a/changed": b"good", b"b/quiet": b"good", b"b/other": b"old"})
+    bad = put_many(cluster, {b"a/changed": b"bad", b"b/quiet": b"bad"})
+    newer = {"a/changed": "newer", "a/new": "newer", "b/other": "newer"}
+    put_many(cluster, {key.encode(): value.encode() for key, value in newer.items()})
+    assert run(cluster, "undo", "a/", "--revision", bad, "--yes").startswith(
+        f"Undo from revision {bad} back to {int(bad) - 1}: no changes, 1 left alone.\n\n! a/changed is left alone")
+    run(cluster, "undo", "--revision", bad, "--yes")
+    assert contents(cluster, "") == {**newer, "b/quiet": "good"}
+    said = run(cluster, "undo", "--revision", bad, "--yes", "--force")
+    assert "1 changed; this overwrites later changes of 1 key." in said and "- newer\n    + good" in said
+    assert contents(cluster, "") == {**newer, "a/changed": "good", "b/quiet": "good"}
+    fails(cluster, CODES["arguments"], "either --revision", "undo", "a/", "--revision", bad, "--until", bad)
+    fails(cluster, CODES["feature"], "at least 2", "undo", "--revision=1")
+    fails(cluster, CODES["error"], "does not exist yet", "undo", "--revision=999")
+
+
 def test_keys_with_leases_are_neither_created_nor_deleted(cluster):
     alive, ended = (run(cluster, "lease", "grant", "3600").split()[1] for _ in range(2))
     put(cluster, "l/dead", "old", "--lease", ended)
@@ -182,6 +199,8 @@ def test_keys_with_leases_are_neither_created_nor_deleted(cluster):
     assert [one["reason"] for one in as_json(cluster, *undo)["skipped"]] == ["lease_ended", "has_lease", "has_lease"]
     assert contents(cluster, "l/") == {"l/taken": "new", "l/value": "old"}
     assert "! l/dead is left alone: its lease has ended" in run(cluster, *undo, "--force")
+    assert contents(cluster, "l/") == {"l/taken": "new", "l/value": "old"}
+    assert "! l/dead is left alone: its lease has ended" in run(cluster, *undo, "--leases")
     assert contents(cluster, "l/") == {"l/released": "old", "l/value": "old"}
     run(cluster, "lease", "revoke", alive)
     assert contents(cluster, "l/") == {}

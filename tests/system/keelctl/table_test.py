@@ -169,6 +169,42 @@ def test_an_undo_restores_rows_and_never_lowers_the_counter(cluster):
     assert insert(cluster, {}) == 6
 
 
+def test_an_undo_restores_all_rows_but_one_whose_unique_value_a_newer_row_has(cluster):
+    run(cluster, *CREATE_ORDERS)
+    for first in range(1, 5001, 100):
+        inserts = [{"request_insert": {"table": "orders", "value": f'{{"email": "{n}@x"}}'}} for n in range(first, first + 100)]
+        call(cluster.members[0], "keel/txn", {"success": inserts})
+    bad = as_json(cluster, "del", "--prefix", "orders/")["header"]["revision"]
+    assert insert(cluster, {"email": "2500@x"}) == 5001
+    newer = [insert(cluster, {"user": "new"}) for _ in range(30)]
+    undo = ("undo", "orders/", f"--to={bad - 1}", f"--until={bad}", "--yes")
+    for flags, restored in (([], 4999), (["--force"], 0)):
+        result = keelctl(cluster, *undo, *flags)
+        assert (verify(cluster), ids(cluster, "email=2500@x"), ids(cluster, "user=new")) == (5030, [5001], newer)
+        assert result.returncode == CODES["error"] and "a table refused 1 key" in result.stderr
+        assert result.stdout.startswith(f"Undo from revision {bad} back to {bad - 1}: {restored + 1} created.\n")
+        assert re.search(f"^! orders/{2500:020} is left alone: .*unique index", result.stdout, re.MULTILINE)
+        assert len(result.stdout.splitlines()) < 40
+    run(cluster, "del", f"orders/{5001:020}")
+    run(cluster, *undo)
+    assert (verify(cluster), ids(cluster, "email=2500@x")) == (5030, [2500])
+
+
+def test_an_undo_writes_a_row_again_whose_unique_value_it_frees_later(cluster):
+    run(cluster, *CREATE_ORDERS)
+    for row in ({"email": "a"}, {"email": "taken"}, {"email": "b"}, {"zip": [1]}):
+        insert(cluster, row)
+    good = revision(cluster)
+    for row_id, change in (("1", "email=c"), ("2", "email=d"), ("3", "email=a"), ("4", "zip=1")):
+        run(cluster, "table", "update", "orders", row_id, change)
+    bad = revision(cluster)
+    insert(cluster, {"email": "taken"})
+    run(cluster, "table", "create", "orders", "--index", "zip")
+    done = json.loads(keelctl(cluster, "undo", "orders/", "--to", good, "--until", bad, "--yes", "-w", "json").stdout)
+    assert ["unique index" in one["reason"] for one in done["refused"]] == [True, False]
+    assert [ids(cluster, f"email={email}") for email in ("a", "d", "b", "taken")] == [[1], [2], [3], [5]]
+
+
 def test_a_delete_of_all_keys_keeps_the_table_and_can_be_undone(cluster):
     create_orders(cluster)
     run(cluster, "del", f"orders/{4:020}")

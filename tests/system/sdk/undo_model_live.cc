@@ -95,7 +95,8 @@ struct FinishedUndo {
   Revision end;  // a revision after the undo
 };
 
-// The preview must show exactly the keys that differ, and skip those that were changed since.
+// The preview must show exactly the keys that the interval has changed and that still differ, and
+// skip those that were changed since.
 void CheckPlan(const WriteModel& model, const FinishedUndo& undo) {
   const UndoPlan& plan = undo.plan;
   std::vector<std::string> want_changed;
@@ -103,6 +104,7 @@ void CheckPlan(const WriteModel& model, const FinishedUndo& undo) {
   for (const auto& [key, versions] : model.versions()) {
     const WriteModel::Version now = model.At(key, plan.read_at);
     if (!key.starts_with(undo.prefix) || now.value == model.At(key, plan.to).value) continue;
+    if (model.At(key, plan.until).value == model.At(key, plan.to).value) continue;
     (now.revision > plan.until && !plan.force ? want_skipped : want_changed).push_back(key);
   }
   std::vector<std::string> changed;

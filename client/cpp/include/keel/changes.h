@@ -54,6 +54,11 @@ struct WriteOptions {
   std::function<bool(size_t finished)> on_progress;
 };
 
+struct RefusedChange {
+  Change change;
+  Status reason;
+};
+
 struct WriteReport {
   // OK if every change was written or skipped. ABORTED after a conflict with kStop.
   Status status;
@@ -61,6 +66,9 @@ struct WriteReport {
   std::vector<Change> written;
   // The changes that were not written because of a conflict. `before` is the newer version.
   std::vector<Change> conflicts;
+  // The rows that their table has refused, as when another row has their value in a unique index.
+  // With kStop, such a refusal is the `status` instead.
+  std::vector<RefusedChange> refused;
   // The changes of the last transaction, if its outcome is unknown: all or none of them happened.
   std::vector<Change> unknown;
   // One revision for each transaction that has written something.
@@ -70,7 +78,8 @@ struct WriteReport {
 // Writes the changes in one transaction if they fit, and otherwise in several, in the given order.
 // With a server's default limits, a transaction holds 1.4 MB, and 128 changes with kStop or 2,000
 // with the other rules. No key may occur twice. A key that already has the wanted contents
-// is no conflict with kSkip.
+// is no conflict with kSkip. Except with kStop, smaller transactions single out the rows that their
+// table refuses, and write all others.
 [[nodiscard]] WriteReport WriteChanges(const Kv& kv, std::span<const Change> changes,
                                        const WriteOptions& options = {});
 

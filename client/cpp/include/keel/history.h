@@ -127,16 +127,18 @@ struct DiffResult {
 struct UndoRequest {
   KeyRange range;
   Moment to;
-  // The end of the changes to undo. Keys that were changed after it are left alone.
+  // The end of the changes to undo. An undo writes only keys that differ between `to` and `until`.
   Moment until;
-  // Also writes keys that were changed after `until` or after the plan, and keys with leases.
+  // Also writes those of them that were changed again, after `until` or after the plan.
   bool force = false;
+  // Also creates and deletes keys with leases.
+  bool with_leases = false;
 };
 struct UndoPlan {
   enum class Reason : uint8_t {
     kChangedSince,  // the key was changed after `until`
     kHasLease,      // the undo would create or delete a key with a lease, or attach it to one
-    kLeaseEnded,    // the old version's lease or deadline is over, even with `force`
+    kLeaseEnded,    // the old version's lease or deadline is over
   };
   struct Skipped {
     Change change;
@@ -145,6 +147,7 @@ struct UndoPlan {
 
   KeyRange range;
   bool force = false;
+  bool with_leases = false;
   Revision to;
   Revision until;
   Revision read_at;  // the revision of the current versions
@@ -180,8 +183,9 @@ class History {
   [[nodiscard]] Result<UndoPlan> PlanUndo(const UndoRequest& request) const;
 
   // Writes the plan's changes and no others. Without `force`, a key that was changed after the plan
-  // was made stays as it is and is reported as a conflict. After a failure, make a new plan with
-  // the same `to` and `until`. `on_progress` is that of WriteOptions.
+  // was made stays as it is and is reported as a conflict. A row that its table refuses is skipped
+  // and reported too. After a failure, make a new plan with the same `to` and `until`.
+  // `on_progress` is that of WriteOptions.
   [[nodiscard]] WriteReport Undo(const UndoPlan& plan,
                                  std::function<bool(size_t)> on_progress = {}) const;
 

@@ -19,14 +19,17 @@ namespace {
 
 using client::UndoPlan;
 
+// A longer preview would push its summary off the screen.
+constexpr size_t kPreviewChangesMax = 10;
+
 struct SkipWords {
   std::string_view json;
   std::string_view text;
 };
 // In the order of UndoPlan::Reason.
 constexpr SkipWords kSkipWords[] = {
-    {"changed_since", "it was changed after --until; --force includes it"},
-    {"has_lease", "it has a lease, so a program owns it; --force includes it"},
+    {"changed_since", "it was changed again later"},
+    {"has_lease", "it has a lease, so a program owns it; --leases includes it"},
     {"lease_ended", "its lease has ended"}};
 
 SkipWords WordsFor(const UndoPlan::Skipped& skipped) {
@@ -44,34 +47,56 @@ std::string KeyCount(size_t count) {
 
 Result<client::UndoRequest> UndoRequestOf(const CommandContext& context) {
   const FlagValues& flags = context.flags();
-  const std::string& word = flags.IsSet("prefix") ? flags.Text("prefix") : context.words().front();
-  const bool is_prefix = flags.IsSet("prefix") || word.ends_with('/');
+  const std::string& word = context.words().empty() ? flags.Text("prefix") : context.words()[0];
+  const bool is_prefix = context.words().empty() || word.ends_with('/');
   client::UndoRequest request{
       .range = is_prefix ? client::KeyRange::Prefix(word) : client::KeyRange::One(word),
-      .force = flags.Switch("force")};
+      .force = flags.Switch("force"),
+      .with_leases = flags.Switch("leases")};
+  if (flags.IsSet("revision")) {
+    if (flags.Integer("revision") < 2) return InvalidArgument("--revision must be at least 2");
+    request.until.revision = Revision(static_cast<uint64_t>(flags.Integer("revision")));
+    request.to.revision = request.until.revision.Prev();
+    return request;
+  }
   KEEL_ASSIGN_OR_RETURN(request.until, MomentOf(context, "until"));
   KEEL_ASSIGN_OR_RETURN(request.to, TargetMomentOf(context));
   KEEL_RETURN_IF_ERROR(CheckIsPast(request.to).WithContext("--to"));
   return request;
 }
 
-std::string PreviewText(const Terminal& terminal, const UndoPlan& plan) {
+std::string LeftAloneLine(const Terminal& terminal, const client::Change& change,
+                          std::string_view reason) {
+  return terminal.Paint(Colour::kYellow, "! ") + Printable(change.key) +
+         " is left alone: " + Printable(reason) + "\n";
+}
+
+// Even a short preview has every key that is left alone, and every newer version that is lost.
+std::string PreviewText(const Terminal& terminal, const UndoPlan& plan, bool shows_all) {
   std::string text;
+  size_t newer = 0;
+  size_t shown = 0;
   for (const client::Change& change : plan.changes) {
     const auto last = plan.last_changes.find(change.key);
+    const bool has_origin = last != plan.last_changes.end();
+    const bool is_newer = has_origin && last->second.revision > plan.until;
+    if (!shows_all && !is_newer && shown >= kPreviewChangesMax) continue;
+    ++shown;
+    newer += is_newer ? 1 : 0;
+    const std::string verb = is_newer ? "overwrites the later " : "undoes ";
+    text += DiffText(terminal, change, has_origin ? verb + DescribeOrigin(last->second) : "");
+  }
+  if (shown < plan.changes.size()) {
     text +=
-        DiffText(terminal, change,
-                 last == plan.last_changes.end() ? "" : "undoes " + DescribeOrigin(last->second));
+        "... and " + std::to_string(plan.changes.size() - shown) + " more, which --dry-run shows\n";
   }
-  for (const UndoPlan::Skipped& skipped : plan.skipped) {
-    text += terminal.Paint(Colour::kYellow, "! ") + Printable(skipped.change.key) +
-            " is left alone: " + std::string(WordsFor(skipped).text) + "\n";
-  }
-  return text + (text.empty() ? "" : "\n") + "Undo from revision " +
-         std::to_string(plan.until.value()) + " back to " + std::to_string(plan.to.value()) + ": " +
-         CountChanges(plan.changes) +
+  for (const UndoPlan::Skipped& skipped : plan.skipped)
+    text += LeftAloneLine(terminal, skipped.change, WordsFor(skipped).text);
+  return "Undo from revision " + std::to_string(plan.until.value()) + " back to " +
+         std::to_string(plan.to.value()) + ": " + CountChanges(plan.changes) +
          (plan.skipped.empty() ? "" : ", " + std::to_string(plan.skipped.size()) + " left alone") +
-         ".\n";
+         (newer == 0 ? "" : "; this overwrites later changes of " + KeyCount(newer)) + ".\n" +
+         (text.empty() ? "" : "\n" + text + "\n");
 }
 
 // `apply --prefix app` means app/, so a user may expect the same here. Returns "" if all is well.
@@ -114,10 +139,10 @@ std::string ReportText(const Terminal& terminal, const UndoPlan& plan,
   for (const client::Change& change : FindOverwritten(plan, report)) {
     text += DiffText(terminal, change, "changed after the preview, and overwritten");
   }
-  for (const client::Change& change : report.conflicts) {
-    text += terminal.Paint(Colour::kYellow, "! ") + Printable(change.key) +
-            " is left alone: it was changed after the preview\n";
-  }
+  for (const client::Change& change : report.conflicts)
+    text += LeftAloneLine(terminal, change, "it was changed after the preview");
+  for (const auto& [change, reason] : report.refused)
+    text += LeftAloneLine(terminal, change, reason.message());
   if (report.revisions.empty()) return text;
   text += "Restored " + KeyCount(report.written.size());
   const std::string last = std::to_string(report.revisions.back().value());
@@ -131,6 +156,9 @@ std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
   for (const UndoPlan::Skipped& one : plan.skipped) {
     skipped.Add(ChangeJson(one.change).Text("reason", WordsFor(one).json).End());
   }
+  JsonArray refused;
+  for (const auto& [change, reason] : report.refused)
+    refused.Add(ChangeJson(change).Text("reason", reason.message()).End());
   JsonArray revisions;
   for (const Revision revision : report.revisions) revisions.Add(std::to_string(revision.value()));
   return JsonObject()
@@ -140,6 +168,7 @@ std::string UndoJson(const UndoPlan& plan, const client::WriteReport& report) {
              .Raw("skipped", skipped.End())
              .Raw("written", ChangesJson(report.written))
              .Raw("conflicts", ChangesJson(report.conflicts))
+             .Raw("refused", refused.End())
              .Raw("unknown", ChangesJson(report.unknown))
              .Raw("revisions", revisions.End())
              .End() +
@@ -161,9 +190,22 @@ Status CheckIsKey(const client::Kv& kv, const client::KeyRange& range,
                          " begins with it: end a prefix with /, or use --prefix");
 }
 
+// An age, or an end that is now, would mean other revisions in a second run.
+std::string FlagsToRepeat(const CommandContext& context, const UndoPlan& plan) {
+  if (context.flags().IsSet("revision")) return "";
+  return " with --to-revision " + std::to_string(plan.to.value()) + " --until " +
+         std::to_string(plan.until.value());
+}
+
 ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
                         const client::WriteReport& report) {
   if (report.status.ok()) {
+    if (!report.refused.empty()) {
+      return context.Fail(ExitCode::kError,
+                          "a table refused " + KeyCount(report.refused.size()) +
+                              ": change the rows that are in the way, and run it again" +
+                              FlagsToRepeat(context, plan));
+    }
     if (report.conflicts.empty()) return ExitCode::kSuccess;
     return context.Fail(ExitCode::kError,
                         "another client changed " + KeyCount(report.conflicts.size()) +
@@ -177,8 +219,7 @@ ExitCode ExplainUndoEnd(const CommandContext& context, const UndoPlan& plan,
       (report.unknown.empty()
            ? ""
            : ", and perhaps " + std::to_string(report.unknown.size()) + " more") +
-      ". To finish it, run it again with --to-revision " + std::to_string(plan.to.value()) +
-      " --until " + std::to_string(plan.until.value()));
+      ". To finish it, run it again" + FlagsToRepeat(context, plan));
   return code;
 }
 
@@ -196,8 +237,8 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
   const bool is_json = context.style().format == Format::kJson;
   const bool writes = !plan->changes.empty() && !context.flags().Switch("dry-run");
   const bool asks = writes && !context.flags().Switch("yes");
-  if (!is_json) context.Out(PreviewText(terminal, *plan));
-  if (is_json && asks) terminal.Note(PreviewText(terminal, *plan));
+  if (!is_json) context.Out(PreviewText(terminal, *plan, /*shows_all=*/!writes));
+  if (is_json && asks) terminal.Note(PreviewText(terminal, *plan, /*shows_all=*/false));
   for (const std::string& warning :
        {PrefixWarning(context.flags().Text("prefix"), *plan), DeletionWarning(*plan)}) {
     if (warning.empty()) continue;
@@ -225,14 +266,20 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
 ExitCode RunUndo(CommandContext& context) {
   const FlagValues& flags = context.flags();
   const std::vector<std::string>& words = context.words();
-  if (words.size() != (flags.IsSet("prefix") ? 0 : 1) || (!words.empty() && words[0].empty())) {
+  const bool has_revision = flags.IsSet("revision");
+  const size_t ranges = words.size() + (flags.IsSet("prefix") ? 1 : 0);
+  if (ranges > 1 || (ranges == 0 && !has_revision) || (!words.empty() && words[0].empty())) {
     return context.Fail(ExitCode::kBadArguments,
                         "undo takes one key, one prefix that ends in /, or --prefix PREFIX");
   }
-  if (CountTargetFlags(context) != 1) {
-    return context.Fail(ExitCode::kBadArguments,
-                        "name one moment, such as --to 15m or --to 1234; keelctl history shows "
-                        "times and revisions");
+  if (has_revision && (CountTargetFlags(context) != 0 || flags.IsSet("until"))) {
+    return context.Fail(ExitCode::kBadArguments, "use either --revision, or --to and --until");
+  }
+  if (!has_revision && CountTargetFlags(context) != 1) {
+    return context.Fail(
+        ExitCode::kBadArguments,
+        "name one moment, such as --to 15m, or one change, such as --revision 1234; "
+        "keelctl history shows times and revisions");
   }
   return HistoryAccess::Run(context, Undo);
 }
@@ -244,24 +291,27 @@ constexpr Flag kUndoFlags[] = {
      "go back to this moment: a revision, an age such as 15m, or a time"},
     kToTimeFlag,
     kToRevisionFlag,
-    {"until", 0, FlagKind::kText, "now", "leave keys alone that were changed after this moment"},
-    {"dry-run", 0, FlagKind::kSwitch, "false", "show the preview, and write nothing"},
+    {"until", 0, FlagKind::kText, "now", "undo only the changes up to this moment"},
+    {"revision", 0, FlagKind::kInteger, "0", "undo only this revision; without a key, all of it"},
+    {"dry-run", 0, FlagKind::kSwitch, "false", "show the whole preview, and write nothing"},
     {"yes", 'y', FlagKind::kSwitch, "false", "write without asking"},
     {"force", 0, FlagKind::kSwitch, "false",
-     "also write keys that were changed since, and keys with leases"},
+     "overwrite the later changes of the keys that the undo restores or deletes"},
+    {"leases", 0, FlagKind::kSwitch, "false", "also create and delete keys with leases"},
     kOlderArchiveFlag,
     kKeyFileFlag,
 };
 constexpr std::string_view kUndoDetails =
     "Shows a preview, asks, and writes the old contents as a new revision, so watchers follow and\n"
-    "the undo can be undone. A key that another client changes after the preview is left alone,\n"
-    "and the exit code is then 1. Keys with leases are neither created nor deleted.\n"
+    "the undo can be undone. It writes only keys that differ between --to and --until, and lists\n"
+    "those that it leaves alone: keys that were changed again, keys with leases, and rows that a\n"
+    "unique index refuses. The exit code is 1 if the preview did not list all of them.\n"
     "An argument that ends in / is a prefix. Use --prefix for any other: app also covers apple/.\n";
 
-const Registration kUndoCommand(heading::kHistory, 30,
-                                {{"undo", "<key or prefix> --to <moment> [options]",
-                                  "Brings back the old contents of keys, after a preview", RunUndo,
-                                  kUndoDetails, kUndoFlags}});
+const Registration kUndoCommand(
+    heading::kHistory, 30,
+    {{"undo", "<key or prefix> --to <moment> | --revision <number> [options]",
+      "Brings back the old contents of keys, after a preview", RunUndo, kUndoDetails, kUndoFlags}});
 
 }  // namespace
 }  // namespace keel::ctl

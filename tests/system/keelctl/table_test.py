@@ -1,5 +1,7 @@
 """Tests `keelctl table` and `keelctl queue`, and that the commands which copy or revert keys leave the indexes right."""
 
+import csv
+import io
 import json
 import re
 
@@ -9,6 +11,7 @@ from tests.support.adaptive_timeout import wait_for
 from tests.support.steady_cluster import SteadyCluster
 from tests.system.console.calls import call
 from tests.system.keelctl.calls import CODES, keelctl, run
+from tests.system.keelctl.terminal import on_a_terminal
 
 pytestmark = pytest.mark.cluster(make=SteadyCluster, nodes=1)
 CREATE_ORDERS = ("table", "create", "orders", "--index", "user", "--index", "user,total", "--unique", "email")
@@ -90,12 +93,71 @@ def test_an_update_changes_only_its_fields(cluster):
     assert "expected value" in fails(cluster, "error", "table", "update", "orders", "1", *changes)
     assert as_json(cluster, "table", "query", "orders", "--limit=1")["rows"] == [{"id": 1, "value": row}]
     assert "name a change" in fails(cluster, "arguments", "table", "update", "orders", "1")
-    assert "does not exist" in fails(cluster, "error", "table", "update", "orders", '"1"', "total=1")
+    assert "does not exist" in fails(cluster, "error", "table", "update", "orders", "=1", "total=1")
 
     assert run(cluster, "table", "insert", "orders", '{"email": "e@x"}', "--id", "eve") == "OK\n"
     assert as_json(cluster, "table", "update", "orders", "eve", "user=eve")["value"] == {"email": "e@x", "user": "eve"}
     assert ids(cluster, "email=e@x") == ["eve"]
     assert "unique index" in fails(cluster, "error", "table", "insert", "orders", '{"email": "e@x"}')
+
+
+def test_every_command_takes_the_id_that_a_query_shows(cluster):
+    run(cluster, *CREATE_ORDERS)
+    keys = {0: f"{0:020}", 42: f"{42:020}", 2**63 - 1: f"{2**63 - 1:020}", "=42": "42", "==42": "=42", "042": "042", "=x": "=x", "=": "=",
+            "true": "true", "-1": "-1", str(2**63): str(2**63), f"{2**63:020}": f"{2**63:020}"}
+    for key in keys.values():
+        run(cluster, "put", f"orders/{key}", json.dumps({"key": key}))
+    assert {row["id"]: row["value"]["key"] for row in as_json(cluster, "table", "query", "orders")["rows"]} == keys
+    assert {line.split()[0] for line in run(cluster, "table", "query", "orders").splitlines()[1:]} == set(map(str, keys))
+    for row_id, key in keys.items():
+        row = ("orders", "--", str(row_id))
+        assert json.loads(run(cluster, "table", "get", "-w", "json", *row)) == {"id": row_id, "value": {"key": key}}
+        assert run(cluster, "table", "delete", *row) == "OK\n"
+        for verb in ("get", "delete"):
+            assert "there is no row" in fails(cluster, "error", "table", verb, *row)
+        run(cluster, "table", "insert", "orders", "{}", f"--id={row_id}")
+        assert run(cluster, "get", f"orders/{key}") == f"orders/{key}\n{{}}\n"
+    assert run(cluster, "table", "get", "orders", "42") == "{}\n"
+
+
+def test_get_and_del_of_an_unpadded_number_name_the_command_for_the_row(cluster):
+    create_orders(cluster)
+    for command, verb, output in (("get", "get", ""), ("del", "delete", "0\n")):
+        found, missing = (keelctl(cluster, command, key) for key in ("orders/1", "orders/9"))
+        assert (found.returncode, found.stdout, missing.stderr) == (0, output, "")
+        assert f"keelctl table {verb} orders 1\n" in found.stderr
+    assert verify(cluster) == 4
+
+
+def test_a_query_prints_csv(cluster):
+    run(cluster, *CREATE_ORDERS)
+    query = ("table", "query", "orders", "-w", "csv")
+    assert run(cluster, *query) == "ID\n"
+    insert(cluster, {"user": 'a "b",\n字', "total": 2**63 - 1, "a,b": [1, "x"]})
+    insert(cluster, {"user": "", "zip": "007", "total": None})
+    assert list(csv.reader(io.StringIO(run(cluster, *query)))) == [
+        ["ID", "a,b", "total", "user", "zip"], ["1", '[1,"x"]', str(2**63 - 1), 'a "b",\n字', ""], ["2", "", "null", "", "007"]]
+    assert "--cursor" in keelctl(cluster, *query, "--limit=1").stderr
+    assert "csv not supported" in fails(cluster, "feature", "table", "delete", "orders", "1", "-w", "csv")
+    assert verify(cluster) == 2
+
+
+def test_lists_for_people_have_keels_own_keys_only_on_request(cluster):
+    create_orders(cluster)
+    for command in (["tree"], ["history"], ["diff", "--from=1"]):
+        for output in ("simple", "json"):
+            hidden, wanted = (keelctl(cluster, *command, prefix, "-w", output) for prefix in ("", "__keel/"))
+            assert not re.search("__keel|X19rZWVs", hidden.stdout) and "The prefix __keel/ shows them" in hidden.stderr
+            assert re.search("__keel|X19rZWVs", wanted.stdout) and wanted.stderr == ""
+    assert as_json(cluster, "tree")["keys"] == 4
+    assert run(cluster, "history", "", "--limit=3").count("+ orders/") == 3
+    run(cluster, "put", "__keel/releases/app/", "{}")
+    assert "__keel" not in run(cluster, "get", "--tree", "")
+
+    shown = on_a_terminal(cluster, "get", "--prefix", "", "--keys-only")
+    assert (shown.count("orders/"), shown.count("__keel/")) == (4, 1), "only the note names the prefix"
+    assert "__keel/counters/orders" in on_a_terminal(cluster, "get", "--prefix", "__keel/")
+    assert "__keel/counters/orders" in run(cluster, "get", "--prefix", "", "--keys-only"), "a script gets all keys"
 
 
 def test_create_waits_for_an_index_and_names_the_rows_that_fail_it(cluster):

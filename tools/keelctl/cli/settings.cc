@@ -15,7 +15,7 @@ constexpr std::array<Flag, 20> kFlags = {{
     {"profile", 0, FlagKind::kText, "",
      "take settings from this profile of the configuration file"},
     {"write-out", 'w', FlagKind::kText, "simple",
-     "set the output format (fields, json, protobuf, simple, table)"},
+     "set the output format (csv, fields, json, protobuf, simple, table)"},
     {"hex", 0, FlagKind::kSwitch, "false", "print byte strings as hex encoded strings"},
     {"dial-timeout", 0, FlagKind::kDuration, "2s", "timeout for opening a connection"},
     {"command-timeout", 0, FlagKind::kDuration, "5s", "timeout for short commands"},
@@ -155,7 +155,7 @@ Result<Settings> SettingsOf(const FlagValues& values) {
   const auto format = FormatNamed(values.Text("write-out"));
   if (!format) {
     return Unimplemented("unsupported output format " + Quote(values.Text("write-out")) +
-                         ": choose simple, json, table, fields or protobuf");
+                         ": choose simple, json, table, fields, protobuf or csv");
   }
   settings.style = {.format = *format, .hex = values.Switch("hex")};
   settings.debug = values.Switch("debug");

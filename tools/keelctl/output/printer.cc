@@ -9,11 +9,12 @@ struct FormatName {
   std::string_view name;
   Format format;
 };
-constexpr std::array<FormatName, 5> kFormats = {{{"simple", Format::kSimple},
+constexpr std::array<FormatName, 6> kFormats = {{{"simple", Format::kSimple},
                                                  {"json", Format::kJson},
                                                  {"table", Format::kTable},
                                                  {"fields", Format::kFields},
-                                                 {"protobuf", Format::kProtobuf}}};
+                                                 {"protobuf", Format::kProtobuf},
+                                                 {"csv", Format::kCsv}}};
 
 const std::function<std::string()>& FormatterOf(const OutputFormats& formats, Format format) {
   switch (format) {
@@ -25,6 +26,8 @@ const std::function<std::string()>& FormatterOf(const OutputFormats& formats, Fo
       return formats.fields;
     case Format::kProtobuf:
       return formats.protobuf;
+    case Format::kCsv:
+      return formats.csv;
     case Format::kSimple:
       break;
   }

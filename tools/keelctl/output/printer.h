@@ -26,7 +26,7 @@ namespace keel::ctl {
 
 namespace pb = etcdserverpb;
 
-enum class Format : uint8_t { kSimple, kJson, kTable, kFields, kProtobuf };
+enum class Format : uint8_t { kSimple, kJson, kTable, kFields, kProtobuf, kCsv };
 [[nodiscard]] std::optional<Format> FormatNamed(std::string_view name);
 
 struct Style {
@@ -45,6 +45,7 @@ struct OutputFormats {
   std::function<std::string()> table;
   std::function<std::string()> fields;
   std::function<std::string()> protobuf;
+  std::function<std::string()> csv;
 };
 [[nodiscard]] Printed Show(const Style& style, const OutputFormats& formats);
 // Fails for the other formats. A command calls it first if it must not write and then fail.

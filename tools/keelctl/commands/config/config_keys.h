@@ -8,12 +8,14 @@
 
 #include "api/etcdserverpb/kv.pb.h"
 #include "base/table_prefixes.h"
+#include "tools/keelctl/commands/own_keys.h"
 
 namespace keel::ctl {
 
-// Tables and their counters are not part of the config of a prefix that happens to include them.
+// Keel's own keys are not part of the config of a prefix that happens to include them.
 [[nodiscard]] inline bool IsKeelsOwnKey(const mvccpb::KeyValue& kv, const std::string& prefix) {
-  return std::ranges::any_of(std::array{kTablesPrefix, kCountersPrefix}, [&](std::string_view own) {
+  constexpr std::array kPrefixes = {kOwnKeysPrefix, kTablesPrefix, kCountersPrefix};
+  return std::ranges::any_of(kPrefixes, [&](std::string_view own) {
     return kv.key().starts_with(own) && !prefix.starts_with(own);
   });
 }

@@ -3,6 +3,7 @@
 #include "tools/keelctl/calls/methods.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/commands/table/common.h"
 
 namespace keel::ctl {
 namespace {
@@ -12,6 +13,7 @@ ExitCode RunDelete(CommandContext& context) {
   if (!request.ok()) return context.Fail(CodeFor(request.status()), request.status().message());
   const auto answer = context.calls().Any<pb::DeleteRangeResponse>(method::kDelete, *request);
   if (!answer.ok()) return context.Fail(answer.status());
+  if (request->range_end().empty() && answer->deleted() == 0) HintAtRow(context, request->key());
   return context.Print(PrintDelete(context.style(), *answer));
 }
 

@@ -2,6 +2,7 @@
 
 #include "keel/history.h"
 #include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/commands/own_keys.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -13,9 +14,12 @@ ExitCode ShowDiff(CommandContext& context, HistoryAccess& access) {
   Result<client::DiffRequest> request = BoundsOf(context);
   if (!request.ok()) return context.Fail(ExitCode::kBadFeature, request.status().message());
   request->range = client::KeyRange::Prefix(context.words().front());
-  const Result<client::DiffResult> diff = access.history().Diff(*request);
+  Result<client::DiffResult> diff = access.history().Diff(*request);
   access.EndProgress();
   if (!diff.ok()) return access.Fail(diff.status(), request->range);
+  OwnKeyFilter filter(context.words().front());
+  std::erase_if(diff->changes, [&](const client::Change& one) { return filter.Hides(one.key); });
+  filter.NoteIfHidden(context.terminal());
   const auto simple = [&] {
     return DiffText(context.terminal(), diff->changes) + (diff->changes.empty() ? "" : "\n") +
            "From revision " + std::to_string(diff->from.value()) + " to " +

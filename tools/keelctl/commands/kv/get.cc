@@ -6,7 +6,9 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/config/config_keys.h"
+#include "tools/keelctl/commands/own_keys.h"
 #include "tools/keelctl/commands/requests.h"
+#include "tools/keelctl/commands/table/common.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/config/config_files.h"
 #include "tools/keelctl/config/formats.h"
@@ -93,9 +95,20 @@ ExitCode RunGet(CommandContext& context) {
   if (!revision.ok()) return context.Fail(revision.status());
   request->set_revision(std::max<int64_t>(0, *revision));
   request->set_skip_count(simple);  // the other formats print the count
-  const auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, *request);
+  auto answer = context.calls().Any<pb::RangeResponse>(method::kRange, *request);
   if (!answer.ok()) return context.Fail(answer.status());
-  return context.Print(PrintGet(context.style(), *answer));
+  if (request->range_end().empty() && answer->kvs().empty() && answer->count() == 0)
+    HintAtRow(context, request->key());
+  OwnKeyFilter filter(request->key());
+  // Scripts get exactly what etcdctl prints.
+  if (simple && context.terminal().is_terminal()) {
+    auto& kvs = *answer->mutable_kvs();
+    const auto hides = [&](const mvccpb::KeyValue& kv) { return filter.Hides(kv.key()); };
+    kvs.erase(std::remove_if(kvs.begin(), kvs.end(), hides), kvs.end());
+  }
+  const ExitCode code = context.Print(PrintGet(context.style(), *answer));
+  filter.NoteIfHidden(context.terminal());
+  return code;
 }
 
 constexpr Flag kGetTreeFlags[] = {

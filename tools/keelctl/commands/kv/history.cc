@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "base/timestamp.h"
 #include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/commands/own_keys.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -42,8 +43,10 @@ Result<client::HistoryRequest> HistoryRequestOf(const CommandContext& context,
                                                 const client::DiffRequest& bounds) {
   const FlagValues& flags = context.flags();
   client::HistoryRequest request{.keys_only = flags.Switch("keys-only")};
-  if (flags.Integer("limit") > 0) request.page_size = static_cast<uint64_t>(flags.Integer("limit"));
   KEEL_ASSIGN_OR_RETURN(request.range, KeyOrPrefix(context, access));
+  // Hidden changes do not count for the limit, and would fill many small pages.
+  if (flags.Integer("limit") > 0 && !request.range.Contains(kOwnKeysPrefix))
+    request.page_size = static_cast<uint64_t>(flags.Integer("limit"));
   if (flags.IsSet("to")) {
     KEEL_ASSIGN_OR_RETURN(request.revision_max, access.history().Resolve(bounds.to, request.range));
   }
@@ -95,8 +98,10 @@ ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
   int64_t count = 0;
   Revision last;
   JsonArray changes;
+  OwnKeyFilter filter(context.words().front());
   const auto start =
       access.history().VisitChanges(*request, [&](const client::HistoryEntry& entry) {
+        if (filter.Hides(entry.change.key)) return true;
         if (is_json) {
           changes.Add(AddOrigin(entry.origin, ChangeJson(entry.change)).End());
         } else {
@@ -109,6 +114,7 @@ ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
       });
   access.EndProgress();
   if (!start.ok()) return access.Fail(start.status(), request->range);
+  filter.NoteIfHidden(context.terminal());
   if (is_json) {
     const std::string start_json = AddOrigin(*start, JsonObject()).End();
     context.Out(JsonObject().Raw("changes", changes.End()).Raw("start", start_json).End() + "\n");

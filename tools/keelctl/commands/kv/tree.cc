@@ -7,6 +7,7 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/cli/progress.h"
 #include "tools/keelctl/commands/kv/prefixes.h"
+#include "tools/keelctl/commands/own_keys.h"
 #include "tools/keelctl/commands/walk.h"
 #include "tools/keelctl/output/json.h"
 #include "tools/keelctl/text/units.h"
@@ -15,24 +16,28 @@ namespace keel::ctl {
 namespace {
 
 // Reads all keys under the prefix, and shows a progress bar.
-Result<WalkResult> CountKeys(CommandContext& context, const std::string& prefix, PrefixTree* tree) {
+Result<WalkResult> CountKeys(CommandContext& context, const std::string& prefix,
+                             OwnKeyFilter* filter, PrefixTree* tree) {
   Progress progress(&context.terminal(), {.what = "read", .write = HumanCount});
   const bool counts_versions = context.flags().DurationUs("watch-for") == 0;
+  uint64_t read = 0;
   return WalkPrefix(
       context.calls(), {.prefix = prefix, .serializable = true},
       [&progress](uint64_t total) { progress.SetTotal(total); },
       [&](const mvccpb::KeyValue& kv) {
+        progress.Update(++read);
+        if (filter->Hides(kv.key())) return true;
         const uint64_t size = kv.key().size() + kv.value().size();
         const auto writes = static_cast<uint64_t>(counts_versions ? kv.version() : 0);
         tree->Add(std::string_view(kv.key()).substr(prefix.size()),
                   {.keys = 1, .bytes = size, .largest = size, .writes = writes});
-        progress.Update(tree->root().totals.keys);
         return true;
       });
 }
 
 // Counts the puts and deletes under the prefix for the time of --watch-for.
-Status CountWatchedWrites(CommandContext& context, const std::string& prefix, PrefixTree* tree) {
+Status CountWatchedWrites(CommandContext& context, const std::string& prefix, OwnKeyFilter* filter,
+                          PrefixTree* tree) {
   const std::chrono::microseconds duration(context.flags().DurationUs("watch-for"));
   if (duration.count() == 0) return {};
   client::Watcher watcher(&context.calls().client(), {.range = client::KeyRange::Prefix(prefix)});
@@ -41,8 +46,10 @@ Status CountWatchedWrites(CommandContext& context, const std::string& prefix, Pr
     if (interrupt::StopRequested()) return Cancelled("interrupted");
     KEEL_ASSIGN_OR_RETURN(const auto batch, watcher.NextFor(std::chrono::milliseconds(50)));
     if (!batch.has_value()) continue;
-    for (const client::Event& event : batch->events)
+    for (const client::Event& event : batch->events) {
+      if (filter->Hides(event.kv.key)) continue;
       tree->Add(std::string_view(event.kv.key).substr(prefix.size()), {.writes = 1});
+    }
   }
   return {};
 }
@@ -69,10 +76,12 @@ ExitCode RunTree(CommandContext& context) {
       separator.empty() ? '/' : separator.front(),
       static_cast<size_t>(std::clamp<int64_t>(context.flags().Integer("depth"), 1, 64)));
   const std::string prefix = context.words().empty() ? "" : context.words()[0];
-  const Result<WalkResult> walked = CountKeys(context, prefix, &tree);
+  OwnKeyFilter filter(prefix);
+  const Result<WalkResult> walked = CountKeys(context, prefix, &filter, &tree);
   if (!walked.ok()) return context.Fail(walked.status());
-  if (const Status why = CountWatchedWrites(context, prefix, &tree); !why.ok())
+  if (const Status why = CountWatchedWrites(context, prefix, &filter, &tree); !why.ok())
     return context.Fail(why);
+  filter.NoteIfHidden(context.terminal());
   const std::string name = prefix.empty() ? "(all)" : prefix;
   const auto rows = static_cast<size_t>(std::max<int64_t>(2, context.flags().Integer("rows")));
   return context.Print(Show(

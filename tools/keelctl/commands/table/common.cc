@@ -20,6 +20,21 @@ namespace {
 
 constexpr std::chrono::milliseconds kIndexPollInterval(200);
 constexpr size_t kCellBytesMax = 60;  // on a terminal
+constexpr size_t kRowNumberDigits = 20;
+
+// Returns true for 42, =42, ==42 and so on.
+bool IsNumberAfterEquals(std::string_view id) {
+  return ParseRowNumber(id.substr(std::min(id.find_first_not_of('='), id.size()))).has_value();
+}
+
+std::string DecodeRowId(const std::string& encoded) {
+  if (encoded.size() == kRowNumberDigits) {
+    std::string digits =
+        encoded.substr(std::min(encoded.find_first_not_of('0'), kRowNumberDigits - 1));
+    if (ParseRowNumber(digits).has_value()) return digits;
+  }
+  return IsNumberAfterEquals(encoded) ? "=" + encoded : encoded;
+}
 
 // Lists the table again until none of its indexes is being built.
 Result<api::TablesResponse> AwaitIndexes(CommandContext& context, const std::string& name) {
@@ -36,32 +51,41 @@ Result<api::TablesResponse> AwaitIndexes(CommandContext& context, const std::str
   }
 }
 
-TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv) {
-  const std::string id = kv.key().substr(table.size() + 1);
-  const Result<uint64_t> number = ParseUint(id, 10);
-  const bool is_number = id.size() == kRowNumberDigits && id[0] == '0' && number.ok();
-  return {.id = is_number ? document::Value::Number(std::to_string(*number))
-                          : document::Value::String(id),
-          .value = document::ParseJson(kv.value(), {.values_max = kv.value().size()})
-                       .value_or(document::Value::String(kv.value()))};
+// Follows RFC 4180. A string is written as its text, any other value as JSON, and a missing one as
+// nothing.
+std::string CsvCell(const document::Value* value) {
+  if (value == nullptr) return "";
+  const bool is_string = value->kind == document::Value::Kind::kString;
+  std::string text = is_string ? value->text : document::ToJson(*value);
+  if (!text.empty() && text.find_first_of(",\"\r\n") == std::string::npos) return text;
+  std::string quoted = "\"";
+  for (const char c : text) quoted.append(c == '"' ? 2 : 1, c);
+  return quoted + "\"";
+}
+
+std::string RowPageCsv(const RowPage& page) {
+  const std::set<std::string> fields = ListFields(page);
+  std::string text = "ID";
+  for (const std::string& field : fields) {
+    const document::Value name = document::Value::String(field);
+    text += "," + CsvCell(&name);
+  }
+  for (const TableRow& row : page.rows) {
+    text += "\n" + CsvCell(&row.id);
+    for (const std::string& field : fields) text += "," + CsvCell(row.value.Find(field));
+  }
+  return text + "\n";
 }
 
 std::string RowPageJson(const RowPage& page) {
-  const auto to_json = [](const document::Value& value) {
-    // Unlike ToJson(), JsonString() takes bytes that are not UTF-8.
-    return value.kind == document::Value::Kind::kString ? JsonString(value.text)
-                                                        : document::ToJson(value);
-  };
   JsonArray rows;
-  for (const TableRow& row : page.rows) {
-    rows.Add(JsonObject().Raw("id", to_json(row.id)).Raw("value", to_json(row.value)).End());
-  }
+  for (const TableRow& row : page.rows) rows.Add(RowJson(row));
   return JsonObject().Raw("rows", rows.End()).Text("cursor", EncodeUrlBase64(page.cursor)).End();
 }
 
 }  // namespace
 
-std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count) {
+std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count, bool allows_csv) {
   const std::vector<std::string>& words = context.words();
   if (words.size() < count.min || words.size() > count.max ||
       (!words.empty() && words[0].empty())) {
@@ -72,6 +96,7 @@ std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count) {
   if (!std::ranges::all_of(words, IsUtf8)) {
     return context.Fail(ExitCode::kBadArguments, "the arguments must be UTF-8 text");
   }
+  if (allows_csv && context.style().format == Format::kCsv) return std::nullopt;
   const Printed format = CheckSimpleOrJson(context.style());
   if (!format.ok()) return context.Print(format);
   return std::nullopt;
@@ -157,6 +182,59 @@ ExitCode ConfirmAndDrop(CommandContext& context, const api::DropTableRequest& re
                                               .json = [&] { return JsonOf(*reply) + "\n"; }}));
 }
 
+std::optional<int64_t> ParseRowNumber(std::string_view id) {
+  const Result<int64_t> number = ParseInt(id, 10);
+  if (!number.ok() || *number < 0 || std::to_string(*number) != id) return std::nullopt;
+  return *number;
+}
+
+std::string EncodeRowId(const std::string& id) {
+  if (ParseRowNumber(id).has_value()) return std::string(kRowNumberDigits - id.size(), '0') + id;
+  return IsNumberAfterEquals(id) ? id.substr(1) : id;
+}
+
+void HintAtRow(CommandContext& context, const std::string& key) {
+  const size_t slash = key.rfind('/');
+  if (slash == std::string::npos) return;
+  const std::string table = key.substr(0, slash);
+  const std::string id = key.substr(slash + 1);
+  if (!ParseRowNumber(id).has_value()) return;
+  pb::RangeRequest request;
+  request.set_key(table + "/" + EncodeRowId(id));
+  request.set_keys_only(true);
+  request.set_serializable(true);  // a hint must not wait for a leader
+  const auto reply = context.calls().Any<pb::RangeResponse>(method::kRange, request);
+  if (!reply.ok() || reply->kvs().empty()) return;
+  const std::string verb = context.command().name == "del" ? "delete" : "get";
+  context.terminal().Note("There is no key " + Quote(key) + ", but a row " + Quote(request.key()) +
+                          ". Use: keelctl table " + verb + " " + Printable(table) + " " + id);
+}
+
+TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv) {
+  const std::string id = DecodeRowId(kv.key().substr(table.size() + 1));
+  return {.id = ParseRowNumber(id).has_value() ? document::Value::Number(id)
+                                               : document::Value::String(id),
+          .value = document::ParseJson(kv.value(), {.values_max = kv.value().size()})
+                       .value_or(document::Value::String(kv.value()))};
+}
+
+std::string RowJson(const TableRow& row) {
+  const auto to_json = [](const document::Value& value) {
+    // Unlike ToJson(), JsonString() takes bytes that are not UTF-8.
+    return value.kind == document::Value::Kind::kString ? JsonString(value.text)
+                                                        : document::ToJson(value);
+  };
+  return JsonObject().Raw("id", to_json(row.id)).Raw("value", to_json(row.value)).End();
+}
+
+std::set<std::string> ListFields(const RowPage& page) {
+  std::set<std::string> fields;
+  for (const TableRow& row : page.rows) {
+    for (const document::Member& member : row.value.members) fields.insert(member.name);
+  }
+  return fields;
+}
+
 Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query) {
   api::TxnRequest request;
   *request.add_success()->mutable_request_query() = query;
@@ -183,11 +261,12 @@ ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
   const Result<RowPage> page = QueryRows(context, query);
   if (!page.ok()) return context.Fail(page.status());
   if (context.style().format == Format::kJson) return context.Print(RowPageJson(*page) + "\n");
-  if (page->rows.empty()) {
+  const bool is_csv = context.style().format == Format::kCsv;
+  if (page->rows.empty() && !is_csv) {
     context.terminal().Note("Nothing was found.");
     return ExitCode::kSuccess;
   }
-  context.Out(to_columns(context.terminal(), *page).DrawPlain());
+  context.Out(is_csv ? RowPageCsv(*page) : to_columns(context.terminal(), *page).DrawPlain());
   if (!page->cursor.empty()) {
     context.terminal().Note("For the next page, add --cursor " + EncodeUrlBase64(page->cursor));
   }

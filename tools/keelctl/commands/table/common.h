@@ -4,7 +4,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "api/keel/kv.pb.h"
@@ -21,7 +23,8 @@ struct WordCount {
 };
 // Checks the arguments and the output format. After a mistake it prints the error, and returns the
 // exit code.
-[[nodiscard]] std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count);
+[[nodiscard]] std::optional<ExitCode> RefuseUsage(CommandContext& context, WordCount count,
+                                                  bool allows_csv = false);
 
 // Returns the JSON for a word of the command line: an integer, a boolean or a string.
 [[nodiscard]] std::string WordToJson(const std::string& word);
@@ -47,16 +50,28 @@ inline constexpr Flag kDropYesFlag = {"yes", 'y', FlagKind::kSwitch, "false",
 
 // ---- rows ----
 
-inline constexpr size_t kRowNumberDigits = 20;  // of an id that is a number
+// Ids have the same text form as in the libraries (docs/reference/tables.md).
+// Returns the number if the id is one: a decimal without a sign or leading zeros.
+[[nodiscard]] std::optional<int64_t> ParseRowNumber(std::string_view id);
+// Returns the part of the row's key after the table's name and the slash.
+[[nodiscard]] std::string EncodeRowId(const std::string& id);
+
+// `get` and `del` call it for a key that does not exist. If the key is like orders/1, and that row
+// exists, it names the command for the row on standard error.
+void HintAtRow(CommandContext& context, const std::string& key);
 
 struct TableRow {
-  document::Value id;     // a number or a string
+  document::Value id;     // a number or a string, whose text is the id's text form
   document::Value value;  // a string if the key is older than its table, and holds no JSON
 };
+[[nodiscard]] TableRow ParseTableRow(const std::string& table, const mvccpb::KeyValue& kv);
+[[nodiscard]] std::string RowJson(const TableRow& row);
+
 struct RowPage {
   std::vector<TableRow> rows;
   std::string cursor;
 };
+[[nodiscard]] std::set<std::string> ListFields(const RowPage& page);
 [[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query);
 inline constexpr Flag kPageLimitFlag = {"limit", 0, FlagKind::kInteger, "100",
                                         "show at most this many (0: all)"};

@@ -8,6 +8,7 @@
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/table/common.h"
 #include "tools/keelctl/output/json.h"
+#include "tools/keelctl/output/print_changes.h"
 #include "tools/keelctl/text/go_text.h"
 #include "tools/keelctl/text/units.h"
 
@@ -56,7 +57,7 @@ Table DeadLettersToColumns(const Terminal& terminal, const RowPage& page) {
     const auto cell = [&](const char* field) {
       return FormatCell(terminal, row.value.Find(field));
     };
-    columns.rows.push_back({FormatCell(terminal, &row.id),
+    columns.rows.push_back({Printable(row.id.text),
                             FormatTimestamp(ParseUint(cell("dead_ms"), 10).value_or(0)),
                             cell("attempts"), cell("error"), cell("body")});
   }
@@ -71,7 +72,7 @@ Result<std::vector<int64_t>> ListDeadLetters(CommandContext& context) {
   do {
     KEEL_ASSIGN_OR_RETURN(const RowPage page, QueryRows(context, query));
     for (const TableRow& row : page.rows) {
-      if (const auto number = ParseInt(row.id.text, 10); number.ok()) numbers.push_back(*number);
+      if (const auto number = ParseRowNumber(row.id.text)) numbers.push_back(*number);
     }
     query.set_cursor(page.cursor);
   } while (!query.cursor().empty());
@@ -142,8 +143,8 @@ ExitCode RunQueueRetry(CommandContext& context) {
   }
   std::vector<int64_t> numbers;
   for (const std::string& word : std::span(context.words()).subspan(1)) {
-    const Result<int64_t> number = ParseInt(word, 10);
-    if (!number.ok()) {
+    const std::optional<int64_t> number = ParseRowNumber(word);
+    if (!number.has_value()) {
       return context.Fail(ExitCode::kBadArguments, "invalid task " + Quote(word) +
                                                        ": want a number from keelctl queue dead");
     }

@@ -105,14 +105,6 @@ Result<std::string> FieldsToJson(std::span<const std::string> words) {
   return words.empty() ? std::string() : object.End();
 }
 
-std::string WordToRowId(const std::string& word) {
-  const Result<int64_t> number = ParseInt(word, 10);
-  if (number.ok() && *number >= 0 && std::to_string(*number) == word)
-    return std::string(kRowNumberDigits - word.size(), '0') + word;
-  const auto quoted = document::ParseJson(word);
-  return word.starts_with('"') && quoted.ok() ? quoted->text : word;
-}
-
 Result<api::QueryRequest> QueryRequestOf(const CommandContext& context) {
   api::QueryRequest query;
   query.set_table(context.words()[0]);
@@ -142,15 +134,12 @@ Result<api::QueryRequest> QueryRequestOf(const CommandContext& context) {
 }
 
 Table RowsToColumns(const Terminal& terminal, const RowPage& page) {
-  std::set<std::string> fields;
-  for (const TableRow& row : page.rows) {
-    for (const document::Member& member : row.value.members) fields.insert(member.name);
-  }
+  const std::set<std::string> fields = ListFields(page);
   Table columns{.heading = {"ID"}};
   for (const std::string& field : fields) columns.heading.push_back(Printable(field));
   for (const TableRow& row : page.rows) {
     std::vector<std::string>& cells = columns.rows.emplace_back();
-    cells.push_back(FormatCell(terminal, &row.id));
+    cells.push_back(Printable(row.id.text));
     for (const std::string& field : fields)
       cells.push_back(FormatCell(terminal, row.value.Find(field)));
   }
@@ -161,7 +150,7 @@ Result<api::UpdateRequest> UpdateRequestOf(const CommandContext& context) {
   const FlagValues& flags = context.flags();
   api::UpdateRequest update;
   update.set_table(context.words()[0]);
-  update.set_id(WordToRowId(context.words()[1]));
+  update.set_id(EncodeRowId(context.words()[1]));
   update.set_returns_row(true);
   KEEL_ASSIGN_OR_RETURN(*update.mutable_set(), FieldsToJson(std::span(context.words()).subspan(2)));
   KEEL_ASSIGN_OR_RETURN(*update.mutable_expected(), FieldsToJson(flags.All("if")));
@@ -197,7 +186,7 @@ ExitCode RunTableList(CommandContext& context) {
 }
 
 ExitCode RunTableQuery(CommandContext& context) {
-  if (const auto refusal = RefuseUsage(context, {})) return *refusal;
+  if (const auto refusal = RefuseUsage(context, {}, /*allows_csv=*/true)) return *refusal;
   const Result<api::QueryRequest> query = QueryRequestOf(context);
   if (!query.ok()) return context.Fail(ExitCode::kBadArguments, query.status().message());
   return PrintQuery(context, *query, RowsToColumns);
@@ -209,7 +198,7 @@ ExitCode RunTableInsert(CommandContext& context) {
   api::InsertRequest* insert = request.add_success()->mutable_request_insert();
   insert->set_table(context.words()[0]);
   insert->set_value(context.words()[1]);
-  insert->set_id(WordToRowId(context.flags().Text("id")));
+  insert->set_id(EncodeRowId(context.flags().Text("id")));
   if (context.flags().IsSet("id") && insert->id().empty()) {
     return context.Fail(ExitCode::kBadFeature, "--id must not be empty");
   }
@@ -292,6 +281,7 @@ constexpr std::string_view kTableQueryDetails =
     "<=, > or >=. Without a condition, the command lists the rows by their ids.\n"
     "A value is JSON if it is valid as such, and otherwise a string. So double quotes make a\n"
     "number a string: 'zip=\"10115\"'.\n"
+    "With -w csv --limit 0, the command prints all rows for a spreadsheet.\n"
     "\n"
     "Example:\n"
     "  keelctl table query orders user=ann 'total>=5' --reverse --limit 20\n";
@@ -307,11 +297,9 @@ constexpr Flag kTableUpdateFlags[] = {
 };
 constexpr std::string_view kTableUpdateDetails =
     "The row keeps its other fields. Write values as for `keelctl table query`.\n"
-    "To delete a row, delete its key, in which a number has 20 digits.\n"
     "\n"
-    "Examples:\n"
-    "  keelctl table update orders 7 status=paid --if status=new\n"
-    "  keelctl del orders/00000000000000000007\n";
+    "Example:\n"
+    "  keelctl table update orders 7 status=paid --if status=new\n";
 constexpr Flag kTableDropFlags[] = {
     {"index", 0, FlagKind::kList, "", "drop only the index on these fields"},
     {"unique", 0, FlagKind::kList, "", "drop only the unique index on these fields"},

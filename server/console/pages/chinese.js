@@ -336,6 +336,7 @@ export const CHINESE = {
   'Services': '服务',
   'Share': '占比',
   'Share of the calls': '调用占比',
+  'Show internal keys': '显示内部键',
   'Show more': '显示更多',
   'Show older changes': '显示更早的变更',
   'Show the start command': '显示启动命令',
@@ -423,7 +424,8 @@ export const CHINESE = {
   'This key already exists, with the value above. Save again to overwrite it.': '此键已存在，值如上所示。再次保存将覆盖它。',
   'This key belongs to a lease. If it is a lock, the undo may change who holds it.': '此键属于一个租约。如果它是锁，撤销可能会改变锁的持有者。',
   'This key does not exist': '此键不存在',
-  'This key has changed again since. The undo overwrites the later changes.': '此键之后又被修改过。撤销会覆盖后来的修改。',
+  'This key has changed again since. It is left alone, unless you overwrite the later changes.':
+    '此键之后又被修改过。除非你选择覆盖后来的修改，否则它保持不变。',
   'This key is gone. To create it again, give it a TTL, or 0 for none.': '此键已不存在。要重新创建，请填写 TTL；填 0 表示不过期。',
   'This member does not support this yet. Upgrade it.': '此成员还不支持该功能，请升级。',
   'This member has no leader. Check the other members and the network.': '此成员没有领导者。请检查其他成员和网络。',

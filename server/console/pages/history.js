@@ -1,11 +1,13 @@
 // Lists the changes of a key or folder by revision, and undoes a revision after a preview.
 import { call, encodeRange, writeOrFail } from './api.js';
 import { mayWrite } from './cluster.js';
+import { isHidden } from './records.js';
 import { escapeBytes, formatCount, formatTime, fromBase64, number, printable, t } from './text.js';
 import { badge, button, checkbox, dialog, empty, failure, h, keyLink, note, noteField, patch, renewable, toast } from './ui.js';
 import { diff } from './value.js';
 
 const CHANGES_PER_PAGE = 20;
+const HIDDEN_CHANGES_PER_REQUEST = 200; // after a request that has found only hidden changes
 const REQUESTS_PER_PAGE = 20; // a request may find nothing, because its work is limited
 const SHOWN_BYTES_MAX = 16384;
 const KEYS_SHOWN_MAX = 3; // of one revision
@@ -56,7 +58,7 @@ async function planUndo({ key, before, after }) {
   const isChangedSince = current?.mod_revision !== after?.mod_revision;
   const interferesWithLease = before ? lease && lease !== current?.lease : current?.lease;
   const preview = h('div.change', subject(kindOf({ before: current, after: before })),
-    isChangedSince && note('warn', t('This key has changed again since. The undo overwrites the later changes.')),
+    isChangedSince && note('warn', t('This key has changed again since. It is left alone, unless you overwrite the later changes.')),
     interferesWithLease && note('warn', t('This key belongs to a lease. If it is a lock, the undo may change who holds it.')),
     expires_at_ms && note('neutral', t('The key will expire at {time}.', { time: formatTime(expires_at_ms) })),
     diff(sideOf(current), sideOf(before)));
@@ -68,15 +70,16 @@ async function planUndo({ key, before, after }) {
 async function undo(range, revision) {
   const plans = await Promise.all((await readRevision(range, revision)).map(planUndo));
   const writes = plans.filter(({ isSkipped }) => !isSkipped);
+  const unchanged = writes.filter(({ isChangedSince }) => !isChangedSince);
   const content = [
     h('p', writes.length === 0 ? t('Nothing can be undone.')
       : t('The undo is a new revision, which watchers see and which you can undo too. It makes these changes:')),
     plans.map(({ preview }) => preview),
-    writes.some(({ isChangedSince }) => isChangedSince) && checkbox(t('Overwrite the later changes'), { required: true }),
+    unchanged.length < writes.length && checkbox(t('Overwrite the later changes'), { name: 'overwrite', required: unchanged.length === 0 }),
     writes.some(({ interferesWithLease }) => interferesWithLease) && checkbox(t('Change the keys with leases'), { required: true }),
     writes.length > 0 && noteField(),
   ];
-  const submit = writes.length > 0 && ((form) => writeOrFail(writes, form.note));
+  const submit = writes.length > 0 && ((form) => writeOrFail(form.overwrite ? writes : unchanged, form.note));
   const name = { revision: formatCount(revision) };
   const isUndone = await dialog({ title: t('Undo revision {revision}', name), content, action: t('Undo'), submit, style: 'wide' });
   if (isUndone) toast(t('Revision {revision} is undone.', name));
@@ -132,9 +135,12 @@ export function historyOf(range, { onChange, signal, showsKeys }) {
     const wanted = list.changes.length + CHANGES_PER_PAGE;
     try {
       for (let request = 0; request < REQUESTS_PER_PAGE && list.changes.length < wanted; request += 1) {
-        const limits = { limit: CHANGES_PER_PAGE, value_bytes_max: SHOWN_BYTES_MAX, page_token: list.token, max_revision: list.newest };
+        const limit = list.isAmongHidden ? HIDDEN_CHANGES_PER_REQUEST : CHANGES_PER_PAGE;
+        const limits = { limit, value_bytes_max: SHOWN_BYTES_MAX, page_token: list.token, max_revision: list.newest };
         const page = await call('history/changes', { ...encodeRange(range), ...limits }, list.signal);
-        list.changes.push(...(page.changes ?? []));
+        const shown = (page.changes ?? []).filter(({ key }) => !isHidden(fromBase64(key), range.from));
+        list.changes.push(...shown);
+        list.isAmongHidden = Boolean(page.changes) && shown.length === 0;
         Object.assign(list, { token: page.next_page_token, hasMore: Boolean(page.next_page_token), start: page.start });
         if (!list.hasMore) break;
         // The rest of a large revision would not be shown, so skip it.

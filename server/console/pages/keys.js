@@ -7,7 +7,7 @@ import { cluster, loadPermissions, mayWrite, mayWriteAnything, onCluster, readab
 import { addToCounter, deleteKey, editKey, isNumber } from './editor.js';
 import { describeFolder } from './folder.js';
 import { historyOf } from './history.js';
-import { listFolder, readNames } from './records.js';
+import { isHidden, listFolder, OWN_KEYS, readNames } from './records.js';
 import { escapeBytes, formatBytes, formatCount, formatId, formatTime, fromBase64, t, unescapeBytes } from './text.js';
 import { button, card, empty, facts, failure, fill, folderOf, h, heading, icon, input, link, note, patch, renewable, show } from './ui.js';
 import { valueCard } from './value.js';
@@ -44,9 +44,10 @@ class KeyList {
   // Until it is loaded, the new list leaves the old one on the screen.
   open(place) {
     const signal = this.nextSignal();
+    const wanted = place.folder + place.find;
     const source = place.find ? searchFolder(place.folder, place.find, signal) : listFolder(place.folder, LISTED_PER_REQUEST, signal);
     this.place = place;
-    this.list = { source, signal, rows: [], shown: 0, requests: 0 };
+    this.list = { source, wanted, signal, rows: [], shown: 0, requests: 0 };
     return this.loadMore(this.list);
   }
 
@@ -57,7 +58,10 @@ class KeyList {
     try {
       for (let request = 0; request < REQUESTS_PER_BATCH && !list.isDone && list.rows.length <= list.shown; request += 1) {
         const { value, done } = await list.source.next();
-        list.rows.push(...(value?.rows ?? []));
+        for (const row of value?.rows ?? []) {
+          if (isHidden(row.folder ?? row.key, list.wanted)) list.hasHidden = true;
+          else list.rows.push(row);
+        }
         Object.assign(list, { isDone: done, searched: value?.searched ?? list.searched, requests: list.requests + 1 });
         if (this.place.find) this.draw(list);
       }
@@ -89,7 +93,8 @@ class KeyList {
       list.error && failure(list.error, () => this.open(this.place)),
       hasMore && h('footer',
         list.searched && h('small', t('{count} keys searched', { count: formatCount(list.searched) })),
-        button(this.place.find ? t('Search further') : t('Show more'), () => this.loadMore(list), { disabled: list.isLoading })));
+        button(this.place.find ? t('Search further') : t('Show more'), () => this.loadMore(list), { disabled: list.isLoading })),
+      list.hasHidden && h('footer', h('a', { href: linkTo({ ...this.place, folder: OWN_KEYS }) }, h('small', t('Show internal keys')))));
   }
 
   describeEmpty() {

@@ -6,6 +6,10 @@ import { readableRanges, readKeys } from './cluster.js';
 import { decodeUtf8, formatCount, fromBase64, number, t } from './text.js';
 
 const KEYS_PER_REQUEST = 2000;
+export const OWN_KEYS = '__keel/';
+
+// As in keelctl, a list leaves out Keel's own keys unless the prefix that the user has named asks for them.
+export const isHidden = (key, wanted) => key.startsWith(OWN_KEYS) && !wanted.startsWith('__keel');
 
 // Yields the names in the ranges, one page for each request. The caller may set `page.next` to
 // continue at a later key.

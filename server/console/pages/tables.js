@@ -26,9 +26,18 @@ function formatCell(json = '', lengthMax = CELL_LENGTH_MAX) {
   return printable(word && wordToJson(word) !== word ? word : json, lengthMax);
 }
 
+const isRowNumber = (id) => /^(0|[1-9]\d*)$/.test(id) && BigInt(id) < 2n ** 63n;
+
+// Returns the text form of the id in a key, as tools/keelctl/commands/table/row.cc does.
+function decodeRowId(encoded) {
+  const digits = encoded.replace(/^0+(?=.)/, '');
+  if (encoded.length === 20 && isRowNumber(digits)) return digits;
+  return isRowNumber(encoded.replace(/^=+/, '')) ? `=${encoded}` : encoded;
+}
+
 function parseRow(name, kv) {
   const key = fromBase64(kv.key);
-  const id = key.slice(name.length + 1).replace(/^(?=\d{20}$)0+(?=\d)/, '');
+  const id = decodeRowId(key.slice(name.length + 1));
   const idLink = h('a.mono', { href: link('keys', { folder: `${name}/`, key: escapeBytes(key) }) }, escapeBytes(id));
   return { key, id, idLink, fields: fieldsOf(decodeUtf8(fromBase64(kv.value)) ?? '') };
 }

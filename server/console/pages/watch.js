@@ -2,6 +2,7 @@
 import { encodeRange, stream } from './api.js';
 import { loadPermissions, readableRanges } from './cluster.js';
 import { kindOf } from './history.js';
+import { isHidden } from './records.js';
 import { formatClock, formatCount, fromBase64, number, t, unescapeBytes } from './text.js';
 import { badge, button, empty, fill, h, heading, icon, input, keyLink, link, note, patch, renewable, sleep, table } from './ui.js';
 import { preview } from './value.js';
@@ -36,7 +37,7 @@ async function follow(feed, ranges, signal) {
         }
         if (message.created) nextRevisions[at] ||= number(message.header.revision) + 1;
         if (message.events) nextRevisions[at] = number(message.events.at(-1).kv.mod_revision) + 1;
-        addEvents(feed, message.events ?? []);
+        addEvents(feed, (message.events ?? []).filter(({ kv }) => !isHidden(fromBase64(kv.key), feed.prefix)));
         Object.assign(feed, { state: nextRevisions.includes(0) ? 'connecting' : 'live', problem: null });
       }
     } catch (error) {
@@ -76,10 +77,10 @@ export function watchPage(root, parameters, signal) {
   };
   const start = async () => {
     const watching = nextSignal();
-    const started = (feed = { rows: [], count: 0, state: 'connecting' });
+    const started = (feed = { rows: [], count: 0, state: 'connecting', prefix: unescapeBytes(prefix.value) });
     isPaused = false;
     await loadPermissions().catch(() => {});
-    const ranges = readableRanges(unescapeBytes(prefix.value));
+    const ranges = readableRanges(started.prefix);
     if (ranges.length > 0) follow(started, ranges, watching);
     else Object.assign(started, { state: 'ended', problem: t('Your roles may not read these keys') });
   };

@@ -43,12 +43,47 @@ const tables = {
   async 'an undo of all keys deletes a new row, and leaves its indexes to the server and its counter alone'() {
     await transact(insert('{"user":"eve","total":1}'));
     const page = await open('keys');
-    await page.click('Undo', page.locator('.history li').filter({ hasText: '__keel/counters/orders' }));
+    await page.click('Undo', page.locator('.history li').filter({ hasText: 'orders/00000000000000000027' }));
     await page.see('The counter of a table never goes back', page.dialog);
     await page.confirm('Undo');
     assert.equal(await other.get('__keel/counters/orders'), '27');
     const { rows, problems } = await other.call('keel/tables/verify', { name: 'orders' });
     assert.deepEqual([rows, problems], ['26', undefined]);
+  },
+
+  async 'an undo leaves a row alone that has changed again, and restores the others'() {
+    const update = (id, set) => ({ request_update: { table: 'orders', id: btoa(id.padStart(20, '0')), set } });
+    await transact(update('1', '{"item":"mistake"}'), update('2', '{"item":"mistake"}'));
+    await transact(update('2', '{"item":"newer"}'));
+    const page = await open('keys?folder=orders/');
+    await page.click('Undo', page.locator('.history li').nth(1));
+    await page.see('It is left alone', page.dialog);
+    await page.confirm('Undo');
+    const itemOf = async (id) => JSON.parse(await other.get(`orders/${id.padStart(20, '0')}`)).item;
+    assert.deepEqual([await itemOf('1'), await itemOf('2')], ['item-1', 'newer']);
+  },
+
+  async 'lists and changes have the internal keys only on request'() {
+    const page = await open('watch');
+    await page.see('Live');
+    await transact(...Array.from({ length: 100 }, () => insert('{"user":"many","total":1}')));
+    await page.see('Events: 100');
+    await other.put('orders/42', '{"user":"unpadded","total":1}');
+    await page.see('orders/42');
+    assert.equal(await page.getByText('__keel').count(), 0);
+    await page.go('keys');
+    await page.see('orders/42', page.locator('.history'));
+    await page.see('Show internal keys');
+    assert.equal(await page.getByText('__keel').count(), 0);
+    await page.follow('Show internal keys');
+    await page.see('counters/', page.locator('.rows'));
+    await page.see('__keel/tables/index/', page.locator('.history'));
+  },
+
+  async 'a key with an unpadded number has an id with an equals sign'() {
+    const page = await open('tables?name=orders');
+    await page.getByLabel('Last rows first').check();
+    await page.see('=42', page.row('unpadded'));
   },
 
   async 'a queue shows its depth and its dead letters, and retries one, also on a phone in Chinese'() {

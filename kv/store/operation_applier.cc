@@ -185,12 +185,15 @@ Result<TxnResult> OperationApplier::PlanTxn(const TxnOp& op, const Path& path, s
 
 // The row operations resolve pending ids themselves.
 Result<OpResult> OperationApplier::PlanStep(const RequestOp& op) {
-  const OwnInserts& inserts = rows_.inserts();
-  if (const auto* put = std::get_if<PutOp>(&op);
-      put != nullptr && inserts.Resolve(put->key) != put->key) {
-    PutOp* const resolved = plan_.Keep(*put);
-    resolved->key = inserts.Resolve(put->key);
-    KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*resolved));
+  OwnInserts& inserts = rows_.inserts();
+  if (const auto* put = std::get_if<PutOp>(&op)) {
+    if (std::string key = inserts.Resolve(put->key); key != put->key) {
+      PutOp* const resolved = plan_.Keep(*put);
+      resolved->key = std::move(key);
+      put = resolved;
+    }
+    if (!put->ignore_value) inserts.ForgetReferences(put->key);
+    KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*put));
     return OpResult(std::move(result));
   }
   const auto* const remove = std::get_if<DeleteRangeOp>(&op);

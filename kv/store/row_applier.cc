@@ -116,6 +116,7 @@ Result<OpResult> RowApplier::Plan(const InsertOp& op) {
   }
   PutOp put{
       .key = inserts_.Resolve(RowKey(op.table, op.id.empty() ? IdOfNumber(result.number) : op.id))};
+  inserts_.ForgetReferences(put.key);
   put.value = MakeValue(op, put.key);
   if (!op.id.empty()) {
     KEEL_ASSIGN_OR_RETURN(const auto old,
@@ -142,6 +143,7 @@ Result<OpResult> RowApplier::Plan(const UpdateOp& op) {
   };
   std::optional<JsonFields> fields =
       plan_.HasFailed() ? std::nullopt : ParseRow(*table, ViewOf(*row));
+  inserts_.ForgetReferences(key, op);
   if (!fields.has_value() || Refuse(UpdateRow(op, charge, &*fields), key) ||
       Refuse(inserts_.SetReferences(op.references, key, &*fields), key)) {
     return OpResult();

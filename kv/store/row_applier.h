@@ -40,7 +40,7 @@ class RowApplier {
   Status StepQuery(const QueryOp& op, QueryReader* reader);
   // Returns whether a query has lacked the digest that it should check.
   [[nodiscard]] bool has_conflict() const { return has_conflict_; }
-  [[nodiscard]] const OwnInserts& inserts() const { return inserts_; }
+  [[nodiscard]] OwnInserts& inserts() { return inserts_; }
   // Returns the size of the rows in these results.
   [[nodiscard]] uint64_t reply_bytes() const { return reply_bytes_; }
 

@@ -11,10 +11,19 @@ void WritePlan::Put(const PutOp* op) {
   changes_.emplace_back(op);
 }
 
+// A key that is put several times changes at the place of its first put.
 bool WritePlan::KeepNetChanges() {
+  std::set<std::string_view> placed;
+  for (Change& change : changes_) {
+    auto* const put = std::get_if<const PutOp*>(&change);
+    if (put == nullptr) continue;
+    const PutOp* const last = keys_.FindPut((*put)->key);
+    const bool is_dropped = keys_.IsDeleted(last->key) || placed.contains(last->key);
+    if (last != *put) placed.insert(last->key);
+    *put = is_dropped ? nullptr : last;
+  }
   const auto is_replaced = [this](const Change& change) {
-    if (const auto* const put = std::get_if<const PutOp*>(&change))
-      return keys_.IsDeleted((*put)->key) || keys_.FindPut((*put)->key) != *put;
+    if (const auto* const put = std::get_if<const PutOp*>(&change)) return *put == nullptr;
     const auto& parts = std::get<std::vector<KeyRange>>(change);
     return has_steps_ && !parts.empty() && !keys_.IsDeleted(parts.front().begin);
   };
@@ -23,8 +32,9 @@ bool WritePlan::KeepNetChanges() {
 
 void WritePlan::PutComputed(PutOp op) {
   const PutOp* const kept = Keep(std::move(op));
-  if (!computed_.insert(kept->key).second) keys_.ForgetPut(kept->key);
-  Put(kept);
+  if (computed_.insert(kept->key).second || keys_.IsDeleted(kept->key)) return Put(kept);
+  keys_.PlanPut(kept);
+  changes_.emplace_back(kept);
 }
 
 bool WritePlan::IsOverBudget(uint64_t more_bytes) const {

@@ -27,6 +27,15 @@ MaybeRefusal OwnInserts::SetReferences(std::span<const Reference> references,
   return std::nullopt;
 }
 
+void OwnInserts::ForgetReferences(const std::string& key, const UpdateOp& op) {
+  const auto found = references_.find(key);
+  if (found == references_.end()) return;
+  const JsonFields set = JsonFields::Parse(op.set).value_or(JsonFields());
+  const JsonFields base = JsonFields::Parse(op.base).value_or(JsonFields());
+  std::erase_if(found->second,
+                [&](const auto& one) { return set.Get(one.first) != base.Get(one.first); });
+}
+
 std::string OwnInserts::Resolve(const std::string& key) const {
   // The next page of a range begins just after a key.
   const size_t size = key.size() - (key.ends_with('\0') ? 1 : 0);
@@ -42,7 +51,7 @@ std::vector<Reference> OwnInserts::HideNumbers(KeyValue* row) const {
   if (references == references_.end()) return hidden;
   Result<JsonFields> fields = JsonFields::Parse(row->value);
   for (const auto& [field, insert] : references->second) {
-    // A later step may have given the field another value.
+    // A later step may have removed the field, or added to it.
     if (!fields.ok() || fields->Get(field) != std::to_string(numbers_[insert])) continue;
     fields->Set(field, "0");
     hidden.push_back({field, insert});

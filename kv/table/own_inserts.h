@@ -26,6 +26,12 @@ class OwnInserts {
   // Sets the fields to their numbers. Without a key, they belong to no row.
   [[nodiscard]] MaybeRefusal SetReferences(std::span<const Reference> references,
                                            const std::string& key, JsonFields* row);
+  // These two are for writes that replace fields, perhaps by the same number.
+  void ForgetReferences(const std::string& key) { references_.erase(key); }
+  void ForgetReferences(const std::string& key, const UpdateOp& op);
+  [[nodiscard]] bool IsNumbered(const std::string& key) const {
+    return pending_keys_.contains(key);
+  }
   // Returns the key for which a pending key stands, and any other key as it is.
   [[nodiscard]] std::string Resolve(const std::string& key) const;
   // Replaces the numbers in the key and the value. Returns the fields that had one.

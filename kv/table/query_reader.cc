@@ -132,6 +132,8 @@ Result<size_t> QueryReader::Begin() {
     return End();
   }
   if (keys.IsSingle()) {
+    // Only its pending id finds an own insert, because a read of a number must not depend on it.
+    if (own_.inserts != nullptr && own_.inserts->IsNumbered(query_.keys.begin)) return End();
     KEEL_ASSIGN_OR_RETURN(auto row,
                           source_.Get(keys.begin, at_, NeedsValue(keys.begin), query_.effort));
     count_ = row.has_value() ? 1 : 0;

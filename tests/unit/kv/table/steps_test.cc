@@ -96,6 +96,16 @@ TEST_F(StepsTest, AnInsertShowsNoNumberAndConflictsWithNoOtherInsert) {
   EXPECT_EQ(world_.Get("t/" + IdOfNumber(3)), R"({"a":2,"b":3})");
 }
 
+TEST_F(StepsTest, ANumberThatTheProgramNamesIsNeverAReference) {
+  StepSender txn(&world_);
+  txn.Write(InsertOp{.table = "t", .value = "{}"});
+  txn.Write(InsertOp{.table = "t", .value = "{}", .references = {{"a", 0}}});
+  txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .set = R"({"a":1})"});
+  EXPECT_EQ(txn.Read(Get("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
+  EXPECT_TRUE(txn.Read(Get("t/" + IdOfNumber(1))).rows.empty());
+  EXPECT_EQ(txn.Commit(), "ok");
+}
+
 TEST_F(StepsTest, AReadOfFieldsOrACountConflictsOnlyIfItsResultChanges) {
   world_.Put("t/x", R"({"a":1,"tax":19,"total":0})");
   const auto commit_after = [&](const QueryOp& query, const std::string& row) {

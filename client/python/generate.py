@@ -19,7 +19,7 @@ ROOT = HERE.parents[1]
 # Keel's PutRequest extends etcd's, so the library also sends it to etcdserverpb.KV/Put.
 USED = {
     "keel.api": """TxnRequest TxnResponse OpenRequest OpenResponse CreateTableRequest
-        ListTablesRequest TablesResponse""",
+        DropTableRequest ListTablesRequest TablesResponse AwaitTaskRequest AwaitTaskResponse""",
     "etcdserverpb": """WatchRequest WatchResponse LeaseGrantRequest LeaseGrantResponse
         LeaseRevokeRequest LeaseRevokeResponse LeaseKeepAliveRequest LeaseKeepAliveResponse
         AuthenticateRequest AuthenticateResponse MemberListRequest MemberListResponse

@@ -62,7 +62,7 @@ from ._number import Number, Reference
 from ._operations import Add, Delete, Get, Operation, Put, TxnResult
 from ._scan import AsyncScan, Scan
 from ._settings import Tls
-from ._tables import Page, Query, Queue, Row, Table, Task
+from ._tables import Page, Query, Queue, Row, Table, Task, UpdatedRow
 from ._transact import AsyncTransaction, Transaction
 from ._watch import AsyncWatch, Watch
 from ._worker import AsyncWorkers, Workers
@@ -137,6 +137,7 @@ __all__ = [
     "TxnResult",
     "UnavailableError",
     "UnsupportedError",
+    "UpdatedRow",
     "WaitTimeoutError",
     "Watch",
     "Workers",

@@ -398,7 +398,7 @@ class AsyncClient(AsyncTableCalls):
         return Pending(begin())
 
     async def aclose(self) -> None:
-        """Revokes the leases, ends all calls and background work, and closes the connections."""
+        """Lets the workers finish their tasks, revokes the leases, and ends all other work."""
         await self._store.close()
 
     async def __aenter__(self) -> AsyncClient:

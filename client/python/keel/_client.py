@@ -358,7 +358,7 @@ class Client(TableCalls):
         return Resolver(run_blocking(job.start()))
 
     def close(self) -> None:
-        """Revokes the leases, ends all calls and background work, and closes the connections."""
+        """Lets the workers finish their tasks, revokes the leases, and ends all other work."""
         run_blocking(self._store.close())
 
     def __enter__(self) -> Client:

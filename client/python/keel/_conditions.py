@@ -14,7 +14,7 @@ T = TypeVar("T")
 # These are the enums of Compare in api/keel/kv.proto.
 _EQUAL, _GREATER, _LESS, _NOT_EQUAL = range(4)
 _TARGETS = {"version": 0, "create_revision": 1, "mod_revision": 2, "value": 3}
-_TARGETS |= {"number": 1000, "count": 1001, "query": 1002}
+_TARGETS |= {"number": 1000, "count": 1001}
 
 
 class Condition:
@@ -93,9 +93,3 @@ def exists(key: Key) -> Condition:
 def missing(key: Key) -> Condition:
     """The condition that the key does not exist."""
     return create_revision(key) == 0
-
-
-def same_result(query: pb.QueryRequest, digest: int) -> Condition:
-    """The condition that a query still has the result with this digest."""
-    operand = pb.QueryCondition(query=query, digest=digest)
-    return Condition(pb.Compare(result=_EQUAL, target=_TARGETS["query"], query=operand))

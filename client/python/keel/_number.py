@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Mapping
 
+from . import _proto as pb
 from ._errors import InvalidArgumentError
 
 
@@ -26,6 +28,9 @@ class Number:
         if self._value is None:
             raise InvalidArgumentError(f"the number is not known before the commit: {self._ADVICE}")
         return self._value
+
+    def _receive(self, response: pb.ResponseOp) -> None:
+        self._value = response.response_add.value
 
     def __int__(self) -> int:
         return self.value
@@ -58,12 +63,22 @@ class Number:
 class Reference(Number):
     """The number of a row that a transaction inserts.
 
-    Before the commit, it can be the value of a top-level field in a later insert, update or task
-    of that transaction. The cluster stores it there as an integer.
+    Before the commit, that transaction takes it as the id of the row, as a top-level field of a row
+    or a task, and as a value in `where`. Its reads show this same object in those places, so look
+    for it with `is`. The cluster stores it as an integer.
     """
 
-    _ADVICE = "use it only as a top-level field of a later insert, update or task"
+    _ADVICE = "use it only as an id, a top-level field or a value of where() in its transaction"
 
-    def __init__(self, insert: int) -> None:
+    def __init__(self, insert: int, id: bytes) -> None:
         super().__init__()
         self._insert = insert  # counts the inserts of the transaction, from 0
+        self._own_id = id  # empty if the cluster numbers the row
+
+    def _receive(self, response: pb.ResponseOp) -> None:
+        self._value = response.response_insert.number
+
+
+def find_pending(fields: Mapping[str, object]) -> dict[str, Reference]:
+    """Returns the fields that refer to an insert that is not committed."""
+    return {k: v for k, v in fields.items() if isinstance(v, Reference) and v._value is None}

@@ -160,13 +160,19 @@ class AddRequest(Message):
 class AddResponse(Message):
     value: int
 
+class AwaitTaskRequest(Message):
+    queue: str
+    wait_ms: int
+
+class AwaitTaskResponse(Message):
+    header: ResponseHeader
+    is_due: bool
+
 class ClaimRequest(Message):
     queue: str
     duration_ms: int
-    wait_ms: int
 
 class ClaimResponse(Message):
-    header: ResponseHeader
     task: Task
 
 class Compare(Message):
@@ -180,13 +186,17 @@ class Compare(Message):
     lease: int
     number: int
     count: int
-    query: QueryCondition
     range_end: bytes
 
 class CreateTableRequest(Message):
     name: str
     indexes: Sequence[Index]
     queue: QueueSettings
+    revive: bool
+
+class DropTableRequest(Message):
+    name: str
+    index: Index
 
 class EnqueueRequest(Message):
     queue: str
@@ -231,10 +241,6 @@ class PutRequest(Message):
     expires_at_ms: int
     create_only: bool
 
-class QueryCondition(Message):
-    query: QueryRequest
-    digest: int
-
 class QueryRequest(Message):
     table: str
     equal: str
@@ -245,13 +251,25 @@ class QueryRequest(Message):
     below: str
     reverse: bool
     limit: int
-    cursor: bytes
+    cursor: str
     revision: int
+    key: bytes
+    range_end: bytes
+    references: Sequence[Reference]
+    fields: Sequence[str]
+    count_only: bool
+    digest: int
 
 class QueryResponse(Message):
     rows: Sequence[KeyValue]
-    cursor: bytes
+    cursor: str
     digest: int
+    count: int
+    pending_fields: Sequence[PendingField]
+
+class PendingField(Message):
+    row: int
+    reference: Reference
 
 class Queue(Message):
     settings: QueueSettings
@@ -325,6 +343,7 @@ class TxnRequest(Message):
     compare: Sequence[Compare]
     success: Sequence[RequestOp]
     failure: Sequence[RequestOp]
+    mode: int
 
 class TxnResponse(Message):
     header: ResponseHeader

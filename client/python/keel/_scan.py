@@ -19,17 +19,6 @@ T = TypeVar("T")
 _DESCEND = 2
 
 
-def make_range_request(keys: Range, reverse: bool, limit: int, revision: int) -> pb.RangeRequest:
-    return pb.RangeRequest(
-        key=keys.begin,
-        range_end=keys.end,
-        limit=limit,
-        revision=revision,
-        sort_order=_DESCEND if reverse else 0,
-        skip_count=True,
-    )
-
-
 class _Scan(Generic[T]):
     def __init__(
         self,
@@ -57,7 +46,14 @@ class _Scan(Generic[T]):
         """Reads the next page if necessary, and returns whether there is an entry."""
         if not self._page and self._left != 0:
             limit = min(self._page_size, self._left or self._page_size)
-            request = make_range_request(self._keys, self._reverse, limit, self._revision)
+            request = pb.RangeRequest(
+                key=self._keys.begin,
+                range_end=self._keys.end,
+                limit=limit,
+                revision=self._revision,
+                sort_order=_DESCEND if self._reverse else 0,
+                skip_count=True,
+            )
             reply = await self._store.call(SCAN, request)
             self._revision = self._revision or reply.header.revision
             self._page.extend(Entry(kv, self._type) for kv in reply.kvs)

@@ -18,6 +18,8 @@ Path = Union[str, "os.PathLike[str]"]
 _DEFAULT_PORT = 2379
 # Timers overflow on some systems beyond this time, which is about 46 days.
 _WAIT_S_MAX = 4e6
+# This many seconds, as nanoseconds, still fit into 64 bits.
+_DURATION_S_MAX = 9e9
 
 
 def to_seconds(duration: Duration, name: str) -> float:
@@ -28,6 +30,10 @@ def to_seconds(duration: Duration, name: str) -> float:
             f"invalid {name} {duration!r}: want a positive number of seconds, or a timedelta"
         )
     return seconds
+
+
+def to_ms(duration: Duration, name: str) -> int:
+    return max(1, round(1000 * min(to_seconds(duration, name), _DURATION_S_MAX)))
 
 
 def to_timeout(duration: Duration, name: str = "timeout") -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextvars
 import weakref
 from collections.abc import Coroutine
 from typing import Any, Callable, TypeVar
@@ -13,7 +14,7 @@ from ._core import fork, methods
 from ._core.engine import Engine
 from ._core.methods import Method, Reply
 from ._core.tls import TlsFiles
-from ._core.waiting import Waiter
+from ._core.waiting import Signal, Waiter
 from ._entries import Entry
 from ._errors import AlreadyExistsError, ClosedError, InvalidArgumentError
 from ._keys import Key, Range, check_integer, decode_key, encode_key, to_bounds
@@ -28,13 +29,16 @@ from ._operations import (
     txn_method,
 )
 from ._settings import Duration, Settings, to_timeout
-from ._tables import TableWrite
+from ._steps import Step
 
 T = TypeVar("T")
 
 # An engine stops within about two seconds, unless it needs a lock of the code that a signal handler
 # has interrupted. It then stops after the handler.
 _CLOSE_WAIT_S = 10.0
+
+# In a worker and its function, this is the signal of that worker's end.
+current_worker: contextvars.ContextVar[Signal] = contextvars.ContextVar("current_worker")
 
 
 class Store:
@@ -43,6 +47,7 @@ class Store:
     def __init__(self, settings: Settings, waiter: Waiter) -> None:
         self.settings = settings
         self.waiter = waiter
+        self.closes_after_workers = False
         self._files = TlsFiles(settings.tls)
         self._engine: Engine | None = None
         self._is_closed = False
@@ -64,6 +69,15 @@ class Store:
 
     async def close(self) -> None:
         fork.check_process()
+        engine = self._engine
+        workers = {} if engine is None or engine.thread.is_inherited else engine.workers.copy()
+        for stopping in workers.values():
+            stopping.set()
+        if current_worker.get(None) in workers:
+            self.closes_after_workers = True  # This worker cannot wait for itself.
+            return
+        for ended in workers:
+            await self.waiter.wait(ended)
         with fork.lock:
             self._is_closed = True
         engine = self._engine
@@ -144,14 +158,10 @@ class Store:
         reply = await self.call(txn_method(writes=True), request, timeout)
         return not reply.succeeded
 
-    async def write_table(self, write: TableWrite, timeout: Duration | None) -> pb.ResponseOp:
-        if write.references:
+    async def write(self, step: Step, timeout: Duration | None) -> pb.ResponseOp:
+        if step.references:
             raise InvalidArgumentError("the reference belongs to a transaction: call its method")
-        method = txn_method(writes=True)
-        reply = await self.call(method, pb.TxnRequest(success=[write.operation]), timeout)
-        return reply.responses[0]
-
-    async def query(self, query: pb.QueryRequest, timeout: Duration | None) -> pb.QueryResponse:
-        method = txn_method(writes=False, is_long=True)
-        request = pb.TxnRequest(success=[pb.RequestOp(request_query=query)])
-        return (await self.call(method, request, timeout)).responses[0].response_query
+        request = pb.TxnRequest(success=[step.operation])
+        (response,) = (await self.call(txn_method(writes=True), request, timeout)).responses
+        step.on_commit(response)
+        return response

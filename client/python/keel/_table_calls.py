@@ -2,43 +2,32 @@
 
 from __future__ import annotations
 
+import copy
+import logging
 import math
 import time
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable, TypeVar, Union
 
 from . import _proto as pb
-from ._core.methods import CREATE_TABLE, LIST_TABLES
+from ._core.methods import CREATE_TABLE, DROP_TABLE, LIST_TABLES
 from ._core.waiting import backoff_s, run_blocking
 from ._errors import InvalidArgumentError, WaitTimeoutError
 from ._settings import Duration, to_wait
+from ._steps import EXTEND, FAIL, FINISH, make_enqueue, make_insert, make_settle, make_update
 from ._store import Store
-from ._tables import (
-    EXTEND,
-    FAIL,
-    FINISH,
-    Fields,
-    Id,
-    Page,
-    Query,
-    Queue,
-    Table,
-    Task,
-    make_enqueue,
-    make_insert,
-    make_query,
-    make_settle,
-    make_update,
-    to_ms,
-)
-from ._transact import AsyncTransaction, Transaction, get_many, modify, refuse_coroutine, transact
+from ._tables import Fields, Id, Index, Page, Query, Queue, Table, Task, UpdatedRow, to_names
+from ._transact import AsyncTransaction, Transaction, refuse_coroutine, transact
 from ._worker import AsyncWorkers, Workers, WorkLoop, claim
 from ._workspace import Workspace
 
 T = TypeVar("T")
+TableOrQueue = Union[Table[Any], Queue[Any]]
+
+_log = logging.getLogger("keel")
 
 # These are the states of Index in api/keel/tables.proto.
-_READY, _BUILDING, _FAILED = range(3)
+_BUILDING, _FAILED = 1, 2
 
 
 def _to_wait_s(wait: Duration | None) -> float:
@@ -46,25 +35,42 @@ def _to_wait_s(wait: Duration | None) -> float:
     return math.inf if wait_s is None else wait_s
 
 
-async def _create(store: Store, request: pb.CreateTableRequest, wait: Duration | None) -> None:
+async def _create(store: Store, table: TableOrQueue, wait: Duration | None, revive: bool) -> None:
     deadline = time.monotonic() + _to_wait_s(wait)
-    wanted = [list(each.fields) for each in request.indexes]
+    request = copy.copy(table._definition)
+    request.revive = revive
     reply = await store.call(CREATE_TABLE, request)
     polls = 0
-    while pending := [
-        each
-        for each in reply.tables[0].indexes
-        if each.state != _READY and list(each.fields) in wanted
-    ]:
-        for index in pending:
-            name = f"the index {','.join(index.fields)} of the table {request.name!r}"
-            if index.state == _FAILED:
-                raise InvalidArgumentError(f"{name} has failed: {index.failure}")
+    while building := _find_building(request, reply.tables[0]):
         if time.monotonic() >= deadline:
-            raise WaitTimeoutError(f"{name} is not complete yet; the cluster goes on building it")
+            raise WaitTimeoutError(f"{building} is not complete yet; the cluster goes on with it")
         await store.waiter.sleep(backoff_s(polls))
         polls += 1
         reply = await store.call(LIST_TABLES, pb.ListTablesRequest(name=request.name))
+
+
+def _find_building(request: pb.CreateTableRequest, table: pb.Table) -> str:
+    """Names a declared index that is being built. If there is none, it logs the dropped ones."""
+    present = {(tuple(each.fields), each.unique): each for each in table.indexes}
+    building, dropped = "", []
+    for declared in request.indexes:
+        name = f"the index {','.join(declared.fields)} of the table {table.name!r}"
+        index = present.get((tuple(declared.fields), declared.unique))
+        if index is None:
+            dropped.append(name)
+        elif index.state == _FAILED:
+            advice = "correct the rows, and call rebuild_indexes"
+            raise InvalidArgumentError(f"{name} has failed: {index.failure}; {advice}")
+        elif index.state == _BUILDING:
+            building = name
+    for name in () if building else dropped:
+        _log.warning("%s was dropped: only rebuild_indexes builds it again", name)
+    return building
+
+
+async def _drop_index(store: Store, table: Table[Any], fields: Index, unique: bool) -> None:
+    index = pb.Index(fields=to_names(fields), unique=unique)
+    await store.call(DROP_TABLE, pb.DropTableRequest(name=table.name, index=index))
 
 
 class TableCalls:
@@ -72,12 +78,21 @@ class TableCalls:
 
     _store: Store
 
-    def create(self, table: Table[Any] | Queue[Any], *, wait: Duration | None = None) -> None:
+    def create(self, table: TableOrQueue, *, wait: Duration | None = None) -> None:
         """Creates a table or a queue, or adds the indexes that it lacks. Call it at each start.
 
         It waits until the indexes are complete, and raises `WaitTimeoutError` after `wait`.
+        It only warns of an index that was dropped, and raises an error for one that has failed.
         """
-        run_blocking(_create(self._store, table._definition, wait))
+        run_blocking(_create(self._store, table, wait, revive=False))
+
+    def rebuild_indexes(self, table: TableOrQueue, *, wait: Duration | None = None) -> None:
+        """Works like `create`, but also builds the indexes that were dropped or have failed."""
+        run_blocking(_create(self._store, table, wait, revive=True))
+
+    def drop_index(self, table: Table[Any], fields: Index, *, unique: bool = False) -> None:
+        """Drops the index on these fields. `create` does not bring it back."""
+        run_blocking(_drop_index(self._store, table, fields, unique))
 
     def insert(
         self,
@@ -93,18 +108,18 @@ class TableCalls:
         An existing id, or a duplicate in a unique index, raises `AlreadyExistsError`.
         """
         write = make_insert(table, row, id, ttl)
-        reply = run_blocking(self._store.write_table(write, timeout))
-        return reply.response_insert.number
+        return run_blocking(self._store.write(write, timeout)).response_insert.number
 
     def get_row(self, table: Table[T], id: Id, *, timeout: Duration | None = None) -> T | None:
         """Returns a row, or None if it does not exist."""
-        return run_blocking(self._store.get(table.key(id), table.type, timeout))
+        return self.get_rows(table, [id], timeout=timeout)[0]
 
     def get_rows(
         self, table: Table[T], ids: Iterable[Id], *, timeout: Duration | None = None
     ) -> list[T | None]:
         """Returns the row or None for each id, all at one revision."""
-        return run_blocking(get_many(self._store, map(table.key, ids), table.type, timeout))
+        ids = list(ids)
+        return run_blocking(transact(self._store, lambda each: each.get_rows(table, ids), timeout))
 
     def delete_row(self, table: Table[Any], id: Id, *, timeout: Duration | None = None) -> bool:
         """Deletes a row. Returns False if it did not exist."""
@@ -112,7 +127,7 @@ class TableCalls:
 
     def update(
         self,
-        table: Table[Any],
+        table: Table[T],
         id: Id,
         *,
         expect: Fields | None = None,
@@ -121,15 +136,18 @@ class TableCalls:
         add: Mapping[str, int] | None = None,
         min: Mapping[str, int] | None = None,
         max: Mapping[str, int] | None = None,
+        returns_row: bool = False,
         timeout: Duration | None = None,
-    ) -> None:
+    ) -> UpdatedRow[T]:
         """Sets, removes and adds to fields of a row, which keeps all others and its TTL.
 
         It raises `NotFoundError` without the row, `NotAsExpectedError` unless the row has the
         values in `expect`, and `CounterOutOfRangeError` if a sum is outside its `min` or `max`.
+        With `returns_row`, the `value` of the result is the new row.
         """
-        write = make_update(table, id, expect, set, remove, add, min, max)
-        run_blocking(self._store.write_table(write, timeout))
+        row, write = make_update(table, id, expect, set, remove, add, min, max, returns_row)
+        run_blocking(self._store.write(write, timeout))
+        return row
 
     def modify(
         self,
@@ -145,7 +163,7 @@ class TableCalls:
         conflict, the function runs again. A missing row raises `NotFoundError`.
         """
         return run_blocking(
-            transact(self._store, lambda each: modify(each, table, id, change), timeout)
+            transact(self._store, lambda each: each.modify(table, id, change), timeout)
         )
 
     def query(
@@ -154,7 +172,7 @@ class TableCalls:
         *,
         reverse: bool = False,
         limit: int | None = None,
-        cursor: bytes | None = None,
+        cursor: str | None = None,
         timeout: Duration | None = None,
     ) -> Page[T]:
         """Returns the rows of a table by their ids, or a selection by an index.
@@ -162,8 +180,13 @@ class TableCalls:
         For example: `query(orders.where(user="ann"), reverse=True, limit=20)`. To get the next
         page, pass the `cursor` of this one.
         """
-        table, request = make_query(rows, reverse, limit, cursor)
-        return Page(table, run_blocking(self._store.query(request, timeout)))
+        return run_blocking(
+            transact(self._store, lambda each: each.query(rows, reverse, limit, cursor), timeout)
+        )
+
+    def count(self, rows: Table[Any] | Query[Any], *, timeout: Duration | None = None) -> int:
+        """Returns the number of rows in a table or a selection, without fetching them."""
+        return run_blocking(transact(self._store, lambda each: each.count(rows), timeout))
 
     def enqueue(
         self,
@@ -175,25 +198,23 @@ class TableCalls:
     ) -> int:
         """Adds a task, which is due at once or after `delay`. Returns its number."""
         write = make_enqueue(queue, body, delay)
-        reply = run_blocking(self._store.write_table(write, timeout))
-        return reply.response_insert.number
+        return run_blocking(self._store.write(write, timeout)).response_insert.number
 
     def claim(
         self, queue: Queue[T], *, duration: Duration = 30, wait: Duration | None = None
     ) -> Task[T] | None:
         """Waits for a task, and claims it for `duration`. Returns None if `wait` passes first."""
-        store, duration_ms = self._store, to_ms(duration, "duration")
-        return run_blocking(claim(store.engine, store.waiter, queue, duration_ms, _to_wait_s(wait)))
+        return run_blocking(claim(self._store, queue, duration, _to_wait_s(wait)))
 
     def extend(
         self, task: Task[Any], duration: Duration = 30, *, timeout: Duration | None = None
     ) -> None:
         """Lets a claim end `duration` from now. If it has ended, this raises `ClaimLostError`."""
-        run_blocking(self._store.write_table(make_settle(task, EXTEND, duration), timeout))
+        run_blocking(self._store.write(make_settle(task, EXTEND, duration), timeout))
 
     def finish(self, task: Task[Any], *, timeout: Duration | None = None) -> None:
         """Deletes a task. If its claim has ended, this raises `ClaimLostError`."""
-        run_blocking(self._store.write_table(make_settle(task, FINISH), timeout))
+        run_blocking(self._store.write(make_settle(task, FINISH), timeout))
 
     def fail(self, task: Task[Any], error: object, *, timeout: Duration | None = None) -> bool:
         """Makes a task due again after its backoff. Returns True if it is a dead letter instead.
@@ -201,8 +222,7 @@ class TableCalls:
         The task keeps the text of the error. If its claim has ended, this raises `ClaimLostError`.
         """
         write = make_settle(task, FAIL, error=error)
-        reply = run_blocking(self._store.write_table(write, timeout))
-        return reply.response_settle.is_dead
+        return run_blocking(self._store.write(write, timeout)).response_settle.is_dead
 
     def work(
         self,
@@ -219,8 +239,8 @@ class TableCalls:
         finishes the task. So its writes happen exactly once. If it raises an exception, the task
         fails. A claim lasts for `duration`, and is extended while the function runs.
 
-        The workers survive outages. They end when you close them or the client, or after a
-        lasting error such as a missing queue, which their `join` raises.
+        The workers log their errors, such as an outage or a missing queue, and go on. When you
+        close them or the client, they finish their present tasks and end.
         """
 
         async def run(workspace: Workspace, task: Task[T]) -> None:
@@ -234,12 +254,21 @@ class AsyncTableCalls:
 
     _store: Store
 
-    async def create(self, table: Table[Any] | Queue[Any], *, wait: Duration | None = None) -> None:
+    async def create(self, table: TableOrQueue, *, wait: Duration | None = None) -> None:
         """Creates a table or a queue, or adds the indexes that it lacks. Call it at each start.
 
         It waits until the indexes are complete, and raises `WaitTimeoutError` after `wait`.
+        It only warns of an index that was dropped, and raises an error for one that has failed.
         """
-        await _create(self._store, table._definition, wait)
+        await _create(self._store, table, wait, revive=False)
+
+    async def rebuild_indexes(self, table: TableOrQueue, *, wait: Duration | None = None) -> None:
+        """Works like `create`, but also builds the indexes that were dropped or have failed."""
+        await _create(self._store, table, wait, revive=True)
+
+    async def drop_index(self, table: Table[Any], fields: Index, *, unique: bool = False) -> None:
+        """Drops the index on these fields. `create` does not bring it back."""
+        await _drop_index(self._store, table, fields, unique)
 
     async def insert(
         self,
@@ -255,20 +284,20 @@ class AsyncTableCalls:
         An existing id, or a duplicate in a unique index, raises `AlreadyExistsError`.
         """
         write = make_insert(table, row, id, ttl)
-        reply = await self._store.write_table(write, timeout)
-        return reply.response_insert.number
+        return (await self._store.write(write, timeout)).response_insert.number
 
     async def get_row(
         self, table: Table[T], id: Id, *, timeout: Duration | None = None
     ) -> T | None:
         """Returns a row, or None if it does not exist."""
-        return await self._store.get(table.key(id), table.type, timeout)
+        return (await self.get_rows(table, [id], timeout=timeout))[0]
 
     async def get_rows(
         self, table: Table[T], ids: Iterable[Id], *, timeout: Duration | None = None
     ) -> list[T | None]:
         """Returns the row or None for each id, all at one revision."""
-        return await get_many(self._store, map(table.key, ids), table.type, timeout)
+        ids = list(ids)
+        return await transact(self._store, lambda each: each.get_rows(table, ids), timeout)
 
     async def delete_row(
         self, table: Table[Any], id: Id, *, timeout: Duration | None = None
@@ -278,7 +307,7 @@ class AsyncTableCalls:
 
     async def update(
         self,
-        table: Table[Any],
+        table: Table[T],
         id: Id,
         *,
         expect: Fields | None = None,
@@ -287,15 +316,18 @@ class AsyncTableCalls:
         add: Mapping[str, int] | None = None,
         min: Mapping[str, int] | None = None,
         max: Mapping[str, int] | None = None,
+        returns_row: bool = False,
         timeout: Duration | None = None,
-    ) -> None:
+    ) -> UpdatedRow[T]:
         """Sets, removes and adds to fields of a row, which keeps all others and its TTL.
 
         It raises `NotFoundError` without the row, `NotAsExpectedError` unless the row has the
         values in `expect`, and `CounterOutOfRangeError` if a sum is outside its `min` or `max`.
+        With `returns_row`, the `value` of the result is the new row.
         """
-        write = make_update(table, id, expect, set, remove, add, min, max)
-        await self._store.write_table(write, timeout)
+        row, write = make_update(table, id, expect, set, remove, add, min, max, returns_row)
+        await self._store.write(write, timeout)
+        return row
 
     async def modify(
         self,
@@ -310,7 +342,7 @@ class AsyncTableCalls:
         It writes only the differences, so the row keeps the fields that your type lacks. After a
         conflict, the function runs again. A missing row raises `NotFoundError`.
         """
-        return await transact(self._store, lambda each: modify(each, table, id, change), timeout)
+        return await transact(self._store, lambda each: each.modify(table, id, change), timeout)
 
     async def query(
         self,
@@ -318,7 +350,7 @@ class AsyncTableCalls:
         *,
         reverse: bool = False,
         limit: int | None = None,
-        cursor: bytes | None = None,
+        cursor: str | None = None,
         timeout: Duration | None = None,
     ) -> Page[T]:
         """Returns the rows of a table by their ids, or a selection by an index.
@@ -326,8 +358,13 @@ class AsyncTableCalls:
         For example: `query(orders.where(user="ann"), reverse=True, limit=20)`. To get the next
         page, pass the `cursor` of this one.
         """
-        table, request = make_query(rows, reverse, limit, cursor)
-        return Page(table, await self._store.query(request, timeout))
+        return await transact(
+            self._store, lambda each: each.query(rows, reverse, limit, cursor), timeout
+        )
+
+    async def count(self, rows: Table[Any] | Query[Any], *, timeout: Duration | None = None) -> int:
+        """Returns the number of rows in a table or a selection, without fetching them."""
+        return await transact(self._store, lambda each: each.count(rows), timeout)
 
     async def enqueue(
         self,
@@ -339,25 +376,23 @@ class AsyncTableCalls:
     ) -> int:
         """Adds a task, which is due at once or after `delay`. Returns its number."""
         write = make_enqueue(queue, body, delay)
-        reply = await self._store.write_table(write, timeout)
-        return reply.response_insert.number
+        return (await self._store.write(write, timeout)).response_insert.number
 
     async def claim(
         self, queue: Queue[T], *, duration: Duration = 30, wait: Duration | None = None
     ) -> Task[T] | None:
         """Waits for a task, and claims it for `duration`. Returns None if `wait` passes first."""
-        store, duration_ms = self._store, to_ms(duration, "duration")
-        return await claim(store.engine, store.waiter, queue, duration_ms, _to_wait_s(wait))
+        return await claim(self._store, queue, duration, _to_wait_s(wait))
 
     async def extend(
         self, task: Task[Any], duration: Duration = 30, *, timeout: Duration | None = None
     ) -> None:
         """Lets a claim end `duration` from now. If it has ended, this raises `ClaimLostError`."""
-        await self._store.write_table(make_settle(task, EXTEND, duration), timeout)
+        await self._store.write(make_settle(task, EXTEND, duration), timeout)
 
     async def finish(self, task: Task[Any], *, timeout: Duration | None = None) -> None:
         """Deletes a task. If its claim has ended, this raises `ClaimLostError`."""
-        await self._store.write_table(make_settle(task, FINISH), timeout)
+        await self._store.write(make_settle(task, FINISH), timeout)
 
     async def fail(
         self, task: Task[Any], error: object, *, timeout: Duration | None = None
@@ -367,8 +402,7 @@ class AsyncTableCalls:
         The task keeps the text of the error. If its claim has ended, this raises `ClaimLostError`.
         """
         write = make_settle(task, FAIL, error=error)
-        reply = await self._store.write_table(write, timeout)
-        return reply.response_settle.is_dead
+        return (await self._store.write(write, timeout)).response_settle.is_dead
 
     def work(
         self,
@@ -385,8 +419,8 @@ class AsyncTableCalls:
         finishes the task. So its writes happen exactly once. If it raises an exception, the task
         fails. A claim lasts for `duration`, and is extended while the function runs.
 
-        The workers survive outages. They end when you close them or the client, or after a
-        lasting error such as a missing queue, which their `join` raises.
+        The workers log their errors, such as an outage or a missing queue, and go on. When you
+        close them or the client, they finish their present tasks and end.
         """
 
         async def run(workspace: Workspace, task: Task[T]) -> None:

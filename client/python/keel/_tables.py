@@ -1,23 +1,21 @@
-"""Tables and queues as a program declares them, and the requests for their rows and tasks."""
+"""Tables and queues as a program declares them, with their rows and tasks."""
 
 from __future__ import annotations
 
 import builtins
-import contextlib
 import copy
 import dataclasses
-import decimal
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Callable, Generic, NamedTuple, TypeVar, Union, overload
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Generic, TypeVar, Union, overload
 
 from . import _proto as pb
 from ._codec import check_value_type, decode, decode_json, encode_json
-from ._errors import InvalidArgumentError, NotFoundError
-from ._hints import find_codec, find_fields, find_items, is_model, is_subclass, list_options, unwrap
+from ._errors import DecodeError, InvalidArgumentError
 from ._keys import INT64_MAX, NUMBER_DIGITS, check_integer, decode_key, encode_key, pad
-from ._number import Number, Reference
-from ._operations import to_ttl
-from ._settings import Duration, to_seconds
+from ._number import Number, Reference, find_pending
+from ._row_type import check_compared, check_indexed, narrow_type, set_field
+from ._settings import Duration, to_ms
 
 T = TypeVar("T")
 
@@ -25,18 +23,13 @@ Id = Union[int, str, Number]
 Fields = Mapping[str, object]
 Index = Union[str, Sequence[str]]
 
-# These are the actions of SettleRequest in api/keel/tables.proto.
-FINISH, EXTEND, FAIL, RELEASE = 0, 1, 2, 4
-_ERROR_CHARACTERS_MAX = 1000
-_DURATION_S_MAX = 9e9
+# A key such as users/42 has the id "=42", because the id "42" is the number.
+_DECIMAL_ID = re.compile(rb"(=*)(0|[1-9][0-9]{0,18})")
+_PENDING_ID = re.compile(rb"\0([0-9]+)")
 
 
-def _to_names(names: Index) -> list[str]:
+def to_names(names: Index) -> list[str]:
     return [names] if isinstance(names, str) else list(names)
-
-
-def to_ms(duration: Duration, name: str) -> int:
-    return max(1, round(1000 * min(to_seconds(duration, name), _DURATION_S_MAX)))
 
 
 class Table(Generic[T]):
@@ -47,6 +40,7 @@ class Table(Generic[T]):
     Args:
         name: The rows are the keys that begin with this name and a slash.
         type: A dataclass, a Pydantic model or `dict`. It needs only the fields that you use.
+            Except with `dict`, the table refuses other names, and values of the wrong type.
         indexes: Each index is the name of a field, or a tuple of up to three names.
         unique: Further indexes, in which no two rows may have the same values.
     """
@@ -79,63 +73,75 @@ class Table(Generic[T]):
         check_value_type(type)
         self.name = name
         self.type: builtins.type[T] = type
+        self._full_type: Any = type
+        self._selected: tuple[str, ...] = ()
         self._prefix = encode_key(name) + b"/"
         self._definition = pb.CreateTableRequest(
             name=name,
             indexes=[
-                pb.Index(fields=_to_names(each), unique=is_unique)
+                pb.Index(fields=to_names(each), unique=is_unique)
                 for group, is_unique in ((indexes, False), (unique, True))
                 for each in ([group] if isinstance(group, str) else group)
             ],
         )
         for index in self._definition.indexes:
             for field in index.fields:
-                _refuse_decimal(type, field)
+                check_indexed(type, field)
 
     def key(self, id: Id) -> str:
         """Returns the key of a row, for calls such as `watch` and `ttl`."""
-        return decode_key(self._prefix + _encode_id(id))
+        return decode_key(self._prefix + encode_id(id))
+
+    def select(self, field: str, *more: str) -> Table[Any]:
+        """Returns a view of the table whose rows have only these fields, for any read.
+
+        In a transaction, a change of another field is no conflict for such a read.
+        """
+        view: Table[Any] = copy.copy(self)
+        view._selected = tuple(dict.fromkeys((field, *more)))
+        view.type = narrow_type(self._full_type, view._selected)
+        return view
 
     def where(self, /, **equal: object) -> Query[T]:
-        """Selects the rows that have these values in the first fields of an index."""
+        """Selects the rows that have these values in the first fields of an index.
+
+        None selects the rows that lack the field.
+        """
         for field, value in equal.items():
-            _refuse_decimal(self.type, field, value)
-        return Query(self, {"equal": encode_json(equal)} if equal else {})
+            check_indexed(self._full_type, field, value)
+        found = find_pending(equal)
+        check_compared(self._full_type, equal | dict.fromkeys(found, 1))
+        known = {field: value for field, value in equal.items() if field not in found}
+        return Query(self, {"equal": encode_json(known)} if known else {}, found)
 
+    def _locate(self, id: Id) -> tuple[bytes, list[Reference]]:
+        """Returns the key of a row in a transaction, and the pending insert that it needs."""
+        if isinstance(id, Reference) and id._value is None:
+            return self._prefix + (id._own_id or b"\0%d" % id._insert), [id]
+        return self._prefix + encode_id(id), []
 
-def _hint_of(row_type: Any, field: str) -> Any:
-    """Returns the type of the field that has this name in JSON."""
-    kind, arguments = unwrap(row_type)
-    if is_model(kind):
-        fields = {
-            each.serialization_alias or name: each for name, each in kind.model_fields.items()
-        }
-        return getattr(fields.get(field), "annotation", Any)
-    # A table may be declared before a class that its row type names.
-    with contextlib.suppress(NameError):
-        if hasattr(kind, "__dataclass_fields__"):
-            return find_fields(kind, arguments).get(field, Any)
-        if hasattr(kind, "__required_keys__"):
-            return find_items(kind)[0].get(field, Any)
-    return Any
+    def _read_rows(self, result: pb.QueryResponse, inserts: Sequence[Reference]) -> list[Row[T]]:
+        rows = [self._read_row(kv.key, kv.value, inserts) for kv in result.rows]
+        for each in result.pending_fields:
+            if not isinstance(row := rows[each.row], _UnreadableRow):
+                set_field(row.value, each.reference.field, inserts[each.reference.insert])
+        return rows
 
-
-def _refuse_decimal(row_type: Any, field: str, *values: object) -> None:
-    for kind in (*list_options(_hint_of(row_type, field)), *map(type, values)):
-        codec = None if is_model(row_type) else find_codec(kind)
-        if is_subclass(codec.stored_as if codec else kind, decimal.Decimal):
-            raise InvalidArgumentError(
-                f"cannot index or query {field!r} as a Decimal, which is stored as a string: "
-                '"9.5" differs from "9.50" and sorts after "100"; store an integer, such as cents'
-            )
+    def _read_row(self, key: bytes, data: bytes, inserts: Sequence[Reference] = ()) -> Row[T]:
+        id = _decode_id(key[len(self._prefix) :], inserts)
+        try:
+            return Row(id, decode(key, data, self.type))
+        except DecodeError as error:
+            return _UnreadableRow(id, f"the row {id!r} of the table {self.name!r}", error.__cause__)
 
 
 class Query(Generic[T]):
     """A selection of rows, such as `orders.where(user="ann")`. `Client.query` runs it."""
 
-    def __init__(self, table: Table[T], fields: dict[str, str]) -> None:
+    def __init__(self, table: Table[T], fields: Fields, found: dict[str, Reference]) -> None:
         self._table = table
         self._fields = fields
+        self._references = found
 
     def order_by(
         self,
@@ -148,17 +154,38 @@ class Query(Generic[T]):
     ) -> Query[T]:
         """Orders the rows by the next field of the index, and keeps those within the bounds."""
         bounds = {"at_least": at_least, "above": above, "at_most": at_most, "below": below}
-        _refuse_decimal(self._table.type, field, *bounds.values())
+        row_type = self._table._full_type
+        check_indexed(row_type, field, *bounds.values())
+        for each in bounds.values():
+            check_compared(row_type, {field: each})
         texts = {name: encode_json(each) for name, each in bounds.items() if each is not None}
-        return Query(self._table, {**self._fields, **texts, "order_by": field})
+        return Query(self._table, {**self._fields, **texts, "order_by": field}, self._references)
 
 
 @dataclasses.dataclass(frozen=True)
 class Row(Generic[T]):
-    """A row of a page. Its `id` is an integer if the row is numbered, and otherwise a string."""
+    """A row of a page.
 
-    id: int | str
+    Attributes:
+        id: A number or a string, or the `Reference` of a row that the transaction is inserting.
+        value: It raises `DecodeError` if the row does not fit the type. An update can repair that.
+    """
+
+    id: int | str | Reference
     value: T
+
+
+class _UnreadableRow(Row[Any]):
+    def __init__(self, id: object, name: str, cause: BaseException | None) -> None:
+        vars(self).update(id=id, _name=name, _cause=cause)
+
+    def __getattr__(self, attribute: str) -> Any:
+        if attribute != "value":
+            raise AttributeError(attribute)
+        raise DecodeError(f"{self._name} does not fit its type: {self._cause}") from self._cause
+
+    def __repr__(self) -> str:
+        return f"Row(id={self.id!r}, value=<does not fit>)"
 
 
 class Page(list[Row[T]]):
@@ -168,12 +195,25 @@ class Page(list[Row[T]]):
         cursor: Pass it to `query` to get the next page. It is None on the last page.
     """
 
-    def __init__(self, table: Table[T], reply: pb.QueryResponse) -> None:
-        super().__init__(
-            Row(_decode_id(kv.key[len(table._prefix) :]), decode(kv.key, kv.value, table.type))
-            for kv in reply.rows
-        )
-        self.cursor = reply.cursor or None
+    cursor: str | None = None
+
+
+class UpdatedRow(Generic[T]):
+    """The result of an update."""
+
+    def __init__(self, table: Table[T], id: Id) -> None:
+        self._table, self._id = table, id
+        self._text = ""
+
+    def _receive(self, response: pb.ResponseOp) -> None:
+        self._text = response.response_update.value
+
+    @property
+    def value(self) -> T:
+        """The row as the update has left it. It is known after the commit, with `returns_row`."""
+        if not self._text:
+            raise InvalidArgumentError("the row is known only after the commit, with returns_row")
+        return self._table._read_row(self._table._locate(self._id)[0], self._text.encode()).value
 
 
 class Queue(Generic[T]):
@@ -242,152 +282,29 @@ class Task(Generic[T]):
     @property
     def body(self) -> T:
         """The body as the queue's type. It raises `DecodeError` if it has another type."""
-        key = self._queue._prefix + _encode_id(self.number)
+        key = self._queue._prefix + encode_id(self.number)
         return decode_json(key, self._task.body, self._queue.type)
 
     def __repr__(self) -> str:
         return f"Task({self._queue.name!r}, {self.number}, attempts={self.attempts})"
 
 
-class TableWrite(NamedTuple):
-    """An operation on a table or a queue. Only the cluster knows its effect."""
-
-    operation: pb.RequestOp
-    prefix: bytes
-    key: bytes = b""  # of the row, unless the cluster numbers it
-    references: Iterable[Reference] = ()
-
-
-def _encode_id(id: Id) -> bytes:
-    if isinstance(id, Number):
-        id = id.value
-    return pad(id).encode() if isinstance(id, int) else encode_key(id)
+def encode_id(id: Id) -> bytes:
+    if isinstance(id, Reference) and id._own_id:
+        return id._own_id
+    if isinstance(id, (int, Number)):
+        return pad(id.value if isinstance(id, Number) else id).encode()
+    if _PENDING_ID.fullmatch(encoded := encode_key(id)):
+        raise InvalidArgumentError(f"invalid id {id!r}: this form is reserved for references")
+    if (match := _DECIMAL_ID.fullmatch(encoded)) and int(match[2]) <= INT64_MAX:
+        return encoded[1:] if match[1] else encoded.zfill(NUMBER_DIGITS)
+    return encoded
 
 
-def _decode_id(id: bytes) -> int | str:
-    is_number = len(id) == NUMBER_DIGITS and id.isdigit() and int(id) <= INT64_MAX
-    return int(id) if is_number else decode_key(id)
-
-
-def _encode_fields(value: Any) -> tuple[str, list[pb.Reference], list[Reference]]:
-    """Returns a value as JSON with 0 for its top-level references, and those in both forms."""
-    fields = value if isinstance(value, dict) else {}
-    if dataclasses.is_dataclass(value):
-        fields = {each.name: getattr(value, each.name) for each in dataclasses.fields(value)}
-    found = {
-        name: each
-        for name, each in fields.items()
-        if isinstance(each, Reference) and each._value is None
-    }
-    if found:
-        value = copy.copy(value)
-    for name in found:
-        if isinstance(value, dict):
-            value[name] = 0
-        else:
-            object.__setattr__(value, name, 0)
-    messages = [pb.Reference(field=name, insert=each._insert) for name, each in found.items()]
-    return encode_json(value), messages, list(found.values())
-
-
-def make_insert(table: Table[Any], row: object, id: Id | None, ttl: Duration | None) -> TableWrite:
-    value, messages, references = _encode_fields(row)
-    request = pb.InsertRequest(table=table.name, value=value, references=messages)
-    if id is not None:
-        request.id = _encode_id(id)
-    if ttl is not None:
-        request.ttl_ms = to_ttl(ttl, 1000)
-    key = request.id and table._prefix + request.id
-    return TableWrite(pb.RequestOp(request_insert=request), table._prefix, key, references)
-
-
-def make_update(
-    table: Table[Any],
-    id: Id,
-    expect: Fields | None,
-    set: Fields | None,
-    remove: Index,
-    add: Mapping[str, int] | None,
-    min: Mapping[str, int] | None,
-    max: Mapping[str, int] | None,
-) -> TableWrite:
-    sums = {
-        name: pb.Add(field=name, delta=check_integer(delta, "delta"))
-        for name, delta in (add or {}).items()
-    }
-    for bound, limits in ("min", min), ("max", max):
-        for name, limit in (limits or {}).items():
-            if name not in sums:
-                raise InvalidArgumentError(f"invalid {bound} for {name!r}: want a field of add")
-            setattr(sums[name], bound, check_integer(limit, bound))
-    values, messages, references = _encode_fields(dict(set or {}))
-    request = pb.UpdateRequest(
-        table=table.name,
-        id=_encode_id(id),
-        expected=encode_json(dict(expect)) if expect else "",
-        set=values,
-        remove=_to_names(remove),
-        add=sums.values(),
-        references=messages,
-    )
-    key = table._prefix + request.id
-    return TableWrite(pb.RequestOp(request_update=request), table._prefix, key, references)
-
-
-def make_modify(
-    table: Table[T], id: Id, row: T | None, change: Callable[[T], T | None]
-) -> tuple[T, TableWrite]:
-    """Runs the function on the row. Returns the new row, and the update with the differences."""
-    if row is None:
-        raise NotFoundError(f"the row {table.key(id)!r} does not exist")
-    base = encode_json(row)
-    result = change(row)
-    if result is not None and result is not row:
-        # The result of a function such as `lambda row: row.pop("a")` must not replace the row.
-        lacks_fields = isinstance(row, dict) and isinstance(result, dict) and row.keys() - result
-        if type(result) is not type(row) or lacks_fields or _encode_fields(row)[0] != base:
-            raise InvalidArgumentError(
-                f"the function has returned a {type(result).__name__}: either change the row and "
-                "return None, or return a changed copy with all its fields"
-            )
-        row = result
-    values, messages, references = _encode_fields(row)
-    request = pb.UpdateRequest(
-        table=table.name, id=_encode_id(id), base=base, set=values, references=messages
-    )
-    key = table._prefix + request.id
-    return row, TableWrite(pb.RequestOp(request_update=request), table._prefix, key, references)
-
-
-def make_query(
-    rows: Table[T] | Query[T], reverse: bool, limit: int | None, cursor: bytes | None
-) -> tuple[Table[T], pb.QueryRequest]:
-    query = rows.where() if isinstance(rows, Table) else rows
-    request = pb.QueryRequest(table=query._table.name, reverse=reverse, **query._fields)
-    request.limit = 0 if limit is None else check_integer(limit, "limit", 1)
-    request.cursor = cursor or b""
-    return query._table, request
-
-
-def make_enqueue(queue: Queue[Any], body: object, delay: Duration | None) -> TableWrite:
-    text, messages, references = _encode_fields(body)
-    request = pb.EnqueueRequest(queue=queue.name, body=text, references=messages)
-    if delay:
-        request.delay_ms = to_ms(delay, "delay")
-    return TableWrite(pb.RequestOp(request_enqueue=request), queue._prefix, b"", references)
-
-
-def make_settle(
-    task: Task[Any], action: int, duration: Duration | None = None, error: object = ""
-) -> TableWrite:
-    request = pb.SettleRequest(
-        queue=task._queue.name,
-        number=task.number,
-        claim=task._task.claim,
-        action=action,
-        duration_ms=0 if duration is None else to_ms(duration, "duration"),
-        error=str(error)[:_ERROR_CHARACTERS_MAX].encode(errors="replace").decode(),
-    )
-    prefix = task._queue._prefix
-    key = prefix + _encode_id(task.number)
-    return TableWrite(pb.RequestOp(request_settle=request), prefix, key)
+def _decode_id(id: bytes, inserts: Sequence[Reference]) -> int | str | Reference:
+    if len(id) == NUMBER_DIGITS and id.isdigit() and int(id) <= INT64_MAX:
+        return int(id)
+    if (match := _PENDING_ID.fullmatch(id)) and int(match[1]) < len(inserts):
+        return inserts[int(match[1])]
+    is_decimal = (match := _DECIMAL_ID.fullmatch(id)) and int(match[2]) <= INT64_MAX
+    return decode_key(b"=" + id if is_decimal else id)

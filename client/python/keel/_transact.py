@@ -8,6 +8,8 @@ import time
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from typing import Any, Callable, TypeVar, overload
 
+from . import _proto as pb
+from . import _steps as steps
 from ._codec import check_value_type, decode
 from ._core.waiting import run_blocking
 from ._entries import Entry
@@ -17,25 +19,8 @@ from ._number import Number, Reference
 from ._operations import LeaseOrId, make_add, make_put
 from ._settings import Duration
 from ._store import Store
-from ._tables import (
-    EXTEND,
-    FAIL,
-    FINISH,
-    Fields,
-    Id,
-    Page,
-    Query,
-    Queue,
-    Table,
-    Task,
-    make_enqueue,
-    make_insert,
-    make_modify,
-    make_query,
-    make_settle,
-    make_update,
-)
-from ._workspace import Addition, Change, Workspace
+from ._tables import Fields, Id, Page, Query, Queue, Table, Task, UpdatedRow
+from ._workspace import Workspace
 
 T = TypeVar("T")
 
@@ -98,8 +83,8 @@ def _encode_keys(keys: Iterable[Key]) -> list[bytes]:
 
 async def _read(workspace: Workspace, keys: list[bytes], type: type[T]) -> list[T | None]:
     check_value_type(type)
-    found = zip(keys, await workspace.get(keys))
-    return [None if data is None else decode(key, data, type) for key, data in found]
+    found = zip(keys, await workspace.read([steps.make_get(key) for key in keys]))
+    return [decode(key, each.rows[0].value, type) if each.rows else None for key, each in found]
 
 
 async def get_many(
@@ -107,15 +92,6 @@ async def get_many(
 ) -> list[T | None]:
     encoded = _encode_keys(keys)
     return await transact(store, lambda workspace: _read(workspace, encoded, type), timeout)
-
-
-async def modify(
-    workspace: Workspace, table: Table[T], id: Id, change: Callable[[T], T | None]
-) -> T:
-    (stored,) = await _read(workspace, [encode_key(table.key(id))], table.type)
-    row, write = make_modify(table, id, stored, change)
-    workspace.write_table(write)
-    return row
 
 
 class _Transaction:
@@ -138,13 +114,13 @@ class _Transaction:
         With `create_only`, an existing key makes `transact` raise `AlreadyExistsError`.
         """
         put = make_put(key, value, ttl, lease)
-        keeps_expiry = keep_ttl and ttl is None and lease is None
-        change = Change(put.key, put.value, put.ttl_ms, put.lease, keeps_expiry, create_only)
-        self._workspace.write(change)
+        put.ignore_lease = keep_ttl and ttl is None and lease is None
+        put.create_only = create_only
+        self._workspace.write(steps.Step(pb.RequestOp(request_put=put), put.key))
 
     def delete(self, key: Key) -> None:
         """Deletes a key at the commit."""
-        self._workspace.write(Change(encode_key(key), None))
+        self._workspace.write(steps.make_delete(encode_key(key)))
 
     def add(
         self, key: Key, delta: int = 1, *, min: int | None = None, max: int | None = None
@@ -153,9 +129,11 @@ class _Transaction:
 
         If the sum is outside the bounds, `transact` raises `CounterOutOfRangeError`.
         """
-        addition = Addition(make_add(key, delta, min, max), Number())
-        self._workspace.write(addition)
-        return addition.number
+        add, number = make_add(key, delta, min, max), Number()
+        self._workspace.write(
+            steps.Step(pb.RequestOp(request_add=add), add.key, (), number._receive)
+        )
+        return number
 
     def insert(
         self,
@@ -166,11 +144,15 @@ class _Transaction:
         ttl: Duration | None = None,
     ) -> Reference:
         """Inserts a row at the commit, as `Client.insert` does. Returns its future number."""
-        return self._workspace.insert(make_insert(table, row, id, ttl))
+        step = steps.make_insert(table, row, id, ttl)
+        reference = Reference(len(self._workspace.references), step.operation.request_insert.id)
+        self._workspace.write(step._replace(on_commit=reference._receive))
+        self._workspace.references.append(reference)
+        return reference
 
     def update(
         self,
-        table: Table[Any],
+        table: Table[T],
         id: Id,
         *,
         expect: Fields | None = None,
@@ -179,34 +161,37 @@ class _Transaction:
         add: Mapping[str, int] | None = None,
         min: Mapping[str, int] | None = None,
         max: Mapping[str, int] | None = None,
-    ) -> None:
+        returns_row: bool = False,
+    ) -> UpdatedRow[T]:
         """Updates a row at the commit. This does not read it, so it causes no conflict.
 
-        `transact` raises the errors that `Client.update` has.
+        `transact` raises the errors that `Client.update` has, unless a later read does so first.
         """
-        self._workspace.write_table(make_update(table, id, expect, set, remove, add, min, max))
+        row, step = steps.make_update(table, id, expect, set, remove, add, min, max, returns_row)
+        self._workspace.write(step)
+        return row
 
     def delete_row(self, table: Table[Any], id: Id) -> None:
         """Deletes a row at the commit."""
-        self.delete(table.key(id))
+        self._workspace.write(steps.make_delete(*table._locate(id)))
 
     def enqueue(
         self, queue: Queue[T], body: T | dict[str, Any], *, delay: Duration | None = None
     ) -> None:
         """Adds a task at the commit, which is due then or after `delay`."""
-        self._workspace.write_table(make_enqueue(queue, body, delay))
+        self._workspace.write(steps.make_enqueue(queue, body, delay))
 
     def extend(self, task: Task[Any], duration: Duration = 30) -> None:
         """Extends a claim at the commit. If it has ended, `transact` raises `ClaimLostError`."""
-        self._workspace.write_table(make_settle(task, EXTEND, duration))
+        self._workspace.write(steps.make_settle(task, steps.EXTEND, duration))
 
     def finish(self, task: Task[Any]) -> None:
         """Deletes a task at the commit, or writes nothing if its claim has ended."""
-        self._workspace.write_table(make_settle(task, FINISH))
+        self._workspace.write(steps.make_settle(task, steps.FINISH))
 
     def fail(self, task: Task[Any], error: object) -> None:
         """Fails a task at the commit, or writes nothing if its claim has ended."""
-        self._workspace.write_table(make_settle(task, FAIL, error=error))
+        self._workspace.write(steps.make_settle(task, steps.FAIL, error=error))
 
     async def _get(self, key: Key, type: type[T]) -> T | None:
         return (await _read(self._workspace, [encode_key(key)], type))[0]
@@ -215,16 +200,17 @@ class _Transaction:
         self, keys: Key | Range, type: type[T], reverse: bool, limit: int | None, after: Key | None
     ) -> list[Entry[T]]:
         check_value_type(type)
-        if limit is not None:
-            check_integer(limit, "limit", 0)
-        kvs = await self._workspace.scan(narrow(keys, after, reverse), reverse, limit)
-        return [Entry(kv, type) for kv in kvs]
+        if limit is not None and not check_integer(limit, "limit", 0):
+            return []
+        step = steps.make_scan(narrow(keys, after, reverse), reverse, limit or 0)
+        (result,) = await self._workspace.read([step])
+        return [Entry(kv, type) for kv in result.rows]
 
 
 class Transaction(_Transaction):
     """The argument of the function in `Client.transact`.
 
-    Its reads see its own puts, deletes and additions, but cannot follow its inserts and updates.
+    Its reads see all its earlier writes. If the cluster refuses one of those, a read raises that.
     """
 
     @overload
@@ -275,16 +261,16 @@ class Transaction(_Transaction):
         return run_blocking(_read(self._workspace, _encode_keys(keys), type))
 
     def get_row(self, table: Table[T], id: Id) -> T | None:
-        """Returns a row, or None. Read a row before you update it."""
-        return run_blocking(self._get(table.key(id), table.type))
+        """Returns a row, or None. A change of its selected fields is a conflict."""
+        return self.get_rows(table, [id])[0]
 
     def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
         """Returns the row or None for each id, in one call."""
-        return run_blocking(_read(self._workspace, _encode_keys(map(table.key, ids)), table.type))
+        return run_blocking(self._workspace.get_rows(table, ids))
 
     def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
         """Reads a row, and updates it at the commit, as `Client.modify` does."""
-        return run_blocking(modify(self._workspace, table, id, change))
+        return run_blocking(self._workspace.modify(table, id, change))
 
     def query(
         self,
@@ -292,14 +278,14 @@ class Transaction(_Transaction):
         *,
         reverse: bool = False,
         limit: int | None = None,
-        cursor: bytes | None = None,
+        cursor: str | None = None,
     ) -> Page[T]:
-        """Returns rows as `Client.query` does. Another result at the commit is a conflict.
+        """Returns rows as `Client.query` does. Another result at the commit is a conflict."""
+        return run_blocking(self._workspace.query(rows, reverse, limit, cursor))
 
-        Query a table before you write to it.
-        """
-        table, request = make_query(rows, reverse, limit, cursor)
-        return Page(table, run_blocking(self._workspace.query(table._prefix, request)))
+    def count(self, rows: Table[Any] | Query[Any]) -> int:
+        """Returns the number of rows. Only another number at the commit is a conflict."""
+        return run_blocking(self._workspace.count(rows))
 
 
 class AsyncTransaction(_Transaction):
@@ -353,16 +339,16 @@ class AsyncTransaction(_Transaction):
         return await _read(self._workspace, _encode_keys(keys), type)
 
     async def get_row(self, table: Table[T], id: Id) -> T | None:
-        """Returns a row, or None. Read a row before you update it."""
-        return await self._get(table.key(id), table.type)
+        """Returns a row, or None. A change of its selected fields is a conflict."""
+        return (await self.get_rows(table, [id]))[0]
 
     async def get_rows(self, table: Table[T], ids: Iterable[Id]) -> list[T | None]:
         """Returns the row or None for each id, in one call."""
-        return await _read(self._workspace, _encode_keys(map(table.key, ids)), table.type)
+        return await self._workspace.get_rows(table, ids)
 
     async def modify(self, table: Table[T], id: Id, change: Callable[[T], T | None]) -> T:
         """Reads a row, and updates it at the commit, as `Client.modify` does."""
-        return await modify(self._workspace, table, id, change)
+        return await self._workspace.modify(table, id, change)
 
     async def query(
         self,
@@ -370,11 +356,11 @@ class AsyncTransaction(_Transaction):
         *,
         reverse: bool = False,
         limit: int | None = None,
-        cursor: bytes | None = None,
+        cursor: str | None = None,
     ) -> Page[T]:
-        """Returns rows as `Client.query` does. Another result at the commit is a conflict.
+        """Returns rows as `Client.query` does. Another result at the commit is a conflict."""
+        return await self._workspace.query(rows, reverse, limit, cursor)
 
-        Query a table before you write to it.
-        """
-        table, request = make_query(rows, reverse, limit, cursor)
-        return Page(table, await self._workspace.query(table._prefix, request))
+    async def count(self, rows: Table[Any] | Query[Any]) -> int:
+        """Returns the number of rows. Only another number at the commit is a conflict."""
+        return await self._workspace.count(rows)

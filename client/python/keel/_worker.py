@@ -1,7 +1,8 @@
 """Claims tasks, and runs the program's function for each.
 
-The functions run on threads of their own, or as tasks in the program's event loop. Claims and their
-extensions run on the client's thread, so they go on while a function blocks, and can be cancelled.
+The functions run on threads of their own, or as tasks in the program's event loop. Claims, waits
+and extensions run on the client's thread. So they go on while a function blocks, a stop can cancel
+a wait, and a claim outlives a caller that is cancelled.
 """
 
 from __future__ import annotations
@@ -17,13 +18,14 @@ from typing import Any, Callable, Generic, TypeVar
 from . import _errors as errors
 from . import _proto as pb
 from ._core.engine import Engine
-from ._core.methods import CLAIM
+from ._core.methods import AWAIT_TASK
 from ._core.waiting import ASYNCIO, Signal, Waiter, backoff_s, run_blocking
 from ._keys import check_integer
 from ._operations import txn_method
-from ._settings import Duration
-from ._store import Store
-from ._tables import EXTEND, FAIL, FINISH, RELEASE, Queue, Task, make_settle, to_ms
+from ._settings import Duration, to_ms
+from ._steps import EXTEND, FAIL, FINISH, RELEASE, make_settle
+from ._store import Store, current_worker
+from ._tables import Queue, Task
 from ._transact import transact
 from ._workspace import Workspace
 
@@ -32,30 +34,51 @@ T = TypeVar("T")
 _log = logging.getLogger("keel")
 
 _ROUND_S = 10.0
-# These errors of a claim end the loop, because another claim would get them too.
-_LASTING = (
-    errors.NotFoundError,
-    errors.InvalidArgumentError,
-    errors.PermissionDeniedError,
-    errors.UnsupportedError,
-)
 
 
-async def claim(
-    engine: Engine, waiter: Waiter, queue: Queue[T], duration_ms: int, wait_s: float
-) -> Task[T] | None:
-    deadline = time.monotonic() + wait_s
-    while True:
-        round_s = min(_ROUND_S, max(0, deadline - time.monotonic()))
-        request = pb.ClaimRequest(
-            queue=queue.name, duration_ms=duration_ms, wait_ms=math.ceil(1000 * round_s)
-        )
-        timeout_s = round_s + engine.settings.timeout_s
-        reply = await engine.call(waiter, CLAIM, request, timeout_s)
-        if reply.HasField("task"):
-            return Task(queue, reply.task)
-        if time.monotonic() >= deadline:
-            return None
+async def _write(engine: Engine, operation: pb.RequestOp, timeout_s: float) -> pb.ResponseOp:
+    request = pb.TxnRequest(success=[operation])
+    return (await engine.call(ASYNCIO, txn_method(writes=True), request, timeout_s)).responses[0]
+
+
+async def _await_task(engine: Engine, waiter: Waiter, queue: str, wait_s: float) -> bool:
+    wait_s = min(wait_s, _ROUND_S)
+    request = pb.AwaitTaskRequest(queue=queue, wait_ms=math.ceil(1000 * wait_s))
+    reply = await engine.call(waiter, AWAIT_TASK, request, wait_s + engine.settings.timeout_s)
+    return reply.is_due
+
+
+async def _claim_now(store: Store, queue: Queue[T], duration_ms: int) -> Task[T] | None:
+    """A claim is never cancelled, because its task would lose an attempt without running."""
+    engine, timeout_s = store.engine, store.settings.timeout_s
+    operation = pb.RequestOp(request_claim={"queue": queue.name, "duration_ms": duration_ms})
+
+    async def send() -> Task[T] | None:
+        reply = (await _write(engine, operation, timeout_s)).response_claim
+        return Task(queue, reply.task) if reply.HasField("task") else None
+
+    async def release() -> None:
+        if task := await claiming.join(ASYNCIO):
+            await _write(engine, make_settle(task, RELEASE).operation, timeout_s)
+
+    claiming = _Background(engine, send)
+    try:
+        await store.waiter.wait(claiming.ended)
+    except BaseException:
+        engine.add_worker(_Background(engine, release).ended, Signal())
+        raise
+    return await claiming.join(store.waiter)
+
+
+async def claim(store: Store, queue: Queue[T], duration: Duration, wait_s: float) -> Task[T] | None:
+    deadline, duration_ms = time.monotonic() + wait_s, to_ms(duration, "duration")
+    while not (task := await _claim_now(store, queue, duration_ms)):
+        is_due = False
+        while not is_due:
+            if (left_s := deadline - time.monotonic()) <= 0:
+                return None
+            is_due = await _await_task(store.engine, store.waiter, queue.name, left_s)
+    return task
 
 
 class _Background(Generic[T]):
@@ -63,21 +86,29 @@ class _Background(Generic[T]):
 
     def __init__(self, engine: Engine, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
         self.ended = Signal()
-        self.result: T | None = None
-        self.error: Exception | None = None
+        self._result: T | None = None
+        self._error: Exception | None = None
         self._engine = engine
         if not engine.post(self._start, function):
+            self._error = engine.closed_error()
             self.ended.set()
 
     def _start(self, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
         async def run() -> None:
             try:
-                self.result = await function()
+                self._result = await function()
             except Exception as error:
-                self.error = error
+                self._error = error
 
         self._task = self._engine.spawn(run())
         self._task.add_done_callback(lambda _: self.ended.set())
+
+    async def join(self, waiter: Waiter) -> T | None:
+        """Returns None if the coroutine was cancelled."""
+        await waiter.wait(self.ended)
+        if self._error is not None:
+            raise self._error
+        return self._result
 
     def cancel(self) -> None:
         self._engine.post(lambda: self._task.cancel())
@@ -94,7 +125,7 @@ class WorkLoop(Generic[T]):
         timeout: Duration | None,
     ) -> None:
         self.stopping = Signal()
-        self.error: Exception | None = None
+        self._reported: set[type] = set()  # the kinds of error since the last success
         self._store, self._engine = store, store.engine
         self._queue, self._function = queue, function
         self._duration_ms = to_ms(duration, "duration")
@@ -102,73 +133,72 @@ class WorkLoop(Generic[T]):
         self._ends = [Signal() for _ in range(check_integer(workers, "workers", 1))]
         self._tasks: list[asyncio.Task[None]] = []  # The event loop keeps only weak references.
         for ended in self._ends:
-            if store.waiter.blocks:
-                arguments = [self._work(ended)]
-                threading.Thread(None, run_blocking, "keel-worker", arguments, daemon=True).start()
-            else:
-                self._tasks.append(asyncio.get_running_loop().create_task(self._work(ended)))
+            self._start(ended)
+            self._engine.add_worker(ended, self.stopping)
+
+    def _start(self, ended: Signal) -> None:
+        if self._store.waiter.blocks:
+            arguments = [self._work(ended)]
+            threading.Thread(None, run_blocking, "keel-worker", arguments, daemon=True).start()
+        else:
+            self._tasks.append(asyncio.get_running_loop().create_task(self._work(ended)))
+            self._tasks[-1].add_done_callback(lambda _: ended.set())  # It may never start.
 
     async def wait(self) -> None:
         if not self._engine.thread.is_inherited:
             for ended in self._ends:
                 await self._store.waiter.wait(ended)
 
-    async def join(self) -> None:
-        await self.wait()
-        if self.error is not None:
-            raise self.error
-
     async def _work(self, ended: Signal) -> None:
+        current_worker.set(ended)
+        is_due, failures = True, 0
         try:
-            while not self.stopping.is_set and (task := await self._next_task()):
-                await self._run(task)
-        except errors.ClosedError:
-            pass
-        except Exception as error:
-            _log.error("the workers of the queue %r stop: %s", self._queue.name, error)
-            self.error = error
+            while not self.stopping.is_set:
+                try:
+                    is_due = (is_due or await self._await_task()) and await self._run_next()
+                    failures = 0
+                except errors.ClosedError:
+                    break
+                except Exception as error:
+                    if type(error) not in self._reported:
+                        self._reported.add(type(error))
+                        _log.warning("cannot claim a task of %r: %s", self._queue.name, error)
+                    await self._store.waiter.wait(self.stopping, backoff_s(failures))
+                    # During an outage, a stop can end a wait, but not a claim.
+                    is_due, failures = False, failures + 1
         finally:
-            self.stopping.set()
             ended.set()
+        if self._store.closes_after_workers:
+            await self._store.close()
 
-    async def _next_task(self) -> Task[T] | None:
-        """Returns None if the loop is stopped or the client is closed."""
-        claiming = _Background(self._engine, self._claim)
-        self.stopping.listeners.append(claiming.cancel)
+    async def _await_task(self) -> bool:
+        engine, name = self._store.engine, self._queue.name
+        waiting = _Background(engine, lambda: _await_task(engine, ASYNCIO, name, _ROUND_S))
+        self.stopping.listeners.append(waiting.cancel)
         try:
-            if self.stopping.is_set:
-                claiming.cancel()
-            await self._store.waiter.wait(claiming.ended)
+            if not self.stopping.is_set and await waiting.join(self._store.waiter):
+                return True
+            self._reported.clear()
+            return False
         finally:
-            self.stopping.listeners.remove(claiming.cancel)
-            if not claiming.ended.is_set:
-                claiming.cancel()
-        if claiming.error is not None:
-            raise claiming.error
-        return claiming.result
+            self.stopping.listeners.remove(waiting.cancel)
+            waiting.cancel()
 
-    async def _claim(self) -> Task[T] | None:
-        failures = 0
-        while True:
-            try:
-                return await claim(self._engine, ASYNCIO, self._queue, self._duration_ms, math.inf)
-            except errors.KeelError as error:
-                is_being_built = "no complete index" in str(error)
-                if isinstance(error, (errors.ClosedError, *_LASTING)) and not is_being_built:
-                    raise
-                if not failures:
-                    _log.warning("cannot claim a task of %r for now: %s", self._queue.name, error)
-                await asyncio.sleep(backoff_s(failures))
-                failures += 1
+    async def _run_next(self) -> bool:
+        """Returns whether there was a task. It runs the task even if the loop has just stopped."""
+        task = await _claim_now(self._store, self._queue, self._duration_ms)
+        self._reported.clear()
+        if task is not None:
+            await self._run(task)
+        return task is not None
 
     async def _keep_claim(self, task: Task[T]) -> None:
         duration_s = self._duration_ms / 1000
-        request = pb.TxnRequest(success=[make_settle(task, EXTEND, duration_s).operation])
-        method = txn_method(writes=True)
+        extend = make_settle(task, EXTEND, duration_s).operation
         while True:
             await asyncio.sleep(duration_s / 3)
             try:
-                await self._engine.call(ASYNCIO, method, request, duration_s)
+                await _write(self._engine, extend, duration_s)
             except (errors.ClaimLostError, errors.ClosedError):
                 return
             except errors.KeelError:
@@ -179,8 +209,10 @@ class WorkLoop(Generic[T]):
         if self._store.waiter.blocks:
             try:
                 await self._function(workspace, task)
-            except SystemExit as error:
-                raise RuntimeError(f"the function has called exit({error})") from error
+            except Exception:
+                raise
+            except BaseException as error:
+                raise RuntimeError(f"the function has raised {error!r}") from error
             return
         running = asyncio.ensure_future(self._function(workspace, task))
         try:
@@ -194,7 +226,7 @@ class WorkLoop(Generic[T]):
     async def _run(self, task: Task[T]) -> None:
         async def run_and_finish(workspace: Workspace) -> None:
             await self._call_function(workspace, task)
-            workspace.write_table(make_settle(task, FINISH))
+            workspace.write(make_settle(task, FINISH))
 
         keeper = _Background(self._engine, lambda: self._keep_claim(task))
         try:
@@ -208,7 +240,7 @@ class WorkLoop(Generic[T]):
         text = f"{type(error).__name__}: {error}"
         action = RELEASE if "mvcc: database space exceeded" in text else FAIL
         try:
-            await self._store.write_table(make_settle(task, action, error=text), None)
+            await self._store.write(make_settle(task, action, error=text), None)
             _log.warning("%r has failed", task, exc_info=error)
             if action == RELEASE:
                 await self._store.waiter.wait(self.stopping, 1)
@@ -230,8 +262,8 @@ class Workers(_Workers):
     """The running workers of `Client.work`. They stay with the parent after a `fork`."""
 
     def join(self) -> None:
-        """Waits until the workers have ended, and raises the error that has ended them, if any."""
-        run_blocking(self._loop.join())
+        """Waits until the workers have ended, after a stop or with their client."""
+        run_blocking(self._loop.wait())
 
     def close(self) -> None:
         """Stops the workers, and waits for their present tasks."""
@@ -249,8 +281,8 @@ class AsyncWorkers(_Workers):
     """The running workers of `AsyncClient.work`."""
 
     async def join(self) -> None:
-        """Waits until the workers have ended, and raises the error that has ended them, if any."""
-        await self._loop.join()
+        """Waits until the workers have ended, after a stop or with their client."""
+        await self._loop.wait()
 
     async def aclose(self) -> None:
         """Stops the workers, and waits for their present tasks."""

@@ -74,8 +74,8 @@ def test_each_refusal_has_its_error(client, orders, in_transact):
         (keel.NotAsExpectedError, lambda c: c.update(orders, "a", expect={"total": 2})),
         (keel.AlreadyExistsError, lambda c: c.insert(orders, Order("bob"), id="a")),
         (keel.AlreadyExistsError, lambda c: c.insert(orders, Order("bob", 1, 'TTL: key "x"'))),
-        (keel.InvalidArgumentError, lambda c: c.insert(orders, {"user": 1.5})),
-        (keel.InvalidArgumentError, lambda c: c.query(orders.where(item="cup"))),
+        (keel.InvalidArgumentError, lambda c: c.insert(keel.Table(orders.name), {"user": 1.5})),
+        (keel.InvalidArgumentError, lambda c: c.query(keel.Table(orders.name).where(item="cup"))),
         (
             keel.CounterOutOfRangeError,
             lambda c: c.update(orders, "a", add={"total": -2}, min={"total": 0}),
@@ -161,7 +161,10 @@ def test_a_reference_is_refused_anywhere_else(client, orders, queue):
         lambda txn, number: txn.enqueue(queue, number),
         lambda txn, number: txn.enqueue(queue, {"orders": [number]}),
         lambda txn, number: txn.enqueue(queue, {"count": txn.add("n")}),
-        lambda txn, number: txn.update(orders, number, set={"total": 1}),
+        lambda txn, number: orders.key(number),
+        lambda txn, number: client.update(orders, number, set={"total": 1}),
+        lambda txn, number: client.get_row(orders, number),
+        lambda txn, number: client.query(orders.where(user="ann", total=number)),
         lambda txn, number: client.enqueue(queue, Shipment(number)),
         lambda txn, number: client.transact(lambda other: other.enqueue(queue, Shipment(number))),
     ):
@@ -170,16 +173,199 @@ def test_a_reference_is_refused_anywhere_else(client, orders, queue):
     assert client.query(orders) == [] and client.claim(queue, wait=0) is None
 
 
-def test_a_transaction_must_read_before_it_writes_to_a_table(client, orders):
-    client.insert(orders, Order("ann"))
-    for write, read in (
-        (lambda txn: txn.update(orders, 1, add={"total": 1}), lambda txn: txn.get_row(orders, 1)),
-        (lambda txn: txn.insert(orders, Order("bob")), lambda txn: txn.query(orders)),
-        (lambda txn: txn.insert(orders, Order("bob")), lambda txn: txn.scan("")),
-        (lambda txn: txn.delete_row(orders, 1), lambda txn: txn.query(orders)),
+def test_a_transaction_reads_its_own_rows(client, orders):
+    def write(txn):
+        for _ in range(2):
+            txn.modify(orders, 1, lambda order: setattr(order, "total", order.total + 1))
+        txn.update(orders, 1, add={"total": 5})
+        txn.insert(orders, Order("ann", 3), id="a")
+        txn.delete_row(orders, 2)
+        assert txn.get_rows(orders, [1, 2, "a"]) == [Order("ann", 7), None, Order("ann", 3)]
+        assert [each.value.total for each in txn.scan(f"{orders.name}/", Order)] == [7, 3]
+        return txn.query(orders.where(user="ann"))
+
+    for _ in range(2):
+        client.insert(orders, Order("ann"))
+    page = client.transact(write)
+    assert page == client.query(orders.where(user="ann")) and [row.id for row in page] == ["a", 1]
+
+
+def test_a_reference_stands_for_a_pending_row(client, orders):
+    def write(txn):
+        first, gone = txn.insert(orders, Order("ann")), txn.insert(orders, Order("gone"))
+        named = txn.insert(orders, Order("named"), id="n")
+        second = txn.insert(orders, Order("bob", first))
+        txn.delete_row(orders, gone)
+        txn.update(orders, first, add={"total": 4})
+        txn.update(orders, named, set={"total": first})
+        txn.modify(orders, second, lambda order: setattr(order, "request", "r"))
+        txn.modify(orders, named, lambda order: setattr(order, "total", 1))
+        assert txn.get_rows(orders, [first, gone, "n"]) == [
+            Order("ann", 4),
+            None,
+            Order("named", 1),
+        ]
+        (row,) = txn.query(orders.where(user="bob", total=first))
+        assert row.id is second and row.value.total is first
+        # The numbers change before the commit, which is no conflict.
+        runs.append(client.insert(orders, Order("other")))
+        return named
+
+    runs = []
+    named = client.transact(write)
+    expected = [Order("ann", 4), None, Order("bob", 2, "r"), Order("named", 1)]
+    assert (runs, client.get_rows(orders, [2, 3, 4, named])) == ([1], expected)
+
+
+def test_a_read_of_the_next_number_commits(client, orders):
+    def write(txn):
+        txn.get_row(orders, 1)
+        txn.insert(orders, Order("ann"))
+        txn.get_row(orders, 1)
+        txn.get(f"__keel/counters/{orders.name}")
+
+    client.transact(write)
+    assert client.count(orders) == 1
+
+
+def test_a_read_reports_the_refusal_of_a_pending_write(client, orders):
+    def write(txn):
+        txn.update(orders, 1, set={"total": 1})
+        with pytest.raises(keel.NotFoundError):
+            txn.query(orders)
+        seen.append(True)
+
+    seen = []
+    with pytest.raises(keel.NotFoundError):
+        client.transact(write)
+    assert seen
+
+
+def test_a_read_of_some_fields_conflicts_only_with_their_changes(client, orders):
+    def write(txn):
+        runs.append(txn.get_row(orders.select("user"), 1).user)
+        txn.query(orders.select("user").where(user="ann"))
+        client.update(orders, 1, set={"user": "bob"}, add={"total": 1})
+        txn.put("a", 1)
+
+    runs = []
+    client.insert(keel.Table(orders.name), {"user": "ann"})
+    assert vars(client.get_row(orders.select("total", "user"), 1)) == {"user": "ann", "total": 0}
+    client.transact(write)
+    assert runs == ["ann", "bob"]
+    assert client.query(keel.Table(orders.name).select("total")) == [keel.Row(1, {"total": 2})]
+
+
+def test_an_update_can_return_its_row(client, orders):
+    def add(txn):
+        row = txn.update(
+            orders, txn.insert(orders, Order("bob")), add={"total": 1}, returns_row=True
+        )
+        with pytest.raises(keel.InvalidArgumentError, match="after the commit"):
+            _ = row.value
+        return row
+
+    assert client.transact(add).value == Order("bob", 1)
+    assert client.update(orders, 1, add={"total": 1}, returns_row=True).value == Order("bob", 2)
+
+
+def test_rows_are_counted_and_found_by_a_missing_field(client, orders):
+    def count(txn):
+        txn.insert(orders, Order("bob"))
+        return txn.count(orders), txn.count(orders.where(request=None))
+
+    client.insert(orders, Order("ann", 1, "r"))
+    client.insert(orders, {"user": "ann"})
+    assert client.transact(count) == (3, 2)
+    assert client.count(orders.select("total").where(user="ann")) == 2
+    assert [row.id for row in client.query(orders.where(request=None))] == [2, 3]
+
+
+class OrderDict(TypedDict):
+    user: str
+    total: int
+
+
+@pytest.mark.parametrize("kind", [Order, OrderDict])
+def test_a_typed_table_refuses_wrong_names_and_values_without_a_call(kind):
+    table, client = keel.Table("a", kind), keel.Client("127.0.0.1:1")
+    for field, use in (
+        ("usr", lambda: keel.Table("a", kind, unique=["usr"])),
+        ("usr", lambda: table.select("total", "usr")),
+        ("usr", lambda: table.where(usr=None)),
+        ("usr", lambda: table.where().order_by("usr")),
+        ("usr", lambda: client.insert(table, {"user": "ann", "total": 1, "usr": 1})),
+        ("usr", lambda: client.update(table, 1, set={"usr": "ann"})),
+        ("usr", lambda: client.update(table, 1, expect={"usr": None})),
+        ("usr", lambda: client.update(table, 1, remove=["usr"])),
+        ("usr", lambda: client.update(table, 1, add={"usr": 1})),
+        ("total", lambda: table.where(total="1")),
+        ("total", lambda: table.where().order_by("total", below="1")),
+        ("total", lambda: client.update(table, 1, set={"total": None})),
+        ("total", lambda: client.update(table, 1, expect={"total": True})),
+        ("user", lambda: client.insert(table, {"total": 1})),
+        ("user", lambda: client.insert(table, {"user": 3, "total": 1})),
+        ("user", lambda: client.update(table, 1, set={"user": 3})),
+        ("user", lambda: client.update(table, 1, remove=["user"])),
+        ("user", lambda: client.update(table, 1, add={"user": 1})),
     ):
-        with pytest.raises(keel.InvalidArgumentError, match="read first"):
-            client.transact(lambda txn, write=write, read=read: (write(txn), read(txn)))
+        with pytest.raises(keel.InvalidArgumentError, match=f"field '{field}'"):
+            use()
+
+
+def test_modify_checks_the_changes_of_a_typed_dict(client, orders):
+    table = keel.Table(orders.name, OrderDict)
+    client.insert(orders, Order("ann", 1, "r"))
+    for change in {"usr": "bob"}, {"user": 3}:
+        with pytest.raises(keel.InvalidArgumentError, match="field 'use?r'"):
+            client.modify(table, 1, lambda row, change=change: row.update(change))
+    client.modify(table, 1, lambda row: row.update(user="bob"))
+    assert client.get_row(orders, 1) == Order("bob", 1, "r")
+
+
+def test_a_row_that_does_not_fit_fails_alone_and_can_be_repaired(client, orders):
+    for total in "many", 2:
+        client.insert(keel.Table(orders.name), {"user": "ann", "total": total})
+    bad, good = client.query(orders)
+    assert (bad.id, good) == (1, keel.Row(2, Order("ann", 2))) and "1" in repr(bad)
+    for read in lambda: bad.value, lambda: client.get_row(orders, 1):
+        with pytest.raises(keel.DecodeError, match=f"row 1 of the table '{orders.name}'.*total"):
+            read()
+    client.update(orders, bad.id, set={"total": 1})
+    assert client.get_row(orders, 1) == Order("ann", 1)
+
+
+def test_modify_stores_a_field_that_is_set_to_its_default(client, orders):
+    client.insert(orders, {"user": "ann"})
+    client.modify(orders, 1, lambda order: setattr(order, "total", 0))
+    assert client.get(orders.key(1), dict)["total"] == 0
+    assert client.count(orders.where(user="ann", total=0)) == 1
+
+
+def test_each_id_has_one_text_form(client, orders):
+    ids = {keel.pad(7): 7, "42": "=42", "=42": "==42", "042": "042", "=": "=", "=x": "=x"}
+    ids |= {str(BIG): f"={BIG}", str(BIG + 1): str(BIG + 1), "9" * 20: "9" * 20}
+    for key in ids:
+        client.put(f"{orders.name}/{key}", Order(key))
+    assert {row.value.user: row.id for row in client.query(orders)} == ids
+    assert client.get_rows(orders, map(str, ids.values())) == list(map(Order, ids))
+    assert client.get_row(orders, "42") is None
+    with pytest.raises(keel.InvalidArgumentError, match="reserved"):
+        client.get_row(orders, "\x000")
+
+
+def test_only_an_explicit_call_revives_an_index(client, orders, count_warnings):
+    client.drop_index(orders, "request", unique=True)
+    client.create(orders)
+    assert count_warnings() == 1
+    for _ in range(2):
+        client.insert(orders, Order("ann", 1, "twice"))
+    for call in client.rebuild_indexes, client.create:
+        with pytest.raises(keel.InvalidArgumentError, match="has failed.*rebuild_indexes"):
+            call(orders)
+    client.delete_row(orders, 2)
+    client.rebuild_indexes(orders)
+    assert client.count(orders.where(request="twice")) == 1
 
 
 def test_modify_keeps_the_fields_that_its_type_lacks(client, orders):
@@ -221,6 +407,7 @@ def test_pages_follow_their_cursors_within_the_bounds(client, orders):
     while pages[-1].cursor:
         pages.append(client.query(rows, reverse=True, limit=2, cursor=pages[-1].cursor))
     assert [[row.id for row in page] for page in pages] == [[6, 5], [4, 3], [2]]
+    assert pages[0].cursor.isalnum() and isinstance(pages[0].cursor, str)
     assert pages[-1] == [keel.Row(2, Order("ann", 10))]
 
 
@@ -342,12 +529,96 @@ def test_an_exit_or_a_cancelled_subtask_fails_only_its_task(member, client, queu
     asyncio.run(main())
 
 
-def test_workers_end_without_their_queue_or_their_client(client, queue):
-    with pytest.raises(keel.NotFoundError):
-        client.work(keel.Queue("missing"), print, workers=2).join()
-    workers = client.work(queue, print)
-    client.close()
+def test_workers_report_a_missing_queue_once_and_go_on(client, count_warnings, monkeypatch):
+    def pause(failures):
+        pauses.append(failures)
+        return 0.01
+
+    queue, pauses = keel.Queue(uuid.uuid4().hex), []
+    monkeypatch.setattr("keel._worker.backoff_s", pause)
+    with client.work(queue, lambda txn, task: txn.put("done", task.body), workers=2):
+        wait_for("they try again", lambda: len(pauses) > 5)
+        assert count_warnings() == 1
+        client.create(queue)
+        client.enqueue(queue, "yes")
+        wait_for("the task is finished", lambda: client.get("done"))
+
+
+def test_a_function_may_fail_or_extend_its_task_with_its_writes(client, queue):
+    def run(txn, task):
+        txn.add("runs")
+        if task.attempts == 1:
+            txn.fail(task, "later")
+        else:
+            txn.put("error", task.error)
+            txn.extend(task)
+            workers.stop()
+
+    workers = client.work(queue, run)
+    client.enqueue(queue, 0)
     workers.join()
+    assert client.get_many(["runs", "error"]) == ["2", "later"]
+    assert client.count(keel.Table(queue.name)) == 0
+
+
+@pytest.mark.parametrize("by_the_function", [False, True])
+def test_closing_the_client_lets_a_worker_finish(member, client, queue, by_the_function):
+    def run(txn, task):
+        has_begun.set()
+        if by_the_function:
+            other.close()
+        wait_for("the client closes", lambda: workers._loop.stopping.is_set)
+        txn.put("done", other.get("missing") or "yes")
+
+    other, has_begun = keel.Client(member.endpoint), threading.Event()
+    workers = other.work(queue, run, workers=2)
+    client.enqueue(queue, 0)
+    has_begun.wait()
+    workers.join() if by_the_function else other.close()
+    assert client.get("done") == "yes"
+    wait_for("the client is closed", lambda: other._store._is_closed)
+
+
+def hold_claims(client, monkeypatch):
+    """Returns two events: a claim has got a task, and its caller may see that."""
+    engine, has_claimed, may_return = client._store.engine, threading.Event(), threading.Event()
+    call = engine.call
+
+    async def call_and_hold(*arguments):
+        reply = await call(*arguments)
+        if "response_claim" in str(reply) and "attempts" in str(reply):
+            has_claimed.set()
+            await asyncio.to_thread(may_return.wait)
+        return reply
+
+    monkeypatch.setattr(engine, "call", call_and_hold)
+    return has_claimed, may_return
+
+
+def test_a_worker_that_stops_during_a_claim_runs_the_task(client, queue, monkeypatch):
+    has_claimed, may_return = hold_claims(client, monkeypatch)
+    client.enqueue(queue, 0)
+    workers = client.work(queue, lambda txn, task: txn.put("done", task.attempts))
+    has_claimed.wait()
+    workers.stop()
+    may_return.set()
+    workers.join()
+    assert client.get("done", int) == 1
+
+
+def test_a_cancelled_claim_gives_its_attempt_back(member, client, queue, monkeypatch):
+    async def main():
+        async with keel.AsyncClient(member.endpoint) as other:
+            has_claimed, may_return = hold_claims(other, monkeypatch)
+            claiming = asyncio.ensure_future(other.claim(queue, duration=3600))
+            await asyncio.to_thread(has_claimed.wait)
+            claiming.cancel()
+            await asyncio.wait([claiming])
+            may_return.set()
+
+    client.enqueue(queue, 0)
+    asyncio.run(main())
+    assert client.claim(queue, wait=0).attempts == 1
 
 
 def test_workers_survive_an_outage(member, queue, count_warnings):
@@ -369,11 +640,15 @@ def test_asyncio_has_tables_and_workers(member, orders, queue):
         async def order(txn):
             assert await txn.query(orders) == [] and await txn.get_rows(orders, [1]) == [None]
             txn.enqueue(queue, {"order": txn.insert(orders, Order("ann"))})
+            assert await txn.count(orders) == 1
 
         async with keel.AsyncClient(member.endpoint) as client:
             async with client.work(queue, ship, workers=2) as workers:
                 await client.transact(order)
                 await workers.join()
+            await client.drop_index(orders, ("user", "total"))
+            await client.rebuild_indexes(orders)
+            assert await client.count(orders.where(user="ann")) == 1
             return await client.query(orders)
 
     assert asyncio.run(main()) == [keel.Row(1, Order("ann", 9))]

@@ -78,14 +78,14 @@ def test_a_put_keeps_the_ttl_unless_it_says_otherwise(client):
         assert [key for key in keys if client.ttl(key)] == ["read", "unread"]
 
 
-def test_a_transaction_may_have_many_numbers_and_128_writes(client):
+def test_a_transaction_may_have_many_numbers_and_1000_writes(client):
     def write(txn):
-        for each in range(64):
+        for each in range(500):
             txn.put(f"rows/{each}", each)
             txn.add(f"counters/{each}")
 
     client.transact(write)
-    assert client.get_many(["rows/63", "counters/63"], int) == [63, 1]
+    assert client.get_many(["rows/499", "counters/499"], int) == [499, 1]
 
 
 def test_repeated_additions_to_a_counter_cause_no_conflict(client):
@@ -97,17 +97,56 @@ def test_repeated_additions_to_a_counter_cause_no_conflict(client):
     assert client.transact(add_twice) == (11, None, 13)
 
 
-def test_many_keys_are_read_in_calls_of_128_at_one_revision(client, monkeypatch):
+def test_many_keys_are_read_in_calls_of_2000_at_one_revision(client, monkeypatch):
     def call_and_interfere(*arguments):
         monkeypatch.undo()
-        calls.append(client.put("299", len(calls)))
+        calls.append(client.put("4099", len(calls)))
         monkeypatch.setattr(client._store, "call", call_and_interfere)
         return call(*arguments)
 
     calls, call = [], client._store.call
     monkeypatch.setattr(client._store, "call", call_and_interfere)
-    assert client.get_many(map(str, range(300))) == [None] * 299 + ["0"]
+    assert client.get_many(map(str, range(4100))) == [None] * 4099 + ["0"]
     assert len(calls) == 3
+
+
+def test_a_read_makes_a_call_and_carries_writes_only_if_it_must(client, monkeypatch):
+    def call_and_count(method, request, timeout):
+        steps.append(len(request.success))
+        return call(method, request, timeout)
+
+    def run(txn):
+        txn.get_row(table, 1)
+        txn.put("own", 1)
+        txn.delete("deleted")
+        txn.insert(table, {})
+        assert txn.get_many(["own", "deleted"]) == ["1", None] and txn.get_row(table, 1) == {}
+        assert txn.get("n") is txn.get("n") is None
+        txn.add("n")
+        assert txn.get("n") == txn.get("n") == "1"
+
+    table, steps, call = keel.Table("counted"), [], client._store.call
+    client.create(table)
+    client.insert(table, {}, id=1)
+    monkeypatch.setattr(client._store, "call", call_and_count)
+    client.transact(run)
+    assert steps == [1, 1, 5, 7]
+
+
+def test_a_concurrent_read_keeps_the_place_at_which_it_began(member, client):
+    async def write(txn):
+        reading = asyncio.ensure_future(txn.get("a"))
+        await asyncio.sleep(0)
+        txn.add("a")
+        runs.append((await reading, await txn.get("a")))
+
+    async def main():
+        async with keel.AsyncClient(member.endpoint) as async_client:
+            await async_client.transact(write)
+
+    runs = []
+    asyncio.run(main())
+    assert runs == [(None, "1")]
 
 
 def test_a_number_has_no_value_before_the_commit(client):

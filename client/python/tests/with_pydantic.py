@@ -170,3 +170,27 @@ def test_an_index_knows_a_decimal_by_its_stored_name():
     keel.Table("a", Priced, indexes=["total"])
     with pytest.raises(keel.InvalidArgumentError, match="cents"):
         keel.Table("a", Priced, indexes=["grandTotal"])
+
+
+def test_a_table_checks_and_selects_the_fields_of_a_model(client):
+    class Line(pydantic.BaseModel):
+        order: Annotated[int, pydantic.Field(alias="orderId")]
+        count: pydantic.PositiveInt = 1
+        wait: datetime.timedelta = datetime.timedelta(0)
+
+    def write(txn):
+        first = txn.insert(lines, Line(orderId=0))
+        second = txn.insert(lines, {"orderId": first})
+        assert txn.modify(lines, second, lambda line: setattr(line, "count", 2)).order is first
+
+    lines = keel.Table("lines", Line, indexes=["count"])
+    client.create(lines)
+    client.transact(write)
+    for change in {"order": 1}, {"orderId": "1"}, {"count": 0}, {"wait": "soon"}:
+        with pytest.raises(keel.InvalidArgumentError, match="field"):
+            client.update(lines, 1, set=change)
+    client.update(lines, 2, set={"wait": datetime.timedelta(seconds=2)})
+    page = client.query(lines.select("orderId", "wait").where().order_by("count", above=0))
+    assert [vars(row.value) for row in page] == [
+        {"order": order, "wait": datetime.timedelta(seconds=2 * order)} for order in (0, 1)
+    ]

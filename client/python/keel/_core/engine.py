@@ -45,7 +45,7 @@ class OpenLease(Protocol):
 
 
 class Engine:
-    """Any thread may use `call`, `post` and `closed_error`. The rest is for the engine's thread."""
+    """Any thread may use `post` and the methods of the first section. The others are its own."""
 
     def __init__(self, settings: Settings, files: TlsFiles, parent: Engine | None) -> None:
         """`parent` is the client's engine in the process from which this one was forked."""
@@ -60,6 +60,7 @@ class Engine:
         self.watches = WatchStream(self.cluster, self.wake)
         self.leases: set[OpenLease] = set()
         self.jobs: set[asyncio.Task[None]] = set()  # of configs, registrations and resolvers
+        self.workers: dict[Signal, Signal] = {}  # the end of each, and the signal that stops it
         self.known_outage_ends_at = -math.inf  # until then, jobs start without the cluster
         self.is_closing = False
         self.retriers: dict[Call, Retrier] = {}
@@ -150,6 +151,11 @@ class Engine:
             if call.method.writes and attempt.failure.outcome is not Outcome.NOT_SENT:
                 error = OutcomeUnknownError(f"the outcome of the write is unknown: {error}")
             call.finish(error=error)
+
+    def add_worker(self, ended: Signal, stopping: Signal) -> None:
+        """Makes the client's `close` set `stopping`, and wait for `ended`."""
+        self.workers[ended] = stopping
+        ended.listeners.append(lambda: self.workers.pop(ended, None))
 
     def closed_error(self) -> ClosedError:
         if self.thread.is_inherited:

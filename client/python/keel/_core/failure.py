@@ -70,6 +70,7 @@ _ERROR_BY_WORDS: dict[str, tuple[type[errors.KeelError], str]] = {
     "user name is empty": (errors.LoginError, ": the cluster requires a user and a password"),
     "larger than max": (errors.InvalidArgumentError, _TOO_LARGE),
     "request is too large": (errors.InvalidArgumentError, _TOO_LARGE),
+    "at most 2,000 reads and writes": (errors.InvalidArgumentError, ": split the transaction"),
     "too many operations": (errors.InvalidArgumentError, _TOO_MANY),
 }
 _ERROR_BY_CODE: dict[str, type[errors.KeelError]] = {

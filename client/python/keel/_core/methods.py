@@ -33,9 +33,9 @@ DELETE = Method("/etcdserverpb.KV/DeleteRange", pb.DeleteRangeResponse, writes=T
 TXN = "/keel.api.KV/Txn"
 
 CREATE_TABLE = Method("/keel.api.Tables/Create", pb.TablesResponse, True, is_idempotent=True)
+DROP_TABLE = Method("/keel.api.Tables/Drop", pb.TablesResponse, writes=True)
 LIST_TABLES = Method("/keel.api.Tables/List", pb.TablesResponse, is_long=True)
-# A claim has no session. A repetition may leave a task claimed until that claim ends.
-CLAIM = Method("/keel.api.Tables/Claim", pb.ClaimResponse, is_long=True)
+AWAIT_TASK = Method("/keel.api.Tables/AwaitTask", pb.AwaitTaskResponse, is_long=True)
 
 # A repetition in a new session leaves an unused lease behind, which expires.
 GRANT = Method("/etcdserverpb.Lease/LeaseGrant", pb.LeaseGrantResponse, True, is_idempotent=True)

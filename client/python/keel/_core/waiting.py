@@ -23,7 +23,7 @@ class Signal:
 
     def __init__(self) -> None:
         self.is_set = False
-        self.listeners: list[Callable[[], None]] = []
+        self.listeners: list[Callable[[], object]] = []
 
     def set(self) -> None:
         self.is_set = True

@@ -62,6 +62,62 @@ async def op_modify(client, request):
     await wait(client.modify(keel.Table(request["table"], Narrow), request["row"], change))
 
 
+async def run_program(txn, program):
+    inserts = []
+
+    def read(value):
+        is_reference = isinstance(value, dict) and value.keys() == {"insert"}
+        return inserts[value["insert"]] if is_reference else value
+
+    def show(value):
+        numbers = (number for number, each in enumerate(inserts) if each is value)
+        return {"insert": next(numbers)} if isinstance(value, keel.Reference) else value
+
+    def convert(function, fields):
+        return fields and {name: function(value) for name, value in fields.items()}
+
+    async def run(step):
+        do, key, id = step["do"], step.get("key"), read(step.get("id"))
+        table = keel.Table(step["table"]) if "table" in step else None
+        table = table.select(*step["fields"]) if step.get("fields") else table
+        rows = table and table.where(**convert(read, step.get("equal") or {}))
+        options = {"reverse": step.get("reverse", False), "limit": step.get("limit") or None}
+        if do == "put":
+            txn.put(key, step["value"])
+        elif do == "delete":
+            txn.delete(key)
+        elif do == "add":
+            txn.add(key, step["delta"])
+        elif do == "get":
+            return await wait(txn.get(key))
+        elif do == "scan":
+            return [[e.key, e.value] for e in await wait(txn.scan(step["prefix"], **options))]
+        elif do == "insert":
+            inserts.append(txn.insert(table, convert(read, step["row"]), id=id))
+        elif do == "update":
+            changes = {"remove": step.get("remove") or (), "add": step.get("add")}
+            txn.update(table, id, set=convert(read, step.get("set")), **changes)
+        elif do == "delete_row":
+            txn.delete_row(table, id)
+        elif do == "get_row":
+            return convert(show, await wait(txn.get_row(table, id)))
+        elif do == "query":
+            rows = rows.order_by(step["order_by"]) if step.get("order_by") else rows
+            page = await wait(txn.query(rows, **options))
+            return [[show(row.id), convert(show, row.value)] for row in page]
+        elif do == "count":
+            return await wait(txn.count(rows))
+        else:
+            raise ValueError(f"unknown step {do!r}")
+
+    return [await run(step) for step in program]
+
+
+async def op_steps(client, request):
+    function = for_client(lambda txn: run_program(txn, request["program"]))
+    return {"results": await wait(client.transact(function))}
+
+
 async def op_work(client, request):
     async def ship(txn, task):
         txn.update(keel.Table(request["table"]), task.body.order, add={"shipped": 1})

@@ -1,0 +1,126 @@
+"""The fields of a table's row type, against which the library checks names and values."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import decimal
+import functools
+import importlib
+import json
+import typing
+from collections.abc import Iterable
+from typing import Any
+
+from . import _hints as hints
+from ._codec import encode_json, from_json
+from ._errors import InvalidArgumentError
+from ._hints import is_model, list_options, unwrap
+
+
+def find_attributes(row_type: Any) -> dict[str, str] | None:
+    """Returns a type's fields by their names in JSON, or None if it declares none."""
+    kind = unwrap(row_type)[0]
+    if is_model(kind) and not kind.__pydantic_root_model__:
+        names = {each.serialization_alias or name: name for name, each in kind.model_fields.items()}
+    elif dataclasses.is_dataclass(kind) and not hints.find_codec(kind):
+        names = {each.name: each.name for each in dataclasses.fields(kind)}
+    elif hasattr(kind, "__required_keys__"):
+        names = {name: name for name in kind.__annotations__}
+    else:
+        return None
+    return {k: name for k, name in names.items() if name not in hints.find_transient(kind)}
+
+
+def set_field(row: Any, field: str, value: object) -> None:
+    """Sets the field that has this name in JSON, even in a frozen object."""
+    if isinstance(row, dict):
+        row[field] = value
+    elif attribute := (find_attributes(type(row)) or {}).get(field):
+        object.__setattr__(row, attribute, value)
+
+
+def find_hint(row_type: Any, field: str) -> Any:
+    """Returns the type of the field that has this name in JSON. It refuses an unknown name."""
+    kind, arguments = unwrap(row_type)
+    attributes = find_attributes(kind)
+    if attributes is not None and field in attributes:
+        if is_model(kind):
+            return kind.model_fields[attributes[field]].annotation
+        # A table may be declared before a class that its row type names.
+        with contextlib.suppress(NameError):
+            if issubclass(kind, dict):
+                return hints.find_items(kind)[0][field]
+            return hints.find_fields(kind, arguments)[field]
+    elif attributes is not None and getattr(kind, "model_config", {}).get("extra") != "allow":
+        raise InvalidArgumentError(
+            f"{kind.__name__} has no field {field!r}: want one of {', '.join(attributes)}"
+        )
+    return Any
+
+
+@functools.lru_cache(maxsize=1024)
+def narrow_type(row_type: Any, fields: tuple[str, ...]) -> Any:
+    """Returns a type of the same sort that has only these fields, with their defaults."""
+    kind, attributes = unwrap(row_type)[0], find_attributes(row_type)
+    if attributes is None:
+        return dict
+    types = {field: find_hint(row_type, field) for field in fields}
+    if is_model(kind):
+        own = {attributes[field]: types[field] for field in fields if field in attributes}
+        declared = {name: (hint, kind.model_fields[name]) for name, hint in own.items()}
+        create_model = importlib.import_module("pydantic").create_model
+        return create_model(kind.__name__, __config__=kind.model_config, **declared)
+    if issubclass(kind, dict):
+        narrow = typing.cast(Any, typing.TypedDict)(kind.__name__, types)
+        narrow.__required_keys__ = hints.find_items(kind)[1] & types.keys()
+        return narrow
+    copies: list[tuple[str, Any, Any]] = []
+    for each in (kind.__dataclass_fields__[field] for field in types):
+        defaults = {"default": each.default, "default_factory": each.default_factory}
+        is_required = each.default is each.default_factory is dataclasses.MISSING
+        place = 0 if is_required else len(copies)  # Fields with defaults must come last.
+        copies.insert(place, (each.name, types[each.name], dataclasses.field(**defaults)))
+    return dataclasses.make_dataclass(kind.__name__, copies)
+
+
+def check_values(row_type: Any, text: str, is_written: bool = True) -> None:
+    """Refuses the fields of a JSON object that the type lacks, or could not read."""
+    document = json.loads(text) if find_attributes(row_type) is not None else None
+    for field, value in document.items() if isinstance(document, dict) else ():
+        hint = find_hint(row_type, field)
+        if value is None and not is_written:
+            continue  # This stands for a missing field, which any older row may have.
+        try:
+            # Pydantic would take "3" for 3, and its constraints do not apply to a query's bound.
+            if is_plain := list_options(hint).keys() <= hints.PLAIN:
+                from_json(value, hint)
+            if is_written or not is_plain:
+                from_json({field: value}, narrow_type(row_type, (field,)))
+        except Exception as error:  # Validators and codecs raise errors of their own.
+            raise InvalidArgumentError(f"invalid value for the field {field!r}: {error}") from error
+
+
+def check_compared(row_type: Any, fields: dict[str, Any]) -> None:
+    check_values(row_type, encode_json(fields), is_written=False)
+
+
+def check_missing(row_type: Any, fields: Iterable[str]) -> None:
+    """Refuses to leave out a field without which the type could not read the row."""
+    for field in fields:
+        narrow = narrow_type(row_type, (field,))
+        try:
+            from_json({}, narrow)
+        except (TypeError, ValueError):
+            raise InvalidArgumentError(f"the field {field!r} is required") from None
+
+
+def check_indexed(row_type: Any, field: str, *values: object) -> None:
+    """Refuses a field that the type lacks, and a Decimal, in an index or a query."""
+    for kind in (*list_options(find_hint(row_type, field)), *map(type, values)):
+        codec = None if is_model(row_type) else hints.find_codec(kind)
+        if hints.is_subclass(codec.stored_as if codec else kind, decimal.Decimal):
+            raise InvalidArgumentError(
+                f"cannot index or query {field!r} as a Decimal, which is stored as a string: "
+                '"9.5" differs from "9.50" and sorts after "100"; store an integer, such as cents'
+            )

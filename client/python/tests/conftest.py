@@ -8,6 +8,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import uuid
 
 import pytest
 
@@ -36,6 +37,13 @@ def client(member):
     with keel.Client(member.endpoint) as new:
         new.delete(keel.Range())
         yield new
+
+
+@pytest.fixture
+def queue(client):
+    new = keel.Queue(uuid.uuid4().hex, max_attempts=2, backoff=0.01)
+    client.create(new)
+    return new
 
 
 @pytest.fixture

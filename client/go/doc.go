@@ -14,7 +14,7 @@
 // messages in their binary format, and everything else as JSON. [Get], [List] and [Decode] turn
 // the stored bytes back into the type that you name. A value that would read back changed is
 // refused, such as a struct with data in an unexported field. Tag a field that need not be stored
-// with `keel:"transient"`, or choose another format with a [Codec].
+// with `keel:"transient"`, or choose another format with a [Codec]. Times are cut to microseconds.
 //
 // # Tables and queues
 //

@@ -10,8 +10,10 @@ import (
 	"iter"
 	"math"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -216,19 +218,9 @@ func encodeJSON(value reflect.Value, keepsQuotes bool) (_ []byte, err error) {
 			err = fmt.Errorf("a method panicked (%v); change its type, or implement keel.Codec", cause)
 		}
 	}()
-	var buffer bytes.Buffer
-	encoder := json.NewEncoder(&buffer)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(addressOf(value)); err != nil {
-		return nil, err
-	}
-	data := bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
-	if all, ok := value.Interface().(Fields); ok && hasOnlyScalars(all) {
-		return data, nil
-	}
-	var text string
-	if data[0] == '"' && !keepsQuotes && json.Unmarshal(data, &text) == nil {
-		data = []byte(text)
+	data, err := marshalJSON(value, keepsQuotes)
+	if all, ok := value.Interface().(Fields); err != nil || ok && hasOnlyScalars(all) {
+		return data, err
 	}
 	copied := reflect.New(value.Type()).Elem()
 	if err := decodeJSON(copied, data); err != nil {
@@ -237,7 +229,64 @@ func encodeJSON(value reflect.Value, keepsQuotes bool) (_ []byte, err error) {
 	if change := findChange(value, copied, scope{}); change != "" {
 		return nil, fmt.Errorf("value%s; for another format, implement keel.Codec", change)
 	}
+	if nanoseconds.Match(data) {
+		return marshalJSON(cutTimes(value), keepsQuotes)
+	}
 	return data, nil
+}
+
+func marshalJSON(value reflect.Value, keepsQuotes bool) ([]byte, error) {
+	var buffer bytes.Buffer
+	encoder := json.NewEncoder(&buffer)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(addressOf(value)); err != nil {
+		return nil, err
+	}
+	data := bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
+	var text string
+	if data[0] == '"' && !keepsQuotes && json.Unmarshal(data, &text) == nil {
+		return []byte(text), nil
+	}
+	return data, nil
+}
+
+// JSON without this pattern has no time that cutTimes would change.
+var nanoseconds = regexp.MustCompile(`\.\d{7,9}[Z+-]`)
+
+// cutTimes returns a copy of the value whose times have whole microseconds, as in all languages.
+// The keys of maps stay, because two of them could become the same.
+func cutTimes(value reflect.Value) reflect.Value {
+	t, timeType := value.Type(), reflect.TypeFor[time.Time]()
+	copied := reflect.New(t).Elem()
+	copied.Set(value)
+	switch kind := t.Kind(); {
+	case value.IsZero():
+	case t.ConvertibleTo(timeType):
+		copied.Set(reflect.ValueOf(value.Convert(timeType).Interface().(time.Time).Truncate(time.Microsecond)).Convert(t))
+	case kind == reflect.Interface:
+		copied.Set(cutTimes(value.Elem()))
+	case kind == reflect.Pointer:
+		copied.Set(cutTimes(value.Elem()).Addr())
+	case kind == reflect.Struct:
+		for i := range t.NumField() {
+			if field := t.Field(i); (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-" {
+				fieldOf(copied, i).Set(cutTimes(fieldOf(copied, i)))
+			}
+		}
+	case kind == reflect.Map:
+		copied.Set(reflect.MakeMap(t))
+		for item := value.MapRange(); item.Next(); {
+			copied.SetMapIndex(item.Key(), cutTimes(item.Value()))
+		}
+	case kind == reflect.Slice:
+		copied.Set(reflect.MakeSlice(t, value.Len(), value.Len()))
+		fallthrough
+	case kind == reflect.Array:
+		for i := range value.Len() {
+			copied.Index(i).Set(cutTimes(value.Index(i)))
+		}
+	}
+	return copied
 }
 
 // hasOnlyScalars finds the usual Fields of queries and updates, which certainly read back.

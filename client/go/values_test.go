@@ -225,3 +225,21 @@ func TestALongNumberIsFoundAtEveryPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestTimesAreCutToMicroseconds(t *testing.T) {
+	type stamp struct{ At time.Time }
+	type event struct {
+		stamp
+		Text    string
+		Pointer *time.Time
+		List    []time.Time
+		Map     map[string][1]time.Time
+	}
+	const exact, cut = "2024-05-06T07:08:09.123456789+02:00", "2024-05-06T07:08:09.123456+02:00"
+	at := must(time.Parse(time.RFC3339, exact))
+	roundTrip(t, at, cut)
+	roundTrip(t, Fields{"at": &at, "nil": nil}, `{"at":"`+cut+`","nil":null}`)
+	value := &event{stamp{at}, exact, &at, []time.Time{at}, map[string][1]time.Time{"a": {at}}}
+	roundTrip(t, value, fmt.Sprintf(`{"At":%[1]q,"Text":%[2]q,"Pointer":%[1]q,"List":[%[1]q],"Map":{"a":[%[1]q]}}`, cut, exact))
+	equal(t, strings.Count(string(must(json.Marshal(value))), exact), 5)
+}

@@ -23,7 +23,10 @@ type method struct {
 	writes bool
 	// A long request is not hedged, and its time says nothing about other requests.
 	isLong bool
-	// A member may hold a claim until this time, while no task is due.
+	// The caller's context does not end a claim that may have been executed, because its task would
+	// lose an attempt without having run.
+	isClaim bool
+	// A member may hold the request until this time, while no task is due.
 	waitsUntil time.Time
 }
 
@@ -57,8 +60,7 @@ var (
 	// A repetition finds the table, and changes nothing.
 	methodCreateTable = method{path: "/keel.api.Tables/Create", isLong: true}
 	methodListTables  = method{path: "/keel.api.Tables/List", isLong: true}
-	// A repetition may leave a task claimed, until that claim ends.
-	methodClaim = method{path: "/keel.api.Tables/Claim", isLong: true}
+	methodAwaitTask   = method{path: "/keel.api.Tables/AwaitTask", isLong: true}
 )
 
 // An attempt is the result of sending a request to one member.
@@ -95,7 +97,7 @@ func (c *Client) send(ctx context.Context, to *member, m method, request []byte,
 	}
 	outgoing := metadata.AppendToOutgoingContext(ctx, expected.appendTo(pairs)...)
 	if wait := m.waitAfter(time.Now()); wait > 0 {
-		request = fields(slices.Clip(request)).withInt(fieldClaimWait, roundUp(wait, time.Millisecond))
+		request = fields(slices.Clip(request)).withInt(fieldAwaitWait, roundUp(wait, time.Millisecond))
 	}
 	// gRPC names the peer only if the request has got a stream on a connection.
 	var server peer.Peer

@@ -77,13 +77,21 @@ func invalidReplyError(m method) error {
 func (c *Client) callEncoded(ctx context.Context, m method, request []byte) ([]byte, error) {
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
+	sending := ctx
+	if m.isClaim {
+		sending, cancel = c.withTimeout(context.WithoutCancel(ctx))
+		defer cancel()
+	}
 	k := &call{client: c, method: m, request: request, beganAt: time.Now()}
 	defer k.ticket.release()
 	for {
 		if err := k.prepare(ctx); err != nil {
 			return nil, k.fail(err)
 		}
-		a := k.race(ctx, c.pool.pick(k.failedAt()))
+		a := k.race(sending, c.pool.pick(k.failedAt()))
+		if k.isInDoubt || sending.Err() != nil {
+			ctx = sending
+		}
 		switch {
 		case a.err == nil:
 			return a.reply, nil

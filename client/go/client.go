@@ -23,6 +23,8 @@ type Client struct {
 	hedging   hedging
 	login     login
 	sessions  sessions
+	// workers runs the loops of Queue.Work, which end first, because they need the client until then.
+	workers *tasks
 	// leases has the set of each *Lease that is being renewed.
 	leases sync.Map
 	// isInUse is set by each call, and cleared at each probeInterval.
@@ -42,7 +44,7 @@ func New(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{config: config, tasks: newTasks()}
+	c := &Client{config: config, tasks: newTasks(), workers: newTasks()}
 	c.dialer.config = &c.config
 	c.login.client = c
 	c.discovery = discovery{client: c, asking: map[*member]bool{}}
@@ -73,11 +75,13 @@ func New(config Config) (*Client, error) {
 	return c, nil
 }
 
-// Close revokes the client's leases, and so gives up its locks and leaderships. It waits at most a
+// Close stops each [Queue.Work], and waits until that has finished the tasks that it has claimed. Next
+// it revokes the client's leases, and so gives up its locks and leaderships. It waits at most a
 // second for that; a lease that it could not revoke expires by itself. Then it ends all calls,
 // watches, goroutines and connections. It always returns nil.
 func (c *Client) Close() error {
 	c.closing.Do(func() {
+		c.workers.close()
 		c.isClosing.Store(true)
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()

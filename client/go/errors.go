@@ -55,6 +55,14 @@ func errorf(kind error, format string, arguments ...any) error {
 	return fmt.Errorf("%w: %w", kind, fmt.Errorf(format, arguments...))
 }
 
+// kindOf returns the kind that errorf has given an error.
+func kindOf(err error) error {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return kindOf(joined.Unwrap()[0])
+	}
+	return err
+}
+
 // refusals has parts of the servers' messages, with their kind of error and advice.
 var refusals = []struct {
 	words  string

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,15 @@ func newClient(t *testing.T, config Config) *Client {
 	succeeds(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client
+}
+
+// newCountingClient also returns the number of its calls.
+func newCountingClient(t *testing.T) (*Client, *atomic.Int64) {
+	calls := &atomic.Int64{}
+	return newClient(t, Config{Observer: func(ctx context.Context, _ string) (context.Context, func(error)) {
+		calls.Add(1)
+		return ctx, func(error) {}
+	}}), calls
 }
 
 func succeeds(t *testing.T, err error) {

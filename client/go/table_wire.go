@@ -7,9 +7,11 @@ const (
 	fieldRequestUpdate   = 1002 // RequestOp.request_update
 	fieldRequestQuery    = 1003 // RequestOp.request_query
 	fieldRequestEnqueue  = 1004 // RequestOp.request_enqueue
+	fieldRequestClaim    = 1005 // RequestOp.request_claim
 	fieldRequestSettle   = 1006 // RequestOp.request_settle
 	fieldResponseInsert  = 1001 // ResponseOp.response_insert
 	fieldResponseQuery   = 1003 // ResponseOp.response_query
+	fieldResponseClaim   = 1005 // ResponseOp.response_claim
 	fieldResponseSettle  = 1006 // ResponseOp.response_settle
 	targetQuery          = 1002 // Compare.QUERY
 	fieldCompareQuery    = 1002 // Compare.query
@@ -76,7 +78,9 @@ const (
 	fieldEnqueueDelay      = 4 // EnqueueRequest.delay_ms
 	fieldClaimQueue        = 1 // ClaimRequest.queue
 	fieldClaimDuration     = 2 // ClaimRequest.duration_ms
-	fieldClaimWait         = 3 // ClaimRequest.wait_ms
+	fieldAwaitQueue        = 1 // AwaitTaskRequest.queue
+	fieldAwaitWait         = 2 // AwaitTaskRequest.wait_ms
+	fieldAwaitedIsDue      = 2 // AwaitTaskResponse.is_due
 	fieldClaimedTask       = 2 // ClaimResponse.task
 	fieldTaskNumber        = 1 // Task.number
 	fieldTaskBody          = 2 // Task.body

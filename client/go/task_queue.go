@@ -11,7 +11,7 @@ import (
 
 const (
 	// One request waits at most this long for a task.
-	claimRoundMax = 10 * time.Second
+	awaitRoundMax = 10 * time.Second
 	// The server keeps no more of an error's text.
 	taskErrorBytesMax = 1000
 )
@@ -103,34 +103,51 @@ type ClaimOptions struct {
 // Claim takes the task that has been due for the longest time, or returns nil if none becomes due in
 // time. If the body is no T, it returns the task with [ErrInvalidArgument], so that you can fail it.
 // Most programs use [Queue.Work] instead.
+//
+// The context ends the wait. Once a claim is sent, only the client's timeout ends it.
 func (q Queue[T]) Claim(ctx context.Context, c *Client, options ClaimOptions) (*Task[T], error) {
-	request, err := fields{}.withText(fieldClaimQueue, q.name).withDuration(fieldClaimDuration, "the duration of a claim", options.Duration)
-	if err != nil {
-		return nil, err
-	}
 	for end := time.Now().Add(options.Wait); ; {
-		reply, err := c.claim(ctx, request, max(0, min(time.Until(end), claimRoundMax)))
-		if err != nil {
-			return nil, err
+		task, err := q.claim(ctx, c, q.opClaim(options.Duration))
+		if task != nil || err != nil {
+			return task, err
 		}
-		if task := reply.nested(fieldClaimedTask); task != nil {
-			return q.decodeTask(task)
-		}
-		if time.Until(end) <= 0 {
-			return nil, nil
+		for isDue := false; !isDue; {
+			wait := min(time.Until(end), awaitRoundMax)
+			if wait <= 0 {
+				return nil, nil
+			}
+			if isDue, err = q.awaitTask(ctx, c, wait); err != nil {
+				return nil, err
+			}
 		}
 	}
 }
 
-func (c *Client) claim(ctx context.Context, request fields, wait time.Duration) (fields, error) {
+func (q Queue[T]) opClaim(duration time.Duration) Op {
+	request, err := fields{}.withText(fieldClaimQueue, q.name).withDuration(fieldClaimDuration, "the duration of a claim", duration)
+	op := keelOp(fieldRequestClaim, request, err)
+	op.isClaim = true
+	return op
+}
+
+func (q Queue[T]) claim(ctx context.Context, c *Client, op Op) (*Task[T], error) {
+	result, err := c.commitOne(ctx, op)
+	if task := result.extensions.nested(fieldResponseClaim).nested(fieldClaimedTask); task != nil {
+		return q.decodeTask(task)
+	}
+	return nil, err
+}
+
+func (q Queue[T]) awaitTask(ctx context.Context, c *Client, wait time.Duration) (isDue bool, err error) {
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.config.Timeout+wait)
 		defer cancel()
 	}
-	m := methodClaim
+	m := methodAwaitTask
 	m.waitsUntil = time.Now().Add(wait)
-	return c.callFields(ctx, m, request)
+	reply, err := c.callFields(ctx, m, fields{}.withText(fieldAwaitQueue, q.name))
+	return reply.int(fieldAwaitedIsDue) != 0, err
 }
 
 func (q Queue[T]) decodeTask(encoded fields) (task *Task[T], err error) {

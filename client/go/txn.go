@@ -53,13 +53,14 @@ type Op struct {
 
 // The traits of a transaction's parts decide how it is sent.
 type traits struct {
-	writes, isLong bool
-	err            error
+	writes, isLong, isClaim bool
+	err                     error
 }
 
 func (t *traits) add(other traits) {
 	t.writes = t.writes || other.writes
 	t.isLong = t.isLong || other.isLong
+	t.isClaim = t.isClaim || other.isClaim
 	t.err = cmp.Or(t.err, other.err)
 }
 
@@ -166,7 +167,7 @@ func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
 		return TxnResult{}, traits.err
 	}
 	m := methodTxn
-	m.writes, m.isLong = traits.writes, traits.isLong
+	m.writes, m.isLong, m.isClaim = traits.writes, traits.isLong, traits.isClaim
 	var reply pb.TxnResponse
 	if err := c.call(ctx, m, request, &reply); err != nil {
 		return TxnResult{}, err

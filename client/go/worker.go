@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,67 +27,72 @@ type WorkOptions struct {
 // again, as in [Client.Transact]. If it returns an error or panics, the task fails with that text.
 // The function's context ends if the claim is lost. Warnings go to [log/slog]'s default logger.
 //
-// When ctx ends, Work waits for the running functions, and returns nil. It outlasts any outage, and
-// returns an error only if it cannot claim for another reason, such as a missing queue or permission.
+// Work outlasts every error, such as an outage or a missing queue or permission. When ctx ends, it
+// finishes the tasks that it has claimed, and returns nil. [Client.Close] ends it in the same way,
+// but with [ErrClosed]. Close waits for that, so the function must not call it.
 func (q Queue[T]) Work(ctx context.Context, c *Client, options WorkOptions,
 	handle func(ctx context.Context, tx *Tx, task *Task[T]) error) error {
 	if options.Workers < 0 {
 		return errorf(ErrInvalidArgument, "the number of workers is %d: want at least 1", options.Workers)
 	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	w := worker[T]{q, c, cmp.Or(options.ClaimDuration, defaultClaimDuration), handle}
-	failures := make([]error, max(1, options.Workers))
-	var running sync.WaitGroup
-	for i := range failures {
-		running.Add(1)
-		go func() {
-			defer running.Done()
-			defer stop()
-			failures[i] = w.loop(ctx)
-		}()
+	w := &worker[T]{queue: q, client: c, duration: cmp.Or(options.ClaimDuration, defaultClaimDuration), handle: handle}
+	if err := q.opClaim(w.duration).err; err != nil {
+		return err
 	}
-	running.Wait()
-	return cmp.Or(failures...)
+	working, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(c.workers.ctx, stop)()
+	var running sync.WaitGroup
+	for range max(1, options.Workers) {
+		running.Add(1)
+		if !c.workers.start(func() { w.loop(working); running.Done() }) {
+			running.Done()
+		}
+	}
+	if running.Wait(); ctx.Err() == nil {
+		return errClientClosed
+	}
+	return nil
 }
 
+// A worker has the state that the goroutines of one call of Work share.
 type worker[T any] struct {
 	queue    Queue[T]
 	client   *Client
 	duration time.Duration
 	handle   func(context.Context, *Tx, *Task[T]) error
+	// reported has the kinds of error since the last call that has succeeded.
+	reported sync.Map
 }
 
-func (w worker[T]) loop(ctx context.Context) error {
-	for failures := 0; ctx.Err() == nil; {
-		task, err := w.queue.Claim(ctx, w.client, ClaimOptions{Duration: w.duration, Wait: claimRoundMax})
-		switch {
-		case task != nil:
-			w.settle(ctx, task, err)
-		case err == nil || ctx.Err() != nil:
-		case errors.Is(err, ErrUnavailable), isUncheckedLogin(err), refusesWrites(err):
-			if failures == 0 {
+func (w *worker[T]) loop(ctx context.Context) {
+	for isDue, failures := true, 0; ctx.Err() == nil && !w.client.workers.isClosed(); {
+		var task *Task[T]
+		var err error
+		if isDue {
+			task, err = w.queue.claim(ctx, w.client, w.queue.opClaim(w.duration))
+			isDue = task != nil || err != nil
+		} else {
+			isDue, err = w.queue.awaitTask(ctx, w.client, awaitRoundMax)
+		}
+		if task == nil && err != nil {
+			if _, isReported := w.reported.LoadOrStore(kindOf(err), true); !isReported && ctx.Err() == nil {
 				slog.Warn("keel: cannot claim a task, and keeps trying", "queue", w.queue.name, "error", err)
 			}
 			w.client.tasks.sleep(ctx, backoffAfter(failures))
 			failures++
 			continue
-		default:
-			return err
 		}
 		failures = 0
+		w.reported.Clear()
+		if task != nil {
+			w.settle(ctx, task, err)
+		}
 	}
-	return nil
-}
-
-// refusesWrites reports whether the cluster or the queue is in a state that time or an operator will end.
-func refusesWrites(err error) bool {
-	states := []string{"this cluster is read-only", "this cluster is fenced", "this cluster is a standby", "no complete index"}
-	return slices.ContainsFunc(states, func(words string) bool { return strings.Contains(err.Error(), words) })
 }
 
 // settle finishes or fails a task. The error is that of decoding its body.
-func (w worker[T]) settle(loop context.Context, task *Task[T], err error) {
+func (w *worker[T]) settle(loop context.Context, task *Task[T], err error) {
 	ctx := context.WithoutCancel(loop)
 	if err == nil {
 		err = w.run(ctx, task)
@@ -115,7 +119,7 @@ func (w worker[T]) settle(loop context.Context, task *Task[T], err error) {
 	}
 }
 
-func (w worker[T]) run(ctx context.Context, task *Task[T]) (err error) {
+func (w *worker[T]) run(ctx context.Context, task *Task[T]) (err error) {
 	// The commit does not use this context, because an extension that comes just after it finds no claim.
 	claimed, end := context.WithCancelCause(ctx)
 	var extending sync.WaitGroup
@@ -146,7 +150,7 @@ func (w worker[T]) run(ctx context.Context, task *Task[T]) (err error) {
 }
 
 // extend renews the claim three times within its duration, until it is lost or the context ends.
-func (w worker[T]) extend(ctx context.Context, task *Task[T]) error {
+func (w *worker[T]) extend(ctx context.Context, task *Task[T]) error {
 	for w.client.tasks.sleep(ctx, w.duration/3) {
 		if err := task.Extend(ctx, w.client, w.duration); errors.Is(err, ErrClaimLost) {
 			return err

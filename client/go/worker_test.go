@@ -3,10 +3,19 @@ package keel
 import (
 	"context"
 	"errors"
+	"log"
+	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 func newQueue[T any](t *testing.T, client *Client, options ...QueueOption) Queue[T] {
@@ -106,6 +115,89 @@ func TestAWorkerExtendsItsClaimAndSurvivesItsLoss(t *testing.T) {
 	equal(t, must(Get[int](background, client, t.Name()+"-done")), 1)
 }
 
-func TestWorkReportsAMissingQueue(t *testing.T) {
-	failsWith(t, NewQueue[int](t.Name()).Work(background, newClient(t, Config{}), WorkOptions{Workers: 2}, nil), ErrNotFound)
+// warnings counts the lines of the default logger that contain some words.
+type warnings struct {
+	words string
+	count atomic.Int64
+}
+
+func countWarnings(t *testing.T, words string) *atomic.Int64 {
+	w := &warnings{words: words}
+	log.SetOutput(w)
+	t.Cleanup(func() { log.SetOutput(os.Stderr) })
+	return &w.count
+}
+
+func (w *warnings) Write(line []byte) (int, error) {
+	w.count.Add(int64(strings.Count(string(line), w.words)))
+	return len(line), nil
+}
+
+func TestWorkersReportAMissingQueueOnceAndGoOn(t *testing.T) {
+	client, calls := newCountingClient(t)
+	reports, done := countWarnings(t, "no such table or queue"), make(chan int)
+	startWork(t, NewQueue[int](t.Name()), client, WorkOptions{Workers: 2}, func(_ context.Context, _ *Tx, task *Task[int]) error {
+		done <- task.Body
+		return nil
+	})
+	waitFor(t, "the workers have tried several times", func() bool { return calls.Load() > 6 })
+	equal(t, reports.Load(), 1)
+	must(newQueue[int](t, client).Enqueue(background, client, 7))
+	equal(t, <-done, 7)
+}
+
+func TestAFailureOrAnExtensionInAWorkerCommitsWithItsWrites(t *testing.T) {
+	client := newClient(t, Config{})
+	queue := newQueue[string](t, client, MaxAttempts(1))
+	must(queue.Enqueue(background, client, "fail"))
+	must(queue.Enqueue(background, client, "extend"))
+	startWork(t, queue, client, WorkOptions{}, func(_ context.Context, tx *Tx, task *Task[string]) error {
+		tx.Add(t.Name()+"-done/"+task.Body, 1)
+		if task.Body == "fail" {
+			task.FailTx(tx, errors.New("on purpose"))
+		} else {
+			task.ExtendTx(tx, time.Hour)
+		}
+		return nil
+	})
+	waitFor(t, "both have written", func() bool { return len(listAll(t, client, t.Name()+"-done/")) == 2 })
+	left := listAll(t, client, t.Name()+"/")
+	equal(t, []any{len(left), strings.Contains(left[0], "on purpose")}, []any{1, true})
+}
+
+func TestClosingTheClientFinishesTheTaskThatHasBegun(t *testing.T) {
+	client, closing := newClient(t, Config{}), newClient(t, Config{})
+	queue := newQueue[int](t, client, MaxAttempts(1))
+	must(queue.Enqueue(background, client, 1))
+	must(queue.Enqueue(background, client, 2))
+	failsWith(t, queue.Work(background, closing, WorkOptions{}, func(_ context.Context, tx *Tx, task *Task[int]) error {
+		go closing.Close()
+		<-closing.workers.ctx.Done()
+		tx.Add(t.Name()+"-done", int64(task.Body))
+		return nil
+	}), ErrClosed)
+	equal(t, must(Get[int](background, client, t.Name()+"-done")), 1)
+	equal(t, must(queue.Claim(background, client, ClaimOptions{})).Body, 2)
+	failsWith(t, queue.Work(background, closing, WorkOptions{}, nil), ErrClosed)
+}
+
+func TestAClaimThatWasSentOutlastsItsContextAndALostReply(t *testing.T) {
+	ctx, cancel := context.WithCancel(background)
+	tickets := make(chan string, 2)
+	member := (&fakeMember{txn: func(stream grpc.ServerStream) error {
+		sent, _ := metadata.FromIncomingContext(stream.Context())
+		if tickets <- strings.Join(append(sent["keel-session"], sent["keel-sequence"]...), "/"); ctx.Err() == nil {
+			cancel()
+			return status.Error(codes.Unavailable, "the reply is lost")
+		}
+		var response pb.ResponseOp
+		task := fields{}.withText(fieldTaskBody, "7")
+		fields{}.withBytes(fieldResponseClaim, fields{}.withBytes(fieldClaimedTask, task)).attachTo(&response)
+		return stream.SendMsg(&pb.TxnResponse{Succeeded: true, Responses: []*pb.ResponseOp{&response}})
+	}}).start(t)
+	client := newClient(t, Config{Endpoints: []string{member.address}})
+	equal(t, must(NewQueue[int]("queue").Claim(ctx, client, ClaimOptions{})).Body, 7)
+	equal(t, []string{<-tickets, <-tickets}, []string{"1/1", "1/1"})
+	failsWith(t, errorOf(NewQueue[int]("queue").Claim(ctx, client, ClaimOptions{})), context.Canceled)
+	equal(t, len(tickets), 0)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log"
 
 	keel "keel/client"
@@ -68,7 +69,7 @@ func work(client *keel.Client, r *request) (object, error) {
 	go func() {
 		defer close(running.done)
 		options := keel.WorkOptions{Workers: r.Workers, ClaimDuration: milliseconds(r.ClaimMs)}
-		if err := keel.NewQueue[shipment](r.Queue).Work(ctx, client, options, ship); err != nil {
+		if err := keel.NewQueue[shipment](r.Queue).Work(ctx, client, options, ship); err != nil && !errors.Is(err, keel.ErrClosed) {
 			log.Fatalf("the worker loop has ended: %v", err)
 		}
 	}()

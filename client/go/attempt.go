@@ -60,6 +60,7 @@ var (
 	// A repetition finds the table, and changes nothing.
 	methodCreateTable = method{path: "/keel.api.Tables/Create", isLong: true}
 	methodListTables  = method{path: "/keel.api.Tables/List", isLong: true}
+	methodDropTable   = method{path: "/keel.api.Tables/Drop", writes: true}
 	methodAwaitTask   = method{path: "/keel.api.Tables/AwaitTask", isLong: true}
 )
 

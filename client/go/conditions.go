@@ -18,36 +18,24 @@ func Missing(key string) Condition { return CreateRevisionOf(key).Equal(0) }
 
 // A Property is a part of a key that a [Condition] can compare with a T.
 type Property[T any] struct {
-	keys   Range
+	key    string
 	target pb.Compare_CompareTarget
 }
 
 // ValueOf is the value of a key. It is compared byte by byte with the stored form of the operand,
 // so 10 is less than 9. Every condition on the value of a missing key is false.
-func ValueOf(key string) Property[any] { return Property[any]{Key(key), pb.Compare_VALUE} }
+func ValueOf(key string) Property[any] { return Property[any]{key, pb.Compare_VALUE} }
 
 // VersionOf is the number of puts since the key was created, or 0 if it is missing.
-func VersionOf(key string) Property[int64] { return Property[int64]{Key(key), pb.Compare_VERSION} }
+func VersionOf(key string) Property[int64] { return Property[int64]{key, pb.Compare_VERSION} }
 
 // CreateRevisionOf is the revision at which the key was created, or 0 if it is missing.
 func CreateRevisionOf(key string) Property[int64] {
-	return Property[int64]{Key(key), pb.Compare_CREATE}
+	return Property[int64]{key, pb.Compare_CREATE}
 }
 
 // ModRevisionOf is the revision at which the key was last changed, or 0 if it is missing.
-func ModRevisionOf(key string) Property[int64] { return modRevisionsOf(Key(key)) }
-
-func modRevisionsOf(keys Range) Property[int64] { return Property[int64]{keys, pb.Compare_MOD} }
-
-func countOf(keys Range) Property[int64] { return Property[int64]{keys, targetCount} }
-
-// queryHas is true while the result of a query has this digest.
-func queryHas(request fields, digest uint64) Condition {
-	compare := &pb.Compare{Target: targetQuery, Result: pb.Compare_EQUAL}
-	operand := fields{}.withBytes(fieldConditionQuery, request).withFixed(fieldConditionDigest, digest)
-	fields{}.withBytes(fieldCompareQuery, operand).attachTo(compare)
-	return Condition{compare: compare}
-}
+func ModRevisionOf(key string) Property[int64] { return Property[int64]{key, pb.Compare_MOD} }
 
 // Equal is true if the property equals the operand.
 func (p Property[T]) Equal(operand T) Condition { return p.compare(pb.Compare_EQUAL, operand) }
@@ -62,11 +50,11 @@ func (p Property[T]) Less(operand T) Condition { return p.compare(pb.Compare_LES
 func (p Property[T]) Greater(operand T) Condition { return p.compare(pb.Compare_GREATER, operand) }
 
 func (p Property[T]) compare(result pb.Compare_CompareResult, operand any) Condition {
-	compare := &pb.Compare{Key: []byte(p.keys.start), RangeEnd: []byte(p.keys.end), Target: p.target, Result: result}
+	compare := &pb.Compare{Key: []byte(p.key), Target: p.target, Result: result}
 	number, _ := operand.(int64)
 	switch p.target {
 	case pb.Compare_VALUE:
-		value, err := encode(p.keys.start, operand)
+		value, err := encode(p.key, operand)
 		// gogo would leave out a nil value.
 		compare.TargetUnion = &pb.Compare_Value{Value: append([]byte{}, value...)}
 		return Condition{compare: compare, err: err}
@@ -76,8 +64,6 @@ func (p Property[T]) compare(result pb.Compare_CompareResult, operand any) Condi
 		compare.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: number}
 	case pb.Compare_MOD:
 		compare.TargetUnion = &pb.Compare_ModRevision{ModRevision: number}
-	case targetCount:
-		fields{}.withInt(fieldCompareCount, number).attachTo(compare)
 	}
 	return Condition{compare: compare}
 }

@@ -83,6 +83,7 @@ var refusals = []struct {
 	{"permission denied", ErrPermissionDenied, ""},
 	{"future revision", ErrInvalidArgument, ""},
 	{"too large lease TTL", ErrInvalidArgument, ""},
+	{"at most 2,000 reads and writes", ErrInvalidArgument, "split the transaction"},
 	{"too many operations", ErrInvalidArgument, "split the transaction, or raise the server's --max-txn-ops (128 by default)"},
 	{"request is too large", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"},
 	{"larger than max", ErrInvalidArgument, "write less at once, or raise the server's --max-request-bytes (1.5 MiB by default)"},

@@ -66,7 +66,9 @@ func ExampleTable() {
 	check(users.Update(ctx, client, "ann", keel.Set("email", "ann@example.com")))
 	page, err := users.Query(ctx, client, keel.Query{Equal: keel.Fields{"email": "ann@example.com"}})
 	check(err)
-	fmt.Println(page.Rows[0].ID, page.Rows[0].Value.Name)
+	user, err := page.Rows[0].Value()
+	check(err)
+	fmt.Println(page.Rows[0].ID, user.Name)
 	// Output:
 	// true
 	// ann Ann

@@ -32,35 +32,28 @@ func (c *Client) GetAt(ctx context.Context, key string, revision int64) (KeyValu
 // GetMany reads keys at one revision, with one call for every 128 of them. The result has their
 // order, with nil for a missing key. The function [GetMany] also decodes them.
 func (c *Client) GetMany(ctx context.Context, keys ...string) ([]*KeyValue, error) {
-	s, reads := snapshot{client: c}, readsOf(keys)
-	if err := s.fetch(ctx, reads...); err != nil {
-		return nil, err
-	}
-	all := make([]*KeyValue, len(keys))
-	for i, r := range reads {
-		all[i] = firstOf(s.fetched[r])
-	}
-	return all, nil
+	return getMany(ctx, c, keys)
 }
 
-func readsOf(keys []string) []read {
+func getMany(ctx context.Context, from Reader, keys []string) ([]*KeyValue, error) {
 	reads := make([]read, len(keys))
 	for i, key := range keys {
 		reads[i].keys = Key(key)
 	}
-	return reads
-}
-
-func firstOf(found []KeyValue) *KeyValue {
-	if len(found) == 0 {
-		return nil
+	found, err := readKeys(ctx, from, reads...)
+	if err != nil {
+		return nil, err
 	}
-	return &found[0]
+	all := make([]*KeyValue, len(keys))
+	for i := range found {
+		if len(found[i]) > 0 {
+			all[i] = &found[i][0]
+		}
+	}
+	return all, nil
 }
 
 func notFoundError(key string) error { return errorf(ErrNotFound, "there is no key %q", key) }
-
-func existsError(key string) error { return errorf(ErrAlreadyExists, "there is a key %q", key) }
 
 // Put stores a value according to its type, and returns the revision of the write. Without an
 // option, the key loses its TTL or lease.

@@ -34,6 +34,8 @@ func (n *Number) Value() int64 {
 	return 0
 }
 
+func (n *Number) resolve(value int64) { n.value, n.isCommitted = value, true }
+
 // Format prints [Number.Value].
 func (n *Number) Format(state fmt.State, verb rune) { Ref{pending: n}.Format(state, verb) }
 
@@ -44,8 +46,9 @@ func (n Number) MarshalJSON() ([]byte, error) {
 
 // A Ref is the number of a row. In JSON it is an integer, so other programs can read it as one.
 //
-// The Ref from [Table.InsertTx] has no number before the commit. Until then it can be only the value
-// of a top-level field in a later insert, update or task of the same [Tx]. Any other use is an error.
+// The Ref from [Table.InsertTx] has no number before the commit. Until then, the same [Tx] takes it as
+// an id, as a top-level field of a row or a task, and as a value in [Query.Equal]. Its reads return the
+// Ref in these places, so such a field needs the type Ref, *Ref or any. Any other use is an error.
 type Ref struct {
 	number  int64
 	pending *Number
@@ -73,8 +76,8 @@ func (r Ref) Format(state fmt.State, verb rune) {
 	fmt.Fprintf(state, fmt.FormatString(state, verb), r.Value())
 }
 
-var errPendingRef = errors.New("before the commit, a keel.Ref can be only a top-level field of a later " +
-	"insert, update or task in the same run of the transaction")
+var errPendingRef = errors.New("before the commit, a keel.Ref can be only an id, a top-level field " +
+	"or a value in Equal, in the same run of the transaction")
 
 // MarshalJSON writes the number, and fails before the commit.
 func (r Ref) MarshalJSON() ([]byte, error) {
@@ -103,7 +106,7 @@ func newDocument(tx *Tx, table string, value any) (document, error) {
 	if !content.IsValid() {
 		return d, nil
 	}
-	if tx != nil && tx.inserts > 0 {
+	if tx != nil && len(tx.inserts) > 0 {
 		content = d.takeRefs(content)
 	}
 	var err error

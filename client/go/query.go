@@ -1,12 +1,8 @@
 package keel
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"reflect"
-	"slices"
-	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -16,7 +12,7 @@ type Fields = map[string]any
 
 // A Query selects rows by an index. The zero value lists all rows by their ids.
 type Query struct {
-	// Equal has the values of the first fields of an index.
+	// Equal has the values of the first fields of an index. nil finds the rows that lack a field.
 	Equal Fields
 	// OrderBy names the next field of that index. Rows with equal values are ordered by their ids.
 	OrderBy string
@@ -26,91 +22,63 @@ type Query struct {
 	// Limit is the largest number of rows in a page. 0 means all of them.
 	Limit int
 	// Cursor is that of the previous [Page] of the same query.
-	Cursor []byte
+	Cursor string
+	// Fields, if set, names the only fields that are read. In a [Tx], a change of another one is no conflict.
+	Fields []string
 }
 
 // A Page is the result of a [Query].
 type Page[T any] struct {
 	Rows []Row[T]
-	// Cursor leads to the next page. It is nil on the last one.
-	Cursor []byte
-}
-
-// A Row is a decoded row with its id.
-type Row[T any] struct {
-	// ID is the key without the table's prefix, so a number is padded.
-	ID    string
-	Value T
-}
-
-// Number returns the id as an integer, or 0 if it is no padded number.
-func (r Row[T]) Number() int64 {
-	number, err := strconv.ParseInt(r.ID, 10, 64)
-	if err != nil || len(r.ID) != numberDigits {
-		return 0
-	}
-	return number
+	// Cursor leads to the next page. It has only letters and digits, and is empty on the last page.
+	Cursor string
 }
 
 // Query returns a page of rows with one call. In a [Tx], it is a conflict if another client changes
-// one of these rows, or adds one to the page.
+// one of these rows, or adds one to the page. A row that is no T has its error in [Row.Value].
 func (t Table[T]) Query(ctx context.Context, from Reader, query Query) (Page[T], error) {
-	request, err := query.request(t.name)
-	if err != nil {
-		return Page[T]{}, err
-	}
-	reply, err := from.query(ctx, t.rows(), request)
-	if err != nil {
-		return Page[T]{}, err
-	}
-	var page Page[T]
-	if cursor := reply.nested(fieldPageCursor); len(cursor) > 0 {
-		page.Cursor = bytes.Clone(cursor)
-	}
-	// Each row is decoded from the reply straight into its place.
-	encoded := slices.Collect(reply.each(fieldPageRows))
-	page.Rows = make([]Row[T], len(encoded))
-	for i, kv := range encoded {
-		key, row := string(kv.nested(fieldRowKey)), &page.Rows[i]
-		row.ID = t.idOf(key)
-		if err := decodeJSON(reflect.ValueOf(&row.Value).Elem(), kv.nested(fieldRowValue)); err != nil {
-			return Page[T]{}, decodingError[T](key, err)
-		}
-	}
-	return page, nil
+	reply, err := t.query(ctx, from, query, false)
+	return Page[T]{Rows: t.rowsOf(reply, insertsOf(from)), Cursor: string(reply.nested(fieldPageCursor))}, err
 }
 
-func (q Query) request(table string) (request fields, err error) {
-	request = request.withText(fieldQueryTable, table).withText(fieldQueryOrderBy, q.OrderBy).
-		withFlag(fieldQueryReverse, q.Descending).withInt(fieldQueryLimit, int64(q.Limit)).withBytes(fieldQueryCursor, q.Cursor)
-	addJSON := func(number protowire.Number, value any) {
-		if value != nil {
-			encoded, failure := newDocument(nil, table, value)
+// Count returns the number of rows that a query finds, without reading them. In a [Tx], only a change
+// of that number is a conflict.
+func (t Table[T]) Count(ctx context.Context, from Reader, query Query) (int64, error) {
+	reply, err := t.query(ctx, from, query, true)
+	return reply.int(fieldPageCount), err
+}
+
+func (t Table[T]) query(ctx context.Context, from Reader, q Query, isCount bool) (fields, error) {
+	request := fields{}.withText(fieldQueryTable, t.name).withText(fieldQueryOrderBy, q.OrderBy).
+		withFlag(fieldQueryReverse, q.Descending).withInt(fieldQueryLimit, int64(q.Limit)).withText(fieldQueryCursor, q.Cursor).
+		withTexts(fieldQueryFields, q.Fields).withFlag(fieldQueryCountOnly, isCount)
+	keys, err := t.rows(), t.checkFields(q.Equal, q.Fields...)
+	if len(q.Equal) > 0 {
+		equal, failure := newDocument(from.transaction(), t.name, q.Equal)
+		request, err = equal.appendTo(request, fieldQueryEqual, fieldQueryReferences), cmp.Or(err, failure)
+		if len(equal.references) > 0 {
+			keys = Prefix("") // The query needs the insert, which may go to any table.
+		}
+	}
+	addBound := func(number protowire.Number, bound any) {
+		if q.OrderBy != "" {
+			err = cmp.Or(err, t.checkFields(Fields{q.OrderBy: bound}))
+		}
+		if bound != nil {
+			encoded, failure := newDocument(nil, t.name, bound)
 			request, err = request.withBytes(number, encoded.text), cmp.Or(err, failure)
 		}
 	}
-	if len(q.Equal) > 0 {
-		addJSON(fieldQueryEqual, q.Equal)
-	}
-	addJSON(fieldQueryAtLeast, q.AtLeast)
-	addJSON(fieldQueryAbove, q.Above)
-	addJSON(fieldQueryAtMost, q.AtMost)
-	addJSON(fieldQueryBelow, q.Below)
-	return request, err
-}
-
-func (c *Client) query(ctx context.Context, _ Range, request fields) (fields, error) {
-	reply, _, err := c.queryAt(ctx, request, 0)
-	return reply, err
-}
-
-// queryAt reads at a revision, or with 0 at the newest one, which it returns.
-func (c *Client) queryAt(ctx context.Context, request fields, revision int64) (reply fields, newest int64, err error) {
-	op := keelOp(fieldRequestQuery, slices.Clip(request).withInt(fieldQueryRevision, revision), nil)
-	op.writes, op.isLong = false, true
-	result, err := c.Commit(ctx, Txn{Then: []Op{op}})
+	addBound(fieldQueryAtLeast, q.AtLeast)
+	addBound(fieldQueryAbove, q.Above)
+	addBound(fieldQueryAtMost, q.AtMost)
+	addBound(fieldQueryBelow, q.Below)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	return result.Results[0].extensions.nested(fieldResponseQuery), result.Revision, nil
+	replies, err := from.query(ctx, query{request: string(request), keys: keys, isLong: true})
+	if err != nil {
+		return nil, err
+	}
+	return replies[0], nil
 }

@@ -55,11 +55,8 @@ func (p *place) Held() Condition { return CreateRevisionOf(p.key).Equal(p.revisi
 // Check is the fencing check for [Client.Transact]: the transaction commits only while the caller
 // is the holder. Otherwise it fails with [ErrLeaseNotFound], even if the function ignores this error.
 func (p *place) Check(ctx context.Context, tx *Tx) error {
-	if tx.hasEnded {
-		return errTxEnded
-	}
-	stored, err := tx.stored(ctx, p.key)
-	if err == nil && (stored == nil || stored.CreateRevision != p.revision) {
+	found, err := tx.GetMany(ctx, p.key)
+	if err == nil && (found[0] == nil || found[0].CreateRevision != p.revision) {
 		err = errorf(ErrLeaseNotFound, "this client no longer holds %q: acquire it again", p.key)
 	}
 	tx.fail(err)

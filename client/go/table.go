@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
+	"log/slog"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -14,8 +15,11 @@ import (
 // only the fields that your program uses: no call here erases the others. Each field needs its name in
 // a json tag. A Table has no state, so it can be a global variable.
 //
-// The id of a row is an integer, a [Ref] that has its number, or a string. In a [Tx], read a row or
-// query its table before you insert into that table or update the row.
+// If T is a struct, a call fails with [ErrInvalidArgument] if it names a field that T lacks, or has a
+// value that does not fit its field. A table of maps checks nothing.
+//
+// The id of a row is an integer, a [Ref] or a string. A string such as "7" is that number. The key
+// NAME/7, which lacks the padding of a number, has the id "=7".
 type Table[T any] struct {
 	name    string
 	indexes []Index
@@ -36,149 +40,120 @@ func IndexOn(fields ...string) Index { return Index{fields: fields} }
 // UniqueOn returns an index that refuses a second row with the same values, with [ErrAlreadyExists].
 func UniqueOn(fields ...string) Index { return Index{fields: fields, isUnique: true} }
 
-// Create creates the table, or adds the indexes that it lacks, and waits until they are complete. A
-// program can call it at each start. If the rows do not fit an index, the error is [ErrInvalidArgument].
-func (t Table[T]) Create(ctx context.Context, c *Client) error {
-	if err := checkTags(reflect.TypeFor[T](), nil); err != nil {
-		return err
-	}
-	request := fields{}.withText(fieldCreateName, t.name)
-	for _, index := range t.indexes {
-		encoded := fields{}.withFlag(fieldIndexUnique, index.isUnique)
-		for _, field := range index.fields {
-			encoded = encoded.withText(fieldIndexFields, field)
-		}
-		request = request.withBytes(fieldCreateIndexes, encoded)
-	}
-	reply, err := c.callFields(ctx, methodCreateTable, request)
-	for pauses := 0; err == nil; pauses++ {
-		if isBuilding, err := t.checkIndexes(reply.nested(fieldTables)); !isBuilding {
-			return err
-		}
-		c.tasks.sleep(ctx, backoffAfter(pauses))
-		reply, err = c.callFields(ctx, methodListTables, fields{}.withText(fieldListName, t.name))
-	}
-	return err
+func (i Index) encode() fields {
+	return fields{}.withFlag(fieldIndexUnique, i.isUnique).withTexts(fieldIndexFields, i.fields)
 }
 
-// checkTags refuses a field such as Status without a tag. It would read the field "status" of other
-// programs, but write another one, which no index sees. With a set for the types that it has seen, it
-// checks nested types too, and refuses a struct that its tag would remove with all its unknown fields.
-func checkTags(t reflect.Type, seen map[reflect.Type]bool) error {
-	if seen[t] || decodesItself(t) {
-		return nil
-	}
-	if seen != nil {
-		seen[t] = true
-	}
-	switch t.Kind() {
-	case reflect.Pointer:
-		return checkTags(t.Elem(), seen)
-	case reflect.Slice, reflect.Array, reflect.Map:
-		if seen != nil {
-			return checkTags(t.Elem(), seen)
-		}
-	case reflect.Struct:
-		for i := range t.NumField() {
-			if err := checkTag(t, t.Field(i), seen); err != nil {
-				return err
-			}
+// findIn returns the description of the index within that of a table, or nil.
+func (i Index) findIn(table fields) fields {
+	for described := range table.each(fieldTableIndexes) {
+		names := slices.Collect(described.each(fieldIndexFields))
+		if i.isUnique == (described.int(fieldIndexUnique) != 0) &&
+			slices.EqualFunc(i.fields, names, func(own string, name fields) bool { return own == string(name) }) {
+			return described
 		}
 	}
 	return nil
 }
 
-func checkTag(owner reflect.Type, field reflect.StructField, seen map[reflect.Type]bool) error {
-	name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
-	switch {
-	case name == "-" || !field.IsExported() && !field.Anonymous:
-		return nil
-	case name == "" && field.Anonymous:
-		return checkTags(field.Type, seen)
-	case name == "":
-		return errorf(ErrInvalidArgument, "the field %s of %v needs its name in a tag, such as `json:%q`",
-			field.Name, owner, strings.ToLower(field.Name))
-	case seen == nil:
-		return nil
-	case field.Type.Kind() == reflect.Struct && !decodesItself(field.Type) && strings.Contains(options, "omitzero"):
-		return errorf(ErrInvalidArgument, "omitzero could erase fields of other programs in the field %s of %v: use a pointer",
-			field.Name, owner)
-	}
-	return checkTags(field.Type, seen)
+// Create creates the table, or adds the indexes that it lacks, and waits until they are complete. A
+// program can call it at each start. If the rows do not fit an index, the error is [ErrInvalidArgument].
+// An index that was dropped stays dropped, with a warning to [log/slog]'s default logger.
+func (t Table[T]) Create(ctx context.Context, c *Client) error { return t.create(ctx, c, false) }
+
+// RebuildIndexes is like [Table.Create], but also builds the indexes that were dropped or have failed.
+func (t Table[T]) RebuildIndexes(ctx context.Context, c *Client) error { return t.create(ctx, c, true) }
+
+// DropIndex removes an index, which the Table need not describe any more. The rows stay.
+func (t Table[T]) DropIndex(ctx context.Context, c *Client, index Index) error {
+	_, err := c.callFields(ctx, methodDropTable, fields{}.withText(fieldDropName, t.name).withBytes(fieldDropIndex, index.encode()))
+	return err
 }
 
-// checkIndexes ignores the indexes that only other programs have asked for.
-func (t Table[T]) checkIndexes(table fields) (isBuilding bool, err error) {
-	for index := range table.each(fieldTableIndexes) {
-		var names []string
-		for name := range index.each(fieldIndexFields) {
-			names = append(names, string(name))
-		}
-		if !slices.ContainsFunc(t.indexes, func(own Index) bool { return slices.Equal(own.fields, names) }) {
+func (t Table[T]) create(ctx context.Context, c *Client, revives bool) error {
+	err := checkTags(reflect.TypeFor[T](), nil)
+	request := fields{}.withText(fieldCreateName, t.name).withFlag(fieldCreateRevive, revives)
+	for _, index := range t.indexes {
+		request, err = request.withBytes(fieldCreateIndexes, index.encode()), cmp.Or(err, t.checkFields(nil, index.fields...))
+	}
+	if err != nil {
+		return err
+	}
+	reply, err := c.callFields(ctx, methodCreateTable, request)
+	// The indexes that only other programs have asked for do not matter.
+	for waiting, pauses := t.indexes, 0; err == nil && len(waiting) > 0; {
+		switch described := waiting[0].findIn(reply.nested(fieldTables)); {
+		case described == nil:
+			slog.Warn("keel: an index was dropped: remove it from NewTable, or call RebuildIndexes", "table", t.name, "fields", waiting[0].fields)
+		case described.int(fieldIndexState) == stateFailed:
+			return errorf(ErrInvalidArgument, "the index on %q of the table %q has failed: %s; correct the rows, and call RebuildIndexes",
+				waiting[0].fields, t.name, described.nested(fieldIndexFailure))
+		case described.int(fieldIndexState) == stateBuilding:
+			c.tasks.sleep(ctx, backoffAfter(pauses))
+			pauses++
+			reply, err = c.callFields(ctx, methodListTables, fields{}.withText(fieldListName, t.name))
 			continue
 		}
-		switch index.int(fieldIndexState) {
-		case stateFailed:
-			return false, errorf(ErrInvalidArgument, "the index on %q of the table %q has failed: %s",
-				names, t.name, index.nested(fieldIndexFailure))
-		case stateBuilding:
-			isBuilding = true
-		}
+		waiting = waiting[1:]
 	}
-	return isBuilding, nil
+	return err
 }
 
 func (t Table[T]) rows() Range { return Prefix(t.name + "/") }
 
-func (t Table[T]) keyOf(id any) (string, error) {
-	if ref, ok := id.(Ref); ok && !ref.isPending() {
-		id = ref.Value()
+func (t Table[T]) keyOf(storedID string) string { return t.name + "/" + storedID }
+
+// fetchRow returns the reply to a query for one row, or [ErrNotFound].
+func (t Table[T]) fetchRow(ctx context.Context, from Reader, id any, names []string) (fields, error) {
+	stored, err := t.storedID(from.transaction(), id)
+	if err = cmp.Or(err, t.checkFields(nil, names...)); err != nil {
+		return nil, err
 	}
-	switch value := reflect.ValueOf(id); {
-	case value.Kind() == reflect.String && value.Len() > 0:
-		return t.name + "/" + value.String(), nil
-	case value.CanInt() && value.Int() >= 0:
-		return t.name + "/" + Pad(value.Int()), nil
-	case value.CanUint() && int64(value.Uint()) >= 0:
-		return t.name + "/" + Pad(int64(value.Uint())), nil
+	q := read{keys: Key(t.keyOf(stored))}.query()
+	q.request += string(fields{}.withTexts(fieldQueryFields, names))
+	replies, err := from.query(ctx, q)
+	if err != nil {
+		return nil, err
 	}
-	return t.name + "/", errorf(ErrInvalidArgument,
-		"this %T is no id in the table %q: want a string that is not empty, or a known number of at least 0", id, t.name)
+	if replies[0].find(fieldPageRows) == nil {
+		return nil, notFoundError(t.keyOf(stored))
+	}
+	return replies[0], nil
 }
 
-func (t Table[T]) idOf(key string) string { return key[min(len(key), len(t.name)+1):] }
-
-// decodeRow reads JSON, even if T has another format as the value of a plain key.
-func decodeRow[T any](kv KeyValue) (row T, err error) {
-	if err := decodeJSON(reflect.ValueOf(&row).Elem(), kv.Value); err != nil {
-		var zero T
-		return zero, decodingError[T](kv.Key, err)
-	}
-	return row, nil
-}
-
-// Get returns a row, or [ErrNotFound].
-func (t Table[T]) Get(ctx context.Context, from Reader, id any) (row T, err error) {
-	key, err := t.keyOf(id)
+// Get returns a row, or [ErrNotFound]. If you name fields, it reads only these, so in a [Tx] a change
+// of another field is no conflict.
+func (t Table[T]) Get(ctx context.Context, from Reader, id any, fields ...string) (row T, err error) {
+	reply, err := t.fetchRow(ctx, from, id, fields)
 	if err != nil {
 		return row, err
 	}
-	kv, err := from.Get(ctx, key)
-	if err != nil {
-		return row, err
-	}
-	return decodeRow[T](kv)
+	return t.rowsOf(reply, insertsOf(from))[0].Value()
 }
 
 // GetMany reads rows at one revision. The result has the order of the ids, with nil for a missing row.
-func (t Table[T]) GetMany(ctx context.Context, from Reader, ids ...any) (rows []*T, err error) {
-	keys := make([]string, len(ids))
+func (t Table[T]) GetMany(ctx context.Context, from Reader, ids ...any) ([]*T, error) {
+	queries := make([]query, len(ids))
 	for i, id := range ids {
-		if keys[i], err = t.keyOf(id); err != nil {
+		stored, err := t.storedID(from.transaction(), id)
+		if err != nil {
 			return nil, err
 		}
+		queries[i] = read{keys: Key(t.keyOf(stored))}.query()
 	}
-	return getMany(ctx, from, keys, decodeRow[T])
+	replies, err := from.query(ctx, queries...)
+	if err != nil {
+		return nil, err
+	}
+	values := make([]*T, len(ids))
+	for i, reply := range replies {
+		for _, row := range t.rowsOf(reply, insertsOf(from)) {
+			if values[i] = &row.value; row.err != nil {
+				return nil, row.err
+			}
+		}
+	}
+	return values, nil
 }
 
 // Insert adds a row, and returns its number, which is the table's next one. The only option is [TTL].
@@ -189,27 +164,30 @@ func (t Table[T]) Insert(ctx context.Context, c *Client, row T, options ...PutOp
 
 // InsertTx is [Table.Insert] in a transaction.
 func (t Table[T]) InsertTx(tx *Tx, row T, options ...PutOption) Ref {
-	ref := Ref{pending: &Number{tx: tx, name: t.name}, insert: tx.inserts}
-	tx.recordOp(t.opInsert(tx, "", row, options), t.rows(), ref.pending)
-	tx.inserts++
-	return ref
+	return tx.insert(t.name, t.opInsert(tx, "", row, options), t.rows())
 }
 
 // InsertWithID adds a row under an id of your choice, or returns [ErrAlreadyExists].
 func (t Table[T]) InsertWithID(ctx context.Context, c *Client, id any, row T, options ...PutOption) error {
-	key, err := t.keyOf(id)
+	stored, err := t.storedID(nil, id)
 	if err == nil {
-		_, err = c.commitOne(ctx, t.opInsert(nil, t.idOf(key), row, options))
+		_, err = c.commitOne(ctx, t.opInsert(nil, stored, row, options))
 	}
 	return err
 }
 
 // InsertWithIDTx is [Table.InsertWithID] in a transaction.
 func (t Table[T]) InsertWithIDTx(tx *Tx, id any, row T, options ...PutOption) {
-	key, err := t.keyOf(id)
+	stored, err := t.storedID(tx, id)
 	tx.fail(err)
-	tx.recordOp(t.opInsert(tx, t.idOf(key), row, options), Key(key), nil)
-	tx.inserts++
+	tx.insert(t.name, t.opInsert(tx, stored, row, options), keysOf(t.keyOf(stored)))
+}
+
+func (tx *Tx) insert(table string, op Op, keys Range) Ref {
+	ref := Ref{pending: &Number{tx: tx, name: table}, insert: int64(len(tx.inserts))}
+	tx.write(op, keys, func(result OpResult) { ref.pending.resolve(result.insertedNumber()) })
+	tx.inserts = append(tx.inserts, ref)
+	return ref
 }
 
 func (t Table[T]) opInsert(tx *Tx, id string, row T, options []PutOption) Op {
@@ -233,7 +211,10 @@ type UpdateOption func(*update)
 
 type update struct {
 	expected, set Fields
-	others        fields
+	removed       []string
+	// added has a 1 for each field with an increment, which must be able to hold an integer.
+	added      Fields
+	increments fields
 }
 
 // Expect makes the update fail with [ErrNotAsExpected] unless a field has this string, integer or
@@ -247,7 +228,7 @@ func Set(field string, value any) UpdateOption { return func(u *update) { u.set[
 
 // Remove removes a field.
 func Remove(field string) UpdateOption {
-	return func(u *update) { u.others = u.others.withText(fieldUpdateRemove, field) }
+	return func(u *update) { u.removed = append(u.removed, field) }
 }
 
 // Increment adds to an integer field, within the bounds [Min] and [Max]. A missing field counts as 0.
@@ -260,31 +241,53 @@ func Increment(field string, delta int64, options ...AddOption) UpdateOption {
 	if bounds.max != unbounded.max {
 		add = add.withInt(fieldIncrementMax, bounds.max)
 	}
-	return func(u *update) { u.others = u.others.withBytes(fieldUpdateAdd, add) }
+	return func(u *update) { u.added[field], u.increments = 1, u.increments.withBytes(fieldUpdateAdd, add) }
 }
 
 // Update changes some fields of a row without reading it, so it has no conflicts. The row keeps all
 // other fields, and its TTL. If it is missing, the error is [ErrNotFound].
 func (t Table[T]) Update(ctx context.Context, c *Client, id any, options ...UpdateOption) error {
-	op, _ := t.opUpdate(nil, id, options)
+	op, _ := t.opUpdate(nil, id, options, false)
 	_, err := c.commitOne(ctx, op)
 	return err
 }
 
 // UpdateTx is [Table.Update] in a transaction.
 func (t Table[T]) UpdateTx(tx *Tx, id any, options ...UpdateOption) {
-	op, key := t.opUpdate(tx, id, options)
-	tx.recordOp(op, Key(key), nil)
+	op, stored := t.opUpdate(tx, id, options, false)
+	tx.write(op, keysOf(t.keyOf(stored)), nil)
 }
 
-func (t Table[T]) newUpdate(key string) fields {
-	return fields{}.withText(fieldUpdateTable, t.name).withText(fieldUpdateID, t.idOf(key))
+// UpdateAndGet is like [Table.Update], and returns the new row.
+func (t Table[T]) UpdateAndGet(ctx context.Context, c *Client, id any, options ...UpdateOption) (Row[T], error) {
+	op, stored := t.opUpdate(nil, id, options, true)
+	result, err := c.commitOne(ctx, op)
+	row := Row[T]{ID: parseID(stored, nil), err: err}
+	if err == nil {
+		row.decode(t.name, result.updatedRow())
+	}
+	return row, err
 }
 
-func (t Table[T]) opUpdate(tx *Tx, id any, options []UpdateOption) (op Op, key string) {
-	key, err := t.keyOf(id)
-	u := apply(update{expected: Fields{}, set: Fields{}}, options)
-	request := append(t.newUpdate(key), u.others...)
+// UpdateAndGetTx is [Table.UpdateAndGet] in a transaction. It reads nothing, so it has no conflicts,
+// and the row has its value only after [Client.Transact] has succeeded.
+func (t Table[T]) UpdateAndGetTx(tx *Tx, id any, options ...UpdateOption) *Row[T] {
+	op, stored := t.opUpdate(tx, id, options, true)
+	row := &Row[T]{ID: parseID(stored, tx.inserts), err: errRowBeforeCommit}
+	tx.write(op, keysOf(t.keyOf(stored)), func(result OpResult) { row.decode(t.name, result.updatedRow()) })
+	return row
+}
+
+var errRowBeforeCommit = errorf(ErrInvalidArgument, "the row of an update is not known before the commit: use it afterwards, or read it with Get")
+
+func (t Table[T]) newUpdate(storedID string) fields {
+	return fields{}.withText(fieldUpdateTable, t.name).withText(fieldUpdateID, storedID)
+}
+
+func (t Table[T]) opUpdate(tx *Tx, id any, options []UpdateOption, returnsRow bool) (op Op, storedID string) {
+	storedID, err := t.storedID(tx, id)
+	u := apply(update{expected: Fields{}, set: Fields{}, added: Fields{}}, options)
+	request := append(t.newUpdate(storedID), u.increments...).withTexts(fieldUpdateRemove, u.removed).withFlag(fieldUpdateReturnsRow, returnsRow)
 	if len(u.expected) > 0 {
 		expected, failure := newDocument(nil, t.name, u.expected)
 		request, err = request.withBytes(fieldUpdateExpected, expected.text), cmp.Or(err, failure)
@@ -293,22 +296,35 @@ func (t Table[T]) opUpdate(tx *Tx, id any, options []UpdateOption) (op Op, key s
 		set, failure := newDocument(tx, t.name, u.set)
 		request, err = set.appendTo(request, fieldUpdateSet, fieldUpdateReferences), cmp.Or(err, failure)
 	}
-	return keelOp(fieldRequestUpdate, request, err), key
+	if err == nil {
+		err = cmp.Or(t.checkFields(u.expected, u.removed...), t.checkFields(u.set), t.checkFields(u.added))
+	}
+	return keelOp(fieldRequestUpdate, request, err), storedID
 }
 
-// Modify reads a row, lets a function change it, and writes only the differences. So the row keeps
-// the fields that T lacks. After a conflict, the function runs again, as in [Client.Transact].
+// Modify reads a row, lets a function change it, and writes only the differences, and the fields that
+// the row has lacked. So the row keeps the fields that T lacks. A field with omitempty is removed when
+// it becomes empty. After a conflict, the function runs again, as in [Client.Transact].
 func (t Table[T]) Modify(ctx context.Context, c *Client, id any, change func(row *T) error) error {
 	return c.Transact(ctx, func(ctx context.Context, tx *Tx) error { return t.ModifyTx(ctx, tx, id, change) })
 }
 
 // ModifyTx is [Table.Modify] in a transaction.
 func (t Table[T]) ModifyTx(ctx context.Context, tx *Tx, id any, change func(row *T) error) error {
-	row, err := t.Get(ctx, tx, id)
+	reply, err := t.fetchRow(ctx, tx, id, nil)
 	if err = cmp.Or(err, checkTags(reflect.TypeFor[T](), map[reflect.Type]bool{})); err != nil {
 		return err
 	}
-	before, err := newDocument(nil, t.name, &row)
+	row, err := t.rowsOf(reply, tx.inserts)[0].Value()
+	if err != nil {
+		return err
+	}
+	base := row
+	if reply.find(fieldPagePending) != nil {
+		// No row has this number, so whatever the function leaves in such a field counts as a change.
+		base = t.rowsOf(reply, slices.Repeat([]Ref{RefTo(-1)}, len(tx.inserts)))[0].value
+	}
+	before, err := newDocument(nil, t.name, &base)
 	if err == nil {
 		err = change(&row)
 	}
@@ -316,26 +332,44 @@ func (t Table[T]) ModifyTx(ctx context.Context, tx *Tx, id any, change func(row 
 		return err
 	}
 	after, err := newDocument(tx, t.name, &row)
-	if err != nil || len(after.references) > 0 || !bytes.Equal(before.text, after.text) {
-		key, _ := t.keyOf(id)
-		request := after.appendTo(t.newUpdate(key).withBytes(fieldUpdateBase, before.text), fieldUpdateSet, fieldUpdateReferences)
-		tx.recordOp(keelOp(fieldRequestUpdate, request, err), Key(key), nil)
+	if err != nil || len(after.references) > 0 || !bytes.Equal(before.text, after.text) ||
+		lacksField(reply.nested(fieldPageRows).nested(fieldRowValue), after.text) {
+		stored, _ := t.storedID(tx, id)
+		request := after.appendTo(t.newUpdate(stored).withBytes(fieldUpdateBase, before.text), fieldUpdateSet, fieldUpdateReferences)
+		tx.write(keelOp(fieldRequestUpdate, request, err), keysOf(t.keyOf(stored)), nil)
 	}
 	return err
 }
 
+// lacksField reports whether the stored JSON lacks a value that the wanted one has, also in a nested
+// object. The function of Modify may have assigned that value, although it equals the default.
+func lacksField(stored, wanted []byte) bool {
+	if stored == nil || string(stored) == "null" {
+		return string(wanted) != "null"
+	}
+	var has, wants map[string]json.RawMessage
+	if json.Unmarshal(stored, &has) == nil && json.Unmarshal(wanted, &wants) == nil {
+		for name, value := range wants {
+			if lacksField(has[name], value) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Delete deletes a row, and reports whether it existed.
 func (t Table[T]) Delete(ctx context.Context, c *Client, id any) (existed bool, err error) {
-	key, err := t.keyOf(id)
+	stored, err := t.storedID(nil, id)
 	if err != nil {
 		return false, err
 	}
-	return c.Delete(ctx, key)
+	return c.Delete(ctx, t.keyOf(stored))
 }
 
 // DeleteTx is [Table.Delete] in a transaction.
 func (t Table[T]) DeleteTx(tx *Tx, id any) {
-	key, err := t.keyOf(id)
+	stored, err := t.storedID(tx, id)
 	tx.fail(err)
-	tx.Delete(key)
+	tx.Delete(t.keyOf(stored))
 }

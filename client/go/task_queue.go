@@ -79,7 +79,7 @@ func (q Queue[T]) Enqueue(ctx context.Context, c *Client, body T, options ...Enq
 
 // EnqueueTx is [Queue.Enqueue] in a transaction.
 func (q Queue[T]) EnqueueTx(tx *Tx, body T, options ...EnqueueOption) {
-	tx.recordOp(q.opEnqueue(tx, body, options), Prefix(q.name+"/"), nil)
+	tx.write(q.opEnqueue(tx, body, options), Prefix(q.name+"/"), nil)
 }
 
 func (q Queue[T]) opEnqueue(tx *Tx, body T, options []EnqueueOption) Op {
@@ -158,7 +158,9 @@ func (q Queue[T]) decodeTask(encoded fields) (task *Task[T], err error) {
 		queue:     q.name,
 		encoded:   encoded,
 	}
-	task.Body, err = decodeRow[T](KeyValue{Key: task.key(), Value: encoded.nested(fieldTaskBody)})
+	body := Row[T]{ID: task.Number}
+	body.decode(q.name, encoded.nested(fieldTaskBody))
+	task.Body, err = body.Value()
 	return task, err
 }
 
@@ -191,7 +193,7 @@ func (t *Task[T]) Finish(ctx context.Context, c *Client) error {
 
 // FinishTx is [Task.Finish] in a transaction, whose other writes then happen exactly once.
 func (t *Task[T]) FinishTx(tx *Tx) {
-	tx.recordOp(t.opSettle(actionFinish, nil, nil), Key(t.key()), nil)
+	tx.write(t.opSettle(actionFinish, nil, nil), Key(t.key()), nil)
 }
 
 // Extend lets the claim end after this time from now.
@@ -202,7 +204,7 @@ func (t *Task[T]) Extend(ctx context.Context, c *Client, duration time.Duration)
 
 // ExtendTx is [Task.Extend] in a transaction.
 func (t *Task[T]) ExtendTx(tx *Tx, duration time.Duration) {
-	tx.recordOp(t.opExtend(duration), Key(t.key()), nil)
+	tx.write(t.opExtend(duration), Key(t.key()), nil)
 }
 
 func (t *Task[T]) opExtend(duration time.Duration) Op {
@@ -218,7 +220,7 @@ func (t *Task[T]) Fail(ctx context.Context, c *Client, cause error) (isDead bool
 }
 
 // FailTx is [Task.Fail] in a transaction.
-func (t *Task[T]) FailTx(tx *Tx, cause error) { tx.recordOp(t.opFail(cause), Key(t.key()), nil) }
+func (t *Task[T]) FailTx(tx *Tx, cause error) { tx.write(t.opFail(cause), Key(t.key()), nil) }
 
 func (t *Task[T]) opFail(cause error) Op {
 	text := fmt.Sprint(cause)

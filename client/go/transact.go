@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
-	"slices"
 	"time"
 )
 
@@ -22,9 +21,8 @@ const conflictDoublingsMax = 7
 // Only calls on the [Tx] belong to the transaction. A call on the client inside the function takes
 // effect at once, and again in each run.
 //
-// If the function returns an error, nothing is written, and Transact returns that error. With a
-// server's defaults, a transaction can have 128 writes and depend on 128 reads, of which a listing
-// counts as two.
+// If the function returns an error, nothing is written, and Transact returns that error. A transaction
+// that writes can have 2,000 writes and reads together.
 func (c *Client) Transact(ctx context.Context, run func(ctx context.Context, tx *Tx) error) error {
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
@@ -37,7 +35,7 @@ func (c *Client) transact(ctx context.Context, run func(context.Context, *Tx) er
 	deadline, hasDeadline := ctx.Deadline()
 	// A commit that the deadline interrupts has an unknown outcome, so the last run starts earlier.
 	reserve := max(0, min(time.Until(deadline)/5, time.Second))
-	tx := &Tx{snapshot: snapshot{client: c}}
+	tx := &Tx{client: c, results: map[query]*result{}}
 	for conflicts := 0; ; conflicts++ {
 		err := tx.run(ctx, run)
 		if conflicts > 0 && errors.Is(err, ErrUnavailable) && time.Until(deadline) <= 0 {
@@ -54,7 +52,7 @@ func (c *Client) transact(ctx context.Context, run func(context.Context, *Tx) er
 			return conflictError(conflicts + 1)
 		}
 		c.tasks.sleep(ctx, pause)
-		tx.next = &Tx{snapshot: snapshot{client: c, expected: tx.snapshot.usedReads()}}
+		tx.next = &Tx{client: c, results: map[query]*result{}, expected: tx.storedReads}
 		tx = tx.next
 	}
 }
@@ -65,13 +63,19 @@ func conflictError(conflicts int) error {
 }
 
 // A Tx is one run of the function of [Client.Transact]. Only one goroutine at a time may use it.
-// Its writes return no errors; Transact reports them. A write after the function has returned panics.
+// Its writes return no errors; Transact reports them, and so may a later read. A write after the
+// function has returned panics.
 type Tx struct {
-	snapshot snapshot
-	log      []*write
-	// local has the keys whose additions the client computes, because it also reads, puts or deletes them.
-	local   map[string]bool
-	inserts int64
+	client *Client
+	// revision is that of the first read, or 0 before it.
+	revision int64
+	// writes has those of the steps that are no checks.
+	steps, writes []step
+	inserts       []Ref
+	results       map[query]*result
+	// storedReads has the reads that no write has touched. The next run expects to need them again,
+	// and fetches them with its first call that carries no writes.
+	storedReads, expected []query
 
 	// failure keeps the transaction from committing, even if the function ignores an error.
 	failure     error
@@ -83,38 +87,22 @@ type Tx struct {
 
 var errTxEnded = errorf(ErrClosed, "the transaction has ended; use a Tx only inside the function of Transact")
 
-// Get returns a key, or [ErrNotFound]. A key that the transaction has written has only Key and
+// Get returns a key, or [ErrNotFound]. Of a key that the transaction has written, use only Key and
 // Value. The function [Get] also decodes it.
 func (tx *Tx) Get(ctx context.Context, key string) (KeyValue, error) {
-	found, err := tx.read(ctx, read{keys: Key(key)})
+	found, err := tx.GetMany(ctx, key)
 	if err != nil {
 		return KeyValue{}, err
 	}
-	if len(found) == 0 {
+	if found[0] == nil {
 		return KeyValue{}, notFoundError(key)
 	}
-	return found[0], nil
+	return *found[0], nil
 }
 
 // GetMany is like [Client.GetMany], at the revision of the transaction and after its writes.
 func (tx *Tx) GetMany(ctx context.Context, keys ...string) ([]*KeyValue, error) {
-	reads := readsOf(keys)
-	changes, err := tx.prepareReads(ctx, reads...)
-	if err == nil {
-		err = tx.fetch(ctx, slices.DeleteFunc(slices.Clone(reads), func(r read) bool { return changes[r.keys.start] != nil })...)
-	}
-	if err != nil {
-		return nil, err
-	}
-	all := make([]*KeyValue, len(keys))
-	for i, r := range reads {
-		found, err := tx.merge(ctx, changes, r)
-		if err != nil {
-			return nil, err
-		}
-		all[i] = firstOf(found)
-	}
-	return all, nil
+	return getMany(ctx, tx, keys)
 }
 
 // List iterates over the keys with a prefix. A put or delete of another client in the listed part of
@@ -128,7 +116,7 @@ func (tx *Tx) List(ctx context.Context, prefix string, options ...ListOption) it
 		}
 		if err == nil {
 			found, err = tx.list(ctx, prefix, settings)
-			*settings.revision = tx.snapshot.revision
+			*settings.revision = tx.revision
 		}
 		if err != nil {
 			yield(KeyValue{}, err)
@@ -147,44 +135,30 @@ func (tx *Tx) list(ctx context.Context, prefix string, settings listSettings) ([
 	if !canHaveKeys {
 		return nil, cmp.Or(err, tx.checkUsable())
 	}
-	return tx.read(ctx, read{keys: keys, limit: settings.limit, isDescending: settings.isDescending})
+	found, err := readKeys(ctx, tx, read{keys: keys, limit: settings.limit, isDescending: settings.isDescending})
+	if err != nil {
+		return nil, err
+	}
+	return found[0], nil
 }
 
 // Put stores a value according to its type. Without an option, the key keeps its TTL or lease.
 func (tx *Tx) Put(key string, value any, options ...PutOption) {
 	p, err := newPut(key, value, options)
 	tx.fail(err)
-	tx.record(&write{key: key, put: &p})
-	tx.makeLocal(key)
+	p.keepsExpiry = !p.isSet && !p.isCreateOnly
+	kv := fields{}.withText(fieldRowKey, key).withBytes(fieldRowValue, p.value)
+	tx.replace(key, p.op(), fields{}.withBytes(fieldPageRows, kv))
 }
 
 // Delete deletes a key, if it exists.
-func (tx *Tx) Delete(key string) {
-	tx.record(&write{key: key})
-	tx.makeLocal(key)
-}
+func (tx *Tx) Delete(key string) { tx.replace(key, OpDelete(Key(key)), nil) }
 
-// Add adds to a counter without reading it, so it has no conflicts, even if it is repeated. They are
-// possible again if the function also puts or deletes the counter, or reads it.
+// Add adds to a counter without reading it, so it has no conflicts, unless the function also reads it.
 func (tx *Tx) Add(key string, delta int64, options ...AddOption) *Number {
-	add := &addition{delta, apply(unbounded, options)}
 	number := &Number{tx: tx, name: key}
-	tx.record(&write{key: key, add: add, number: number})
+	tx.write(OpAdd(key, delta, options...), keysOf(key), func(result OpResult) { number.resolve(result.Counter) })
 	return number
-}
-
-// recordOp appends an operation on a table or queue, which changes some of these keys.
-func (tx *Tx) recordOp(op Op, keys Range, number *Number) {
-	tx.fail(op.err)
-	tx.record(&write{op: &op, opKeys: keys, number: number})
-}
-
-func (tx *Tx) record(w *write) {
-	if tx.hasEnded {
-		// The write has no other way to report that it is lost.
-		panic(errTxEnded)
-	}
-	tx.log = append(tx.log, w)
 }
 
 func (tx *Tx) fail(err error) { tx.failure = cmp.Or(tx.failure, err) }
@@ -203,40 +177,8 @@ func (tx *Tx) run(ctx context.Context, run func(context.Context, *Tx) error) err
 		return err
 	}
 	// The reads were made at one revision, so without writes there is nothing to check.
-	if tx.failure != nil || len(tx.log) == 0 {
+	if tx.failure != nil || len(tx.writes) == 0 {
 		return tx.failure
 	}
 	return tx.commit(ctx)
-}
-
-func (tx *Tx) commit(ctx context.Context) error {
-	txn, sent, err := tx.planCommit(ctx)
-	if err != nil {
-		return err
-	}
-	result, err := tx.snapshot.client.Commit(ctx, txn)
-	if err != nil {
-		return err
-	}
-	if !result.Succeeded {
-		tx.hasConflict = true
-		return ErrConflict
-	}
-	tx.resolveNumbers(sent, result.Results)
-	return nil
-}
-
-func (tx *Tx) resolveNumbers(sent []*write, results []OpResult) {
-	for i, w := range sent {
-		if w.add != nil {
-			w.number.value = results[i].Counter
-		} else if w.number != nil {
-			w.number.value = results[i].insertedNumber()
-		}
-	}
-	for _, w := range tx.log {
-		if w.number != nil {
-			w.number.isCommitted = true
-		}
-	}
 }

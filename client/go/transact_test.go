@@ -176,32 +176,77 @@ func TestRepeatedAdditionsReadNothing(t *testing.T) {
 
 func TestGetManyReadsMoreKeysThanOneCallTakes(t *testing.T) {
 	client := newClient(t, Config{})
-	keys := make([]string, 300)
+	keys := make([]string, 2100)
 	for i := range keys {
 		keys[i] = fmt.Sprint(t.Name(), i)
 	}
-	_, err := client.Commit(background, Txn{Then: []Op{OpPut(keys[1], 1), OpPut(keys[299], 299)}})
+	_, err := client.Commit(background, Txn{Then: []Op{OpPut(keys[1], 1), OpPut(keys[2099], 2099)}})
 	succeeds(t, err)
-	values, err := GetMany[int](background, client, keys...)
-	succeeds(t, err)
-	equal(t, []any{len(values), values[0] == nil, *values[1], *values[299]}, []any{300, true, 1, 299})
+	check := func(from Reader) {
+		values := must(GetMany[int](background, from, keys...))
+		equal(t, []any{len(values), values[0] == nil, *values[1], *values[2099]}, []any{2100, true, 1, 2099})
+	}
+	check(client)
+	succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error { check(tx); return nil }))
 }
 
-func TestATransactionCanWrite128Keys(t *testing.T) {
+func TestATransactionCanHave2000Steps(t *testing.T) {
 	client := newClient(t, Config{})
-	for _, count := range []int{126, 127, 128, 129} {
-		err := client.Transact(background, func(_ context.Context, tx *Tx) error {
-			for i := range count {
+	write := func(count int) error {
+		return client.Transact(background, func(ctx context.Context, tx *Tx) error {
+			for i := range count - 1 {
 				tx.Put(fmt.Sprint(t.Name(), i), i)
+			}
+			for _, err := range tx.List(ctx, t.Name(), Limit(1)) {
+				return err
 			}
 			return nil
 		})
-		if count > 128 {
-			failsWith(t, err, ErrInvalidArgument)
-		} else {
-			succeeds(t, err)
-		}
 	}
+	succeeds(t, write(2000))
+	failsWith(t, write(2001), ErrInvalidArgument)
+}
+
+func TestATransactionMakesOnlyTheCallsThatItNeeds(t *testing.T) {
+	client, calls := newCountingClient(t)
+	orders := newTable[order](t, client, "")
+	a, b := t.Name()+"a", t.Name()+"b"
+	for name, c := range map[string]struct {
+		run   func(tx *Tx)
+		calls int64
+	}{
+		"writes":     {func(tx *Tx) { tx.Put(a, 1); tx.Add(a, 1); orders.InsertTx(tx, order{}) }, 1},
+		"reads":      {func(tx *Tx) { tx.GetMany(background, a, b, a); tx.Get(background, b) }, 1},
+		"own writes": {func(tx *Tx) { tx.Put(a, 1); tx.Delete(b); tx.GetMany(background, a, b) }, 1},
+		"untouched":  {func(tx *Tx) { tx.Get(background, a); tx.Put(b, 1); tx.Get(background, a) }, 2},
+		"touched":    {func(tx *Tx) { tx.Get(background, a); tx.Add(a, 1); tx.Get(background, a); tx.Get(background, a) }, 3},
+	} {
+		calls.Store(0)
+		succeeds(t, client.Transact(background, func(_ context.Context, tx *Tx) error { c.run(tx); return nil }))
+		equal(t, []any{name, calls.Load()}, []any{name, c.calls})
+	}
+
+	// The second run fetches both keys at once.
+	other, runs := newClient(t, Config{}), 0
+	calls.Store(0)
+	succeeds(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		tx.Put(t.Name(), must(Get[int](ctx, tx, a))+must(Get[int](ctx, tx, b)))
+		if runs++; runs == 1 {
+			must(other.Add(ctx, b, 1))
+		}
+		return nil
+	}))
+	equal(t, []any{runs, calls.Load()}, []any{2, int64(3 + 2)})
+}
+
+func TestOnlyAReadThatAWriteCanTouchReportsItsRefusal(t *testing.T) {
+	client := newClient(t, Config{})
+	failsWith(t, client.Transact(background, func(ctx context.Context, tx *Tx) error {
+		tx.Add(t.Name(), -1, Min(0))
+		failsWith(t, errorOf(tx.Get(ctx, t.Name()+"-other")), ErrNotFound)
+		failsWith(t, errorOf(tx.Get(ctx, t.Name())), ErrOutOfRange)
+		return nil
+	}), ErrOutOfRange)
 }
 
 func TestATransactionRunsAgainAfterItsRevisionWasCompacted(t *testing.T) {

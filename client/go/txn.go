@@ -45,6 +45,10 @@ func (r OpResult) insertedNumber() int64 {
 	return r.extensions.nested(fieldResponseInsert).int(fieldInsertedNumber)
 }
 
+func (r OpResult) updatedRow() []byte {
+	return r.extensions.nested(fieldResponseUpdate).nested(fieldUpdatedValue)
+}
+
 // An Op is an operation of a [Txn].
 type Op struct {
 	request *pb.RequestOp
@@ -100,10 +104,7 @@ func OpDelete(keys Range) Op {
 
 // OpAdd adds to a counter, as [Client.Add] does.
 func OpAdd(key string, delta int64, options ...AddOption) Op {
-	return opAdd(key, delta, apply(unbounded, options))
-}
-
-func opAdd(key string, delta int64, settings addSettings) Op {
+	settings := apply(unbounded, options)
 	add := fields{}.withBytes(fieldAddKey, []byte(key)).withInt(fieldAddDelta, delta)
 	if settings.min != unbounded.min {
 		add = add.withInt(fieldAddMin, settings.min)
@@ -120,11 +121,6 @@ func keelOp(kind protowire.Number, encoded fields, err error) Op {
 	request := &pb.RequestOp{}
 	fields{}.withBytes(kind, encoded).attachTo(request)
 	return Op{request, traits{writes: true, err: err}}
-}
-
-func (t Txn) op() Op {
-	request, traits := t.request()
-	return Op{&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: request}}, traits}
 }
 
 func (t Txn) request() (*pb.TxnRequest, traits) {
@@ -162,19 +158,28 @@ func (c *Client) commitOne(ctx context.Context, op Op) (OpResult, error) {
 
 // Commit executes a transaction. False conditions are no error: see [TxnResult.Succeeded].
 func (c *Client) Commit(ctx context.Context, txn Txn) (TxnResult, error) {
+	return c.commit(ctx, txn, modeBranches)
+}
+
+func (c *Client) commit(ctx context.Context, txn Txn, mode int64) (TxnResult, error) {
 	request, traits := txn.request()
+	if mode != modeBranches {
+		fields{}.withInt(fieldTxnMode, mode).attachTo(request)
+	}
 	if traits.err != nil {
 		return TxnResult{}, traits.err
 	}
 	m := methodTxn
-	m.writes, m.isLong, m.isClaim = traits.writes, traits.isLong, traits.isClaim
+	m.writes, m.isLong, m.isClaim = traits.writes && mode != modePreview, traits.isLong, traits.isClaim
 	var reply pb.TxnResponse
 	if err := c.call(ctx, m, request, &reply); err != nil {
 		return TxnResult{}, err
 	}
 	executed := txn.Else
-	if reply.Succeeded {
+	if reply.Succeeded || mode == modePreview {
 		executed = txn.Then
+	} else if mode == modeSteps {
+		return TxnResult{}, nil
 	}
 	if len(reply.Responses) != len(executed) {
 		return TxnResult{}, invalidReplyError(m)

@@ -25,7 +25,20 @@ type Reader interface {
 	Get(ctx context.Context, key string) (KeyValue, error)
 	GetMany(ctx context.Context, keys ...string) ([]*KeyValue, error)
 	List(ctx context.Context, prefix string, options ...ListOption) iter.Seq2[KeyValue, error]
-	query(ctx context.Context, rows Range, request fields) (fields, error)
+	query(ctx context.Context, queries ...query) ([]fields, error)
+	// transaction returns nil for a client. It is a method, because a type may embed a *Tx.
+	transaction() *Tx
+}
+
+func (c *Client) transaction() *Tx { return nil }
+
+func (tx *Tx) transaction() *Tx { return tx }
+
+func insertsOf(from Reader) []Ref {
+	if tx := from.transaction(); tx != nil {
+		return tx.inserts
+	}
+	return nil
 }
 
 // Get returns the value of a key as a T, or [ErrNotFound].
@@ -41,10 +54,6 @@ func Get[T any](ctx context.Context, from Reader, key string) (T, error) {
 // GetMany returns the values of keys as Ts, at one revision. The result has the order of the keys,
 // with nil for a missing one.
 func GetMany[T any](ctx context.Context, from Reader, keys ...string) ([]*T, error) {
-	return getMany(ctx, from, keys, Decode[T])
-}
-
-func getMany[T any](ctx context.Context, from Reader, keys []string, decode func(KeyValue) (T, error)) ([]*T, error) {
 	found, err := from.GetMany(ctx, keys...)
 	if err != nil {
 		return nil, err
@@ -54,7 +63,7 @@ func getMany[T any](ctx context.Context, from Reader, keys []string, decode func
 		if kv == nil {
 			continue
 		}
-		value, err := decode(*kv)
+		value, err := Decode[T](*kv)
 		if err != nil {
 			return nil, err
 		}

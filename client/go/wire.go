@@ -25,8 +25,6 @@ const (
 	fieldAddMax        = 4
 	fieldAddValue      = 1    // keel.api.AddResponse
 	fieldTxnTime       = 1000 // keel.api.TxnResponse
-	fieldCompareCount  = 1001 // keel.api.Compare
-	targetCount        = 1001 // keel.api.Compare.CompareTarget
 	fieldOpenedSession = 2    // keel.api.OpenResponse
 	fieldClosedSession = 1    // keel.api.CloseRequest
 )
@@ -95,6 +93,13 @@ func (f fields) withFixed(number protowire.Number, value uint64) fields {
 
 func (f fields) withText(number protowire.Number, value string) fields {
 	return protowire.AppendString(protowire.AppendTag(f, number, protowire.BytesType), value)
+}
+
+func (f fields) withTexts(number protowire.Number, values []string) fields {
+	for _, value := range values {
+		f = f.withText(number, value)
+	}
+	return f
 }
 
 func (f fields) withFlag(number protowire.Number, isSet bool) fields {

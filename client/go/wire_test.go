@@ -34,8 +34,6 @@ func TestTheFieldsAreThoseOfTheProtoFiles(t *testing.T) {
 		{"keel/kv.proto", "AddRequest", "optional int64 max", fieldAddMax},
 		{"keel/kv.proto", "AddResponse", "int64 value", fieldAddValue},
 		{"keel/kv.proto", "TxnResponse", "int64 time_ms", fieldTxnTime},
-		{"keel/kv.proto", "Compare", "int64 count", fieldCompareCount},
-		{"keel/kv.proto", "Compare", "COUNT", targetCount},
 		{"keel/session.proto", "OpenResponse", "uint64 session", fieldOpenedSession},
 		{"keel/session.proto", "CloseRequest", "uint64 session", fieldClosedSession},
 	} {

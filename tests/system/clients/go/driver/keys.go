@@ -54,7 +54,7 @@ var clientOps = map[string]func(*keel.Client, *request) (object, error){
 	"put_typed": putTyped, "get_typed": getTyped, "txn": commit, "transact": transact,
 	"watch": watch, "lease": grant, "lock": lock, "campaign": campaign, "leader": leader, "observe": observe,
 	"load_config": loadConfig, "register": register, "resolve": resolve, "put_sample": putSample, "get_sample": getSample,
-	"insert": insert, "order": placeOrder, "modify": modify, "work": work,
+	"insert": insert, "order": placeOrder, "modify": modify, "work": work, "steps": runProgram,
 }
 
 // optional returns a reply with one field, which is null if the library has found nothing.

@@ -41,6 +41,7 @@ type request struct {
 	If                []condition
 	Then, Else, Steps []*request
 	Runs              int
+	Program           json.RawMessage
 
 	Table, Queue, Item string
 	Row                int64

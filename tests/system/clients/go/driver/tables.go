@@ -63,7 +63,7 @@ func work(client *keel.Client, r *request) (object, error) {
 	running := stream{cancel: stop, done: make(chan struct{})}
 	named.Store(r.Name, running)
 	ship := func(_ context.Context, tx *keel.Tx, task *keel.Task[shipment]) error {
-		keel.NewTable[order](r.Table).UpdateTx(tx, task.Body.Order, keel.Increment("shipped", 1))
+		keel.NewTable[object](r.Table).UpdateTx(tx, task.Body.Order, keel.Increment("shipped", 1))
 		return nil
 	}
 	go func() {

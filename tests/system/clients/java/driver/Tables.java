@@ -55,7 +55,7 @@ final class Tables {
   }
 
   static Workers work(KeelClient client, JsonNode request) {
-    Table<Order> orders = table(request, Order.class);
+    Table<JsonNode> orders = table(request, JsonNode.class);
     return client.work(
         queue(request).withClaimDuration(Duration.ofMillis(request.get("claim_ms").asLong())),
         request.get("workers").asInt(),

@@ -114,14 +114,20 @@ public final class AsyncKeelClient {
     return startQueued(timed -> timed.transact(function));
   }
 
-  /** Reads a row, as {@link KeelClient#get(Table, Object)} does. */
-  public <T> CompletableFuture<Optional<T>> get(Table<T> table, Object id) {
-    return caller.start(() -> Operation.get(values, table, id));
+  /** Reads a row, as {@link KeelClient#get(Table, Object, String...)} does. */
+  public <T> CompletableFuture<Optional<T>> get(Table<T> table, Object id, String... fields) {
+    return caller.start(() -> Operation.get(values, table, id, fields));
   }
 
-  /** Reads many rows, as {@link KeelClient#getAll(Table, List)} does. */
-  public <T> CompletableFuture<List<Optional<T>>> getAll(Table<T> table, List<?> ids) {
-    return startQueued(timed -> timed.getAll(table, ids));
+  /** Reads many rows, as {@link KeelClient#getAll(Table, List, String...)} does. */
+  public <T> CompletableFuture<List<Optional<T>>> getAll(
+      Table<T> table, List<?> ids, String... fields) {
+    return startQueued(timed -> timed.getAll(table, ids, fields));
+  }
+
+  /** Counts rows, as {@link KeelClient#count} does. */
+  public CompletableFuture<Long> count(Table<?> table, Query query) {
+    return caller.start(() -> Operation.count(values, table, query));
   }
 
   /** Reads a page of rows, as {@link KeelClient#query} does. */
@@ -157,6 +163,11 @@ public final class AsyncKeelClient {
     return caller.start(() -> Operation.update(values, table, id, update));
   }
 
+  /** Changes and returns a row, as {@link KeelClient#updateAndGet} does. */
+  public <T> CompletableFuture<Row<T>> updateAndGet(Table<T> table, Object id, Update update) {
+    return caller.start(() -> Operation.updateAndGet(values, table, id, update));
+  }
+
   /** Reads and changes a row, as {@link KeelClient#modify} does. */
   public <T> CompletableFuture<T> modify(Table<T> table, Object id, UnaryOperator<T> change) {
     return startQueued(timed -> timed.modify(table, id, change));
@@ -164,7 +175,8 @@ public final class AsyncKeelClient {
 
   /** Deletes a row, as {@link KeelClient#delete(Table, Object)} does. */
   public CompletableFuture<Boolean> delete(Table<?> table, Object id) {
-    return caller.start(() -> Operation.delete(Range.key(table.keyOf(id))).map(count -> count > 0));
+    return caller.start(
+        () -> Operation.delete(Range.key(table.keyOf(id, null))).map(count -> count > 0));
   }
 
   /** Adds a task, as {@link KeelClient#enqueue(TaskQueue, Object)} does. */
@@ -177,9 +189,10 @@ public final class AsyncKeelClient {
     return caller.start(() -> Operation.enqueue(values, queue, body, delay));
   }
 
-  /** Waits for a task, as {@link KeelClient#claim} does. */
+  /** Waits for a task, as {@link KeelClient#claim} does. A cancelled claim releases its task. */
   public <T> CompletableFuture<Optional<Task<T>>> claim(TaskQueue<T> queue, Duration wait) {
-    return caller.startBlocking(() -> client.claim(queue, wait), unused -> {});
+    return caller.startBlocking(
+        () -> client.claim(queue, wait), task -> task.ifPresent(client::release));
   }
 
   /** Deletes a task, as {@link KeelClient#finish} does. */

@@ -1,5 +1,6 @@
 package keel.client;
 
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
@@ -19,6 +20,7 @@ record Caller(
     Dispatcher dispatcher,
     Threads threads,
     OpenLeases leases,
+    Set<Workers> workers,
     Values values,
     boolean etcdLocks,
     long timeoutUs,
@@ -26,11 +28,12 @@ record Caller(
   private static final long QUEUED_CALL_US_MIN = 2_000_000;
 
   Caller withTimeoutUs(long otherTimeoutUs) {
-    return new Caller(dispatcher, threads, leases, values, etcdLocks, otherTimeoutUs, observer);
+    return new Caller(
+        dispatcher, threads, leases, workers, values, etcdLocks, otherTimeoutUs, observer);
   }
 
   Caller withObserver(CallObserver other) {
-    return new Caller(dispatcher, threads, leases, values, etcdLocks, timeoutUs, other);
+    return new Caller(dispatcher, threads, leases, workers, values, etcdLocks, timeoutUs, other);
   }
 
   private Dispatcher.Pending submit(Request request, CompletableFuture<Void> end) {

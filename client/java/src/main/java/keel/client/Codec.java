@@ -5,7 +5,8 @@ import java.io.IOException;
 
 /**
  * Turns an application's own objects into bytes and back. The default is JSON, by Jackson. It
- * refuses an object that would read back changed, apart from its {@code transient} fields.
+ * refuses an object that would read back changed, apart from its {@code transient} fields. It cuts
+ * times to microseconds.
  *
  * <p>These types do not reach a codec, because all of Keel's clients store them alike:
  *

@@ -1,24 +1,33 @@
 package keel.client;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonInclude.Include;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.databind.AnnotationIntrospector;
+import com.fasterxml.jackson.databind.BeanDescription;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
-import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.MapperFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.SerializationConfig;
 import com.fasterxml.jackson.databind.SerializationFeature;
 import com.fasterxml.jackson.databind.SerializerProvider;
 import com.fasterxml.jackson.databind.cfg.CoercionAction;
 import com.fasterxml.jackson.databind.cfg.CoercionInputShape;
+import com.fasterxml.jackson.databind.introspect.Annotated;
+import com.fasterxml.jackson.databind.introspect.AnnotationIntrospectorPair;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
+import com.fasterxml.jackson.databind.ser.BeanSerializerModifier;
+import com.fasterxml.jackson.databind.ser.std.StdDelegatingSerializer;
 import com.fasterxml.jackson.databind.type.LogicalType;
+import com.fasterxml.jackson.databind.util.StdConverter;
 import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import java.io.IOException;
@@ -26,8 +35,9 @@ import java.math.BigDecimal;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.time.temporal.ChronoField;
+import java.time.temporal.Temporal;
 import java.util.Collection;
-import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.Map;
 import java.util.Set;
@@ -44,7 +54,8 @@ record JsonCodec(ObjectMapper mapper, boolean readsBack) implements Codec {
                   new SimpleModule("keel")
                       .addSerializer(Duration.class, new DurationWriter())
                       .addDeserializer(Duration.class, new DurationReader())
-                      .addAbstractTypeMapping(Set.class, LinkedHashSet.class))
+                      .addAbstractTypeMapping(Set.class, LinkedHashSet.class)
+                      .setSerializerModifier(new TimeCutter()))
               .withConfigOverride(
                   BigDecimal.class,
                   type -> type.setFormat(JsonFormat.Value.forShape(JsonFormat.Shape.STRING)))
@@ -67,19 +78,37 @@ record JsonCodec(ObjectMapper mapper, boolean readsBack) implements Codec {
               .build(),
           true);
 
-  /** Returns the names in JSON of the fields that the default stores as decimals. */
-  static Set<String> findDecimalFields(Class<?> type) {
-    ObjectMapper mapper = ((JsonCodec) DEFAULT).mapper;
-    var description = mapper.getSerializationConfig().introspect(mapper.constructType(type));
-    Set<String> names = new HashSet<>();
-    for (var property : description.findProperties()) {
-      JavaType declared = property.getPrimaryType();
-      JavaType held = declared.isReferenceType() ? declared.getReferencedType() : declared;
-      if (held.isTypeOrSubTypeOf(BigDecimal.class)) {
-        names.add(property.getName());
-      }
-    }
-    return names;
+  /** Cuts a time to microseconds, which all languages can hold. Other values stay as they are. */
+  static Object cutTime(Object value) {
+    return value instanceof Temporal time && time.isSupported(ChronoField.NANO_OF_SECOND)
+        ? time.with(ChronoField.MICRO_OF_SECOND, time.get(ChronoField.MICRO_OF_SECOND))
+        : value;
+  }
+
+  /** Returns a copy that leaves out no zero, default or empty value, and no entry of a map. */
+  @SuppressWarnings("serial")
+  JsonCodec withEmptyValues() {
+    // The method copy would refuse a subclass.
+    ObjectMapper copy = new ObjectMapper(mapper) {};
+    SerializationConfig config = copy.getSerializationConfig();
+    var annotations =
+        new AnnotationIntrospectorPair(
+            config.getAnnotationIntrospector(), AnnotationIntrospector.nopInstance()) {
+          @Override
+          public JsonInclude.Value findPropertyInclusion(Annotated annotated) {
+            return includeEmpty(super.findPropertyInclusion(annotated));
+          }
+        };
+    copy.setConfig(config.with(annotations));
+    copy.setDefaultPropertyInclusion(includeEmpty(config.getDefaultPropertyInclusion()));
+    return new JsonCodec(copy, readsBack);
+  }
+
+  private static JsonInclude.Value includeEmpty(JsonInclude.Value rule) {
+    Include fields = rule.getValueInclusion();
+    boolean omitsEmpty = fields == Include.NON_EMPTY || fields == Include.NON_DEFAULT;
+    return rule.withValueInclusion(omitsEmpty ? Include.NON_ABSENT : fields)
+        .withContentInclusion(Include.ALWAYS);
   }
 
   @Override
@@ -151,6 +180,25 @@ record JsonCodec(ObjectMapper mapper, boolean readsBack) implements Codec {
   private <T> T decodeText(byte[] bytes, Class<T> type) throws IOException {
     String text = StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
     return mapper.readValue(mapper.writeValueAsString(text), type);
+  }
+
+  /** Wraps Jackson's writers of times, so that they still follow a field's annotations. */
+  @SuppressWarnings("serial")
+  private static final class TimeCutter extends BeanSerializerModifier {
+    @Override
+    public JsonSerializer<?> modifySerializer(
+        SerializationConfig config, BeanDescription description, JsonSerializer<?> writer) {
+      var cut =
+          new StdConverter<Object, Object>() {
+            @Override
+            public Object convert(Object time) {
+              return cutTime(time);
+            }
+          };
+      return description.getType().isTypeOrSubTypeOf(Temporal.class)
+          ? new StdDelegatingSerializer(cut, description.getType(), writer)
+          : writer;
+    }
   }
 
   /** Writes nanoseconds, as Go does. Jackson's own unit is the second. */

@@ -205,22 +205,51 @@ public final class KeelClient implements AutoCloseable {
 
   /**
    * Creates a table, or adds the indexes that it lacks, so a program can call this at each start.
-   * It waits until the indexes are complete, as long as that takes.
+   * It waits until the indexes are complete, as long as that takes. An index that was dropped stays
+   * dropped, and the client logs a warning.
    *
-   * @throws KeelException.InvalidArgument if existing rows do not fit an index
+   * @throws KeelException.InvalidArgument if an index has failed, because rows do not fit it
    */
   public void createTable(Table<?> table) {
-    TableCalls.create(caller, table.definition);
+    TableCalls.create(caller, table.toDefinition(values));
   }
 
-  /** Reads a row. {@link Table} describes the ids. */
-  public <T> Optional<T> get(Table<T> table, Object id) {
-    return caller.call(Operation.get(values, table, id));
+  /** Like {@link #createTable}, and also builds the indexes that were dropped or have failed. */
+  public void rebuildIndexes(Table<?> table) {
+    TableCalls.rebuild(caller, table.toDefinition(values));
+  }
+
+  /** Like {@link #createQueue}, and also builds the queue's index if it has failed. */
+  public void rebuildIndexes(TaskQueue<?> queue) {
+    TableCalls.rebuild(caller, queue.toDefinition());
+  }
+
+  /** Drops the index on these fields. Only {@link #rebuildIndexes(Table)} brings it back. */
+  public void dropIndex(Table<?> table, String... fields) {
+    TableCalls.dropIndex(caller, table.name(), false, fields);
+  }
+
+  /** Like {@link #dropIndex}, for a unique index. */
+  public void dropUniqueIndex(Table<?> table, String... fields) {
+    TableCalls.dropIndex(caller, table.name(), true, fields);
+  }
+
+  /**
+   * Reads a row. {@link Table} describes the ids. If you name fields, it reads only those, and the
+   * others have the type's defaults.
+   */
+  public <T> Optional<T> get(Table<T> table, Object id, String... fields) {
+    return caller.call(Operation.get(values, table, id, fields));
   }
 
   /** Reads many rows at one revision. The results have the order of the ids. */
-  public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids) {
-    return transact(txn -> txn.getAll(table, ids));
+  public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids, String... fields) {
+    return transact(txn -> txn.getAll(table, ids, fields));
+  }
+
+  /** Counts the rows of a query without fetching them. {@link Query#all} counts the table. */
+  public long count(Table<?> table, Query query) {
+    return caller.call(Operation.count(values, table, query));
   }
 
   /** Reads a page of rows by an index. */
@@ -265,10 +294,15 @@ public final class KeelClient implements AutoCloseable {
     caller.call(Operation.update(values, table, id, update));
   }
 
+  /** Like {@link #update}, and returns the changed row. */
+  public <T> Row<T> updateAndGet(Table<T> table, Object id, Update update) {
+    return caller.call(Operation.updateAndGet(values, table, id, update));
+  }
+
   /**
    * Reads a row, lets the function change it, and returns the result. It writes only the
-   * differences, so the row keeps the fields that the type lacks. After a conflict the function
-   * runs again, as in {@link #transact}.
+   * differences and the fields that the row lacks, so the row keeps the fields that the type lacks.
+   * After a conflict the function runs again, as in {@link #transact}.
    *
    * @throws KeelException.NotFound if the row is missing
    */
@@ -278,7 +312,7 @@ public final class KeelClient implements AutoCloseable {
 
   /** Deletes a row, and returns whether it existed. */
   public boolean delete(Table<?> table, Object id) {
-    return delete(table.keyOf(id));
+    return delete(table.keyOf(id, null));
   }
 
   /** Creates a queue, or gives an existing one the settings that you have chosen. */
@@ -299,6 +333,7 @@ public final class KeelClient implements AutoCloseable {
   /**
    * Claims the task that has been due for the longest time, or returns nothing if none is due
    * within {@code wait}. Unless you finish, fail or extend it, it is due again when the claim ends.
+   * An interrupt ends the wait, but a claim that was already sent returns its task.
    */
   public <T> Optional<Task<T>> claim(TaskQueue<T> queue, Duration wait) {
     return TableCalls.claim(caller, queue, wait);
@@ -330,12 +365,12 @@ public final class KeelClient implements AutoCloseable {
    * Starts threads that claim tasks and run the function for each, until you close them. They
    * extend the claim meanwhile, and finish the task in the function's transaction, so its writes
    * happen exactly once. After a conflict the function runs again, as in {@link #transact}. If it
-   * throws an exception, the task fails with its message. The threads log errors, and survive
-   * outages. They stop if the server is not Keel.
+   * throws an exception, the task fails with its message. If it calls {@link Transaction#fail}, the
+   * task fails and the writes are committed. The threads log errors, and go on after them.
    */
   public <T> Workers work(
       TaskQueue<T> queue, int threads, BiConsumer<Task<T>, Transaction> function) {
-    return new Workers(this, queue, threads, Objects.requireNonNull(function));
+    return new Workers(caller, queue, threads, Objects.requireNonNull(function));
   }
 
   /** Watches a range. The watch delivers every change after this call has returned. */
@@ -402,12 +437,20 @@ public final class KeelClient implements AutoCloseable {
   }
 
   /**
-   * Revokes the open leases, and so gives up the locks and leaderships. It waits at most a second
-   * for that; a lease that it could not revoke expires by itself. Then it ends all calls, watches,
-   * workers, configs and resolvers, and frees the connections and threads.
+   * Closes the workers, which finish their running tasks. Then it revokes the open leases, and so
+   * gives up the locks and leaderships. It waits at most a second for that; a lease that it could
+   * not revoke expires by itself. Then it ends all calls, watches, configs and resolvers, and frees
+   * the connections and threads. A call from within a task returns at once, and the client closes
+   * after that task.
    */
   @Override
   public void close() {
+    caller.workers().forEach(Workers::stop);
+    if (caller.workers().stream().anyMatch(Workers::ownsCurrentThread)) {
+      new Thread(this::close, "keel-close").start();
+      return;
+    }
+    caller.workers().forEach(Workers::close);
     caller.leases().close();
     caller.dispatcher().close();
     caller.threads().close();

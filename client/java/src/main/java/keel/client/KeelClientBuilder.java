@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.ConcurrentHashMap;
 import keel.client.errors.KeelException;
 import keel.client.internal.Dispatcher;
 import keel.client.internal.Endpoint;
@@ -109,6 +110,7 @@ public final class KeelClientBuilder {
             dispatcher,
             new Threads(),
             new OpenLeases(),
+            ConcurrentHashMap.newKeySet(),
             new Values(codec),
             etcdLocks,
             Time.toUs(timeout),

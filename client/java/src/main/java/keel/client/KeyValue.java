@@ -43,10 +43,6 @@ public final class KeyValue {
     return values.decode(stored.getKey(), stored.getValue(), type);
   }
 
-  <T> T json(Class<T> type) {
-    return values.fromJson(stored.getKey(), stored.getValue(), type);
-  }
-
   /** Returns the revision at which the key was created. */
   public long createRevision() {
     return stored.getCreateRevision();

@@ -3,6 +3,7 @@ package keel.client;
 import com.google.protobuf.Parser;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.function.Function;
 import java.util.function.Predicate;
@@ -10,6 +11,9 @@ import keel.client.errors.KeelException;
 import keel.client.internal.Request;
 import keel.client.internal.Request.Kind;
 import keel.client.internal.Rpc;
+import keel.client.internal.api.ClaimResponse;
+import keel.client.internal.api.QueryRequest;
+import keel.client.internal.api.QueryResponse;
 import keel.client.internal.api.RequestOp;
 import keel.client.internal.api.ResponseOp;
 import keel.client.internal.api.TxnRequest;
@@ -135,23 +139,55 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
                                 Math.max(0, end.toEpochMilli() - reply.getTimeMs()))));
   }
 
-  static <T> Operation<Optional<T>> get(Values values, Table<T> table, Object id) {
-    return get(values, table.keyOf(id)).map(found -> found.map(table::decode));
+  static <T> Operation<Optional<T>> get(Values values, Table<T> table, Object id, String[] fields) {
+    return query(table.toGet(values, id, null, fields))
+        .map(reply -> table.toValue(values, reply, List.of()));
   }
 
   /** The id and the TTL may be null. */
   static <T> Operation<Long> insert(Values values, Table<T> table, Object id, T row, Duration ttl) {
-    return single(table.toInsert(id, values.toJson(row, null), ttl))
+    return single(table.toInsert(values, id, row, ttl, null))
         .map(reply -> reply.getResponseInsert().getNumber());
   }
 
   static Operation<Void> update(Values values, Table<?> table, Object id, Update update) {
-    return single(table.toUpdate(id, update.encode(values, null))).map(reply -> null);
+    return single(table.toUpdate(id, update.encode(table.typeIn(values), null), null))
+        .map(reply -> null);
+  }
+
+  static <T> Operation<Row<T>> updateAndGet(
+      Values values, Table<T> table, Object id, Update update) {
+    RequestOp request =
+        table.toUpdate(id, update.encode(table.typeIn(values), null).setReturnsRow(true), null);
+    Object rowId = RowId.decode(request.getRequestUpdate().getId(), List.of());
+    return single(request)
+        .map(ResponseOp::getResponseUpdate)
+        .map(reply -> table.toRow(values, rowId, reply::getValueBytes, Map.of()));
   }
 
   static <T> Operation<RowPage<T>> query(Values values, Table<T> table, Query query) {
-    return single(RequestOp.newBuilder().setRequestQuery(query.encode(table, values)).build())
-        .map(reply -> table.decode(values, reply.getResponseQuery()));
+    return query(query.encode(table, values, null).build())
+        .map(reply -> table.toPage(values, reply, List.of()));
+  }
+
+  static Operation<Long> count(Values values, Table<?> table, Query query) {
+    return query(query.encode(table, values, null).setCountOnly(true).build())
+        .map(QueryResponse::getCount);
+  }
+
+  private static Operation<QueryResponse> query(QueryRequest request) {
+    return single(RequestOp.newBuilder().setRequestQuery(request).build())
+        .map(ResponseOp::getResponseQuery);
+  }
+
+  static <T> Operation<Optional<Task<T>>> claim(Values values, TaskQueue<T> queue) {
+    TxnRequest request = TxnRequest.newBuilder().addSuccess(queue.toClaim()).build();
+    return of(new Request(Rpc.TXN, Kind.CLAIM, request), TxnResponse.parser())
+        .map(
+            reply ->
+                Optional.of(reply.getResponses(0).getResponseClaim())
+                    .filter(ClaimResponse::hasTask)
+                    .map(claim -> new Task<>(queue, claim.getTask(), values)));
   }
 
   static <T> Operation<Long> enqueue(Values values, TaskQueue<T> queue, T body, Duration delay) {
@@ -176,13 +212,19 @@ record Operation<T>(Request request, Function<byte[], T> decode) {
 
   static Operation<TxnResponse> txn(TxnRequest request) {
     boolean writes =
-        anyOperation(
-            request, op -> !op.hasRequestRange() && !op.hasRequestQuery() && !op.hasRequestTxn());
-    boolean isLong =
-        anyOperation(
-            request, op -> op.hasRequestQuery() || !op.getRequestRange().getRangeEnd().isEmpty());
+        request.getMode() != TxnRequest.Mode.PREVIEW
+            && anyOperation(
+                request,
+                op -> !op.hasRequestRange() && !op.hasRequestQuery() && !op.hasRequestTxn());
+    boolean isLong = anyOperation(request, Operation::readsRange);
     Kind kind = writes ? (isLong ? Kind.LONG_WRITE : Kind.WRITE) : (isLong ? Kind.SCAN : Kind.READ);
     return of(new Request(Rpc.TXN, kind, request), TxnResponse.parser());
+  }
+
+  private static boolean readsRange(RequestOp operation) {
+    return !operation.getRequestRange().getRangeEnd().isEmpty()
+        || !operation.getRequestQuery().getRangeEnd().isEmpty()
+        || !operation.getRequestQuery().getTable().isEmpty();
   }
 
   private static Operation<ResponseOp> single(RequestOp operation) {

@@ -20,10 +20,15 @@ public sealed class PendingNumber permits Reference {
   @JsonValue
   public long value() {
     if (value == null) {
-      throw new KeelException.InvalidArgument(
-          "the number is not known before the commit: return it from transact, and read it then");
+      throw earlyError("number");
     }
     return value;
+  }
+
+  static KeelException earlyError(String what) {
+    return new KeelException.InvalidArgument(
+        "the %s is not known before the commit: return it from transact, and read it then"
+            .formatted(what));
   }
 
   /** Returns the {@link #value} as text, and so fails before the commit. */

@@ -3,6 +3,7 @@ package keel.client;
 import com.google.protobuf.ByteString;
 import java.util.Arrays;
 import keel.client.errors.KeelException;
+import keel.client.internal.api.QueryRequest;
 import keel.client.internal.etcdserverpb.RangeRequest;
 
 /**
@@ -117,6 +118,16 @@ public final class Range {
     return request.toBuilder().setKey(begin).setRangeEnd(end).build();
   }
 
+  QueryRequest toQuery() {
+    RangeRequest keys = toRequest();
+    return QueryRequest.newBuilder()
+        .setKey(keys.getKey())
+        .setRangeEnd(keys.getRangeEnd())
+        .setReverse(keys.getSortOrder() == RangeRequest.SortOrder.DESCEND)
+        .setLimit(keys.getLimit())
+        .build();
+  }
+
   RangeRequest toPageRequest() {
     long limit = request.getLimit() == 0 ? pageSize : Math.min(pageSize, request.getLimit());
     return toRequest().toBuilder().setLimit(limit).build();
@@ -151,7 +162,7 @@ public final class Range {
     return ByteString.unsignedLexicographicalComparator().compare(a, b);
   }
 
-  private static ByteString endOfPrefix(ByteString prefix) {
+  static ByteString endOfPrefix(ByteString prefix) {
     byte[] end = prefix.toByteArray();
     for (int i = end.length - 1; i >= 0; i--) {
       if (++end[i] != 0) {

@@ -12,8 +12,8 @@ import java.util.Objects;
 
 /**
  * The number of a row, which {@link Transaction#insert} returns. Before the commit, it can only be
- * the value of a top-level field in a later insert, update or task of that transaction. It is
- * stored as an integer, and a field of this type reads any integer.
+ * an id, the value of a top-level field in a row or task, or a value of {@link Query#where}, in
+ * that transaction. It is stored as an integer, and a field of this type reads any integer.
  *
  * <pre>{@code
  * record Shipment(Reference order) {}
@@ -25,7 +25,7 @@ import java.util.Objects;
 public final class Reference extends PendingNumber {
   // This identifies the run of the transaction.
   private final Object owner;
-  private final int insert;
+  final int insert;
 
   /** Collects the fields of one JSON object that refer to inserts of the owner. */
   record Fields(Object owner, List<keel.client.internal.api.Reference> found) {}
@@ -41,6 +41,10 @@ public final class Reference extends PendingNumber {
     var reference = new Reference(null, 0);
     reference.value = number;
     return reference;
+  }
+
+  boolean isPendingIn(Object run) {
+    return value == null && owner == run;
   }
 
   @Override
@@ -64,11 +68,11 @@ public final class Reference extends PendingNumber {
       }
       JsonStreamContext place = out.getOutputContext();
       if (!(provider.getAttribute(Fields.class) instanceof Fields fields)
-          || fields.owner != reference.owner
+          || !reference.isPendingIn(fields.owner)
           || !(place.inObject() && place.getParent().inRoot())) {
         throw new IOException(
-            "a reference has no number before the commit: use it only as a top-level field of an"
-                + " insert, update or task, in the same run of its transaction");
+            "a reference has no number before the commit: use it only as an id, as a top-level"
+                + " field of a row or task, or in Query.where, in the same run of its transaction");
       }
       fields.found.add(
           keel.client.internal.api.Reference.newBuilder()

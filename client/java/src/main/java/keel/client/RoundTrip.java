@@ -2,6 +2,7 @@ package keel.client;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.POJONode;
 import java.io.IOException;
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
@@ -98,7 +99,10 @@ final class RoundTrip {
   }
 
   /** Returns the path and the kind of the first change, or null. */
-  private String findChange(Object value, Object copy) throws IOException {
+  private String findChange(Object original, Object readBack) throws IOException {
+    // Cutting a time to microseconds is no change.
+    Object value = JsonCodec.cutTime(original);
+    Object copy = JsonCodec.cutTime(readBack);
     if (value instanceof Reference) {
       return null;
     }
@@ -147,6 +151,9 @@ final class RoundTrip {
   }
 
   private static boolean isSameLeaf(JsonNode a, JsonNode b) {
+    if (a instanceof POJONode node && node.getPojo() instanceof Reference) {
+      return true;
+    }
     return a.isNumber() && b.isNumber()
         ? isSameNumber(a.numberValue(), b.numberValue())
         : a.equals(b);

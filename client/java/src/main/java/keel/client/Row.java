@@ -1,21 +1,59 @@
 package keel.client;
 
+import java.util.Map;
+import java.util.function.Supplier;
 import keel.client.errors.KeelException;
 
 /**
- * A row that a query has found.
+ * A row that a query has found, or that an update has left. It is thread-safe.
  *
- * @param id the part of the key after the table's name and the slash
- * @param value the fields
  * @param <T> the type of the table's rows
  */
-public record Row<T>(String id, T value) {
-  /** Returns the number that an insert has given the row. It fails if the id is no number. */
+public final class Row<T> {
+  private final Object id;
+  private final Map<String, Reference> pendingFields;
+  private final Supplier<T> decode;
+  private T value;
+
+  Row(Object id, Map<String, Reference> pendingFields, Supplier<T> decode) {
+    this.id = id;
+    this.pendingFields = Map.copyOf(pendingFields);
+    this.decode = decode;
+  }
+
+  /**
+   * Returns the id: a {@code Long}, text, or the {@link Reference} of a row that this transaction
+   * inserts. The calls for rows take it as it is, or as its text.
+   */
+  public Object id() {
+    return id;
+  }
+
+  /** Returns the id as a number. It fails if the id is text, or is unknown before the commit. */
   public long number() {
-    try {
-      return Long.parseLong(id);
-    } catch (NumberFormatException e) {
+    if (id instanceof CharSequence) {
       throw new KeelException.InvalidArgument("the id \"" + id + "\" is no number: use id()");
     }
+    return id instanceof Reference reference ? reference.value() : (Long) id;
+  }
+
+  /**
+   * Returns the fields.
+   *
+   * @throws KeelException.InvalidArgument if they do not fit the type; an update can repair them
+   */
+  public synchronized T value() {
+    if (value == null) {
+      value = decode.get();
+    }
+    return value;
+  }
+
+  /**
+   * Returns the fields that refer to inserts of this transaction. The value has the reference in
+   * such a field if the field's type can hold it, and otherwise 0.
+   */
+  public Map<String, Reference> pendingFields() {
+    return pendingFields;
   }
 }

@@ -1,15 +1,20 @@
 package keel.client;
 
 import com.google.protobuf.ByteString;
+import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
+import java.util.function.Supplier;
 import keel.client.errors.KeelException;
 import keel.client.internal.api.CreateTableRequest;
 import keel.client.internal.api.Index;
 import keel.client.internal.api.InsertRequest;
+import keel.client.internal.api.QueryRequest;
 import keel.client.internal.api.QueryResponse;
 import keel.client.internal.api.RequestOp;
 import keel.client.internal.api.UpdateRequest;
@@ -22,20 +27,23 @@ import keel.client.internal.api.UpdateRequest;
  * static final Table<Order> ORDERS = Table.of("orders", Order.class).withIndex("user");
  * }</pre>
  *
- * <p>The id of a row is a {@code long}, an {@code int}, a committed {@link Reference}, or text. The
- * type may lack fields that other programs write, and no call erases those.
+ * <p>The id of a row is a {@code long}, an {@code int}, a {@link Reference}, or text. The text
+ * {@code "1"} is the number 1, so an id can come from a URL. A key that another program has written
+ * with an unpadded number, such as {@code orders/42}, has the id {@code "=42"}.
+ *
+ * <p>The type may lack fields that other programs write, and no call erases those. Indexes, queries
+ * and updates must use the type's fields, with values that fit them. A table of {@code Map} or
+ * {@code JsonNode} accepts any field.
  *
  * @param <T> the type of the rows, which Jackson must store as a JSON object
  */
 public final class Table<T> {
-  final CreateTableRequest definition;
+  private final CreateTableRequest definition;
   private final Class<T> type;
-  private final Set<String> decimalFields;
 
   private Table(CreateTableRequest.Builder definition, Class<T> type) {
     this.definition = definition.build();
     this.type = Objects.requireNonNull(type);
-    this.decimalFields = JsonCodec.findDecimalFields(type);
   }
 
   /** Describes a table without indexes. {@link KeelClient#createTable} creates it. */
@@ -58,78 +66,100 @@ public final class Table<T> {
     return definition.getName();
   }
 
-  void refuseDecimalField(String field) {
-    if (decimalFields.contains(field)) {
-      throw decimalError("the field " + field);
+  RowType typeIn(Values values) {
+    return values.rowType(type);
+  }
+
+  CreateTableRequest toDefinition(Values values) {
+    for (Index index : definition.getIndexesList()) {
+      index.getFieldsList().forEach(field -> typeIn(values).checkIndexed(field, null, null));
     }
+    return definition;
   }
 
-  static KeelException decimalError(String what) {
-    return new KeelException.InvalidArgument(
-        "cannot index or query "
-            + what
-            + " as a BigDecimal, which is stored as a string: \"9.5\" differs from \"9.50\" and"
-            + " sorts after \"100\"; store an integer, such as cents");
-  }
-
-  Key keyOf(Object id) {
-    return new Key(prefixOf(name()).concat(encodeId(id)));
+  /** The owner is that of {@link Values#toJson}, here and below. */
+  Key keyOf(Object id, Object owner) {
+    return new Key(prefixOf(name()).concat(RowId.encode(id, owner)));
   }
 
   static ByteString prefixOf(String name) {
     return Key.bytesOf(name + "/");
   }
 
-  T decode(KeyValue row) {
-    return row.json(type);
+  QueryRequest toGet(Values values, Object id, Object owner, String... fields) {
+    List.of(fields).forEach(typeIn(values)::checkName);
+    return QueryRequest.newBuilder()
+        .setKey(Key.encode(keyOf(id, owner)))
+        .addAllFields(List.of(fields))
+        .build();
   }
 
-  RowPage<T> decode(Values values, QueryResponse reply) {
-    List<Row<T>> rows =
-        reply.getRowsList().stream()
-            .map(stored -> new KeyValue(stored, values))
-            .map(row -> new Row<>(row.key().substring(name().length() + 1), decode(row)))
-            .toList();
+  /** The inserts are those of the transaction that has read the rows. */
+  RowPage<T> toPage(Values values, QueryResponse reply, List<Reference> inserts) {
+    Map<Integer, Map<String, Reference>> pending = new HashMap<>();
+    for (QueryResponse.PendingField field : reply.getPendingFieldsList()) {
+      pending
+          .computeIfAbsent(field.getRow(), unused -> new HashMap<>())
+          .put(field.getReference().getField(), inserts.get(field.getReference().getInsert()));
+    }
+    List<Row<T>> rows = new ArrayList<>();
+    int prefixBytes = prefixOf(name()).size();
+    for (var stored : reply.getRowsList()) {
+      Object id = RowId.decode(stored.getKey().substring(prefixBytes), inserts);
+      rows.add(toRow(values, id, stored::getValue, pending.getOrDefault(rows.size(), Map.of())));
+    }
     return new RowPage<>(
-        rows, Optional.of(reply.getCursor()).filter(at -> !at.isEmpty()).map(Query::showCursor));
+        List.copyOf(rows), Optional.of(reply.getCursor()).filter(at -> !at.isEmpty()));
+  }
+
+  Optional<T> toValue(Values values, QueryResponse reply, List<Reference> inserts) {
+    return toPage(values, reply, inserts).rows().stream().findFirst().map(Row::value);
+  }
+
+  Row<T> toRow(
+      Values values, Object id, Supplier<ByteString> json, Map<String, Reference> pendingFields) {
+    return new Row<>(
+        id,
+        pendingFields,
+        () -> {
+          try {
+            return type.cast(typeIn(values).decode(json.get(), pendingFields));
+          } catch (IOException e) {
+            throw new KeelException.InvalidArgument(
+                "cannot read %s as %s: %s"
+                    .formatted(describeRow(id), type.getSimpleName(), e.getMessage()),
+                e);
+          }
+        });
+  }
+
+  private String describeRow(Object id) {
+    boolean isNew = id instanceof Reference reference && reference.value == null;
+    return (isNew ? "a new row" : "the row " + id) + " of the table " + name();
   }
 
   /** The id and the TTL may be null. */
-  RequestOp toInsert(Object id, Values.Json row, Duration ttl) {
+  RequestOp toInsert(Values values, Object id, T row, Duration ttl, Object owner) {
+    Values.Json json = values.toJson(row, owner);
     return RequestOp.newBuilder()
         .setRequestInsert(
             InsertRequest.newBuilder()
                 .setTable(name())
-                .setId(id == null ? ByteString.EMPTY : encodeId(id))
-                .setValue(row.text())
-                .addAllReferences(row.references())
+                .setId(id == null ? ByteString.EMPTY : RowId.encode(id, owner))
+                .setValue(json.text())
+                .addAllReferences(json.references())
                 .setTtlMs(ttl == null ? 0 : Expiry.toPositiveMs("TTL", ttl)))
         .build();
   }
 
-  RequestOp toUpdate(Object id, UpdateRequest.Builder update) {
+  RequestOp toUpdate(Object id, UpdateRequest.Builder update, Object owner) {
     return RequestOp.newBuilder()
-        .setRequestUpdate(update.setTable(name()).setId(encodeId(id)))
+        .setRequestUpdate(update.setTable(name()).setId(RowId.encode(id, owner)))
         .build();
   }
 
   private Table<T> withIndex(boolean isUnique, String[] fields) {
-    List.of(fields).forEach(this::refuseDecimalField);
     Index.Builder index = Index.newBuilder().addAllFields(List.of(fields)).setUnique(isUnique);
     return new Table<>(definition.toBuilder().addIndexes(index), type);
-  }
-
-  private static ByteString encodeId(Object id) {
-    if (id instanceof CharSequence text) {
-      return Key.encode(text);
-    }
-    if (id instanceof PendingNumber number) {
-      return Key.encode(Key.pad(number.value()));
-    }
-    if (id instanceof Long || id instanceof Integer) {
-      return Key.encode(Key.pad(((Number) id).longValue()));
-    }
-    throw new KeelException.InvalidArgument(
-        "invalid id of the type " + id.getClass().getName() + ": want a long, an int or text");
   }
 }

@@ -3,6 +3,7 @@ package keel.client;
 import java.time.Duration;
 import java.util.Objects;
 import keel.client.internal.Time;
+import keel.client.internal.api.ClaimRequest;
 import keel.client.internal.api.CreateTableRequest;
 import keel.client.internal.api.EnqueueRequest;
 import keel.client.internal.api.QueueSettings;
@@ -59,6 +60,12 @@ public final class TaskQueue<T> {
 
   CreateTableRequest toDefinition() {
     return CreateTableRequest.newBuilder().setName(name).setQueue(settings).build();
+  }
+
+  RequestOp toClaim() {
+    return RequestOp.newBuilder()
+        .setRequestClaim(ClaimRequest.newBuilder().setQueue(name).setDurationMs(claimMs))
+        .build();
   }
 
   RequestOp toEnqueue(Values.Json body, Duration delay) {

@@ -1,14 +1,20 @@
 package keel.client;
 
+import com.google.protobuf.ByteString;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import keel.client.errors.KeelException;
 import keel.client.internal.Time;
+import keel.client.internal.api.QueryRequest;
+import keel.client.internal.api.QueryResponse;
+import keel.client.internal.api.RequestOp;
 import keel.client.internal.api.TxnRequest;
 import keel.client.internal.api.TxnResponse;
 import keel.client.internal.api.UpdateRequest;
@@ -17,12 +23,11 @@ import keel.client.internal.api.UpdateRequest;
  * The store as the function of {@link KeelClient#transact} sees it. Reads see one revision and the
  * function's own writes, which have no revisions yet. Writes take effect together at the commit.
  *
- * <p>Inserts and updates of rows are different: the cluster runs them at the commit, and reports
- * their errors then. So read a row before you update it, and query or list a table before you write
- * to it. Otherwise the read fails with {@link KeelException.InvalidArgument}.
+ * <p>If the cluster refuses a write, the commit reports that, or an earlier read that depends on
+ * the transaction's writes.
  *
- * <p>With a server's defaults, a transaction can make 128 writes and depend on 128 reads, of which
- * a list counts as two. It is valid only while the function runs, and is not thread-safe.
+ * <p>A transaction that writes can have 2,000 reads and writes. It is valid only while the function
+ * runs, and is not thread-safe.
  */
 public final class Transaction {
   // The pause after a conflict is random. Its limit doubles each time, up to 128 ms.
@@ -32,19 +37,17 @@ public final class Transaction {
   private static final long CALL_TIMEOUT_US_MIN = 2_000_000;
 
   private final Values values;
-  private final Snapshot snapshot;
-  private final Workspace workspace;
+  private final Steps steps;
   private boolean hasEnded;
 
-  private Transaction(Values values, Snapshot snapshot) {
+  private Transaction(Values values, Steps steps) {
     this.values = values;
-    this.snapshot = snapshot;
-    this.workspace = new Workspace(snapshot);
+    this.steps = steps;
   }
 
   /** Reads a key. */
   public Optional<KeyValue> get(CharSequence key) {
-    return list(Range.key(key)).stream().findFirst();
+    return getAll(List.of(key)).get(0);
   }
 
   /** Reads the value of a key as this type. */
@@ -52,11 +55,11 @@ public final class Transaction {
     return get(key).map(entry -> entry.value(type));
   }
 
-  /** Reads many keys with one request for each 128. The results have the order of the keys. */
+  /** Reads many keys with one request for each 2,000. The results have the order of the keys. */
   public List<Optional<KeyValue>> getAll(List<? extends CharSequence> keys) {
-    checkOpen();
-    snapshot.prefetch(keys.stream().map(Key::encode).toList());
-    return keys.stream().map(this::get).toList();
+    return steps().read(keys.stream().map(key -> Range.key(key).toQuery()).toList()).stream()
+        .map(reply -> toEntries(reply).stream().findFirst())
+        .toList();
   }
 
   /** Reads a range. A put or a delete in the part that it returns is a conflict. */
@@ -65,19 +68,19 @@ public final class Transaction {
       throw new KeelException.InvalidArgument(
           "a transaction reads at its own revision: use the client to read at another one");
     }
-    return workspace().read(range.toRequest()).stream()
-        .map(entry -> new KeyValue(entry, values))
-        .toList();
+    return toEntries(steps().read(range.toQuery()));
   }
 
   /** Writes a key. Unlike the client's put, this keeps the key's TTL or lease. */
   public void put(CharSequence key, Object value) {
-    workspace().put(Key.encode(key), values.encode(value), null, false);
+    RequestOp.Builder put = Op.put(key, value).encode(values).toBuilder();
+    put.getRequestPutBuilder().setIgnoreLease(true);
+    steps().write(put.build());
   }
 
   /** Writes a key with a new TTL or lease. */
   public void put(CharSequence key, Object value, Expiry expiry) {
-    workspace().put(Key.encode(key), values.encode(value), Objects.requireNonNull(expiry), false);
+    steps().write(Op.put(key, value, expiry).encode(values));
   }
 
   /**
@@ -89,17 +92,17 @@ public final class Transaction {
 
   /** Writes a new key with a TTL or lease. */
   public void create(CharSequence key, Object value, Expiry expiry) {
-    workspace().put(Key.encode(key), values.encode(value), Objects.requireNonNull(expiry), true);
+    steps().write(Op.create(key, value, expiry).encode(values));
   }
 
   /** Deletes a key, if it exists. */
   public void delete(CharSequence key) {
-    workspace().delete(Key.encode(key));
+    steps().write(Op.delete(key).encode(values));
   }
 
   /**
    * Adds to a counter without reading it, so that it causes no conflict. Conflicts are possible
-   * again if the function also reads, puts or deletes the counter.
+   * again if the function also reads the counter.
    */
   public PendingNumber add(CharSequence key, long delta) {
     return add(key, delta, Bounds.NONE);
@@ -110,67 +113,98 @@ public final class Transaction {
    * KeelException.OutOfRange}.
    */
   public PendingNumber add(CharSequence key, long delta, Bounds bounds) {
-    return workspace().add(Key.encode(key), delta, Objects.requireNonNull(bounds));
+    var sum = new PendingNumber();
+    RequestOp add = Op.add(key, delta, bounds).encode(values);
+    steps().write(add, reply -> sum.value = reply.getResponseAdd().getValue());
+    return sum;
   }
 
-  /** Reads a row. */
-  public <T> Optional<T> get(Table<T> table, Object id) {
-    return get(table.keyOf(id)).map(table::decode);
+  /**
+   * Reads a row, or only the given fields; a change of another field is then no conflict. A field
+   * that refers to an insert of this transaction is 0, unless its type can hold a {@link
+   * Reference}.
+   */
+  public <T> Optional<T> get(Table<T> table, Object id, String... fields) {
+    return getAll(table, List.of(id), fields).get(0);
   }
 
   /** Reads many rows, as {@link #getAll(List)} does. */
-  public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids) {
-    return getAll(ids.stream().map(table::keyOf).toList()).stream()
-        .map(found -> found.map(table::decode))
+  public <T> List<Optional<T>> getAll(Table<T> table, List<?> ids, String... fields) {
+    var gets = ids.stream().map(id -> table.toGet(values, id, steps.owner, fields)).toList();
+    return steps().read(gets).stream()
+        .map(reply -> table.toValue(values, reply, steps.inserts))
         .toList();
   }
 
   /** Reads a page of rows. A row that enters, leaves or changes this page is a conflict. */
   public <T> RowPage<T> query(Table<T> table, Query query) {
-    return table.decode(values, workspace().query(query.encode(table, values)));
+    QueryResponse reply = steps().read(query.encode(table, values, steps.owner).build());
+    return table.toPage(values, reply, steps.inserts);
+  }
+
+  /** Counts the rows of a query. Only a change of their number is a conflict. */
+  public long count(Table<?> table, Query query) {
+    QueryRequest request = query.encode(table, values, steps.owner).setCountOnly(true).build();
+    return steps().read(request).getCount();
   }
 
   /** Inserts a row with the table's next number. */
   public <T> Reference insert(Table<T> table, T row) {
-    return workspace().insert(table.toInsert(null, toJson(row), null));
+    return insertRow(table, null, row, null);
   }
 
   /** Inserts a row with the table's next number, and with a TTL. */
   public <T> Reference insert(Table<T> table, T row, Duration ttl) {
-    return workspace().insert(table.toInsert(null, toJson(row), ttl));
+    return insertRow(table, null, row, ttl);
   }
 
   /** Inserts a row with this id, which must be new. */
   public <T> void insert(Table<T> table, Object id, T row) {
-    workspace().insert(table.toInsert(Objects.requireNonNull(id), toJson(row), null));
+    insertRow(table, Objects.requireNonNull(id), row, null);
   }
 
   /** Inserts a row with this id, which must be new, and with a TTL. */
   public <T> void insert(Table<T> table, Object id, T row, Duration ttl) {
-    workspace().insert(table.toInsert(Objects.requireNonNull(id), toJson(row), ttl));
+    insertRow(table, Objects.requireNonNull(id), row, ttl);
   }
 
   /** Changes some fields of a row without reading it, so that it causes no conflict. */
   public void update(Table<?> table, Object id, Update update) {
-    workspace().update(table.toUpdate(id, update.encode(values, workspace.owner)));
+    UpdateRequest.Builder request = update.encode(table.typeIn(values), steps.owner);
+    steps().write(table.toUpdate(id, request, steps.owner));
+  }
+
+  /** Like {@link #update}, and returns the changed row, which has a value only after the commit. */
+  public <T> Row<T> updateAndGet(Table<T> table, Object id, Update update) {
+    UpdateRequest.Builder request = update.encode(table.typeIn(values), steps.owner);
+    RequestOp operation = table.toUpdate(id, request.setReturnsRow(true), steps.owner);
+    var json = new AtomicReference<ByteString>();
+    steps().write(operation, reply -> json.set(reply.getResponseUpdate().getValueBytes()));
+    return table.toRow(
+        values,
+        RowId.decode(request.getId(), steps.inserts),
+        () -> Optional.ofNullable(json.get()).orElseThrow(() -> PendingNumber.earlyError("row")),
+        Map.of());
   }
 
   /** Reads a row and writes the function's changes, as {@link KeelClient#modify} does. */
   public <T> T modify(Table<T> table, Object id, UnaryOperator<T> change) {
-    String missing = "the row does not exist: key \"" + table.keyOf(id) + "\"";
+    String missing = "the row does not exist: key \"" + table.keyOf(id, steps.owner) + "\"";
     T before = get(table, id).orElseThrow(() -> new KeelException.NotFound(missing));
+    Values complete = table.typeIn(values).complete;
     // This comes first, because the function may change the object itself.
-    UpdateRequest.Builder update = UpdateRequest.newBuilder().setBase(toJson(before).text());
+    String base = complete.toJson(before, steps.owner).text();
     T after = change.apply(before);
-    Values.Json json = toJson(after);
+    Values.Json json = complete.toJson(after, steps.owner);
+    UpdateRequest.Builder update = UpdateRequest.newBuilder().setBase(base);
     update.setSet(json.text()).addAllReferences(json.references());
-    workspace().update(table.toUpdate(id, update));
+    steps().write(table.toUpdate(id, update, steps.owner));
     return after;
   }
 
   /** Deletes a row, if it exists. */
   public void delete(Table<?> table, Object id) {
-    delete(table.keyOf(id));
+    delete(table.keyOf(id, steps.owner));
   }
 
   /** Adds a task that is due at once, and returns its number. */
@@ -180,7 +214,10 @@ public final class Transaction {
 
   /** Adds a task that is due after a delay, and returns its number. */
   public <T> PendingNumber enqueue(TaskQueue<T> queue, T body, Duration delay) {
-    return workspace().enqueue(queue.toEnqueue(toJson(body), delay));
+    var number = new PendingNumber();
+    RequestOp enqueue = queue.toEnqueue(values.toJson(body, steps.owner), delay);
+    steps().write(enqueue, reply -> number.value = reply.getResponseInsert().getNumber());
+    return number;
   }
 
   /**
@@ -188,17 +225,17 @@ public final class Transaction {
    * KeelException.ClaimLost}, so its other writes happen only once.
    */
   public void finish(Task<?> task) {
-    workspace().settle(task.toFinish());
+    steps().write(task.toFinish());
   }
 
   /** Lets a claim end this long after the commit. It fails as {@link #finish} does. */
   public void extend(Task<?> task, Duration duration) {
-    workspace().settle(task.toExtend(duration));
+    steps().write(task.toExtend(duration));
   }
 
   /** Makes a task due after its backoff, or a dead letter. It fails as {@link #finish} does. */
   public void fail(Task<?> task, String error) {
-    workspace().settle(task.toFail(error));
+    steps().write(task.toFail(error));
   }
 
   /** A task may run for long, so its timeout limits each call, and the time after a conflict. */
@@ -211,12 +248,12 @@ public final class Transaction {
             caller
                 .withTimeoutUs(Math.max(callUsMin, endUs - Time.nowUs()))
                 .call(Operation.txn(request));
-    var snapshot = new Snapshot(send);
-    for (int conflicts = 0; ; conflicts++, snapshot = snapshot.next()) {
-      var txn = new Transaction(caller.values(), snapshot);
+    var steps = new Steps(send);
+    for (int conflicts = 0; ; conflicts++, steps = steps.next()) {
+      var txn = new Transaction(caller.values(), steps);
       try {
         T result = function.apply(txn);
-        if (!snapshot.isCompacted() && txn.commit(send)) {
+        if (!steps.isCompacted() && steps.commit()) {
           return result;
         }
       } catch (RuntimeException e) {
@@ -224,7 +261,7 @@ public final class Transaction {
           throw (KeelException) conflictError(conflicts).initCause(e);
         }
         // The function may have wrapped the error of a compacted revision, which is a conflict.
-        if (!snapshot.isCompacted()) {
+        if (!steps.isCompacted()) {
           throw e;
         }
       } finally {
@@ -253,31 +290,18 @@ public final class Transaction {
             + " keys, or use add for counters");
   }
 
-  /** Returns false after a conflict. */
-  private boolean commit(Function<TxnRequest, TxnResponse> send) {
-    // The reads were made at one revision, so without writes there is nothing to check.
-    if (!workspace.hasWrites()) {
-      return true;
-    }
-    TxnResponse reply = send.apply(workspace.toCommit());
-    if (reply.getSucceeded()) {
-      workspace.onCommitted(reply);
-    }
-    return reply.getSucceeded();
+  private <T> Reference insertRow(Table<T> table, Object id, T row, Duration ttl) {
+    return steps().insert(table.toInsert(values, id, row, ttl, steps.owner));
   }
 
-  private Values.Json toJson(Object value) {
-    return values.toJson(value, workspace.owner);
+  private List<KeyValue> toEntries(QueryResponse reply) {
+    return reply.getRowsList().stream().map(entry -> new KeyValue(entry, values)).toList();
   }
 
-  private Workspace workspace() {
-    checkOpen();
-    return workspace;
-  }
-
-  private void checkOpen() {
+  private Steps steps() {
     if (hasEnded) {
       throw new IllegalStateException("the transaction has ended: use it only in its function");
     }
+    return steps;
   }
 }

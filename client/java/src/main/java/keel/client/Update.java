@@ -65,10 +65,14 @@ public final class Update {
   }
 
   /** The owner is that of {@link Values#toJson}. */
-  UpdateRequest.Builder encode(Values values, Object owner) {
-    Values.Json fields = values.toJson(set, owner);
+  UpdateRequest.Builder encode(RowType type, Object owner) {
+    expected.forEach((field, value) -> type.check(field, value, null));
+    set.forEach((field, value) -> type.checkStored(field, value, owner));
+    request.getRemoveList().forEach(type::checkName);
+    request.getAddList().forEach(add -> type.check(add.getField(), 0, null));
+    Values.Json fields = type.complete.toJson(set, owner);
     return request.toBuilder()
-        .setExpected(values.toJson(expected, null).text())
+        .setExpected(type.complete.toJson(expected, null).text())
         .setSet(fields.text())
         .addAllReferences(fields.references());
   }

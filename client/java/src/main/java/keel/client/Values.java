@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import java.util.regex.Pattern;
 import keel.client.errors.KeelException;
@@ -30,6 +31,7 @@ final class Values {
           BigInteger.class, BigInteger::new);
 
   private final Codec codec;
+  private final Map<Class<?>, RowType> rowTypes = new ConcurrentHashMap<>();
 
   /** A JSON text, and its fields that the cluster sets to the numbers of new rows. */
   record Json(String text, List<keel.client.internal.api.Reference> references) {}
@@ -75,6 +77,10 @@ final class Values {
     } catch (IOException e) {
       throw encodeError(value, e);
     }
+  }
+
+  RowType rowType(Class<?> type) {
+    return rowTypes.computeIfAbsent(type, unused -> new RowType(type, jsonCodec()));
   }
 
   <T> T fromJson(ByteString key, ByteString json, Class<T> type) {

@@ -1,18 +1,19 @@
 package keel.client;
 
 import java.time.Duration;
-import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
 import keel.client.errors.KeelException;
+import keel.client.internal.Time;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -25,7 +26,10 @@ public final class Workers implements AutoCloseable {
   private static final long RETRY_PAUSE_MS = 1_000;
   private static final int EXTENSIONS_PER_CLAIM = 3;
 
+  private final Caller caller;
   private final KeelClient client;
+  // The kinds of errors that were logged since a call for tasks last succeeded.
+  private final Set<Class<?>> loggedErrors = ConcurrentHashMap.newKeySet();
   private final List<Thread> threads = new ArrayList<>();
   private final ScheduledThreadPoolExecutor timer =
       new ScheduledThreadPoolExecutor(1, task -> new Thread(task, "keel-claims"));
@@ -35,13 +39,15 @@ public final class Workers implements AutoCloseable {
   private boolean isClosed;
 
   <T> Workers(
-      KeelClient client, TaskQueue<T> queue, int count, BiConsumer<Task<T>, Transaction> function) {
-    this.client = client;
+      Caller caller, TaskQueue<T> queue, int count, BiConsumer<Task<T>, Transaction> function) {
+    this.caller = caller;
+    this.client = new KeelClient(caller);
     running = (int) Range.positive("number of workers", count);
     timer.setRemoveOnCancelPolicy(true);
     for (int i = 0; i < count; i++) {
       threads.add(new Thread(() -> run(queue, function), "keel-queue-" + queue.name()));
     }
+    caller.workers().add(this);
     for (Thread thread : threads) {
       thread.setDaemon(false);
       thread.start();
@@ -55,45 +61,49 @@ public final class Workers implements AutoCloseable {
   @Override
   public void close() {
     stop();
+    // An earlier interrupt is often the reason for the close, so only a new one ends the wait.
+    boolean isInterrupted = Thread.interrupted();
     try {
-      if (!threads.contains(Thread.currentThread())) {
+      if (!ownsCurrentThread()) {
         for (Thread thread : threads) {
           thread.join();
         }
       }
     } catch (InterruptedException e) {
+      isInterrupted = true;
+    }
+    if (isInterrupted) {
       Thread.currentThread().interrupt();
     }
   }
 
-  private <T> void run(TaskQueue<T> queue, BiConsumer<Task<T>, Transaction> function) {
-    try {
-      while (beginWait()) {
-        Optional<Task<T>> task = claim(queue);
-        endWait();
-        task.ifPresent(claimed -> runTask(claimed, queue.claimMs, function));
-      }
-    } finally {
-      onThreadEnd();
-    }
+  boolean ownsCurrentThread() {
+    return threads.contains(Thread.currentThread());
   }
 
-  private <T> Optional<Task<T>> claim(TaskQueue<T> queue) {
-    try {
-      return client.claim(queue, ChronoUnit.FOREVER.getDuration());
-    } catch (KeelException.Closed e) {
-      stop();
-    } catch (KeelException.Unsupported e) {
-      LOG.error("The workers of the queue {} stop: {}", queue.name(), e.getMessage());
-      stop();
-    } catch (KeelException.Interrupted e) {
-      // The loop ends if a close was the reason.
-    } catch (KeelException e) {
-      LOG.warn(
-          "Cannot claim from the queue {}, and will try again: {}", queue.name(), e.toString());
-      pause();
+  private <T> void run(TaskQueue<T> queue, BiConsumer<Task<T>, Transaction> function) {
+    boolean mayBeDue = true;
+    while (beginWait()) {
+      try {
+        Optional<Task<T>> task = mayBeDue ? client.claim(queue, Duration.ZERO) : Optional.empty();
+        mayBeDue = task.isPresent() || TableCalls.awaitTask(caller, queue, Time.FOREVER_US);
+        loggedErrors.clear();
+        endWait();
+        task.ifPresent(claimed -> runTask(claimed, queue.claimMs, function));
+      } catch (KeelException.Closed e) {
+        stop();
+      } catch (KeelException.Interrupted e) {
+        // The loop ends if a close was the reason.
+        Thread.interrupted();
+      } catch (Throwable e) {
+        if (loggedErrors.add(e.getClass())) {
+          LOG.warn(
+              "Cannot claim from the queue {}, and will try again: {}", queue.name(), e.toString());
+        }
+        pause();
+      }
     }
-    return Optional.empty();
+    onThreadEnd();
   }
 
   private static void pause() {
@@ -142,7 +152,8 @@ public final class Workers implements AutoCloseable {
   }
 
   private synchronized boolean beginWait() {
-    return !isClosed && waiting.add(Thread.currentThread());
+    waiting.add(Thread.currentThread());
+    return !isClosed;
   }
 
   private synchronized void endWait() {
@@ -150,7 +161,7 @@ public final class Workers implements AutoCloseable {
     Thread.interrupted();
   }
 
-  private synchronized void stop() {
+  synchronized void stop() {
     isClosed = true;
     waiting.forEach(Thread::interrupt);
   }
@@ -158,6 +169,7 @@ public final class Workers implements AutoCloseable {
   private synchronized void onThreadEnd() {
     if (--running == 0) {
       timer.shutdown();
+      caller.workers().remove(this);
     }
   }
 }

@@ -24,14 +24,17 @@ import keel.client.config.ConfigOptions;
 import keel.client.config.LiveConfig;
 import keel.client.config.RawConfig;
 import keel.client.errors.KeelException;
-import keel.client.internal.api.ClaimRequest;
-import keel.client.internal.api.ClaimResponse;
+import keel.client.internal.api.AwaitTaskRequest;
+import keel.client.internal.api.AwaitTaskResponse;
+import keel.client.internal.api.RequestOp;
+import keel.client.internal.api.SettleRequest;
+import keel.client.internal.api.TxnRequest;
+import keel.client.internal.api.TxnResponse;
 import keel.client.internal.etcdserverpb.AuthenticateResponse;
 import keel.client.internal.etcdserverpb.LeaseGrantResponse;
 import keel.client.internal.etcdserverpb.LeaseRevokeRequest;
 import keel.client.internal.etcdserverpb.PutResponse;
 import keel.client.internal.etcdserverpb.ResponseHeader;
-import keel.client.internal.etcdserverpb.TxnResponse;
 import keel.client.internal.etcdserverpb.WatchRequest;
 import keel.client.internal.etcdserverpb.WatchResponse;
 import org.junit.jupiter.api.AfterEach;
@@ -45,6 +48,7 @@ class RetriesTest {
   private static final String NO_SESSION = "etcdserver: session not found";
   private static final String OLD_TOKEN = "etcdserver: invalid auth token";
   private static final String GUESSING = "etcdserver: too many wrong passwords: try again";
+  private static final TaskQueue<Long> QUEUE = TaskQueue.of("q", Long.class);
   private static final PutResponse DONE = PutResponse.getDefaultInstance();
 
   private final FakeMember member = new FakeMember();
@@ -113,26 +117,86 @@ class RetriesTest {
         .forEach(each -> assertEquals("done", each.join()));
   }
 
+  /** The body is null if no task is due. */
+  private static void answerClaim(FakeMember.Received claim, String body) {
+    var reply = TxnResponse.newBuilder().setSucceeded(true);
+    var found = reply.addResponsesBuilder().getResponseClaimBuilder();
+    if (body != null) {
+      found.getTaskBuilder().setBody(body);
+    }
+    claim.reply(reply.build());
+  }
+
+  private void acceptSettle(SettleRequest.Action action) throws Exception {
+    var txn = member.next("Txn");
+    RequestOp operation = TxnRequest.parseFrom(txn.bytes()).getSuccess(0);
+    assertTrue(operation.hasRequestSettle());
+    assertEquals(action, operation.getRequestSettle().getAction());
+    answerClaim(txn, null);
+  }
+
+  private static Thread startAndAwaitBlocking(Runnable work) {
+    var thread = new Thread(work);
+    thread.start();
+    while (thread.isAlive() && thread.getState() != Thread.State.WAITING) {
+      Thread.yield();
+    }
+    return thread;
+  }
+
   @Test
-  void aClaimHasNoSessionAndWaitsInRounds() throws Exception {
-    var claim = keel.async().claim(TaskQueue.of("q", Long.class), Duration.ofHours(1));
-    var first = member.next("Claim");
-    assertEquals("null/null", first.ticket());
+  void aClaimHasASessionAndItsWaitHasNone() throws Exception {
+    var claim = keel.async().claim(QUEUE, Duration.ofHours(1));
+    var first = member.next("Txn");
+    assertEquals("1/1", first.ticket());
     first.fail(Status.UNAVAILABLE, TIMED_OUT);
-    member.next("Claim").reply(ClaimResponse.getDefaultInstance());
-    var third = member.next("Claim");
-    assertTrue(ClaimRequest.parseFrom(third.bytes()).getWaitMs() <= 10_000);
-    var found = ClaimResponse.newBuilder();
-    found.getTaskBuilder().setBody("7");
-    third.reply(found.build());
+    var repeated = member.next("Txn");
+    assertEquals("1/1", repeated.ticket());
+    answerClaim(repeated, null);
+    var wait = member.next("AwaitTask");
+    assertEquals("null/null", wait.ticket());
+    assertTrue(AwaitTaskRequest.parseFrom(wait.bytes()).getWaitMs() <= 10_000);
+    wait.reply(AwaitTaskResponse.getDefaultInstance());
+    member.next("AwaitTask").reply(AwaitTaskResponse.newBuilder().setIsDue(true).build());
+    answerClaim(member.next("Txn"), "7");
     assertEquals(7, claim.join().orElseThrow().body());
   }
 
   @Test
-  void workersOutlastAnError() throws Exception {
-    Workers workers = keel.work(TaskQueue.of("q", Long.class), 1, (task, txn) -> {});
-    member.next("Claim").fail(Status.NOT_FOUND, "etcdserver: no such table or queue");
-    member.next("Claim");
+  void aCancelledClaimReleasesItsTask() throws Exception {
+    var claim = keel.async().claim(QUEUE, Duration.ofHours(1));
+    var sent = member.next("Txn");
+    claim.cancel(true);
+    answerClaim(sent, "7");
+    acceptSettle(SettleRequest.Action.RELEASE);
+  }
+
+  @Test
+  void closingTheClientLetsAWorkerFinishTheTaskThatItIsClaiming() throws Exception {
+    keel.work(QUEUE, 1, (task, txn) -> {});
+    var sent = member.next("Txn");
+    Thread closer = startAndAwaitBlocking(keel::close);
+    answerClaim(sent, "7");
+    acceptSettle(SettleRequest.Action.FINISH);
+    closer.join();
+  }
+
+  @Test
+  void aTaskThatClosesTheClientIsFinished() throws Exception {
+    Workers workers = keel.work(QUEUE, 1, (task, txn) -> keel.close());
+    answerClaim(member.next("Txn"), "7");
+    acceptSettle(SettleRequest.Action.FINISH);
+    workers.close();
+  }
+
+  @Test
+  void workersOutlastAnyError() throws Exception {
+    Workers workers = keel.work(QUEUE, 1, (task, txn) -> {});
+    member.next("Txn").fail(Status.NOT_FOUND, "etcdserver: no such table or queue");
+    member.next("Txn").fail(Status.UNIMPLEMENTED, "unknown service");
+    member.next("Txn").reply(TxnResponse.getDefaultInstance());
+    answerClaim(member.next("Txn"), null);
+    member.next("AwaitTask");
     workers.close();
   }
 

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
@@ -76,6 +77,10 @@ class TablesIT {
     return queue;
   }
 
+  private static Table<JsonNode> untyped(Table<?> table) {
+    return Table.of(table.name(), JsonNode.class);
+  }
+
   private static void assertStored(String json, String key) {
     assertEquals(Json.parse(json.getBytes()), keel.get(key, JsonNode.class).orElseThrow());
   }
@@ -109,9 +114,9 @@ class TablesIT {
     keel.createTable(untyped);
     Query ordered = Query.all().orderBy("total");
     for (Class<?> type : List.of(Priced.class, MaybePriced.class, Renamed.class, Child.class)) {
-      Table<?> table = Table.of("priced", type).withIndex("user");
-      assertWantsCents(() -> table.withIndex("user", "total"));
-      assertWantsCents(() -> table.withUniqueIndex("total"));
+      Table<?> table = Table.of("priced", type);
+      assertWantsCents(() -> keel.createTable(table.withIndex("total")));
+      assertWantsCents(() -> keel.createTable(table.withUniqueIndex("total")));
       assertWantsCents(() -> keel.query(table, ordered));
       assertWantsCents(() -> keel.query(table, Query.where("total", "20")));
     }
@@ -137,7 +142,9 @@ class TablesIT {
     assertThrows(KeelException.NotFound.class, () -> keel.modify(users, 7, row -> row));
     Update overdraw = new Update().add("cents", -6, Bounds.atLeast(0));
     assertThrows(KeelException.OutOfRange.class, () -> keel.update(users, "a", overdraw));
-    assertInvalid("does not fit", txn -> txn.update(users, "a", new Update().set("user", 1.5)));
+    Update fraction = new Update().set("user", 1.5);
+    assertInvalid("does not fit the field", txn -> txn.update(users, "a", fraction));
+    assertInvalid("does not fit its table", txn -> txn.update(untyped(users), "a", fraction));
     assertInvalid("no complete index", txn -> txn.query(users, Query.where("cents", 5)));
     assertInvalid("invalid id", txn -> txn.get(users, 1.5));
 
@@ -174,8 +181,9 @@ class TablesIT {
   void anUpdateKeepsTheOtherFieldsAndTheTtl() {
     Table<Order> orders = createOrders("updates");
     long number = keel.insert(orders, new Order("ann", Long.MAX_VALUE - 1), LONG);
-    keel.update(orders, number, new Update().expect("note", null).set("note", "x").set("a", 1));
-    keel.async().update(orders, number, new Update().remove("a").add("cents", 1)).join();
+    keel.update(
+        untyped(orders), number, new Update().expect("note", null).set("note", "x").set("a", 1));
+    keel.async().update(untyped(orders), number, new Update().remove("a").add("cents", 1)).join();
     String key = "updates/" + Key.pad(number);
     assertStored("{\"user\": \"ann\", \"cents\": 9223372036854775807, \"note\": \"x\"}", key);
     assertTrue(keel.timeToLive(key).isPresent());
@@ -215,7 +223,7 @@ class TablesIT {
               Reference order = txn.insert(orders, TEA);
               txn.modify(parcels, "modified", old -> new Shipment(order));
               txn.insert(parcels, "inserted", new Shipment(order));
-              txn.update(orders, 1, new Update().set("next", order));
+              txn.update(untyped(orders), 1, new Update().set("next", order));
               txn.enqueue(queue, new Shipment(order));
               return order;
             });
@@ -239,7 +247,9 @@ class TablesIT {
             (txn, order) -> txn.insert(any, Map.of("nested", new Shipment(order))),
             (txn, order) -> txn.insert(any, Map.of("list", List.of(order))),
             (txn, order) -> txn.insert(any, new Shipment(earlier.get(0))),
-            (txn, order) -> txn.update(any, order, new Update()),
+            (txn, order) -> txn.update(any, earlier.get(0), new Update()),
+            (txn, order) -> keel.get(any, order),
+            (txn, order) -> txn.query(any, Query.all().orderBy("next").above(order)),
             (txn, order) -> txn.update(any, 1, new Update().expect("next", order)),
             (txn, order) -> keel.insert(any, new Shipment(order)));
     for (var escape : escapes) {
@@ -254,20 +264,89 @@ class TablesIT {
     assertEquals(List.of(), keel.query(orders, Query.all()).rows());
   }
 
+  @JsonInclude(JsonInclude.Include.NON_DEFAULT)
+  static class Member {
+    public String tier = "free";
+    public long credit;
+    public String note;
+  }
+
   @Test
-  void aTransactionMustReadBeforeItWrites() {
-    Table<Order> orders = createOrders("first");
-    keel.insert(orders, TEA);
-    Consumer<Transaction> update = txn -> txn.update(orders, 1, new Update().add("cents", 1));
-    Consumer<Transaction> insert = txn -> txn.insert(orders, TEA);
-    Consumer<Transaction> delete = txn -> txn.delete(orders, 1);
-    assertInvalid("read first", update.andThen(txn -> txn.get(orders, 1)));
-    assertInvalid("read first", insert.andThen(txn -> txn.list(Range.prefix("fir"))));
-    for (var write : List.of(update, insert, delete)) {
-      assertInvalid("read first", write.andThen(txn -> txn.query(orders, Query.all())));
+  void modifyStoresDefaultsAndZeros() {
+    Table<Member> members = Table.of("members", Member.class);
+    keel.createTable(members);
+    for (String old : List.of("{}", "{\"tier\": \"gold\", \"credit\": 5}", "{\"credit\": null}")) {
+      keel.put("members/ann", old);
+      keel.modify(members, "ann", row -> new Member());
+      assertStored("{\"tier\": \"free\", \"credit\": 0}", "members/ann");
     }
-    keel.transactWithoutResult(update.andThen(txn -> txn.get(orders, 2)).andThen(update));
-    assertEquals(7, keel.get(orders, 1).orElseThrow().cents());
+  }
+
+  @Test
+  void aRowThatDoesNotFitStaysInItsPageAndCanBeRepaired() {
+    Table<Order> orders = createOrders("misfits");
+    keel.insert(orders, TEA);
+    keel.insert(orders, TEA);
+    keel.update(untyped(orders), 1, new Update().set("cents", "many"));
+    List<Row<Order>> rows = keel.query(orders, Query.all()).rows();
+    assertEquals(TEA, rows.get(1).value());
+    String message =
+        assertThrows(KeelException.InvalidArgument.class, rows.get(0)::value).getMessage();
+    assertTrue(message.contains("the row 1 of the table misfits"), message);
+    keel.update(orders, rows.get(0).id().toString(), new Update().set("cents", 5));
+    assertEquals(Optional.of(TEA), keel.get(orders, "1"));
+  }
+
+  @Test
+  void aQueryCountsAndFindsTheRowsThatLackAField() {
+    Table<Order> orders = createOrders("lacking");
+    List.of(TEA, TEA, new Order(null, 1)).forEach(order -> keel.insert(orders, order));
+    assertEquals(3, keel.count(orders, Query.all()));
+    assertEquals(2, keel.async().count(orders, Query.where("user", "ann")).join());
+    assertEquals(List.of(3L), numbersOf(keel.query(orders, Query.where("user", null))));
+  }
+
+  @Test
+  void onlyARebuildRevivesADroppedOrFailedIndex() {
+    Table<Order> users =
+        Table.of("revived", Order.class).withUniqueIndex("user").withIndex("cents");
+    keel.createTable(users);
+    keel.dropUniqueIndex(users, "user");
+    keel.dropIndex(users, "cents");
+    keel.createTable(users);
+    assertInvalid("no complete index", txn -> txn.count(users, Query.where("cents", 5)));
+    keel.insert(users, TEA);
+    keel.insert(users, TEA);
+    assertThrows(KeelException.InvalidArgument.class, () -> keel.rebuildIndexes(users));
+    keel.delete(users, 2);
+    var error = assertThrows(KeelException.InvalidArgument.class, () -> keel.createTable(users));
+    assertTrue(error.getMessage().contains("rebuildIndexes"), error.getMessage());
+    keel.rebuildIndexes(users);
+    assertThrows(KeelException.AlreadyExists.class, () -> keel.insert(users, TEA));
+    assertEquals(1, keel.count(users, Query.where("cents", 5)));
+  }
+
+  @Test
+  void aWorkerMayFailOrExtendItsTaskAndKeepsItsWrites() {
+    TaskQueue<Long> queue = create(TaskQueue.of("settled", Long.class).withMaxAttempts(1));
+    keel.enqueue(queue, 1L);
+    keel.enqueue(queue, 2L);
+    BiConsumer<Task<Long>, Transaction> function =
+        (task, txn) -> {
+          txn.add("settled.sum", task.body());
+          if (task.body() == 1) {
+            txn.fail(task, "no paper");
+          } else {
+            txn.extend(task, LONG);
+          }
+        };
+    try (Watch<Event> sums = keel.watch(Range.key("settled.sum"));
+        Workers workers = keel.work(queue, 1, function)) {
+      assertEquals("1", sums.iterator().next().entry().text());
+      assertEquals("3", sums.iterator().next().entry().text());
+    }
+    assertTrue(keel.get("settled/" + Key.pad(1)).orElseThrow().text().contains("no paper"));
+    assertEquals(Optional.empty(), keel.get("settled/" + Key.pad(2)));
   }
 
   @Test
@@ -292,6 +371,7 @@ class TablesIT {
     Query query = byCents.above(1).atMost(6).descending().limit(3);
     RowPage<Order> first = keel.query(orders, query);
     assertEquals(List.of(6L, 5L, 4L), numbersOf(first));
+    assertTrue(first.cursor().orElseThrow().matches("[a-zA-Z0-9]+"));
     RowPage<Order> last = keel.query(orders, query.after(first.cursor().orElseThrow()));
     assertEquals(List.of(3L, 2L), numbersOf(last));
     assertEquals(Optional.empty(), last.cursor());

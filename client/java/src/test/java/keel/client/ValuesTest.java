@@ -10,6 +10,8 @@ import com.google.protobuf.ByteString;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
+import java.time.OffsetDateTime;
+import java.time.ZonedDateTime;
 import java.util.ArrayList;
 import java.util.Date;
 import java.util.List;
@@ -34,6 +36,17 @@ class ValuesTest {
     String json = "{\"at\":\"1970-01-01T00:00:00Z\",\"items\":[1,2],\"user\":\"Zoë 😀\"}";
     assertEquals(json, values.encode(order).toStringUtf8());
     assertEquals(order, decode(json.replace("}", ",\"newer\":1}"), Order.class));
+  }
+
+  @Test
+  void timesAreCutToMicroseconds() {
+    String fine = "2024-05-06T07:08:09.123456789Z";
+    for (Object time :
+        List.of(Instant.parse(fine), OffsetDateTime.parse(fine), ZonedDateTime.parse(fine))) {
+      assertEquals("2024-05-06T07:08:09.123456Z", values.encode(time).toStringUtf8());
+    }
+    var order = new Order("ann", Instant.parse(fine), null);
+    assertTrue(values.encode(order).toStringUtf8().contains("09.123456Z"));
   }
 
   @Test

@@ -103,6 +103,14 @@ final class Call implements Dispatcher.Task {
     }
   }
 
+  /** Ends the call at the caller's request, unless it is a claim that may have got a task. */
+  void abort(KeelException error) {
+    boolean isSent = mayBeExecuted || running.stream().anyMatch(each -> each.exchange.wasSent());
+    if (request.kind() != Request.Kind.CLAIM || !isSent) {
+      fail(error);
+    }
+  }
+
   /** Ends the call. The error becomes "outcome unknown" if a write may have been executed. */
   @Override
   public void fail(KeelException error) {

@@ -69,7 +69,7 @@ public final class Dispatcher {
     /** Returns the reply, or a {@link KeelException}. */
     CompletableFuture<byte[]> reply();
 
-    /** Ends the call with this error, or with "outcome unknown". */
+    /** Ends the call with this error, or with "outcome unknown". A sent claim goes on. */
     void abort(KeelException error);
   }
 
@@ -139,7 +139,7 @@ public final class Dispatcher {
 
       @Override
       public void abort(KeelException error) {
-        loop.post(() -> call.fail(error));
+        loop.post(() -> call.abort(error));
       }
     };
   }

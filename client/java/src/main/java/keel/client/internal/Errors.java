@@ -79,7 +79,9 @@ final class Errors {
     }
     if (words.contains("too many operations in txn")) {
       return new KeelException.InvalidArgument(
-          text + ": split the transaction, or raise the server's --max-txn-ops (128 by default)");
+          text
+              + ": split the transaction; transact allows 2,000 reads and writes, and commit as"
+              + " many as the server's --max-txn-ops (128 by default)");
     }
     if (words.contains("request is too large") || words.contains("message larger than max")) {
       return new KeelException.InvalidArgument(

@@ -1,7 +1,7 @@
 package keel.client.internal;
 
 import com.google.protobuf.MessageLite;
-import keel.client.internal.api.ClaimRequest;
+import keel.client.internal.api.AwaitTaskRequest;
 
 /** An encoded request, with the rules for sending it. */
 public record Request(Rpc rpc, Kind kind, byte[] bytes) {
@@ -10,22 +10,14 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
     this(rpc, kind, message.toByteArray());
   }
 
-  /** Returns how long the member may wait for a task, in an attempt that starts at this age. */
-  private long waitUs(long ageUs) {
-    return kind == Kind.CLAIM ? Math.max(0, toClaim().getWaitMs() - ageUs / 1000) * 1000 : 0;
-  }
-
-  /**
-   * Returns the bytes for such an attempt. A repeated claim waits only for the rest of its time.
-   */
+  /** Returns the bytes for an attempt at this age. A repeated wait takes the rest of its time. */
   byte[] bytesAt(long ageUs) {
-    return kind == Kind.CLAIM
-        ? toClaim().toBuilder().setWaitMs(waitUs(ageUs) / 1000).build().toByteArray()
-        : bytes;
-  }
-
-  private ClaimRequest toClaim() {
-    return Rpc.parse(ClaimRequest.parser(), bytes);
+    if (kind != Kind.WAIT) {
+      return bytes;
+    }
+    AwaitTaskRequest wait = Rpc.parse(AwaitTaskRequest.parser(), bytes);
+    long restMs = Math.max(0, wait.getWaitMs() - ageUs / 1000);
+    return wait.toBuilder().setWaitMs(restMs).build().toByteArray();
   }
 
   /** Decides where a request goes, and whether it may be repeated and hedged. */
@@ -40,7 +32,9 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
     RENEWAL,
     /** Opens a session. A repetition leaves an unused session, which is too much for a hedge. */
     OPEN,
-    /** Waits for a task. A repetition may leave a task claimed, which is too much for a hedge. */
+    /** Waits for a task, and changes nothing. Its reply is late on purpose. */
+    WAIT,
+    /** A write that cannot be cancelled once it is sent, because only its reply has the task. */
     CLAIM,
     /** A write that must take effect only once. */
     WRITE,
@@ -50,7 +44,7 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
     REPEATABLE_WRITE;
 
     boolean writes() {
-      return this == WRITE || this == LONG_WRITE || this == REPEATABLE_WRITE;
+      return this == CLAIM || this == WRITE || this == LONG_WRITE || this == REPEATABLE_WRITE;
     }
 
     boolean prefersLeader() {
@@ -58,7 +52,7 @@ public record Request(Rpc rpc, Kind kind, byte[] bytes) {
     }
 
     boolean isShort() {
-      return this != SCAN && this != OPEN && this != CLAIM && this != LONG_WRITE;
+      return this != SCAN && this != OPEN && this != WAIT && this != LONG_WRITE;
     }
   }
 }

@@ -150,6 +150,7 @@ public final class Driver {
           Wire.object("is_equal", Samples.isStored(client, key, request.get("sample").asText()));
       case "txn" -> Transactions.txn(client, request, name -> (Lock) objects.get(name));
       case "transact" -> Transactions.transact(client, request);
+      case "steps" -> Program.run(client, request);
       case "insert" -> Tables.insert(client, request);
       case "order" -> Tables.order(client, request);
       case "modify" -> Tables.modify(client, request);

@@ -88,6 +88,12 @@
             </goals>
             <configuration>
               <target>
+                <!-- The class of a message that the API no longer has would not compile. -->
+                <dependset>
+                  <srcfileset dir="${keel.root}/api" includes="**/*.proto"/>
+                  <targetfileset dir="${project.build.directory}"
+                                 includes="generated-sources/protobuf/** protobuf-maven-plugin/**/*.json"/>
+                </dependset>
                 <copy todir="${project.build.directory}/proto/api" encoding="UTF-8">
                   <fileset dir="${keel.root}/api"
                            includes="authpb/* etcdserverpb/* mvccpb/* keel/http.proto keel/kv.proto keel/session.proto keel/tables.proto"

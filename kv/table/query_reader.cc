@@ -175,20 +175,22 @@ Result<size_t> QueryReader::TakeCurrent() {
   const std::string key = index_ == nullptr ? std::string(cursor_->key())
                                             : RowKey(table_.name, index_->RowIdIn(cursor_->key()));
   // The stored entries of an own row may be outdated, and its provisional ones are no real keys.
-  if (IsOwn(key) && (index_ == nullptr ? key.starts_with(kTablesPrefix) : !IsOwn(cursor_->key())))
-    return size_t{0};
+  const bool is_own = IsOwn(key);
+  if (is_own && (index_ == nullptr ? key.starts_with(kTablesPrefix) : !IsOwn(cursor_->key())))
+    return key.size();
   const bool is_full = count_ >= query_.limit && query_.limit != 0;
   std::optional<KeyValue> row = KeyValue();
   if (index_ == nullptr) {
     KEEL_ASSIGN_OR_RETURN(row, cursor_->ToKeyValue(!is_full && NeedsValue(key)));
-  } else if (IsOwn(key) || (!is_full && !query_.count_only)) {
+  } else if (is_own || (!is_full && !query_.count_only)) {
     KEEL_ASSIGN_OR_RETURN(row, source_.Get(key, at_, !is_full && NeedsValue(key)));
   }
-  if (!row.has_value()) return size_t{0};  // a step has deleted it, or etcd has held the index
+  if (!row.has_value()) return key.size();  // a step has deleted it, or etcd has held the index
   if (is_full && !query_.count_only) result_.cursor = Hex(last_key_);
   if (is_full) return End();
   if (++count_ == query_.limit) last_key_ = cursor_->key();
-  return query_.count_only ? 0 : AddRow(*std::move(row));
+  if (query_.count_only) return is_own ? key.size() : 0;
+  return AddRow(*std::move(row));
 }
 
 size_t QueryReader::AddRow(KeyValue row) {
@@ -205,7 +207,7 @@ size_t QueryReader::AddRow(KeyValue row) {
     for (const auto& [name, field] : all->all()) {
       if (fields_.contains(name)) named.Set(name, std::string(field.value));
     }
-    row.value = named.ToJson();
+    named.ToJson().swap(row.value);  // an assignment could keep the large buffer
   }
   const bool is_task = is_own && own_.inserts->IsTask(row.key);
   for (Reference& reference : is_own ? own_.inserts->HideNumbers(&row) : std::vector<Reference>()) {

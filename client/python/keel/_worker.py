@@ -241,8 +241,10 @@ class WorkLoop(Generic[T]):
         action = RELEASE if "mvcc: database space exceeded" in text else FAIL
         try:
             await self._store.write(make_settle(task, action, error=text), None)
-            _log.warning("%r has failed", task, exc_info=error)
-            if action == RELEASE:
+            if action == FAIL:
+                _log.warning("%r has failed", task, exc_info=error)
+            else:
+                _log.warning("%r waits for space: %s", task, error)
                 await self._store.waiter.wait(self.stopping, 1)
         except errors.KeelError as refusal:
             # The claim has ended or soon will, and then the task is due again.

@@ -143,7 +143,8 @@ Status StatusOf(const node::Dropped& dropped) {
   if (dropped.reason == node::DropReason::kConfigRefused) return StatusOf(dropped.config);
   if (dropped.reason == node::DropReason::kNoSpace) return StatusOf(kv::KvError::kNoSpace);
   if (dropped.reason == node::DropReason::kShortOfSpace) {
-    return TooManyRequests("a disk is nearly full: delete keys or free disk space");
+    return TooManyRequests(
+        "mvcc: database space exceeded, as a disk is nearly full: delete keys or free disk space");
   }
   return StatusOf(ErrorOf(dropped.reason));
 }

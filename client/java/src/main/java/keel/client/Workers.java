@@ -135,15 +135,16 @@ public final class Workers implements AutoCloseable {
   // This is safe after an unknown outcome too: the cluster accepts either the finish or the
   // failure.
   private void fail(Task<?> task, Throwable error) {
-    LOG.warn("Attempt {} of {} has failed", task.attempts(), task, error);
     // The application's code may have left the flag set.
     Thread.interrupted();
     String message = Objects.requireNonNullElse(error.getMessage(), error.toString());
     try {
       if (message.contains("mvcc: database space exceeded")) {
+        LOG.warn("{} waits for space: {}", task, message);
         client.release(task);
         pause();
       } else {
+        LOG.warn("Attempt {} of {} has failed", task.attempts(), task, error);
         client.fail(task, message);
       }
     } catch (KeelException e) {

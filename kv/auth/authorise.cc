@@ -122,7 +122,7 @@ Result<KvError> AuthoriseCommand(const Command& command, const AuthScope& scope)
   }
   if (const auto* txn = std::get_if<TxnOp>(&operation)) may = check.MayRun(*txn);
   if (const auto* op = std::get_if<TableOp>(&operation)) {
-    // Whoever may only write rows must obey their constraints.
+    // A user who may only write rows must obey their constraints.
     const bool drops_constraint =
         op->action == TableAction::kDrop && (op->indexes.empty() || op->indexes.front().is_unique);
     may = check.MayChange(RowsOf(op->name), true) &&

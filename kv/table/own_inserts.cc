@@ -34,6 +34,7 @@ void OwnInserts::ForgetReferences(const std::string& key, const UpdateOp& op) {
   const JsonFields base = JsonFields::Parse(op.base).value_or(JsonFields());
   std::erase_if(found->second,
                 [&](const auto& one) { return set.Get(one.first) != base.Get(one.first); });
+  for (const FieldAdd& add : op.add) found->second.erase(add.field);
 }
 
 std::string OwnInserts::Resolve(const std::string& key) const {
@@ -51,7 +52,7 @@ std::vector<Reference> OwnInserts::HideNumbers(KeyValue* row) const {
   if (references == references_.end()) return hidden;
   Result<JsonFields> fields = JsonFields::Parse(row->value);
   for (const auto& [field, insert] : references->second) {
-    // A later step may have removed the field, or added to it.
+    // A later step may have removed the field.
     if (!fields.ok() || fields->Get(field) != std::to_string(numbers_[insert])) continue;
     fields->Set(field, "0");
     hidden.push_back({field, insert});

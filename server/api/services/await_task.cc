@@ -164,7 +164,7 @@ class AwaitTaskCall final : public net::CallHandler, public OpenStream {
     return {};
   }
 
-  // Whoever may not claim must not take the turns of the workers.
+  // A user who may not claim must not take the turns of the workers.
   [[nodiscard]] Status CheckPermission() const {
     const ViewPtr view = parts_->context->view();
     const KeyAccess access{.keys = kv::RowsOf(queue_), .reads = true, .writes = true};

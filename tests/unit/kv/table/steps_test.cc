@@ -102,6 +102,9 @@ TEST_F(StepsTest, ANumberThatTheProgramNamesIsNeverAReference) {
   txn.Write(InsertOp{.table = "t", .value = "{}", .references = {{"a", 0}}});
   txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .set = R"({"a":1})"});
   EXPECT_EQ(txn.Read(Get("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
+  txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .references = {{"a", 0}}});
+  txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .remove = {"a"}, .add = {{"a", 1}}});
+  EXPECT_EQ(txn.Read(Get("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
   EXPECT_TRUE(txn.Read(Get("t/" + IdOfNumber(1))).rows.empty());
   EXPECT_EQ(txn.Commit(), "ok");
 }

@@ -77,8 +77,9 @@ std::map<std::string, MethodRow> AllMethods() {
   std::map<std::string, MethodRow> methods = KeyMethods();
   api::VerifyTableRequest table;
   table.set_name("a3");  // the same field has the name in all these requests
-  for (const std::string name : {"Create", "Drop", "Verify", "Claim"})
+  for (const std::string name : {"Create", "Verify", "AwaitTask"})
     methods["/keel.api.Tables/" + name] = {Who::kAnn, Encode(table)};
+  methods["/keel.api.Tables/Drop"] = {Who::kRoot, Encode(table)};
   api::ReleaseStepRequest step;  // Describe has the prefix in the same field
   step.set_prefix("a/");
   methods["/keel.api.Releases/Describe"] = {Who::kRoot, Encode(step)};
@@ -224,7 +225,8 @@ TEST_F(EveryMethod, NamesTheUserAndTheKeyOfADenialOnlyOnRequest) {
     if (row.who <= Who::kEveryUser) continue;
     EXPECT_EQ(CallAny(&cluster_, path, row, plain).message(), kDenied.message()) << path;
     const std::string text(CallAny(&cluster_, path, row, detailed).message());
-    const bool has_keys = row.who == Who::kAnn || path.starts_with("/keel.api.Releases/");
+    const bool has_keys =
+        row.who == Who::kAnn || path.starts_with("/keel.api.Releases/") || path.ends_with("/Drop");
     EXPECT_THAT(text, testing::MatchesRegex("etcdserver: permission denied: user \"bob\" " +
                                             std::string(has_keys ? "may not .*a[1-3/].*"
                                                                  : "needs the role root for .*")))

@@ -203,6 +203,7 @@ TEST_F(SpaceAdmissionTest, ClaimsMayUseAQuarterOfTheReserveBetweenTwoReports) {
   const kv::Command claim{.operation = kv::TxnOp{.success = {kv::ClaimOp()}}};
   disks_[2] = disks_[3] = Free(24);
   alarms_ = {{kv::AlarmKind::kNoSpace, NodeId(3)}};
+  Update();
   for (int round = 0; round < 2; ++round) {
     disks_[2] = disks_[3] = Free(24);
     int count = 0;
@@ -257,7 +258,7 @@ TEST_F(RecoveryPlanTest, HistoryIsShortenedOnlyIfThatGivesAVoterRoom) {
     return admission_.must_shorten_history();
   };
   EXPECT_TRUE(shortens(11));
-  EXPECT_TRUE(shortens(130));
+  EXPECT_TRUE(shortens(120));
   EXPECT_FALSE(shortens(9)) << "the live data does not fit";
   EXPECT_FALSE(shortens(140)) << "the history fits too";
   ASSERT_TRUE(shortens(50));
@@ -305,7 +306,7 @@ TEST_F(RecoveryPlanTest, AStoreIsDroppedOnlyWhileAMajorityWithWholeStoresAnswers
   EXPECT_FALSE(MayDrop(3));
   disks_[2].is_full = false;
   ASSERT_TRUE(MayDrop(3));
-  admission_.Update(
+  (void)admission_.Update(
       {config_, peers_, log_, disks_.at(1), alarms_, now_ms_, /*is_store_intact=*/false});
   EXPECT_NE(NeedOf(3), DiskNeed::kMayDropStore);
   disks_.erase(2);
@@ -381,8 +382,8 @@ TEST_F(OwnDiskTest, ABacklogLeavesRoomToCompactItsOwnRecords) {
 TEST_F(OwnDiskTest, AFullMemberWaitsForItsWholeReserve) {
   OwnDisk disk;
   disk.SetNeed(DiskNeed::kSpare);
-  raft::Message append{.body = raft::AppendRequest{.entries = {{.index = Index(1)}}}};
   for (const uint64_t mib : {16, 30, 40}) {
+    raft::Message append{.body = raft::AppendRequest{.entries = {{.index = Index(1)}}}};
     disk.OnMeasured(Free(mib));
     EXPECT_EQ(disk.TakeMessage(&append, log_, now_ms_ += 1'000), mib == 40);
   }

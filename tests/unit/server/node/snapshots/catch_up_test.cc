@@ -98,6 +98,8 @@ class FullMemberTest : public CatchUpTest {
     options.node.log_kept_bytes_min = options.node.log_kept_bytes_max = 8 << 20;
     cluster_.emplace(options);
     ASSERT_TRUE(cluster_->RunUntilSettled() && cluster_->RunUntilEqual());
+    for (size_t i = 0; i < cluster_->size(); ++i)
+      cluster_->at(i).node().ReportDisk({.store_bytes = 1 << 20});
     late_ = cluster_->Leader();
     late_->node().ReportDisk({reserve_bytes / 2, reserve_bytes, Index(), true});
     workload_.emplace(&*cluster_, Workload::Options{.clients = 2}).Start();

@@ -24,8 +24,9 @@ constexpr uint64_t kPageSize = 1'000;
 
 Route ForWrites() { return {.kind = Route::Kind::kPreferLeader}; }
 
-// True if neither list of the transaction writes.
+// True if the transaction can change nothing.
 bool ReadsOnly(const Txn& txn) {
+  if (txn.mode() == Txn::Mode::kPreview) return true;
   const auto reads = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return ReadsOnly(*nested);
     return std::holds_alternative<GetRequest>(step) || std::holds_alternative<QueryRequest>(step);
@@ -37,8 +38,9 @@ bool ReadsOnly(const Txn& txn) {
 bool ReadsRange(const Txn& txn) {
   const auto reads_range = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return ReadsRange(*nested);
-    const auto* get = std::get_if<GetRequest>(&step);
-    return get != nullptr ? !get->range.IsOne() : std::holds_alternative<QueryRequest>(step);
+    if (const auto* get = std::get_if<GetRequest>(&step)) return !get->range.IsOne();
+    const auto* query = std::get_if<QueryRequest>(&step);
+    return query != nullptr && !(query->range.has_value() && query->range->IsOne());
   };
   return std::ranges::any_of(txn.then_steps(), reads_range) ||
          std::ranges::any_of(txn.else_steps(), reads_range);

@@ -4,6 +4,7 @@
 #include <exception>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -38,16 +39,17 @@ class QueueWorker::Loop {
 
  private:
   using Claimed = Result<std::optional<StoredTask>>;
+  static constexpr std::chrono::hours kClaimWait{1};
   // The state of one thread.
   struct Slot {
-    Operation claim;
+    Operation call;
     std::optional<SettleRequest> extension;  // set while a task runs
   };
 
   void JoinThreads() {
     MutexLock lock(&mutex_);
     is_stopping_ = true;
-    for (const Slot& slot : slots_) slot.claim.Cancel();
+    for (const Slot& slot : slots_) slot.call.Cancel();
     wake_.NotifyAll();
     lock.Unlock();
     for (std::thread& worker : workers_) worker.join();
@@ -61,22 +63,43 @@ class QueueWorker::Loop {
   void RunTasks(size_t slot) {
     bool is_failing = false;
     while (true) {
-      const Claimed task = ClaimTask(slot);
+      const Claimed task = is_failing ? ClaimAfterFailure(slot) : ClaimTask(slot, kClaimWait);
       if (task.ok() && task->has_value()) RunTask(slot, **task);
       if (AwaitStop(task.ok() ? Milliseconds(0) : kPauseAfterFailure)) return;
-      // One report is enough for all threads and a whole outage.
-      if (!task.ok() && !is_failing && slot == 0) Report("cannot claim a task", task.status());
+      if (NoteClaimStatus(task.status())) Report("cannot claim a task", task.status());
       is_failing = !task.ok();
     }
   }
 
-  Claimed ClaimTask(size_t slot) {
+  // Returns true for the first error of its kind that any thread has had since the last success.
+  bool NoteClaimStatus(const Status& status) {
+    const MutexLock lock(&mutex_);
+    if (status.ok()) reported_.clear();
+    return !status.ok() && reported_.insert(ErrorKindOf(status)).second;
+  }
+
+  Claimed ClaimTask(size_t slot, Milliseconds timeout) {
     const ClaimRequest request{.queue = queue_,
-                               .options = {.duration = claim_, .timeout = std::chrono::hours(1)}};
-    return internal::Await<Claimed>(*kv_.view().core, [&](Done<Claimed> done) {
+                               .options = {.duration = claim_, .timeout = timeout}};
+    return Call<Claimed>(
+        slot, [&](Done<Claimed> done) { return kv_.StartClaim(request, std::move(done)); });
+  }
+
+  // Stop() can cancel a read but not a claim, so a read waits for the end of an outage. The claim
+  // does not wait for a task, so that its success is noted at once.
+  Claimed ClaimAfterFailure(size_t slot) {
+    using Found = Result<std::optional<KeyValue>>;
+    const auto read = [&](Done<Found> done) { return kv_.StartGet(queue_ + "/", std::move(done)); };
+    KEEL_RETURN_IF_ERROR(Call<Found>(slot, read).status());
+    return ClaimTask(slot, Milliseconds(0));
+  }
+
+  template <class Answer, class Start>
+  Answer Call(size_t slot, Start start) {
+    return internal::Await<Answer>(*kv_.view().core, [&](Done<Answer> done) {
       const MutexLock lock(&mutex_);
       if (is_stopping_) return done(Cancelled("the worker has stopped"));
-      slots_[slot].claim = kv_.StartClaim(request, std::move(done));
+      slots_[slot].call = start(std::move(done));
     });
   }
 
@@ -161,6 +184,7 @@ class QueueWorker::Loop {
   Mutex mutex_;
   ConditionVariable wake_;
   std::vector<Slot> slots_ KEEL_GUARDED_BY(mutex_);
+  std::set<ErrorKind> reported_ KEEL_GUARDED_BY(mutex_);
   bool is_stopping_ KEEL_GUARDED_BY(mutex_) = false;
   bool has_stopped_ KEEL_GUARDED_BY(mutex_) = false;
 

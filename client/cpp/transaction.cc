@@ -17,8 +17,6 @@ namespace {
 constexpr uint32_t kPauseDoublingsMax = 7;
 // Ends a transaction whose timeout applies to each call.
 constexpr uint32_t kConflictsMax = 100;
-// A server's default limit for the operations of one call.
-constexpr size_t kFetchReadsMax = 128;
 
 Status TransactionEndedError() {
   return FailedPrecondition("the transaction has been committed: begin a new one");
@@ -55,28 +53,22 @@ struct Transaction::State {
     Fail(Aborted(std::move(words)));
   }
 
-  // Returns false, and fails the transaction, after the commit.
-  bool MayWrite() {
-    if (is_committed) Fail(TransactionEndedError());
-    return !is_committed;
-  }
-
   // Continues a read, or the commit if `read` is null. Returns the next call, or else nothing and
   // sets `rows`.
   std::optional<Txn> Advance(const internal::ReadRequest* read, Rows* rows) {
-    std::optional<Txn> next;
-    if (failure.ok() && !workspace.needs_fetch()) {
-      if (read == nullptr) {
-        next = PlanCommit();
-      } else {
-        *rows = is_committed ? TransactionEndedError() : workspace.Read(*read);
-      }
+    if (failure.ok() && read != nullptr && (is_committed || !read->ok())) {
+      *rows = is_committed ? TransactionEndedError() : read->status();
+      return std::nullopt;
     }
-    if (failure.ok() && workspace.needs_fetch()) next = workspace.PlanFetch(kFetchReadsMax);
+    std::optional<Txn> next;
+    if (failure.ok()) next = read == nullptr ? PlanCommit() : workspace.PlanPreview(**read);
     if (next.has_value() && TimeLeft().value_or(Milliseconds(1)).count() <= 0) Fail(TimeoutError());
-    if (failure.ok()) return next;
-    *rows = failure;
-    return std::nullopt;
+    if (!failure.ok()) {
+      *rows = failure;
+      return std::nullopt;
+    }
+    if (read != nullptr && !next.has_value()) *rows = workspace.Read(**read);
+    return next;
   }
 
   std::optional<Txn> PlanCommit() {
@@ -85,7 +77,7 @@ struct Transaction::State {
     if (is_committed) return std::nullopt;
     Result<Txn> txn = workspace.PlanCommit();
     if (txn.ok()) return std::move(*txn);
-    if (!workspace.needs_fetch()) Fail(txn.status());
+    Fail(txn.status());
     return std::nullopt;
   }
 
@@ -95,21 +87,18 @@ struct Transaction::State {
     return kv.WithTimeout(timeout).StartCommit(std::move(txn), std::move(done));
   }
 
-  void OnReply(const Result<TxnResult>& reply) {
+  void OnReply(bool is_preview, const Result<TxnResult>& reply) {
     const Status status = reply.status();
-    if (workspace.needs_fetch()) {
-      if (status.ok()) return workspace.OnFetched(*reply);
-      // The revision may have been compacted.
-      if (status.code() != Code::kOutOfRange) return Fail(status);
+    // Apart from a counter's, this error means that the revision was compacted or rolled back.
+    if (is_preview && status.code() == Code::kOutOfRange &&
+        ErrorKindOf(status) != ErrorKind::kOutOfRange) {
       return NoteConflict("the revision of the transaction's reads is gone: try again");
     }
-    if (IsOutcomeUnknown(status)) return Fail(status);
-    if (IsTooLarge(status)) {
-      return Fail(status.WithContext(
-          "the transaction reads or writes too much (by default 128 keys each): split it, or "
-          "raise the server's --max-txn-ops"));
+    if (IsTooLarge(status) && !IsOutcomeUnknown(status)) {
+      return Fail(status.WithContext("the transaction reads or writes too much: split it"));
     }
     if (!status.ok()) return Fail(status);
+    if (is_preview) return workspace.OnPreview(*reply);
     if (!reply->succeeded) {
       return NoteConflict("another client has changed keys that the transaction has read");
     }
@@ -118,11 +107,12 @@ struct Transaction::State {
   }
 
   Rows Run(const internal::ReadRequest* read) {
-    Rows rows = internal::StoredRows();
+    Rows rows = internal::ReadResult();
     while (std::optional<Txn> txn = Advance(read, &rows)) {
-      OnReply(internal::Await<Result<TxnResult>>(*view().core, [&](Done<Result<TxnResult>> done) {
-        Send(std::move(*txn), std::move(done));
-      }));
+      OnReply(read != nullptr,
+              internal::Await<Result<TxnResult>>(*view().core, [&](Done<Result<TxnResult>> done) {
+                Send(std::move(*txn), std::move(done));
+              }));
     }
     return rows;
   }
@@ -159,7 +149,7 @@ class Transaction::AsyncRun final : public Cancellable,
 
  private:
   void Continue() {
-    Rows rows = internal::StoredRows();
+    Rows rows = internal::ReadResult();
     std::optional<Txn> txn = state_->Advance(read_.has_value() ? &*read_ : nullptr, &rows);
     if (!txn.has_value()) return done_(std::move(rows));
     if (is_cancelled_) {
@@ -169,7 +159,7 @@ class Transaction::AsyncRun final : public Cancellable,
     running_ =
         state_->Send(std::move(*txn), [self = shared_from_this()](const Result<TxnResult>& reply) {
           self->running_ = Operation();
-          self->state_->OnReply(reply);
+          self->state_->OnReply(self->read_.has_value(), reply);
           self->Continue();
         });
   }
@@ -180,6 +170,22 @@ class Transaction::AsyncRun final : public Cancellable,
   Operation running_;
   bool is_cancelled_ = false;
 };
+
+std::vector<QueryRequest> internal::QueriesForKeys(std::vector<std::string> keys) {
+  std::vector<QueryRequest> queries;
+  queries.reserve(keys.size());
+  for (std::string& key : keys) queries.push_back({.range = KeyRange::One(std::move(key))});
+  return queries;
+}
+
+std::vector<QueryRequest> internal::QueriesForList(const std::string& prefix,
+                                                   const ListOptions& options) {
+  KeyRange range = KeyRange::Prefix(prefix);
+  const std::string& after = options.after.text();
+  if (!after.empty() && options.descending) range.end = prefix + after;
+  if (!after.empty() && !options.descending) range.begin = prefix + after + '\0';
+  return {{.range = std::move(range), .descending = options.descending, .limit = options.limit}};
+}
 
 int64_t Number::value() const {
   if (!state_->value.has_value()) state_->was_read_early = true;
@@ -199,11 +205,19 @@ Operation Transaction::StartRead(std::shared_ptr<State> state, internal::ReadReq
 
 void Transaction::PutEncoded(std::string key, Result<std::string> value, Expiry expiry) {
   if (!value.ok()) return state_->Fail(internal::NameKeyIn(value.status(), key));
-  if (state_->MayWrite()) state_->workspace.LogPut(std::move(key), std::move(*value), expiry);
+  if (expiry.ttl.has_value()) expiry.ttl = std::max(*expiry.ttl, Milliseconds(1));
+  const bool keeps_expiry = !expiry.ttl.has_value() && expiry.expires_at_ms == 0 &&
+                            expiry.lease.IsNone() && !expiry.never;
+  Log(PutRequest{.key = std::move(key),
+                 .value = std::move(*value),
+                 .lease = expiry.lease,
+                 .ttl = expiry.ttl,
+                 .expires_at_ms = expiry.expires_at_ms,
+                 .ignore_lease = keeps_expiry});
 }
 
 void Transaction::Delete(std::string key) {
-  if (state_->MayWrite()) state_->workspace.LogPut(std::move(key), std::nullopt, {});
+  Log(DeleteRequest{.range = KeyRange::One(std::move(key))});
 }
 
 Number Transaction::Add(std::string key, int64_t delta, Bounds bounds) {
@@ -211,33 +225,32 @@ Number Transaction::Add(std::string key, int64_t delta, Bounds bounds) {
       AddRequest{.key = std::move(key), .delta = delta, .min = bounds.min, .max = bounds.max});
 }
 
-Number Transaction::Log(Result<Txn::Step> step, const References& references) {
+Number Transaction::Log(Result<Txn::Step> step) {
   Number number;
-  state_->Fail(step.status());
-  if (!step.ok() || !state_->MayWrite()) return number;
-  std::vector<FieldReference> fields;
-  for (const auto& [field, reference] : references) {
-    if (const auto insert = state_->workspace.FindInsert(reference.number_.state_.get())) {
-      fields.push_back({.field = field, .insert = *insert});
-    } else {
-      state_->Fail(InvalidArgument("the reference for the field '" + field +
-                                   "' is from another transaction, or from another run of this "
-                                   "one: after a commit, store its number()"));
-    }
-  }
-  if (auto* insert = std::get_if<InsertRequest>(&*step)) insert->references = fields;
-  if (auto* update = std::get_if<UpdateRequest>(&*step)) update->references = fields;
-  if (auto* enqueue = std::get_if<EnqueueRequest>(&*step)) enqueue->references = fields;
-  state_->workspace.LogStep(std::move(*step), number.state_);
+  state_->Fail(state_->is_committed ? TransactionEndedError() : step.status());
+  if (state_->failure.ok()) state_->workspace.Log(std::move(*step), number);
   return number;
 }
 
-Status Transaction::Commit() { return state_->Run(nullptr).status(); }
-
-Result<int64_t> Transaction::CommitFor(const Number& number) {
-  KEEL_RETURN_IF_ERROR(Commit());
-  return number.value();
+Result<uint32_t> Transaction::FindInsert(const Reference& reference) const {
+  // A transaction that has failed has not listed its later inserts.
+  KEEL_RETURN_IF_ERROR(state_->failure);
+  if (const auto insert = state_->workspace.FindInsert(reference.number_)) return *insert;
+  return InvalidArgument(
+      "a reference is from another transaction, or from another run of this one: after a commit, "
+      "use its number()");
 }
+
+Result<std::vector<FieldReference>> Transaction::FindInserts(const References& references) const {
+  std::vector<FieldReference> fields;
+  for (const auto& [field, reference] : references) {
+    KEEL_ASSIGN_OR_RETURN(const uint32_t insert, FindInsert(reference));
+    fields.push_back({.field = field, .insert = insert});
+  }
+  return fields;
+}
+
+Status Transaction::Commit() { return state_->Run(nullptr).status(); }
 
 Operation Transaction::StartCommit(std::shared_ptr<State> state, Done<Status> done) {
   auto report = [done = std::move(done)](const Rows& rows) mutable { done(rows.status()); };
@@ -266,10 +279,16 @@ Result<Milliseconds> Transaction::Restart() {
 // A transaction already splits its reads into calls at one revision.
 Operation Kv::StartGetMany(std::vector<std::string> keys,
                            Done<Result<std::vector<std::optional<KeyValue>>>> done) const {
-  return Transaction::StartRead(Transaction(*this).state_, {.keys = std::move(keys)},
-                                [done = std::move(done)](Transaction::Rows rows) mutable {
-                                  rows.ok() ? done(std::move(rows->kvs)) : done(rows.status());
-                                });
+  auto report = [done = std::move(done)](Transaction::Rows rows) mutable {
+    if (!rows.ok()) return done(rows.status());
+    std::vector<std::optional<KeyValue>> kvs;
+    for (QueryResult& answer : rows->answers) {
+      kvs.push_back(answer.rows.empty() ? std::nullopt : std::optional(std::move(answer.rows[0])));
+    }
+    done(std::move(kvs));
+  };
+  return Transaction::StartRead(Transaction(*this).state_,
+                                internal::QueriesForKeys(std::move(keys)), std::move(report));
 }
 
 }  // namespace keel::client

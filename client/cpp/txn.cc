@@ -49,11 +49,6 @@ Compared<uint64_t> CountOf(KeyRange range) {
 
 Compare Exists(std::string key) { return VersionOf(std::move(key)) > 0; }
 Compare Missing(std::string key) { return VersionOf(std::move(key)) == 0; }
-Compare ResultIsUnchanged(QueryRequest query, uint64_t digest) {
-  return {.subject = Compare::Subject::kQuery,
-          .number = digest,
-          .query = std::make_shared<const QueryRequest>(std::move(query))};
-}
 
 const GetResult& TxnResult::Get(size_t step) const { return AnswerOrEmpty<GetResult>(*this, step); }
 const PutResult& TxnResult::Put(size_t step) const { return AnswerOrEmpty<PutResult>(*this, step); }
@@ -63,6 +58,9 @@ const DeleteResult& TxnResult::Delete(size_t step) const {
 const AddResult& TxnResult::Add(size_t step) const { return AnswerOrEmpty<AddResult>(*this, step); }
 const InsertResult& TxnResult::Insert(size_t step) const {
   return AnswerOrEmpty<InsertResult>(*this, step);
+}
+const UpdateResult& TxnResult::Update(size_t step) const {
+  return AnswerOrEmpty<UpdateResult>(*this, step);
 }
 const QueryResult& TxnResult::Query(size_t step) const {
   return AnswerOrEmpty<QueryResult>(*this, step);

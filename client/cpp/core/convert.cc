@@ -126,7 +126,11 @@ void EncodeReferences(const std::vector<FieldReference>& references, Message* to
 }
 
 void EncodeQuery(std::string_view prefix, const QueryRequest& query, api::QueryRequest* to) {
-  to->set_table(std::string(prefix) + query.table);
+  if (query.range.has_value()) {
+    SetRange(prefix, *query.range, to->mutable_key(), to->mutable_range_end());
+  } else {
+    to->set_table(std::string(prefix) + query.table);
+  }
   to->set_equal(query.equal);
   to->set_order_by(query.order_by);
   to->set_at_least(query.at_least);
@@ -137,14 +141,14 @@ void EncodeQuery(std::string_view prefix, const QueryRequest& query, api::QueryR
   to->set_limit(Signed(std::min<uint64_t>(query.limit, INT64_MAX)));
   to->set_cursor(query.cursor);
   to->set_revision(Signed(query.revision.value()));
+  EncodeReferences(query.references, to);
+  for (const std::string& field : query.fields) to->add_fields(field);
+  to->set_count_only(query.count_only);
+  if (query.digest.has_value()) to->set_digest(*query.digest);
 }
 
 void EncodeCompare(std::string_view prefix, const Compare& compare, api::Compare* to) {
-  if (compare.query == nullptr) {
-    SetRange(prefix, compare.range, to->mutable_key(), to->mutable_range_end());
-  } else {
-    EncodeQuery(prefix, *compare.query, to->mutable_query()->mutable_query());
-  }
+  SetRange(prefix, compare.range, to->mutable_key(), to->mutable_range_end());
   to->set_result(static_cast<etcdserverpb::Compare::CompareResult>(compare.relation));
   to->set_target(static_cast<api::Compare::CompareTarget>(compare.subject));
   switch (compare.subject) {
@@ -164,9 +168,6 @@ void EncodeCompare(std::string_view prefix, const Compare& compare, api::Compare
     case Compare::Subject::kCount:
       to->set_target(api::Compare::COUNT);
       return to->set_count(Signed(compare.number));
-    case Compare::Subject::kQuery:
-      to->set_target(api::Compare::QUERY);
-      return to->mutable_query()->set_digest(compare.number);
   }
 }
 
@@ -211,6 +212,7 @@ struct StepEncoder {
     message->set_expected(update.expected);
     message->set_set(update.set);
     message->set_base(update.base);
+    message->set_returns_row(update.returns_row);
     for (const std::string& field : update.remove) message->add_remove(field);
     for (const FieldAdd& each : update.add) {
       api::UpdateRequest::Add* const add = message->add_add();
@@ -248,6 +250,7 @@ struct StepEncoder {
 
 api::TxnRequest Encode(std::string_view prefix, const Txn& txn) {
   api::TxnRequest to;
+  to.set_mode(static_cast<api::TxnRequest::Mode>(txn.mode()));
   for (const Compare& compare : txn.compares()) EncodeCompare(prefix, compare, to.add_compare());
   for (const Txn::Step& step : txn.then_steps()) {
     std::visit(StepEncoder{.prefix = prefix, .to = to.add_success()}, step);
@@ -265,8 +268,7 @@ bool NeedsKeel(const PutRequest& request) {
 bool NeedsKeel(const Txn& txn) {
   const auto is_keel_compare = [](const Compare& compare) {
     return compare.subject == Compare::Subject::kNumber ||
-           compare.subject == Compare::Subject::kCount ||
-           compare.subject == Compare::Subject::kQuery;
+           compare.subject == Compare::Subject::kCount;
   };
   const auto is_keel_step = [](const Txn::Step& step) {
     if (const auto* nested = std::get_if<Txn>(&step)) return NeedsKeel(*nested);
@@ -274,7 +276,8 @@ bool NeedsKeel(const Txn& txn) {
     return !std::holds_alternative<GetRequest>(step) &&
            !std::holds_alternative<DeleteRequest>(step);
   };
-  return std::ranges::any_of(txn.compares(), is_keel_compare) ||
+  return txn.mode() != Txn::Mode::kBranches ||
+         std::ranges::any_of(txn.compares(), is_keel_compare) ||
          std::ranges::any_of(txn.then_steps(), is_keel_step) ||
          std::ranges::any_of(txn.else_steps(), is_keel_step);
 }
@@ -306,9 +309,14 @@ DeleteResult Decode(std::string_view prefix, etcdserverpb::DeleteRangeResponse* 
 namespace {
 
 QueryResult DecodeQuery(std::string_view prefix, const Header& header, api::QueryResponse* from) {
-  QueryResult result{.header = header, .cursor = from->cursor(), .digest = from->digest()};
+  QueryResult result{
+      .header = header, .cursor = from->cursor(), .digest = from->digest(), .count = from->count()};
   result.rows.reserve(static_cast<size_t>(from->rows_size()));
   for (auto& kv : *from->mutable_rows()) result.rows.push_back(ToKeyValue(prefix, &kv));
+  for (const api::QueryResponse::PendingField& each : from->pending_fields()) {
+    result.pending_fields[each.row()].push_back(
+        {.field = each.reference().field(), .insert = each.reference().insert()});
+  }
   return result;
 }
 
@@ -339,7 +347,8 @@ TxnResult Decode(std::string_view prefix, api::TxnResponse* from) {
             InsertResult{.header = result.header, .number = answer.response_insert().number()});
         break;
       case api::ResponseOp::kResponseUpdate:
-        result.answers.emplace_back(UpdateResult{.header = result.header});
+        result.answers.emplace_back(
+            UpdateResult{.header = result.header, .value = answer.response_update().value()});
         break;
       case api::ResponseOp::kResponseQuery:
         result.answers.emplace_back(

@@ -1,5 +1,6 @@
 #include "examples/shop/common/basics.h"
 
+#include <keel/table_row.h>
 #include <openssl/rand.h>
 
 #include <algorithm>
@@ -98,7 +99,8 @@ std::string RandomHex(size_t size_bytes) {
 std::string NewId() { return SortableTime(NowMs()) + "-" + RandomHex(6); }
 
 bool IsName(std::string_view text) {
-  return !text.empty() && text.size() <= 64 &&
+  // A number that is padded to 20 digits would be a second name for the row of that number.
+  return !text.empty() && text.size() <= 64 && keel::client::RowId(text).text() == text &&
          text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") == std::string_view::npos;
 }
 

@@ -9,9 +9,6 @@
 #include <cstdlib>
 #include <thread>
 
-#include "base/bytes.h"
-#include "base/text.h"
-
 DEFINE_string(host, "127.0.0.1", "IPv4 address at which the balancer reaches this instance.");
 DEFINE_uint32(port, 0, "Port on which to listen; 0: any free port.");
 DEFINE_int32(weight, 10, "This instance's share of the requests, from 1 to 256.");
@@ -50,12 +47,6 @@ std::string FindParameter(const HttpRequest& http, const std::string& name) {
   if (found == std::string::npos) return "";
   const size_t begin = found + name.size() + 2;
   return query.substr(begin, query.find('&', begin) - begin);
-}
-
-Json ValuesOf(const std::vector<client::Row<Json>>& rows) {
-  Json values = Json::array();
-  for (const auto& row : rows) values.push_back(row.value);
-  return values;
 }
 
 // Sets `id` to the part of the request line that the pattern has as *.
@@ -123,27 +114,28 @@ client::ListOptions Request::Page() const {
 }
 
 client::QueryOptions Request::PageWhere(client::Fields equal) const {
-  client::QueryOptions query{.equal = std::move(equal), .descending = true, .limit = kPageSize};
-  const std::string hex = FindParameter(http, "after");
-  for (size_t at = 0; at < hex.size(); at += 2) {
-    const int high = keel::HexDigitValue(hex[at]);
-    const int low = keel::HexDigitValue(hex[at + 1]);
-    if (high < 0 || low < 0) throw BadRequest("the parameter 'after' is invalid");
-    query.cursor += static_cast<char>(16 * high + low);
-  }
-  return query;
+  return {.equal = std::move(equal),
+          .descending = true,
+          .limit = kPageSize,
+          .cursor = FindParameter(http, "after")};
 }
 
-Json ToPage(const client::RowPage<Json>& page) {
-  Json reply = {{"items", ValuesOf(page.rows)}};
-  if (!page.cursor.empty()) reply["next"] = keel::Hex(page.cursor);
+Json ToPage(const keel::Result<client::RowPage<Json>>& page) {
+  if (client::ErrorKindOf(page.status()) == client::ErrorKind::kInvalidArgument) {
+    throw BadRequest("the parameter 'after' is invalid");
+  }
+  ValueOrThrow(page.status());
+  Json reply = {{"items", Json::array()}};
+  for (const auto& row : page->rows) reply["items"].push_back(ValueOrThrow(row.value));
+  if (!page->cursor.empty()) reply["next"] = page->cursor;
   return reply;
 }
 
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix) {
   const client::ListOptions page = request.Page();
   const auto rows = co_await txn.List<Json>(prefix, page, kOrThrow);
-  Json reply = {{"items", ValuesOf(rows)}};
+  Json reply = {{"items", Json::array()}};
+  for (const auto& row : rows) reply["items"].push_back(row.value);
   if (rows.size() == kPageSize) reply["next"] = rows.back().id;
   co_return reply;
 }

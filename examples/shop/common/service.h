@@ -44,7 +44,7 @@ struct Request {
 };
 
 // These two return {"items": [...], "next": TEXT}, where the text is for the parameter `after`.
-[[nodiscard]] Json ToPage(const client::RowPage<Json>& page);
+[[nodiscard]] Json ToPage(const keel::Result<client::RowPage<Json>>& page);
 Async<Json> ListNewestFirst(const Request& request, Transaction& txn, std::string prefix);
 
 enum class Access : uint8_t { kAnyone, kCustomer, kClerk };

@@ -17,14 +17,17 @@ constexpr int64_t kSuppliedMax = 1'000'000'000;
 }  // namespace
 
 Async<Json> ListItems(const Request& /*request*/, Transaction& txn) {
-  const auto items = co_await txn.List<Item>(kItems.KeyOf(""), kAllRows, kOrThrow);
+  const client::QueryOptions all;
+  const auto items = co_await kItems.Query(txn, all, kOrThrow);
   const auto sold = co_await txn.List<int64_t>(kSold, kAllRows, kOrThrow);
   const auto holds = co_await txn.List<int64_t>(kHolds, kAllRows, kOrThrow);
   Cart taken;
   for (const auto& [id, count] : sold) taken[id] += count;
   for (const auto& [id, count] : holds) taken[id.substr(0, id.find('/'))] += count;
   Json reply = Json::object();
-  for (const auto& [id, item] : items) {
+  for (const auto& row : items.rows) {
+    const std::string id = row.id.text();
+    const Item item = ValueOrThrow(row.value);
     reply[id] = item;
     reply[id]["available"] = std::max<int64_t>(0, item.supplied - taken[id]);
   }

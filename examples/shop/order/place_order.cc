@@ -15,15 +15,15 @@ Async<Json> PlaceOrder(const Request& request, Transaction& txn) {
 
   // A repeated request gets the order that the first one has placed.
   const client::QueryOptions same{.equal = {{"user", order.user}, {"request", order.request}}};
-  auto earlier = co_await kRequests.Query(txn, same, kOrThrow);
+  const auto earlier = co_await kRequests.Query(txn, same, kOrThrow);
   if (!earlier.rows.empty()) {
-    client::Row<Order>& first = earlier.rows.front();
-    if (first.value.items != order.items) {
+    Order first = ValueOrThrow(earlier.rows.front().value);
+    if (first.items != order.items) {
       throw Error(422, "key_reused",
                   "this Idempotency-Key belongs to another order: use a new one");
     }
-    first.value.number = first.number();
-    co_return first.value;
+    first.number = earlier.rows.front().number();
+    co_return first;
   }
 
   if (order.items.empty()) throw Error(400, "bad_request", "an order needs at least one item");

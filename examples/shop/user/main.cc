@@ -160,7 +160,7 @@ Async<Json> RotateKey(const Request& /*request*/, Transaction& txn) {
 
 Async<Json> ListMails(const Request& request, Transaction& txn) {
   const client::QueryOptions page = request.PageWhere({{"user", request.user.sub}});
-  co_return ToPage(co_await kMails.Query(txn, page, kOrThrow));
+  co_return ToPage(co_await kMails.Query(txn, page, use_awaitable));
 }
 
 Async<> SendMail(const RequestContext& /*context*/, const Json& mail, Transaction& txn) {

@@ -25,8 +25,10 @@ struct Purchase {
   std::string user;
   int64_t cents = 0;
   Address address;
+  std::optional<std::string> code;
+  std::optional<int64_t> gift_of;
 };
-KEEL_JSON(Purchase, user, cents, address)
+KEEL_JSON(Purchase, user, cents, address, code, gift_of)
 struct Parcel {
   int64_t order = 0;
 };
@@ -57,7 +59,9 @@ class Tables : public testing::Test {
       std::string(testing::UnitTest::GetInstance()->current_test_info()->name()) + "/";
   Client client_{LiveOptions()};
   const Kv kv_{&client_, {.prefix = prefix_}};
-  const Table<Purchase> orders_{"orders", {IndexOn("user", "cents"), UniqueIndexOn("code")}};
+  const Table<Purchase> orders_{
+      "orders", {IndexOn("user", "cents"), UniqueIndexOn("code"), IndexOn("gift_of")}};
+  const Table<nlohmann::json> untyped_{"orders"};
   const Queue<Parcel> parcels_{"parcels"};
 };
 
@@ -70,7 +74,8 @@ TEST_F(Tables, RowsAreInsertedUpdatedAndDeleted) {
                          .remove = {"address"},
                          .add = {{.field = "cents", .delta = -1}}};
   ASSERT_EQ(orders_.Update(kv_, 1, update), Status());
-  EXPECT_EQ(Stored("orders", 1).dump(), R"({"cents":9223372036854775806,"code":"c","user":"ann"})");
+  EXPECT_EQ(Stored("orders", 1).dump(),
+            R"({"cents":9223372036854775806,"code":"c","gift_of":null,"user":"ann"})");
   ASSERT_EQ(orders_.Delete(kv_, "x"), Status());
   const std::vector<std::optional<Purchase>> rows = orders_.GetMany(kv_, {"x", 1}).value();
   ASSERT_EQ(rows.size(), 2U);
@@ -92,12 +97,13 @@ TEST_F(Tables, EachRefusalHasItsKind) {
   EXPECT_EQ(update(2, {.set = {{"code", "c"}}}), ErrorKind::kAlreadyExists);
   EXPECT_EQ(update(3, {.set = {{"code", "d"}}}), ErrorKind::kNotFound);
   EXPECT_EQ(update(1, {.expected = {{"user", "bob"}}}), ErrorKind::kNotAsExpected);
-  EXPECT_EQ(update(1, {.set = {{"user", 1.5}}}), ErrorKind::kInvalidArgument);
+  EXPECT_EQ(ErrorKindOf(untyped_.Update(kv_, 1, {.set = {{"user", 1.5}}})),
+            ErrorKind::kInvalidArgument);
   const Status negative = orders_.Update(kv_, 1, {.add = {{"cents", -1, 0}}});
   EXPECT_TRUE(IsOutOfBounds(negative, orders_.KeyOf(1))) << negative;
   EXPECT_EQ(ErrorKindOf(orders_.InsertWithId(kv_, 1, {})), ErrorKind::kAlreadyExists);
   EXPECT_EQ(ErrorKindOf(orders_.InsertWithId(kv_, "", {})), ErrorKind::kInvalidArgument);
-  EXPECT_EQ(ErrorKindOf(orders_.Query(kv_, {.order_by = "typo"}).status()),
+  EXPECT_EQ(ErrorKindOf(orders_.Query(kv_, {.order_by = "cents"}).status()),
             ErrorKind::kInvalidArgument);
   EXPECT_EQ(ErrorKindOf(Table<Purchase>("none").Insert(kv_, {}).status()), ErrorKind::kNotFound);
   const Status twins = Table<Purchase>("orders", {UniqueIndexOn("cents")}).Create(kv_);
@@ -108,8 +114,9 @@ TEST_F(Tables, ModifyKeepsTheFieldsThatItsTypeLacks) {
   ASSERT_TRUE(kv_.Put("orders/a", R"({"user":"ann","vip":true,"address":{"zip":7}})").ok());
   const auto move = [](Purchase& order) { order.address.city = "Oslo"; };
   EXPECT_EQ(orders_.Modify(kv_, "a", move).value().user, "ann");
-  EXPECT_EQ(Stored("orders", "a").dump(),
-            R"({"address":{"city":"Oslo","zip":7},"user":"ann","vip":true})");
+  EXPECT_EQ(Stored("orders", "a")["address"].dump(), R"({"city":"Oslo","zip":7})");
+  EXPECT_EQ(Stored("orders", "a")["vip"], true);
+  EXPECT_EQ(Stored("orders", "a")["user"], "ann");
   EXPECT_EQ(ErrorKindOf(orders_.Modify(kv_, "b", move).status()), ErrorKind::kNotFound);
 }
 
@@ -121,7 +128,7 @@ TEST_F(Tables, AQueryHasBoundsAndPages) {
   std::string numbers;
   do {
     const RowPage<Purchase> page = orders_.Query(kv_, query).value();
-    for (const Row<Purchase>& row : page.rows) numbers += std::to_string(row.number());
+    for (const TableRow<Purchase>& row : page.rows) numbers += std::to_string(row.number());
     numbers += ";";
     query.cursor = page.cursor;
   } while (!query.cursor.empty());
@@ -140,16 +147,158 @@ TEST_F(Tables, OnlyAChangeOfItsResultConflictsWithAQuery) {
   EXPECT_EQ(runs, 2);
 }
 
-TEST_F(Tables, AReadAfterAWriteIsRefused) {
+TEST_F(Tables, ModifyStoresADefaultThatTheRowLacks) {
+  ASSERT_TRUE(kv_.Put("orders/a", R"({"user":"ann"})").ok());
+  ASSERT_TRUE(orders_.Modify(kv_, "a", [](Purchase& order) { order.cents = 0; }).ok());
+  EXPECT_EQ(Stored("orders", "a")["cents"], 0);
+}
+
+TEST_F(Tables, ReadsSeeTheUpdatesOfTheirTransaction) {
   ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
   Transaction txn(kv_);
-  orders_.Update(txn, 1, {.set = {{"user", "bob"}}});
-  EXPECT_TRUE(orders_.Get(txn, 2).ok());
-  for (const Status& status : {orders_.Get(txn, 1).status(), orders_.Query(txn, {}).status(),
-                               txn.List("orders/").status()}) {
-    EXPECT_EQ(status.code(), Code::kInvalidArgument) << status;
+  EXPECT_EQ(orders_.Count(txn, {.equal = {{"user", "bob"}}}).value(), 0);
+  const UpdatedRow<Purchase> first = orders_.UpdateAndGet(txn, 1, {.set = {{"user", "bob"}}});
+  EXPECT_EQ(orders_.Count(txn, {.equal = {{"user", "bob"}}}).value(), 1);
+  for (int i = 0; i < 2; ++i) {
+    EXPECT_EQ(orders_.Modify(txn, 1, [](Purchase& order) { ++order.cents; })->cents, i + 1);
   }
-  EXPECT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(txn.List<Purchase>("orders/").value().at(0).value.cents, 2);
+  EXPECT_EQ(first.value().status().code(), Code::kFailedPrecondition);
+  EXPECT_EQ(Stored("orders", 1)["user"], "ann");
+  ASSERT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(first.value()->user + std::to_string(first.value()->cents), "bob0");
+  EXPECT_EQ(orders_.UpdateAndGet(kv_, 1, {.add = {{"cents"}}})->cents, 3);
+}
+
+TEST_F(Tables, ARefusedWriteFailsTheReadAfterItWithoutAnotherRun) {
+  ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
+  int runs = 0;
+  const Status status = Transact(kv_, [&](Transaction& txn) {
+    ++runs;
+    orders_.Update(txn, 1, {.add = {{"cents", -1, 0}}});
+    EXPECT_TRUE(orders_.Get(txn, 2).ok());
+    EXPECT_TRUE(IsOutOfBounds(orders_.Get(txn, 1).status()));
+  });
+  EXPECT_TRUE(IsOutOfBounds(status, orders_.KeyOf(1))) << status;
+  EXPECT_EQ(runs, 1);
+}
+
+TEST_F(Tables, APendingInsertHasItsReferenceAsItsId) {
+  Transaction txn(kv_);
+  const Reference order = orders_.Insert(txn, {"ann"});
+  const Reference gift = orders_.Insert(txn, {"bob"}, {.references = {{"gift_of", order}}});
+  const Reference mistake = orders_.Insert(txn, {"cy"});
+  EXPECT_EQ(orders_.Get(txn, order).value().value().cents, 0);
+  orders_.Update(txn, order, {.add = {{"cents", 5}}});
+  EXPECT_EQ(orders_.Get(txn, order).value().value().cents, 5);
+  ASSERT_TRUE(orders_.Modify(txn, gift, [](Purchase& row) { row.cents = 7; }).ok());
+  orders_.Delete(txn, mistake);
+  EXPECT_FALSE(orders_.Get(txn, mistake).value().has_value());
+  const RowPage<Purchase> gifts = orders_.Query(txn, {.references = {{"gift_of", order}}}).value();
+  ASSERT_EQ(gifts.rows.size(), 1U);
+  EXPECT_TRUE(gifts.rows[0].id.reference() == gift);
+  EXPECT_TRUE(gifts.rows[0].references == (References{{"gift_of", order}}));
+  // This takes the number that the previews have used, which is no conflict.
+  ASSERT_EQ(orders_.Insert(kv_, {"dee"}).value(), 1);
+  ASSERT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(gifts.rows[0].id.text(), "3");
+  EXPECT_EQ(Stored("orders", 3)["gift_of"], 2);
+  EXPECT_EQ(Stored("orders", 3)["cents"], 7);
+  EXPECT_EQ(orders_.Count(kv_).value(), 3);
+  EXPECT_EQ(orders_.Get(kv_, order).status().code(), Code::kInvalidArgument);
+}
+
+TEST_F(Tables, AReadOfSomeFieldsConflictsOnlyWithTheirChange) {
+  ASSERT_TRUE(orders_.Insert(kv_, {"ann", 5}).ok());
+  const auto commit_after = [&](const RowUpdate& other) {
+    Transaction txn(kv_);
+    const Purchase row = *orders_.GetRow(txn, 1, {"user"}).value().value().value;
+    EXPECT_EQ(row.user + std::to_string(row.cents), "ann0");
+    EXPECT_EQ(untyped_.Query(txn, {.fields = {"user"}})->rows.at(0).value->size(), 1U);
+    EXPECT_EQ(orders_.Update(kv_, 1, other), Status());
+    txn.Put("done", 1);
+    return txn.Commit().code();
+  };
+  EXPECT_EQ(commit_after({.add = {{"cents"}}}), Code::kOk);
+  EXPECT_EQ(commit_after({.set = {{"user", "bob"}}}), Code::kAborted);
+}
+
+TEST_F(Tables, NullFindsTheRowsThatLackAField) {
+  for (const char* row : {"{}", R"({"gift_of":null})", R"({"gift_of":1})"}) {
+    ASSERT_TRUE(untyped_.Insert(kv_, nlohmann::json::parse(row)).ok());
+  }
+  EXPECT_EQ(orders_.Count(kv_, {.equal = {{"gift_of", nullptr}}}).value(), 2);
+}
+
+TEST_F(Tables, WrongNamesAndValuesAreRefusedBeforeTheyAreSent) {
+  // The server would say that there is no such table.
+  const Table<Purchase> none("none");
+  const auto update = [&](const RowUpdate& change) { return none.Update(kv_, 1, change); };
+  const auto query = [&](const QueryOptions& options) { return none.Query(kv_, options).status(); };
+  const auto refer = [&](const char* field) {
+    return Transact(kv_, [&](Transaction& txn) {
+      none.Insert(txn, {}, {.references = {{field, none.Insert(txn, {})}}});
+    });
+  };
+  for (const Status& status :
+       {Table<Purchase>("none", {UniqueIndexOn("usr")}).Create(kv_),
+        update({.set = {{"usr", "a"}}}), update({.expected = {{"usr", nullptr}}}),
+        update({.remove = {"usr"}}), update({.add = {{"usr"}}}), query({.equal = {{"usr", "a"}}}),
+        query({.order_by = "usr"}), query({.fields = {"usr"}}),
+        none.GetRow(kv_, 1, {"usr"}).status(), refer("usr")}) {
+    EXPECT_EQ(status, InvalidArgument("the C++ type has no field 'usr' in its KEEL_JSON"));
+  }
+  for (const Status& status :
+       {update({.set = {{"user", 3}}}), update({.set = {{"user", nullptr}}}),
+        update({.add = {{"user"}}}), update({.expected = {{"user", true}}}),
+        query({.equal = {{"user", 3}}}), query({.order_by = "user", .below = 3}), refer("user")}) {
+    EXPECT_TRUE(status.message().starts_with("a value does not fit its field: user")) << status;
+  }
+  EXPECT_EQ(ErrorKindOf(update({.set = {{"code", nullptr}}})), ErrorKind::kNotFound);
+}
+
+TEST_F(Tables, ARowThatDoesNotFitFailsAloneAndCanBeRepaired) {
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(orders_.Insert(kv_, {"ann"}).ok());
+  ASSERT_EQ(untyped_.Update(kv_, 1, {.set = {{"address", 3}}}), Status());
+  const RowPage<Purchase> page = orders_.Query(kv_, {.equal = {{"user", "ann"}}}).value();
+  ASSERT_EQ(page.rows.size(), 2U);
+  const Status error = page.rows[0].value.status();
+  EXPECT_TRUE(error.message().starts_with("the row '1' of the table 'orders'")) << error;
+  EXPECT_EQ(orders_.Get(kv_, 1).status(), error);
+  EXPECT_TRUE(page.rows[1].value.ok());
+  EXPECT_EQ(orders_.Update(kv_, page.rows[0].id, {.set = {{"address", Address{"Oslo"}}}}),
+            Status());
+  EXPECT_EQ(orders_.Get(kv_, 1).value().value().address.city, "Oslo");
+}
+
+TEST_F(Tables, EachRowIsFoundByTheTextOfItsId) {
+  ASSERT_TRUE(orders_.Insert(kv_, {PadNumber(1)}).ok());
+  for (const std::string key : {"042", "1", "9223372036854775808", "=1", "=x"}) {
+    ASSERT_TRUE(kv_.Put("orders/" + key, R"({"user":")" + key + R"("})").ok());
+  }
+  std::string ids;
+  const RowPage<Purchase> page = orders_.Query(kv_, {}).value();
+  for (const TableRow<Purchase>& row : page.rows) {
+    ids += row.id.text() + ":" + std::to_string(row.number()) + " ";
+    EXPECT_EQ(orders_.Get(kv_, row.id.text()).value().value().user, row.value->user);
+  }
+  EXPECT_EQ(ids, "1:1 042:0 =1:0 9223372036854775808:0 ==1:0 =x:0 ");
+  EXPECT_EQ(RowId(RowId(-7).text()).number(), -7);
+}
+
+TEST_F(Tables, OnlyARebuildRevivesADroppedOrFailedIndex) {
+  ASSERT_EQ(orders_.DropIndex(kv_, UniqueIndexOn("code")), Status());
+  testing::internal::CaptureStderr();
+  EXPECT_EQ(orders_.Create(kv_), Status());
+  EXPECT_NE(testing::internal::GetCapturedStderr().find("code of 'orders' was dropped"),
+            std::string::npos);
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(orders_.Insert(kv_, {.code = "c"}).ok());
+  const Status failed = orders_.RebuildIndexes(kv_);
+  EXPECT_TRUE(failed.message().ends_with("call RebuildIndexes()")) << failed;
+  ASSERT_EQ(orders_.Delete(kv_, 2), Status());
+  EXPECT_EQ(orders_.Create(kv_), failed);
+  ASSERT_EQ(orders_.RebuildIndexes(kv_), Status());
+  EXPECT_EQ(ErrorKindOf(orders_.Insert(kv_, {.code = "c"}).status()), ErrorKind::kAlreadyExists);
 }
 
 TEST_F(Tables, AReferenceWorksOnlyInItsOwnTransaction) {
@@ -203,6 +352,43 @@ TEST_F(Tables, AWorkerFailsATaskUntilItIsADeadLetter) {
   WaitUntil([&] { return kv_.Get({.range = KeyRange::Prefix("parcels/")})->kvs.empty(); });
   EXPECT_EQ(Stored("orders", 1)["cents"], 2);
   EXPECT_EQ(Stored("orders", 2)["cents"], 1);
+}
+
+TEST_F(Tables, AWorkerCommitsItsWritesWithAFailOrAnExtend) {
+  ASSERT_TRUE(parcels_.Enqueue(kv_, {}).ok());
+  const auto run = [&](const ClaimedTask<Parcel>& task, Transaction& txn) {
+    txn.Add("runs", 1);
+    task.attempts == 1 ? parcels_.Fail(txn, task, "later") : parcels_.Extend(txn, task, kLongWait);
+  };
+  const auto fail = [](const Status& error) { ADD_FAILURE() << error; };
+  const QueueWorker worker = parcels_.Work(kv_, run, {.on_error = fail});
+  WaitUntil([&] { return Stored("parcels", 1).is_null() || HasFailure(); });
+  EXPECT_EQ(kv_.Get("runs").value().value().value, "2");
+}
+
+TEST_F(Tables, AWorkerThatStopsLeavesNoTaskClaimed) {
+  for (int i = 0; i < 200; ++i) ASSERT_TRUE(parcels_.Enqueue(kv_, {}).ok());
+  for (int round = 0; round < 5; ++round) {
+    std::atomic<bool> has_run = false;
+    const auto run = [&](const auto& /*task*/, Transaction& /*txn*/) { has_run = true; };
+    const QueueWorker worker = parcels_.Work(kv_, run, {.workers = 4, .claim = kLongWait});
+    WaitUntil([&] { return has_run || Table<nlohmann::json>("parcels").Count(kv_).value() == 0; });
+  }
+  for (const KeyValue& task : kv_.List(KeyRange::Prefix("parcels/"))) {
+    EXPECT_EQ(nlohmann::json::parse(task.value).value("attempts", 0), 0) << task.value;
+  }
+}
+
+TEST_F(Tables, AWorkerReportsAMissingQueueOnceAndGoesOn) {
+  const Queue<Parcel> late("late");
+  std::atomic<int> errors = 0;
+  const auto run = [](const auto& /*task*/, Transaction& /*txn*/) {};
+  const QueueWorker worker = late.Work(kv_, run, {.on_error = [&](const Status&) { ++errors; }});
+  WaitUntil([&] { return errors > 0; });
+  ASSERT_EQ(late.Create(kv_), Status());
+  ASSERT_TRUE(late.Enqueue(kv_, {}).ok());
+  WaitUntil([&] { return Stored("late", 1).is_null(); });
+  EXPECT_EQ(errors, 1);
 }
 
 TEST_F(Tables, AWorkerExtendsItsClaimAndReportsALostOne) {

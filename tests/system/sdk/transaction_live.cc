@@ -181,7 +181,7 @@ TEST_F(Transactions, ConcurrentOrdersSellExactlyTheStock) {
 TEST_F(Transactions, ManyKeysAreReadInTheirOrder) {
   Fill("ab");
   std::vector<std::string> keys = {"k/b"};
-  for (int i = 0; i < 300; ++i) keys.push_back("none/" + std::to_string(i));
+  for (int i = 0; i < 4500; ++i) keys.push_back("none/" + std::to_string(i));
   keys.emplace_back("k/a");
   const std::vector<std::optional<KeyValue>> found = kv_.GetMany(keys).value();
   ASSERT_EQ(found.size(), keys.size());
@@ -191,6 +191,17 @@ TEST_F(Transactions, ManyKeysAreReadInTheirOrder) {
   txn.Delete("k/b");
   txn.Add("k/a", 1);
   EXPECT_EQ(txn.GetMany<int>({"k/b", "k/a"}).value(), (std::vector<std::optional<int>>{{}, 2}));
+  EXPECT_EQ(txn.GetMany<int>(keys).value().back(), 2);
+}
+
+TEST_F(Transactions, MayHaveAThousandReadsAndAThousandWrites) {
+  std::vector<std::string> keys;
+  for (int i = 0; i < 1000; ++i) keys.push_back("k/" + std::to_string(i));
+  Transaction txn(kv_);
+  ASSERT_TRUE(txn.GetMany(keys).ok());
+  for (const std::string& key : keys) txn.Put(key, 1);
+  EXPECT_EQ(txn.Commit(), Status());
+  EXPECT_EQ(Stored().size(), keys.size());
 }
 
 TEST_F(Transactions, ANumberThatIsReadBeforeTheCommitFailsIt) {

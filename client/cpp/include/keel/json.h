@@ -27,16 +27,21 @@
 // Lists the fields of a struct, in its namespace. A reader ignores fields that it does not know and
 // keeps the defaults of missing ones, so that old and new versions of a program work together.
 // A derived struct needs its own list, because that of its base would drop its fields.
-#define KEEL_JSON(Type, ...)                                                                  \
-  template <std::derived_from<Type> Derived>                                                  \
-  void to_json(nlohmann::json&, const Derived&) = delete;                                     \
-  [[maybe_unused]] inline void to_json(nlohmann::json& keel_json, const Type& keel_value) {   \
-    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KEEL_INTERNAL_WRITE_FIELD, __VA_ARGS__))         \
-  }                                                                                           \
-  [[maybe_unused]] inline void from_json(const nlohmann::json& keel_json, Type& keel_value) { \
-    ::keel::client::internal::RequireJson(keel_json.is_object(), "want an object");           \
-    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KEEL_INTERNAL_READ_FIELD, __VA_ARGS__))          \
+#define KEEL_JSON(Type, ...)                                                                     \
+  template <std::derived_from<Type> Derived>                                                     \
+  void to_json(nlohmann::json&, const Derived&) = delete;                                        \
+  [[maybe_unused]] inline void to_json(nlohmann::json& keel_json, const Type& keel_value) {      \
+    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KEEL_INTERNAL_WRITE_FIELD, __VA_ARGS__))            \
+  }                                                                                              \
+  [[maybe_unused]] inline void from_json(const nlohmann::json& keel_json, Type& keel_value) {    \
+    ::keel::client::internal::RequireJson(keel_json.is_object(), "want an object");              \
+    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KEEL_INTERNAL_READ_FIELD, __VA_ARGS__))             \
+  }                                                                                              \
+  [[maybe_unused]] inline bool keel_has_field(std::type_identity<Type>,                          \
+                                              std::string_view keel_name) {                      \
+    return NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(KEEL_INTERNAL_IS_FIELD, __VA_ARGS__)) false; \
   }
+#define KEEL_INTERNAL_IS_FIELD(name) keel_name == #name ||
 #define KEEL_INTERNAL_WRITE_FIELD(name) \
   keel_json[#name] = ::keel::client::internal::WriteJson(keel_value.name);
 #define KEEL_INTERNAL_READ_FIELD(name)                                                    \

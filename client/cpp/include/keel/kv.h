@@ -58,9 +58,11 @@ class Kv {
   KEEL_CLIENT_OPERATION(Result<TxnResult>, Commit, Txn);
   KEEL_CLIENT_OPERATION(Result<CompactResult>, Compact, CompactRequest);
 
-  // keel/table.h and keel/queue.h have the typed forms of these two. The timeout limits each call
+  // keel/table.h and keel/queue.h have the typed forms of these three. The timeout limits each call
   // to the cluster, but not the wait for the indexes or for a task.
   Status CreateTable(const TableDefinition& table) const;
+  Status DropIndex(const std::string& table, const TableIndex& index) const;
+  // Cancelling ends the wait, but not a claim that was sent, so the result may still be a task.
   KEEL_CLIENT_OPERATION(Result<std::optional<StoredTask>>, Claim, ClaimRequest);
 
   // Returns the range as an input range (keel/pages.h), which fetches its pages when they are

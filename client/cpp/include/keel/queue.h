@@ -42,20 +42,18 @@ class Queue {
 
   // Returns the task's number.
   Number Enqueue(Transaction& txn, const T& body, const EnqueueOptions& options = {}) const {
-    Result<std::string> text = internal::EncodeJson(body);
-    if (!text.ok()) return txn.Log(text.status());
-    return txn.Log(EnqueueRequest{.queue = name_, .body = std::move(*text), .delay = options.delay},
-                   options.references);
+    return txn.Log(MakeEnqueue(txn, body, options));
   }
   // Returns a Result<int64_t> with the task's number.
   template <class... Token>
   auto Enqueue(const Kv& kv, const T& body, const EnqueueOptions& options = {},
                Token&&... token) const {
     Transaction txn(kv);
-    return txn.CommitFor(Enqueue(txn, body, options), std::forward<Token>(token)...);
+    return txn.CommitFor<int64_t>(Enqueue(txn, body, options), std::forward<Token>(token)...);
   }
 
   // Takes the task that has been due for the longest time. Returns nothing at the timeout.
+  // Cancelling ends the wait, but not a claim that was sent, so the result may still be a task.
   Result<std::optional<ClaimedTask<T>>> Claim(const Kv& kv, ClaimOptions options = {}) const {
     return DecodeIfAny(kv.Claim({.queue = name_, .options = options}));
   }
@@ -128,6 +126,15 @@ class Queue {
 
  private:
   using Action = SettleRequest::Action;
+
+  [[nodiscard]] Result<Txn::Step> MakeEnqueue(const Transaction& txn, const T& body,
+                                              const EnqueueOptions& options) const {
+    KEEL_RETURN_IF_ERROR(internal::CheckReferences<T>(options.references));
+    EnqueueRequest enqueue{.queue = name_, .delay = options.delay};
+    KEEL_ASSIGN_OR_RETURN(enqueue.references, txn.FindInserts(options.references));
+    KEEL_ASSIGN_OR_RETURN(enqueue.body, internal::EncodeJson(body));
+    return Txn::Step(std::move(enqueue));
+  }
 
   void Settle(Transaction& txn, SettleRequest request) const {
     request.queue = name_;

@@ -5,7 +5,9 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -39,6 +41,7 @@ struct TableDefinition {
   std::string name;
   std::vector<TableIndex> indexes;
   std::optional<QueueSettings> queue;  // if set, this is a queue
+  bool revive = false;  // also build those of the indexes that were dropped, or have failed
 };
 
 // ---- steps of a Txn ----
@@ -47,6 +50,8 @@ struct TableDefinition {
 struct FieldReference {
   std::string field;
   uint32_t insert = 0;  // counts the inserts that have run, from 0
+
+  friend auto operator<=>(const FieldReference&, const FieldReference&) = default;
 };
 
 struct InsertRequest {
@@ -78,13 +83,16 @@ struct UpdateRequest {
   std::vector<std::string> remove;
   std::vector<FieldAdd> add;
   std::vector<FieldReference> references;
+  bool returns_row = false;
 };
 struct UpdateResult {
   Header header;
+  std::string value;  // the new row, if the request has asked for it
 };
 
 struct QueryRequest {
   std::string table;
+  std::optional<KeyRange> range;  // if set, the query reads these keys instead of a table
   std::string equal;
   std::string order_by;
   std::string at_least;
@@ -94,15 +102,22 @@ struct QueryRequest {
   bool descending = false;
   uint64_t limit = 0;
   std::string cursor;
-  Revision revision;  // none: the newest
+  Revision revision;                       // none: the newest
+  std::vector<FieldReference> references;  // further fields of `equal`
+  std::vector<std::string> fields;         // if not empty, the rows have only these
+  bool count_only = false;
+  std::optional<uint64_t> digest;  // in Txn::Mode::kSteps: only check that the result has it
 
-  friend bool operator==(const QueryRequest&, const QueryRequest&) = default;
+  friend auto operator<=>(const QueryRequest&, const QueryRequest&) = default;
 };
 struct QueryResult {
   Header header;
   std::vector<KeyValue> rows;
-  std::string cursor;   // empty on the last page
-  uint64_t digest = 0;  // for ResultIsUnchanged()
+  std::string cursor;  // empty on the last page
+  uint64_t digest = 0;
+  int64_t count = 0;  // for count_only
+  // The fields that refer to inserts of the same Txn, by the position of their row.
+  std::map<size_t, std::vector<FieldReference>> pending_fields;
 };
 
 struct EnqueueRequest {

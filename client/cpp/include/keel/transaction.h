@@ -9,8 +9,8 @@
 //   });
 //
 // All reads see the store at one revision, together with the transaction's own writes. The writes
-// wait in memory. The commit sends them in one call, on condition that nothing that was read has
-// changed, so transactions are serializable. After such a conflict, Transact() runs the function
+// wait in memory. The commit sends them in one call, on condition that each read would still have
+// the same result, so transactions are serializable. After a conflict, Transact() runs the function
 // again. keel/table.h and keel/queue.h add tables and queues; keel/async_transact.h is for
 // coroutines.
 //
@@ -30,13 +30,12 @@
 #include <variant>
 #include <vector>
 
-#include "base/numbers.h"
 #include "keel/codec.h"
 #include "keel/kv.h"
 
 namespace keel::client {
 
-// An id: a text, or an integer, which is padded so that keys sort by it.
+// The end of a key: a text, or an integer, which is padded so that keys sort by it.
 class KeyPart {
  public:
   KeyPart() = default;
@@ -56,19 +55,22 @@ class KeyPart {
   std::string text_;
 };
 
+namespace internal {
+
+// These convert between the end of a row's key, its number, and the text of its id (RowId).
+[[nodiscard]] int64_t KeyPartToNumber(std::string_view key_part);
+[[nodiscard]] std::string KeyPartToId(std::string_view key_part);
+[[nodiscard]] std::string IdToKeyPart(std::string_view id);
+
+}  // namespace internal
+
 template <class T>
 struct Row {
   std::string id;  // the rest of the key after the listed prefix
   T value;
 
   // The id as a number; 0 if it is none.
-  [[nodiscard]] int64_t number() const {
-    // KeyPart writes a negative number as its two's complement, so that it sorts correctly.
-    if (id.size() > kNumberDigits && id.front() == '-') {
-      return static_cast<int64_t>(ParseNumber<uint64_t>(id.substr(1)).value_or(0));
-    }
-    return ParseNumber<int64_t>(id).value_or(0);
-  }
+  [[nodiscard]] int64_t number() const { return internal::KeyPartToNumber(id); }
 };
 
 struct ListOptions {
@@ -95,52 +97,10 @@ struct Bounds {
 namespace internal {
 
 struct NumberState {
-  std::optional<int64_t> value;
+  std::optional<int64_t> value;  // set by the commit
+  std::string row;               // of an update that returns it
   bool was_read_early = false;
 };
-
-// The request that the templates pass to the compiled code: keys, a prefix, or a query.
-struct ReadRequest {
-  std::vector<std::string> keys;
-  std::optional<std::string> prefix;
-  ListOptions options;
-  std::optional<Result<QueryRequest>> query;  // an error if the caller's arguments are wrong
-};
-struct StoredRows {
-  std::vector<std::optional<KeyValue>> kvs;  // only one of `keys` can be missing
-  size_t id_offset = 0;                      // the ids begin at this byte of the keys
-  std::string cursor;
-};
-
-template <class T>
-Result<std::vector<Row<T>>> DecodeRows(Result<StoredRows> stored) {
-  KEEL_RETURN_IF_ERROR(stored.status());
-  std::vector<Row<T>> rows;
-  rows.reserve(stored->kvs.size());
-  for (const std::optional<KeyValue>& kv : stored->kvs) {
-    KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(kv->key, kv->value));
-    rows.push_back(Row<T>{kv->key.substr(stored->id_offset), std::move(value)});
-  }
-  return rows;
-}
-template <class T>
-Result<std::vector<std::optional<T>>> DecodeValues(Result<StoredRows> stored) {
-  KEEL_RETURN_IF_ERROR(stored.status());
-  std::vector<std::optional<T>> values;
-  values.reserve(stored->kvs.size());
-  for (const std::optional<KeyValue>& kv : stored->kvs) {
-    values.emplace_back();
-    if (!kv.has_value()) continue;
-    KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(kv->key, kv->value));
-    values.back().emplace(std::move(value));
-  }
-  return values;
-}
-template <class T>
-Result<std::optional<T>> DecodeFirstValue(Result<StoredRows> stored) {
-  KEEL_ASSIGN_OR_RETURN(std::vector<std::optional<T>> values, DecodeValues<T>(std::move(stored)));
-  return std::move(values.front());
-}
 
 }  // namespace internal
 
@@ -158,19 +118,24 @@ class Number {
   [[nodiscard]] int64_t value() const;
 
  private:
-  friend class Transaction;
+  friend class Reference;
+  friend class Workspace;
+  template <class T>
+  friend class UpdatedRow;
 
   std::shared_ptr<internal::NumberState> state_ = std::make_shared<internal::NumberState>();
 };
 
-// Stands for the number of a row that a transaction inserts. Later writes of the same run of that
-// transaction can store the number through their References.
+// Stands for the number of a row that a transaction inserts. The same run of that transaction can
+// use it as the id of a row, and as the value of a field through References.
 class Reference {
  public:
   Reference() = default;
 
   // Like Number::value(), this is valid only after the commit.
   [[nodiscard]] int64_t number() const { return number_.value(); }
+  // True if both stand for the same insert.
+  bool operator==(const Reference& other) const { return number_.state_ == other.number_.state_; }
 
  private:
   friend class Transaction;
@@ -185,9 +150,43 @@ class Reference {
 // Top-level fields that get the numbers of new rows, as integers: {{"order", order}}.
 using References = std::map<std::string, Reference>;
 
+namespace internal {
+
+// Every read is a list of queries. It is an error if the caller's arguments are wrong.
+using ReadRequest = Result<std::vector<QueryRequest>>;
+struct ReadResult {
+  std::vector<QueryResult> answers;  // one for each query
+  std::vector<Number> inserts;       // all that the transaction has made so far
+};
+
+[[nodiscard]] std::vector<QueryRequest> QueriesForKeys(std::vector<std::string> keys);
+[[nodiscard]] std::vector<QueryRequest> QueriesForList(const std::string& prefix,
+                                                       const ListOptions& options);
+
+template <class T>
+Result<std::vector<std::optional<T>>> DecodeValues(const ReadResult& read) {
+  std::vector<std::optional<T>> values;
+  values.reserve(read.answers.size());
+  for (const QueryResult& answer : read.answers) {
+    values.emplace_back();
+    if (answer.rows.empty()) continue;
+    KEEL_ASSIGN_OR_RETURN(T value, DecodeValue<T>(answer.rows[0].key, answer.rows[0].value));
+    values.back().emplace(std::move(value));
+  }
+  return values;
+}
+template <class T>
+Result<std::optional<T>> DecodeFirstValue(const ReadResult& read) {
+  KEEL_ASSIGN_OR_RETURN(std::vector<std::optional<T>> values, DecodeValues<T>(read));
+  return std::move(values.front());
+}
+
+}  // namespace internal
+
 // Reads wait for their result, or take a completion token as their last argument (keel/async.h).
-// Writes never wait; Commit() reports their errors. After a call to the cluster has failed, all
-// later reads and the commit fail too.
+// Writes never wait; Commit() reports their errors, or an earlier read that depends on them. After
+// a call to the cluster has failed, all later reads and the commit fail too. A transaction that
+// writes can have 2,000 reads and writes together.
 class Transaction {
  public:
   // The timeout of `kv` begins now, and limits all operations together.
@@ -198,22 +197,30 @@ class Transaction {
   // Returns a Result<std::optional<T>>, which holds nothing if the key does not exist.
   template <class T = std::string, class... Token>
   auto Get(std::string key, Token&&... token) {
-    return Read({.keys = {std::move(key)}}, internal::DecodeFirstValue<T>,
+    return Read(internal::QueriesForKeys({std::move(key)}), internal::DecodeFirstValue<T>,
                 std::forward<Token>(token)...);
   }
   // Returns a Result<std::vector<std::optional<T>>> in the order of the keys. One call reads up to
-  // 128 of them.
+  // 2,000 of them.
   template <class T = std::string, class... Token>
   auto GetMany(std::vector<std::string> keys, Token&&... token) {
-    return Read({.keys = std::move(keys)}, internal::DecodeValues<T>,
+    return Read(internal::QueriesForKeys(std::move(keys)), internal::DecodeValues<T>,
                 std::forward<Token>(token)...);
   }
   // Returns a Result<std::vector<Row<T>>> with the keys below the prefix, in their order. A key
   // that another client adds to the listed part of the range, or deletes from it, is a conflict.
   template <class T = std::string, class... Token>
-  auto List(std::string prefix, ListOptions options = {}, Token&&... token) {
-    return Read({.prefix = std::move(prefix), .options = std::move(options)},
-                internal::DecodeRows<T>, std::forward<Token>(token)...);
+  auto List(const std::string& prefix, const ListOptions& options = {}, Token&&... token) {
+    const auto decode =
+        [offset = prefix.size()](const internal::ReadResult& read) -> Result<std::vector<Row<T>>> {
+      std::vector<Row<T>> rows;
+      for (const KeyValue& kv : read.answers[0].rows) {
+        KEEL_ASSIGN_OR_RETURN(T value, internal::DecodeValue<T>(kv.key, kv.value));
+        rows.push_back(Row<T>{kv.key.substr(offset), std::move(value)});
+      }
+      return rows;
+    };
+    return Read(internal::QueriesForList(prefix, options), decode, std::forward<Token>(token)...);
   }
 
   template <class T>
@@ -223,7 +230,7 @@ class Transaction {
   void Delete(std::string key);
   // Adds to a counter without reading it, so that many clients can do so without conflicts. Outside
   // the bounds the commit fails, and IsOutOfBounds() is true for its error. Conflicts are possible
-  // again if the transaction also reads, puts or deletes the counter.
+  // again if the transaction also reads the counter.
   Number Add(std::string key, int64_t delta, Bounds bounds = {});
 
   // Writes everything or nothing, and ends the transaction; ABORTED after a conflict. Transact()
@@ -253,32 +260,39 @@ class Transaction {
   friend class Table;
   struct State;
   class AsyncRun;
-  using Rows = Result<internal::StoredRows>;
+  using Rows = Result<internal::ReadResult>;
 
-  // The asynchronous forms share the state, so they may outlive the Transaction.
-  template <class Answer>
-  Answer Read(const internal::ReadRequest& request, Answer (*decode)(Rows)) {
-    return decode(ReadStored(request));
+  // `decode` turns a ReadResult into a Result. The asynchronous forms share the state, so they may
+  // outlive the Transaction.
+  template <class Decode>
+  auto Read(const internal::ReadRequest& request, Decode decode) {
+    const Rows rows = ReadStored(request);
+    return rows.ok() ? decode(*rows) : rows.status();
   }
-  template <class Answer, class Token>
-  auto Read(internal::ReadRequest request, Answer (*decode)(Rows), Token&& token) {
+  template <class Decode, class Token>
+  auto Read(internal::ReadRequest request, Decode decode, Token&& token) {
+    using Answer = std::invoke_result_t<Decode&, const internal::ReadResult&>;
     return internal::Initiate<Answer>(
         [state = state_, decode, request = std::move(request)](Done<Answer> done) mutable {
           return StartRead(state, std::move(request),
-                           [decode, done = std::move(done)](Rows rows) mutable {
-                             done(decode(std::move(rows)));
+                           [decode, done = std::move(done)](const Rows& rows) mutable {
+                             done(rows.ok() ? decode(*rows) : rows.status());
                            });
         },
         std::forward<Token>(token));
   }
-  // Commits, and returns the value of a number of this transaction.
-  Result<int64_t> CommitFor(const Number& number);
-  template <class Token>
-  auto CommitFor(const Number& number, Token&& token) {
-    return internal::Initiate<Result<int64_t>>(
-        [state = state_, number](Done<Result<int64_t>> done) {
-          return StartCommit(state, [number, done = std::move(done)](Status status) mutable {
-            status.ok() ? done(number.value()) : done(std::move(status));
+  // Commits, and returns the value() of a Number or an UpdatedRow of this transaction.
+  template <class Value, class Pending>
+  Result<Value> CommitFor(const Pending& pending) {
+    KEEL_RETURN_IF_ERROR(Commit());
+    return pending.value();
+  }
+  template <class Value, class Pending, class Token>
+  auto CommitFor(const Pending& pending, Token&& token) {
+    return internal::Initiate<Result<Value>>(
+        [state = state_, pending](Done<Result<Value>> done) {
+          return StartCommit(state, [pending, done = std::move(done)](Status status) mutable {
+            status.ok() ? done(pending.value()) : done(std::move(status));
           });
         },
         std::forward<Token>(token));
@@ -288,8 +302,11 @@ class Transaction {
                              Done<Rows> done);
   static Operation StartCommit(std::shared_ptr<State> state, Done<Status> done);
   void PutEncoded(std::string key, Result<std::string> value, Expiry expiry);
-  // Adds a write whose result only the server knows. An error fails the transaction.
-  Number Log(Result<Txn::Step> step, const References& references = {});
+  // Adds a write. An error fails the transaction.
+  Number Log(Result<Txn::Step> step);
+  // Returns how many inserts of this run precede that of the reference.
+  [[nodiscard]] Result<uint32_t> FindInsert(const Reference& reference) const;
+  [[nodiscard]] Result<std::vector<FieldReference>> FindInserts(const References& references) const;
   // Lets the function run for any time. A fixed number of conflicts then ends the transaction.
   void ApplyTimeoutToEachCall();
 

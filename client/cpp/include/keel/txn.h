@@ -18,7 +18,6 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <utility>
 #include <variant>
@@ -38,8 +37,7 @@ struct Compare {
     kValue,
     kLease,
     kNumber,
-    kCount,
-    kQuery
+    kCount
   };
   enum class Relation : uint8_t { kEqual, kGreater, kLess, kNotEqual };
 
@@ -50,7 +48,6 @@ struct Compare {
   Relation relation = Relation::kEqual;
   uint64_t number = 0;  // for all subjects but kValue; for kNumber, the bits of an int64_t
   std::string value;    // for kValue
-  std::shared_ptr<const QueryRequest> query;  // for kQuery; `number` is the digest
 };
 
 // The left side of a comparison: VersionOf("k") == 3, ValueOf("k") != "x".
@@ -100,13 +97,16 @@ struct Compared {
 [[nodiscard]] Compared<uint64_t> CountOf(KeyRange range);
 [[nodiscard]] Compare Exists(std::string key);
 [[nodiscard]] Compare Missing(std::string key);
-// Holds while the query has the result with this digest.
-[[nodiscard]] Compare ResultIsUnchanged(QueryRequest query, uint64_t digest);
 
 class Txn {
  public:
   using Step = std::variant<GetRequest, PutRequest, DeleteRequest, AddRequest, Txn, InsertRequest,
                             UpdateRequest, QueryRequest, EnqueueRequest, SettleRequest>;
+  // keel/transaction.h uses the last two, which api/keel/kv.proto describes.
+  enum class Mode : uint8_t { kBranches, kSteps, kPreview };
+
+  Txn() = default;
+  explicit Txn(Mode mode) : mode_(mode) {}
 
   template <class... Compares>
   Txn& If(Compares... compares) & {
@@ -136,11 +136,13 @@ class Txn {
     return std::move(Else(std::move(steps)...));
   }
 
+  [[nodiscard]] Mode mode() const { return mode_; }
   [[nodiscard]] const std::vector<Compare>& compares() const { return compares_; }
   [[nodiscard]] const std::vector<Step>& then_steps() const { return then_; }
   [[nodiscard]] const std::vector<Step>& else_steps() const { return else_; }
 
  private:
+  Mode mode_ = Mode::kBranches;
   std::vector<Compare> compares_;
   std::vector<Step> then_;
   std::vector<Step> else_;
@@ -162,6 +164,7 @@ struct TxnResult {
   [[nodiscard]] const DeleteResult& Delete(size_t step) const;
   [[nodiscard]] const AddResult& Add(size_t step) const;
   [[nodiscard]] const InsertResult& Insert(size_t step) const;
+  [[nodiscard]] const UpdateResult& Update(size_t step) const;
   [[nodiscard]] const QueryResult& Query(size_t step) const;
 };
 

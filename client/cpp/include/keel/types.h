@@ -3,6 +3,7 @@
 // Plain values without Protobuf; any thread may use them.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -56,7 +57,7 @@ struct KeyRange {
 
   [[nodiscard]] bool IsOne() const { return end.empty(); }
   [[nodiscard]] bool Contains(std::string_view key) const;
-  friend bool operator==(const KeyRange&, const KeyRange&) = default;
+  friend auto operator<=>(const KeyRange&, const KeyRange&) = default;
 };
 
 // The kinds of error that the libraries of all languages tell apart (docs/reference/clients.md).

@@ -85,6 +85,23 @@ def test_a_query_takes_values_bounds_and_a_cursor(cluster):
     assert "want keelctl table query <name>" in fails(cluster, "arguments", "table", "query")
 
 
+def test_a_query_counts_chooses_fields_and_finds_missing_ones(cluster):
+    create_orders(cluster)
+    assert run(cluster, "table", "query", "orders", "--count") == "4\n"
+    assert as_json(cluster, "table", "query", "orders", "user=ann", "--count") == {"count": 3}
+    assert run(cluster, "table", "query", "orders", "user=bob", "--fields", "total,zip") == "ID  total\n2   5\n"
+    assert ids(cluster, "email=null") == [2, 3, 4]
+    assert as_json(cluster, "table", "query", "orders", "--limit=1")["cursor"].isalnum()
+
+
+def test_create_revives_a_dropped_index_only_on_request(cluster):
+    create_orders(cluster)
+    run(cluster, "table", "drop", "orders", "--unique", "email", "--yes")
+    again = keelctl(cluster, *CREATE_ORDERS)
+    assert again.returncode == 0 and "add --revive" in again.stderr and "email" not in again.stdout
+    assert "unique email" in run(cluster, *CREATE_ORDERS, "--revive")
+
+
 def test_an_update_changes_only_its_fields(cluster):
     create_orders(cluster)
     changes = ("paid=true", "code=007", "price=9.99", 'tags=["a"]', 'zip="7"', f"big={2**63 - 1}", "--add", "total=-2", "--remove", "email", "--if", "total=9")
@@ -173,7 +190,8 @@ def test_create_waits_for_an_index_and_names_the_rows_that_fail_it(cluster):
     assert re.search("unique code +failed: ", run(cluster, "table", "list"))
     wait_for("doctor reports the index", lambda: "index-failed" in findings(cluster))
     run(cluster, "table", "update", "orders", "1000", "code=999")
-    run(cluster, "table", "create", "orders", "--unique", "code")
+    assert "--revive" in fails(cluster, "error", "table", "create", "orders", "--unique", "code")
+    run(cluster, "table", "create", "orders", "--unique", "code", "--revive")
     assert [index["state"] for index in as_json(cluster, "table", "list", "orders")[0]["indexes"]] == ["ready", "ready"]
     assert verify(cluster) == 1000
 
@@ -202,7 +220,8 @@ def test_dead_letters_are_listed_and_retried(cluster):
     call(member, "keel/txn", {"success": [{"request_enqueue": {"queue": "mail", "body": "0"}}] * 110})
     assert re.search(r"^mail +111 +1 +0 +\S+ +1 +1m0s$", run(cluster, "queue", "list"), re.MULTILINE)
     for _ in range(111):
-        task = call(member, "keel/tables/claim", {"queue": "mail", "duration_ms": 600_000, "wait_ms": 10_000})["task"]
+        claimed = call(member, "keel/txn", {"success": [{"request_claim": {"queue": "mail", "duration_ms": 600_000}}]})
+        task = claimed["responses"][0]["response_claim"]["task"]
         settle = {"queue": "mail", "number": task["number"], "claim": task["claim"], "action": "FAIL", "error": "it bounced"}
         call(member, "keel/txn", {"success": [{"request_settle": settle}]})
     assert depth() == (0, 1, 111)

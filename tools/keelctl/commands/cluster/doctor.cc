@@ -117,7 +117,8 @@ void CheckTables(const SurveyedMember& leader, std::vector<Finding>* findings) {
          .name = "index-failed",
          .what = Fixed(failed, 0) + " of the tables' indexes could not be built",
          .meaning = "a failed index serves no queries, and does not keep values unique",
-         .advice = "`keelctl table list` names the rows; correct them and create the index again, "
+         .advice = "`keelctl table list` names the rows; correct them and run `keelctl table "
+                   "create --revive`, "
                    "or drop it"});
   }
   std::vector<std::string> queues;

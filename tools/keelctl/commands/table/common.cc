@@ -80,7 +80,7 @@ std::string RowPageCsv(const RowPage& page) {
 std::string RowPageJson(const RowPage& page) {
   JsonArray rows;
   for (const TableRow& row : page.rows) rows.Add(RowJson(row));
-  return JsonObject().Raw("rows", rows.End()).Text("cursor", EncodeUrlBase64(page.cursor)).End();
+  return JsonObject().Raw("rows", rows.End()).Text("cursor", page.cursor).End();
 }
 
 }  // namespace
@@ -150,9 +150,15 @@ ExitCode CreateAndWait(CommandContext& context, const api::CreateTableRequest& r
     const bool is_wanted =
         request.has_queue() || std::ranges::count(request.indexes(), name, DescribeIndex) > 0;
     if (index.state() != api::Index::FAILED || !is_wanted) continue;
-    code = context.Fail(ExitCode::kError, "the index " + Quote(name) +
-                                              " has failed: " + Printable(index.failure()) +
-                                              "; correct the rows, and run this command again");
+    code = context.Fail(ExitCode::kError,
+                        "the index " + Quote(name) + " has failed: " + Printable(index.failure()) +
+                            "; correct the rows, and run this command with --revive");
+  }
+  for (const api::Index& index : request.indexes()) {
+    const std::string name = DescribeIndex(index);
+    if (std::ranges::count(reply->tables(0).indexes(), name, DescribeIndex) > 0) continue;
+    context.terminal().Note("The index " + Quote(name) +
+                            " was dropped. To build it again, add --revive.");
   }
   return code == ExitCode::kSuccess ? print(context, *reply) : code;
 }
@@ -243,7 +249,7 @@ Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& quer
   if (!reply.ok()) return reply.status();
   if (reply->responses_size() != 1) return Internal("the reply to the query is empty");
   const api::QueryResponse& found = reply->responses(0).response_query();
-  RowPage page{.cursor = found.cursor()};
+  RowPage page{.cursor = found.cursor(), .count = found.count()};
   for (const mvccpb::KeyValue& kv : found.rows())
     page.rows.push_back(ParseTableRow(query.table(), kv));
   return page;
@@ -252,15 +258,19 @@ Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& quer
 ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
                     Table (*to_columns)(const Terminal&, const RowPage&)) {
   const FlagValues& flags = context.flags();
-  const std::optional<std::string> cursor = DecodeUrlBase64(flags.Text("cursor"));
-  if (!cursor.has_value()) {
+  if (!IsUtf8(flags.Text("cursor"))) {
     return context.Fail(ExitCode::kBadFeature, "invalid --cursor: use that of the previous page");
   }
-  query.set_cursor(*cursor);
-  query.set_limit(flags.Integer("limit"));
+  query.set_cursor(flags.Text("cursor"));
+  if (!query.count_only() || flags.IsSet("limit")) query.set_limit(flags.Integer("limit"));
   const Result<RowPage> page = QueryRows(context, query);
   if (!page.ok()) return context.Fail(page.status());
-  if (context.style().format == Format::kJson) return context.Print(RowPageJson(*page) + "\n");
+  const bool is_json = context.style().format == Format::kJson;
+  if (query.count_only()) {
+    const std::string json = JsonObject().Number("count", page->count).End();
+    return context.Print((is_json ? json : std::to_string(page->count)) + "\n");
+  }
+  if (is_json) return context.Print(RowPageJson(*page) + "\n");
   const bool is_csv = context.style().format == Format::kCsv;
   if (page->rows.empty() && !is_csv) {
     context.terminal().Note("Nothing was found.");
@@ -268,7 +278,7 @@ ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
   }
   context.Out(is_csv ? RowPageCsv(*page) : to_columns(context.terminal(), *page).DrawPlain());
   if (!page->cursor.empty()) {
-    context.terminal().Note("For the next page, add --cursor " + EncodeUrlBase64(page->cursor));
+    context.terminal().Note("For the next page, add --cursor " + page->cursor);
   }
   return ExitCode::kSuccess;
 }

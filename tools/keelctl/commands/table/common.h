@@ -38,6 +38,8 @@ struct WordCount {
                                                      const std::string& name);
 // Returns "user,status" or "unique email".
 [[nodiscard]] std::string DescribeIndex(const api::Index& index);
+inline constexpr Flag kReviveFlag = {"revive", 0, FlagKind::kSwitch, "false",
+                                     "also build indexes that were dropped or have failed"};
 using TablesPrinter = ExitCode (*)(CommandContext&, const api::TablesResponse&);
 // Creates a table or a queue, waits for its indexes, and prints it.
 [[nodiscard]] ExitCode CreateAndWait(CommandContext& context,
@@ -70,6 +72,7 @@ struct TableRow {
 struct RowPage {
   std::vector<TableRow> rows;
   std::string cursor;
+  int64_t count = 0;  // if the query asks only for that
 };
 [[nodiscard]] std::set<std::string> ListFields(const RowPage& page);
 [[nodiscard]] Result<RowPage> QueryRows(CommandContext& context, const api::QueryRequest& query);

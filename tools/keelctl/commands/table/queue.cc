@@ -106,6 +106,7 @@ ExitCode RunQueueCreate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::CreateTableRequest request;
   request.set_name(context.words()[0]);
+  request.set_revive(context.flags().Switch("revive"));
   api::QueueSettings* settings = request.mutable_queue();
   settings->set_max_attempts(context.flags().Integer("max-attempts"));
   settings->set_backoff_ms(ToMilliseconds(context.flags().DurationUs("backoff")).count());
@@ -165,6 +166,7 @@ constexpr Flag kQueueCreateFlags[] = {
      "attempts before a task becomes a dead letter (10 for a new queue)"},
     {"backoff", 0, FlagKind::kDuration, "0",
      "the wait after a task's first failure, which then doubles (1s for a new queue)"},
+    kReviveFlag,
 };
 constexpr Flag kQueueEnqueueFlags[] = {
     kNoteFlag,

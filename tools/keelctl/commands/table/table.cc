@@ -110,6 +110,11 @@ Result<api::QueryRequest> QueryRequestOf(const CommandContext& context) {
   query.set_table(context.words()[0]);
   query.set_order_by(context.flags().Text("order-by"));
   query.set_reverse(context.flags().Switch("reverse"));
+  query.set_count_only(context.flags().Switch("count"));
+  for (const std::string& list : context.flags().All("fields")) {
+    if (!IsUtf8(list)) return InvalidArgument("--fields must be UTF-8 text");
+    for (const std::string& field : SplitList(list)) query.add_fields(field);
+  }
   JsonObject equal;
   for (const std::string& word : std::span(context.words()).subspan(1)) {
     KEEL_ASSIGN_OR_RETURN(const FieldTerm term, ParseFieldTerm(word, /*allows_bounds=*/true));
@@ -175,6 +180,7 @@ ExitCode RunTableCreate(CommandContext& context) {
   if (const auto refusal = RefuseUsage(context, {.max = 1})) return *refusal;
   api::CreateTableRequest request;
   request.set_name(context.words()[0]);
+  request.set_revive(context.flags().Switch("revive"));
   for (const api::Index& index : IndexesOfFlags(context.flags())) *request.add_indexes() = index;
   return CreateAndWait(context, request, PrintTables);
 }
@@ -244,7 +250,7 @@ ExitCode RunTableVerify(CommandContext& context) {
   if (is_sound) return code;
   return context.Fail(ExitCode::kError,
                       "the table has problems: correct the rows that do not fit; if an index "
-                      "differs, drop it and create it again");
+                      "differs, drop it, and create it with --revive");
 }
 
 ExitCode RunTableDrop(CommandContext& context) {
@@ -263,6 +269,7 @@ ExitCode RunTableDrop(CommandContext& context) {
 constexpr Flag kTableCreateFlags[] = {
     {"index", 0, FlagKind::kList, "", "the fields of an index, up to three; may be repeated"},
     {"unique", 0, FlagKind::kList, "", "the fields of a unique index; may be repeated"},
+    kReviveFlag,
 };
 constexpr std::string_view kTableCreateDetails =
     "The rows are the keys that begin with the name and a slash. The command waits until the\n"
@@ -273,6 +280,8 @@ constexpr std::string_view kTableCreateDetails =
 constexpr Flag kTableQueryFlags[] = {
     {"order-by", 0, FlagKind::kText, "", "sort by this field, which is the next one of the index"},
     {"reverse", 0, FlagKind::kSwitch, "false", "begin with the last row"},
+    {"fields", 0, FlagKind::kList, "", "show only these fields, separated by commas"},
+    {"count", 0, FlagKind::kSwitch, "false", "print only the number of rows"},
     kPageLimitFlag,
     kCursorFlag,
 };
@@ -280,7 +289,7 @@ constexpr std::string_view kTableQueryDetails =
     "Give values for the first fields of an index with =, and bounds for its next field with <,\n"
     "<=, > or >=. Without a condition, the command lists the rows by their ids.\n"
     "A value is JSON if it is valid as such, and otherwise a string. So double quotes make a\n"
-    "number a string: 'zip=\"10115\"'.\n"
+    "number a string: 'zip=\"10115\"'. The value null finds the rows that lack the field.\n"
     "With -w csv --limit 0, the command prints all rows for a spreadsheet.\n"
     "\n"
     "Example:\n"

@@ -48,6 +48,7 @@ const std::array kPlanted = {
             {"pause", "kill", "partition-clients", "delay"},
             nullptr},
     Planted{"early key expiry", "kKeyExpiresEarly133", {"expiry"}, {"pause", "delay"}, nullptr},
+    Planted{"missed conflict", "kDigestIgnoresChanges", {"transact"}, {"pause", "delay"}, nullptr},
 };
 
 // Returns the first anomaly that a checker found, or an empty string.

@@ -121,7 +121,8 @@ class AppendWorkload final : public Workload {
     Txn(slot, txn, [this, slot, plan, done](Result<etcdserverpb::TxnResponse> answer) {
       const Call call = CallOf(*plan);
       if (!answer.ok()) {
-        recorder_.Failed(slot, call, answer.status());
+        plan->found.clear();  // only a commit confirms the reads
+        recorder_.Failed(slot, CallOf(*plan), answer.status());
       } else if (answer->succeeded()) {
         recorder_.Ok(*slot, call);
       } else if (++plan->tries < kAppendTriesMax) {

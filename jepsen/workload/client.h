@@ -57,6 +57,7 @@ class Client {
                        done(std::move(response));
                      });
   }
+  [[nodiscard]] Sdk* sdk() { return sdk_.get(); }  // null after Close
   // Returns the channel to a node, for calls that return a stream.
   [[nodiscard]] net::Channel* ChannelTo(size_t node) { return channels_[node].get(); }
   // Returns the first connected node, starting at `wanted`, or `wanted` itself if no node is

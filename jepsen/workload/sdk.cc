@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <boost/asio/post.hpp>
 
 #include "jepsen/workload/client.h"
 
@@ -53,6 +54,15 @@ void Sdk::SendRequest(std::string_view path, std::string request, uint64_t timeo
       [executor = executor_, done = std::move(done)](Result<std::string> answer) {
         executor->Post([done, answer = std::move(answer)]() mutable { done(std::move(answer)); });
       });
+}
+
+void Sdk::Call(std::function<Status(const client::Kv&)> function, uint64_t timeout_us,
+               std::function<void(Status)> done) {
+  const milliseconds timeout(timeout_us / 1'000);
+  boost::asio::post(threads_, [=, this] {
+    const Status status = function(client::Kv(&client_).WithTimeout(timeout));
+    executor_->Post([done, status] { done(status); });
+  });
 }
 
 }  // namespace keel::jepsen

@@ -274,10 +274,10 @@ class TablesWorkload final : public Workload {
   }
 
   void Work(Slot* slot, const Call& call, const End& end) {
-    keel::api::ClaimRequest claim;
-    claim.set_queue(TableOf(call, "tasks"));
-    claim.set_duration_ms(kShortClaimMs);
-    claim.set_wait_ms(prng_.OneIn(2) ? 0 : 20);
+    keel::api::TxnRequest txn;
+    keel::api::ClaimRequest* claim = txn.add_success()->mutable_request_claim();
+    claim->set_queue(TableOf(call, "tasks"));
+    claim->set_duration_ms(kShortClaimMs);
     const auto task = std::make_shared<keel::api::Task>();
     const End settle = [this, slot, call, end, task](const Status& status) {
       if (task->number() == 0 || prng_.OneIn(10)) return end(status);  // abandons any task
@@ -285,11 +285,10 @@ class TablesWorkload final : public Workload {
       client_->executor()->PostAfter(
           work_us, [this, slot, call, end, task] { Settle(slot, call, *task, end); });
     };
-    Send<keel::api::ClaimResponse>(slot, call, "/keel.api.Tables/Claim", claim, settle,
-                                   [task](const auto& reply) {
-                                     *task = reply.task();
-                                     return reply.has_task() ? ClaimOf(*task) : Value::Nil();
-                                   });
+    Send(slot, call, kKeelTxnPath, txn, settle, [task](const keel::api::TxnResponse& reply) {
+      *task = reply.responses(0).response_claim().task();
+      return task->number() != 0 ? ClaimOf(*task) : Value::Nil();
+    });
   }
 
   static Value ClaimOf(const keel::api::Task& task) {

@@ -40,6 +40,11 @@ constexpr std::array kWorkloads = {
                   .weight = 12,
                   .make = &MakeTables,
                   .keel_only = true},
+    WorkloadEntry{.name = "transact",
+                  .help = "libkeel's Transact on keys and rows, with reads of its own writes",
+                  .weight = 8,
+                  .make = &MakeTransact,
+                  .keel_only = true},
 };
 
 }  // namespace

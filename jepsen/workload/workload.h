@@ -152,5 +152,6 @@ std::unique_ptr<Workload> MakeRevision(const Workload::Context& context);
 std::unique_ptr<Workload> MakeOrders(const Workload::Context& context);
 std::unique_ptr<Workload> MakeExpiry(const Workload::Context& context);
 std::unique_ptr<Workload> MakeTables(const Workload::Context& context);
+std::unique_ptr<Workload> MakeTransact(const Workload::Context& context);
 
 }  // namespace keel::jepsen

@@ -8,7 +8,8 @@ const insert = (value) => ({ request_insert: { table: 'orders', value } });
 
 async function addDeadLetter(body, error) {
   await transact({ request_enqueue: { queue: 'mail', body } });
-  const { task: { number, claim } } = await other.call('keel/tables/claim', { queue: 'mail', wait_ms: 60_000 });
+  await other.call('keel/tables/await', { queue: 'mail', wait_ms: 60_000 });
+  const { number, claim } = (await transact({ request_claim: { queue: 'mail' } }))[0].response_claim.task;
   await transact({ request_settle: { queue: 'mail', number, claim, action: 'FAIL', error } });
 }
 

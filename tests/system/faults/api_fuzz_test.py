@@ -31,17 +31,19 @@ STANDBY = "/keel.api.Standby/"
 KEEL_TXN = "/keel.api.KV/Txn"
 TABLES = "/keel.api.Tables/"
 ROWS = ('{"a": 1}', '{"a": 2, "b": "x"}', '{"a": "x", "u": 1}', '{"b": true, "u": 2}', '{"u": null, "o": {"a": 1}}', '{"o": {"b": [1]}}')
+PENDING_ID = "\0" + "0"
 # The messages of tables mostly get these values, by the name of the field, so that many are valid.
 TABLE_VALUES = {
-    **dict.fromkeys(("name", "table"), ("rows",)), "queue": ("tasks",), "id": ("1", "1", "1", f"{1:020}"), "cursor": ("",), "revision": (0,),
+    **dict.fromkeys(("name", "table"), ("rows",)), "queue": ("tasks",), "id": ("1", "1", "1", f"{1:020}", PENDING_ID), "cursor": ("",), "revision": (0,),
     **dict.fromkeys(("value", "body", "set", "base"), ROWS), **dict.fromkeys(("expected", "equal"), ("{}", '{"a": 1}')),
     **dict.fromkeys(("field", "fields", "remove", "order_by"), ("a", "b", "u")), "insert": (0,),
     **dict.fromkeys(("at_least", "above", "at_most", "below"), ("", "1", '"x"')),
     **dict.fromkeys(("ttl_ms", "delay_ms", "duration_ms", "wait_ms", "backoff_ms", "max_attempts", "limit"), (0, 1, 50))}
 # How often some of their fields are left out.
 TABLE_GAPS = {**dict.fromkeys(("id", "value", "body", "number", "claim"), 0.05),
-              **dict.fromkeys(("references", "min", "max", "at_least", "above", "at_most", "below"), 0.9)}
+              **dict.fromkeys(("references", "min", "max", "at_least", "above", "at_most", "below", "key", "range_end", "digest"), 0.9)}
 TABLE_OPERATIONS = ("request_insert", "request_update", "request_query", "request_enqueue", "request_claim", "request_settle")
+STEPS, PREVIEW = 1, 2
 STATES = ("plain", "no_space", "corrupt", "fenced", "auth")
 
 
@@ -86,7 +88,7 @@ class Fuzzer:
             self.call(TABLES + "Create", name="rows", indexes=[{"fields": ["a", "b"]}, {"fields": ["u"], "unique": True}])
             self.call("/etcdserverpb.KV/Put", key=b"rows/1", value=ROWS[0].encode())
         self.call(KEEL_TXN, success=[{"request_enqueue": {"queue": "tasks", "body": "{}"}}])
-        task = self.call(TABLES + "Claim", queue="tasks").task
+        task = self.call(KEEL_TXN, success=[{"request_claim": {"queue": "tasks"}}]).responses[0].response_claim.task
         self.table_values.update(number=(task.number,), claim=(task.claim,))
 
     def pick(self, kind):
@@ -121,6 +123,28 @@ class Fuzzer:
                     setattr(message, kind.name, self.pick(kind))
         return message
 
+    def add_steps(self, request):
+        """Most of these steps are valid, so that later ones meet the rows that earlier ones have written."""
+        choose = self.random.choice
+        request.mode = choose((STEPS, PREVIEW))
+        request.success.add(request_insert={"table": "rows", "value": choose(ROWS)})
+        for _ in range(self.random.randrange(12)):
+            row_id = choose(("1", PENDING_ID)).encode()
+            key, references = b"rows/" + row_id, choose(([], [{"field": choose("abu")}]))
+            shown = choose(({}, {"limit": 1}, {"reverse": True}, {"count_only": True}, {"fields": ["a"]}))
+            request.success.add(**choose((
+                {"request_insert": {"table": "rows", "value": choose(ROWS), "references": references}},
+                {"request_update": {"table": "rows", "id": row_id, "set": choose(ROWS), "references": references}},
+                {"request_put": {"key": key, "value": choose((*ROWS, "1")).encode(), "ignore_lease": True}},
+                {"request_delete_range": {"key": key}},
+                {"request_enqueue": {"queue": "tasks", "body": "{}", "references": references}},
+                {"request_query": {"table": choose(("rows", "tasks")), **shown}},
+                {"request_query": {"table": "rows", "equal": choose(('{"a": 1}', '{"a": null}', '{"u": 2}')), **shown}},
+                {"request_query": {"key": choose((key, b"\0")), "range_end": choose((b"", b"\0")), **shown}})))
+        if self.random.random() < 0.3:
+            self.fill(request.success.add(), 1)
+        return request
+
     def make_request(self, path):
         request = self.factory.GetPrototype(self.methods[path].input_type)()
         if path != KEEL_TXN or self.random.random() < 0.25:
@@ -128,6 +152,8 @@ class Fuzzer:
             if path == TABLES + "Create" and request.name == "rows":
                 request.ClearField("queue")
             return request
+        if self.random.random() < 0.3:
+            return self.add_steps(request)
         if self.random.random() < 0.6:
             for name in self.random.choices(TABLE_OPERATIONS, k=self.random.choice((1, 1, 2, 3))):
                 operation = self.fill(getattr(request.success.add(), name))

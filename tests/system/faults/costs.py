@@ -88,6 +88,14 @@ def on_table(kind, name, rest=b""):
     return rpc.RequestOp.FromString(long_field(number, table(name) + rest))
 
 
+def query_keys(keys, rest=b""):
+    return rpc.RequestOp.FromString(long_field(1003, field(12, keys["key"]) + field(13, keys["range_end"]) + rest))
+
+
+def steps(mode, *operations):
+    return txn(*operations).SerializeToString() + b"\xc0\x3e" + bytes([mode])
+
+
 def update(name, number, changes):
     return on_table("update", name, field(2, b"%d" % number) + changes)
 
@@ -123,21 +131,40 @@ EIGHT_INDEXES = ("abc", "acb", "bac", "bca", "cab", "cba", "ab", "ba")
 SMALL_ROW, LONG_ROW = json_row(a=1, b=2, c=3), json_row(**dict.fromkeys("abc", "x" * 310))
 # An update parses each level of this row again.
 DEEP_ROW = b'{"a":1,"o":' * 8 + json_row(list=[0] * 300_000) + b"}" * 8
-QUERY_ROWS = table(b"rows") + field(3, b"a")
-QUERY_DIFFERS = rpc.Compare.FromString(rpc.Compare(target=1002, result=rpc.Compare.NOT_EQUAL).SerializeToString()
-                                       + long_field(1002, field(1, QUERY_ROWS)))
+STEPS, PREVIEW = 1, 2
+STEPS_MAX = 2_000
+# These are fields of a query.
+BY_A, LIMIT_1, COUNT_ONLY, ONLY_FIELD_A = field(3, b"a"), b"\x48\x01", b"\x80\x01\x01", field(15, b"a")
+NEW_ROW, ADD_TO_C = on_table("insert", b"new", field(2, SMALL_ROW)), field(7, field(1, b"c") + b"\x10\x01")
+# The operations of each list are repeated until they fill a transaction. A preview and a commit each run them after a put.
+COSTLY_STEPS = {
+    "inserts, each with a count": ([NEW_ROW, on_table("query", b"new", BY_A + COUNT_ONLY)], TOO_MUCH),
+    "updates of long index entries, each with a query": ([update(b"long", 0, ADD_TO_C), on_table("query", b"long", BY_A + LIMIT_1)], OK),
+    "updates of a large row": ([update(b"deep", 0, field(4, b"{}"))], TOO_MUCH),
+    "copies of a large value": ([rpc.PutRequest(key=b"data/large/1", ignore_value=True)], TOO_MUCH),
+    "puts and deletes of one key": ([PUT, rpc.DeleteRangeRequest(key=PUT.key)], OK),
+    "one field of large rows": ([on_table("query", b"deep", ONLY_FIELD_A)], TOO_MUCH),
+    "counts of many keys": ([query_keys(MANY, COUNT_ONLY)], TOO_MUCH),
+    "queries of deleted keys": ([query_keys(GONE)], OK)}
+STEP_TXNS = [
+    *(Attack(f"{name} of {about}", steps(mode, PUT, *operations * ((STEPS_MAX - 1) // len(operations))), 1, result=result)
+      for about, (operations, result) in COSTLY_STEPS.items() for name, mode in (("a preview", PREVIEW), ("a commit", STEPS))),
+    # Without a write there is no budget. The reply must not keep the memory of the fields that it leaves out.
+    Attack("only one field of a long row", steps(PREVIEW, *[query_keys(prefix(b"text"), ONLY_FIELD_A)] * 450), 1),
+    *(Attack(f"only {about}", steps(PREVIEW, *COSTLY_STEPS[about][0] * STEPS_MAX), 2) for about in ("counts of many keys", "queries of deleted keys")),
+    Attack("many previews of many inserts", steps(PREVIEW, *[NEW_ROW] * 500, on_table("query", b"new", BY_A + LIMIT_1)), 20)]
 TABLE_TXNS = [
     Attack("many inserts into eight indexes", nest([on_table("insert", b"new", field(2, SMALL_ROW))] * 4_000), 1),
     Attack("inserts with long index entries", nest([on_table("insert", b"new", field(2, LONG_ROW))] * 800), 1),
-    Attack("updates of long index entries", nest([update(b"long", number, field(7, field(1, b"c") + b"\x10\x01")) for number in range(500)]), 1),
+    Attack("updates of long index entries", nest([update(b"long", number, ADD_TO_C) for number in range(500)]), 1),
     Attack("updates of a large row", txn(*[update(b"deep", 0, field(4, b"{}"))] * 128), 2, result=TOO_MUCH),
     Attack("an update of nested objects", txn(update(b"deep", 0, field(4, DEEP_ROW) + field(5, DEEP_ROW.replace(b"[0", b"[1")))), 1,
            result=TOO_MUCH),
     Attack("an update of many fields", txn(update(b"deep", 0, b"".join(field(7, field(1, b"%d" % number)) for number in range(100_000)))),
            1, result="INVALID_ARGUMENT"),
-    Attack("queries of many rows", txn(*[on_table("query", b"rows", field(3, b"a"))] * 16), 1),
-    Attack("queries of large rows", txn(*[on_table("query", b"deep", field(3, b"a"))] * 128), 1, result=TOO_MUCH),
-    Attack("a write with queries as conditions", txn(PUT, compare=[QUERY_DIFFERS] * 128), 1, result=TOO_MUCH),
+    Attack("queries of many rows", txn(*[on_table("query", b"rows", BY_A)] * 16), 1),
+    Attack("queries of large rows", txn(*[on_table("query", b"deep", BY_A)] * 128), 1, result=TOO_MUCH),
+    Attack("a large task, for a moment", txn(on_table("claim", b"heavy", b"\x10\x01")), 10, in_session=True),
     Attack("many claims that pass each other", nest([on_table("claim", b"tasks", b"\x10\x01")] * TABLE_ROWS), 1, result=TOO_MUCH),
     Attack("many tasks", nest([on_table("enqueue", b"unread", field(2, b"0"))] * 8_000), 1)]
 ROOT_ONLY = {
@@ -208,7 +235,7 @@ TABLE = {
                          Attack("many keys that expire", nest([put_for_a_moment(b"data/t%d" % number) for number in range(8_000)]), 1),
                          Attack("a write that counts", txn(PUT, compare=[rpc.Compare.FromString(COUNT_MANY)] * 128), 1, result=TOO_MUCH),
                          Attack("a counter and many long keys", txn(add(b"data/n"), *PUTS_OF_LONG_KEYS), 1, leaves_long_key=True),
-                         *TABLE_TXNS],
+                         *TABLE_TXNS, *STEP_TXNS],
     "/keel.api.Releases/Describe": [Attack("a config of many keys", field(1, MANY["key"]), 5),
                                     Attack("many reports", field(1, b"data/config/"), 5),
                                     Attack("too large a config", field(1, LARGE["key"]), 5, result="FAILED_PRECONDITION")],
@@ -219,8 +246,8 @@ TABLE = {
     TABLES + "Drop": [Attack("eight indexes over many rows", table(b"dropped"))],
     TABLES + "List": [Attack("many long definitions", b"", 10)],
     TABLES + "Verify": [Attack("many rows", table(b"rows"), 5), Attack("large rows", table(b"deep"), 1)],
-    TABLES + "Claim": [Attack("many workers that wait", table(b"idle") + b"\x18\xff\xff\x7f", 1_000, result=WAITS),
-                       Attack("a large task, for a moment", table(b"heavy") + b"\x10\x01", 10)],
+    TABLES + "AwaitTask": [Attack("many workers that wait", table(b"idle") + b"\x10\xff\xff\x7f", 1_000, result=WAITS),
+                           Attack("many due tasks", table(b"tasks") + b"\x10\xff\xff\x7f", 1_000)],
 }
 ROWS = sorted(((path, attack) for path, attacks in TABLE.items() for attack in attacks), key=lambda row: row[1].leaves_long_key)
 
@@ -234,7 +261,8 @@ def prepare_tables(member):
     for number in range(880):
         call(member, TABLES + "Create", table(b"empty/%d" % number, [[letter * 128 for letter in index] for index in EIGHT_INDEXES]))
     contents = {**dict.fromkeys((b"plain", b"deleted", b"dropped"), (SMALL_ROW, 2_000, 125)), b"rows": (SMALL_ROW, TABLE_ROWS, 125),
-                b"long": (json_row(a="x" * 310, b="x" * 310), 500, 125), b"deep": (DEEP_ROW, 4, 1)}
+                b"long": (json_row(a="x" * 310, b="x" * 310), 500, 125), b"deep": (DEEP_ROW, 4, 1),
+                b"text": (json_row(a=1, text="x" * 1_000_000), 1, 1)}
     for name, (value, count, batch) in contents.items():
         for first in range(0, count, batch):
             call(member, KV + "Txn", txn(*(rpc.PutRequest(key=b"data/%s/%d" % (name, number), value=value)
@@ -271,7 +299,7 @@ def prepare(cluster):
         commands += [f"user add {user}:{user}", f"role add {user}", f"user grant-role {user} {user}",
                      f"role grant-permission {user} {permission} --prefix"]
     commands += [f"role grant-permission writer readwrite __keel/{family}/data/ --prefix"
-                 for family in ("releases", "candidates", "instances")]
+                 for family in ("releases", "candidates", "instances", "tables/defined")]
     for command in (*commands, "auth enable"):
         assert cluster.etcdctl(*command.split()).returncode == 0, command
     return {"nobody": [], **{user: log_in(member, user) for user in ("reader", "writer", "other")}}

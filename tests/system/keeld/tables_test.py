@@ -4,6 +4,7 @@ import base64
 import concurrent.futures
 import json
 import os
+import re
 import shutil
 import threading
 import urllib.error
@@ -62,11 +63,22 @@ def verify(member):
     return reply.get("error") or (int(reply.get("rows", 0)), int(reply.get("entries", 0)), reply.get("problems", []))
 
 
-def start_claims(pool, member, count, **options):
-    """Returns when all of them have found the queue empty."""
-    before = member.metric("etcd_server_proposals_applied_total")
-    calls = [pool.submit(post, member, "tables/claim", queue="mails", wait_ms=HOUR_MS, **options) for _ in range(count)]
-    wait_for("the claims wait", lambda: member.metric("etcd_server_proposals_applied_total") >= before + count)
+def claim(member, duration_ms):
+    """Returns the task, or None."""
+    reply = txn(member, {"request_claim": {"queue": "mails", "duration_ms": duration_ms}})
+    return None if "error" in reply else reply["responses"][0]["response_claim"].get("task")
+
+
+def start_workers(pool, member, count, duration_ms):
+    """Returns when all of them wait. Each ends with one task, or with an empty one if its wait fails."""
+    def work():
+        while post(member, "tables/await", queue="mails", wait_ms=HOUR_MS).get("is_due"):
+            if task := claim(member, duration_ms):
+                return task
+        return {}
+    calls = [pool.submit(work) for _ in range(count)]
+    started = re.compile(rf'^grpc_server_started_total{{.*"AwaitTask".*}} {count}$', re.MULTILINE)
+    wait_for("the workers wait", lambda: started.search(member.fetch("/metrics")[1]))
     return calls
 
 
@@ -102,14 +114,15 @@ def test_waiting_workers_get_a_task_each_without_polling(cluster):
     member = cluster.members[0]
     post(member, "tables/create", name="mails", queue={})
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
-        calls = start_claims(pool, member, 20, duration_ms=HOUR_MS)
+        calls = start_workers(pool, member, 20, duration_ms=HOUR_MS)
         before = member.last_index()
         txn(member, enqueue("first"))
         next(concurrent.futures.as_completed(calls))
         assert member.last_index() < before + 10, "one task has woken many workers"
         txn(member, *(enqueue(number) for number in range(18)), enqueue("late", delay_ms=300))
-        assert sorted(int(call.result()["task"]["number"]) for call in calls) == list(range(1, 21))
-    assert "task" not in post(member, "tables/claim", queue="mails", wait_ms=50)
+        assert sorted(int(call.result()["number"]) for call in calls) == list(range(1, 21))
+    assert post(member, "tables/await", queue="mails", wait_ms=50).keys() == {"header"}
+    assert claim(member, HOUR_MS) is None
     assert 'keel_queue_later_tasks{queue="mails"} 20\n' in member.fetch("/metrics")[1]
 
 
@@ -117,11 +130,11 @@ def test_a_waiting_worker_gets_the_task_of_an_ended_claim_and_does_not_delay_a_s
     member = cluster.members[0]
     post(member, "tables/create", name="mails", queue={"max_attempts": 2})
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        calls = start_claims(pool, member, 3, duration_ms=100)
+        calls = start_workers(pool, member, 3, duration_ms=100)
         txn(member, enqueue("never finished"))
         wait_for("it is a dead letter", lambda: 'keel_queue_dead_letters{queue="mails"} 1\n' in member.fetch("/metrics")[1])
         assert member.stop() == 0
-        assert sorted(call.result().get("task", {}).get("attempts", "") for call in calls) == ["", "1", "2"]
+        assert sorted(call.result().get("attempts", "") for call in calls) == ["", "1", "2"]
 
 
 def drain_after_filling(member):
@@ -132,7 +145,7 @@ def drain_after_filling(member):
         count += 4
     assert "space exceeded" in reply["error"]
     for _ in range(count):
-        task = wait_for("a task is claimed", lambda: post(member, "tables/claim", queue="mails", duration_ms=HOUR_MS).get("task"), 120)
+        task = wait_for("a task is claimed", lambda: claim(member, HOUR_MS), 120)
         assert "error" not in txn(member, {"request_settle": {"queue": "mails", "number": task["number"], "claim": task["claim"]}})
     wait_for("tasks are accepted again", lambda: "error" not in txn(member, enqueue("next")), 120)
 

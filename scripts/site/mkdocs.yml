@@ -53,6 +53,7 @@ nav:
           - The console: docs/guides/console.md
       - Applications:
           - Recipes: docs/guides/recipes.md
+          - Change a table: docs/guides/change_a_table.md
           - Service discovery: docs/guides/services.md
           - Spring Boot: docs/guides/spring_boot.md
       - Install and upgrade:

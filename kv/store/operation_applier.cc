@@ -65,9 +65,11 @@ Result<Outcome> OperationApplier::Txn(const TxnOp& op) {
   KEEL_RETURN_IF_ERROR(Choose(op, &path));
   if (plan_.HasFailed()) return Commit({});
   size_t at = 0;
-  KEEL_ASSIGN_OR_RETURN(const KvError refused, Check(op, path, &at));
-  if (refused != KvError::kNone) return Outcome{.error = refused};
-  at = 0;
+  if (!plan_.has_steps()) {
+    KEEL_ASSIGN_OR_RETURN(const KvError refused, Check(op, path, &at));
+    if (refused != KvError::kNone) return Outcome{.error = refused};
+    at = 0;
+  }
   KEEL_ASSIGN_OR_RETURN(TxnResult result, PlanTxn(op, path, &at));
   // The rest of the steps would not be the same if their sender had seen today's data.
   if (rows_.has_conflict() && !plan_.IsOverBudget()) return Outcome{.answer = TxnResult()};
@@ -148,7 +150,7 @@ KvError OperationApplier::CheckRead(const RangeRequest& request) const {
 Result<KvError> OperationApplier::CheckPut(const PutOp& op) {
   if (parts_.no_space) return KvError::kNoSpace;
   if (!op.lease.IsNone() && !parts_.leases->Contains(op.lease)) return KvError::kLeaseNotFound;
-  if ((!op.ignore_value && !op.ignore_lease) || plan_.has_steps()) return KvError::kNone;
+  if (!op.ignore_value && !op.ignore_lease) return KvError::kNone;
   KEEL_ASSIGN_OR_RETURN(const auto head, parts_.pending->FindHead(op.key));
   return head.has_value() ? KvError::kNone : KvError::kKeyNotFound;
 }
@@ -192,6 +194,8 @@ Result<OpResult> OperationApplier::PlanStep(const RequestOp& op) {
       resolved->key = std::move(key);
       put = resolved;
     }
+    if (parts_.leases != nullptr && !put->lease.IsNone() && !parts_.leases->Contains(put->lease))
+      plan_.Refuse({.error = KvError::kLeaseNotFound});
     if (!put->ignore_value) inserts.ForgetReferences(put->key);
     KEEL_ASSIGN_OR_RETURN(PutResult result, PlanPut(*put));
     return OpResult(std::move(result));

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/mutant.h"
+#include "base/numbers.h"
 #include "kv/command/counter.h"
 
 namespace keel::kv {
@@ -116,6 +117,12 @@ Result<OpResult> RowApplier::Plan(const InsertOp& op) {
   }
   PutOp put{
       .key = inserts_.Resolve(RowKey(op.table, op.id.empty() ? IdOfNumber(result.number) : op.id))};
+  if (op.id.starts_with('\0') && ParseNumber<uint32_t>(op.id.substr(1)).has_value() &&
+      put.key == RowKey(op.table, op.id)) {
+    Refuse(RowRefusal{KvError::kBadTableRequest,
+                      "a reference is an id only in its own table: store it in a field instead"},
+           op.table);
+  }
   inserts_.ForgetReferences(put.key);
   put.value = MakeValue(op, put.key);
   if (!op.id.empty()) {
@@ -168,7 +175,9 @@ Result<OpResult> RowApplier::Plan(const QueryOp& op) {
 }
 
 std::unique_ptr<QueryReader> RowApplier::BeginQuery(const QueryOp& op) {
-  if (plan_.changes().empty()) return std::make_unique<QueryReader>(plan_.keys(), op);
+  // A single key may be a pending one.
+  if (!op.range().IsSingle() && !plan_.keys().ChangesAnyOf(op.range()))
+    return std::make_unique<QueryReader>(plan_.keys(), op, OwnWrites{&inserts_});
   if (!op.table.empty()) PlanProvisionalEntries();
   const auto changes = [this](std::string_view key) { return plan_.keys().Changes(key); };
   return std::make_unique<QueryReader>(plan_.keys(), op, OwnWrites{&inserts_, changes});

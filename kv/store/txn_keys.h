@@ -38,7 +38,7 @@ class TxnKeys final : public KeySource {
   void ForgetPut(std::string_view key) { puts_.erase(key); }
   // Returns the parts of the range that no earlier delete has taken.
   [[nodiscard]] std::vector<KeyRange> PlanDelete(const KeyRange& keys);
-  // These three are about the planned changes.
+  // These four are about the planned changes.
   [[nodiscard]] bool IsDeleted(std::string_view key) const {
     return !deleted_.empty() && deleted_.Covers({.begin = std::string(key)}) &&
            !revived_.contains(key);
@@ -50,6 +50,10 @@ class TxnKeys final : public KeySource {
   }
   [[nodiscard]] bool Changes(std::string_view key) const {
     return puts_.contains(key) || IsDeleted(key);
+  }
+  [[nodiscard]] bool ChangesAnyOf(const KeyRange& keys) const {
+    const auto put = puts_.lower_bound(keys.begin);
+    return (put != puts_.end() && keys.Contains(put->first)) || deleted_.Overlaps(keys);
   }
   // Returns the newest version before the planned changes.
   [[nodiscard]] Result<std::optional<KeyMetadata>> FindStored(std::string_view key) const;

@@ -38,10 +38,8 @@ void OwnInserts::ForgetReferences(const std::string& key, const UpdateOp& op) {
 }
 
 std::string OwnInserts::Resolve(const std::string& key) const {
-  // The next page of a range begins just after a key.
-  const size_t size = key.size() - (key.ends_with('\0') ? 1 : 0);
-  const auto found = keys_.empty() ? keys_.end() : keys_.find(key.substr(0, size));
-  return found == keys_.end() ? key : found->second + key.substr(size);
+  const auto found = keys_.find(key);
+  return found == keys_.end() ? key : found->second;
 }
 
 std::vector<Reference> OwnInserts::HideNumbers(KeyValue* row) const {

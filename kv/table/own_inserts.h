@@ -29,9 +29,6 @@ class OwnInserts {
   // These two are for writes that replace fields, perhaps by the same number.
   void ForgetReferences(const std::string& key) { references_.erase(key); }
   void ForgetReferences(const std::string& key, const UpdateOp& op);
-  [[nodiscard]] bool IsNumbered(const std::string& key) const {
-    return pending_keys_.contains(key);
-  }
   // Returns the key for which a pending key stands, and any other key as it is.
   [[nodiscard]] std::string Resolve(const std::string& key) const;
   // Replaces the numbers in the key and the value. Returns the fields that had one.
@@ -40,8 +37,8 @@ class OwnInserts {
  private:
   std::vector<uint64_t> numbers_;
   std::map<std::string, std::string> keys_;  // by their pending keys
-  std::map<std::string, std::string>
-      pending_keys_;  // of the numbered rows and tasks, by their keys
+  // Of the numbered rows and tasks, by their keys.
+  std::map<std::string, std::string> pending_keys_;
   std::map<std::string, std::map<std::string, uint64_t>> references_;  // by key and field
   std::set<std::string> tasks_;
 };

@@ -104,13 +104,16 @@ MaybeRefusal QueryReader::FindKeys(KeyRange* keys) {
   if (query_.order_by.empty() && !query_.bounds.empty())
     return RowRefusal{KvError::kBadTableRequest, "a bound needs the field to order by"};
   if (equal->all().empty() && query_.order_by.empty()) {
-    *keys = {inserts.Resolve(query_.range().begin), inserts.Resolve(query_.range().end)};
+    // The permissions were checked for the range as it is, so its bounds must stay.
+    *keys = query_.range();
+    if (keys->IsSingle()) keys->begin = inserts.Resolve(keys->begin);
   } else if (MaybeRefusal refusal = FindEntries(*equal, keys)) {
     return refusal;
   }
   if (query_.cursor.empty()) return std::nullopt;
   const std::string last = KeyOfCursor(query_.cursor);
-  if (keys->IsSingle() || !keys->Contains(last))
+  // As the end of a range, a zero byte would mean that there is none.
+  if (keys->IsSingle() || !keys->Contains(last) || (query_.reverse && query_.cursor == "00"))
     return RowRefusal{KvError::kBadTableRequest, "the cursor belongs to another query or index"};
   (query_.reverse ? keys->end : keys->begin) = query_.reverse ? last : last + '\0';
   return std::nullopt;
@@ -132,8 +135,6 @@ Result<size_t> QueryReader::Begin() {
     return End();
   }
   if (keys.IsSingle()) {
-    // Only its pending id finds an own insert, because a read of a number must not depend on it.
-    if (own_.inserts != nullptr && own_.inserts->IsNumbered(query_.keys.begin)) return End();
     KEEL_ASSIGN_OR_RETURN(auto row,
                           source_.Get(keys.begin, at_, NeedsValue(keys.begin), query_.effort));
     count_ = row.has_value() ? 1 : 0;
@@ -238,7 +239,8 @@ size_t QueryReader::End() {
   if (query_.limit != 0) count_ = std::min(count_, query_.limit);
   if (query_.count_only) result_.count = count_;
   if (query_.is_check) result_.pending_fields.clear();
-  AddToDigest(std::to_string(count_) + (result_.cursor.empty() ? "" : " and more"));
+  // The next page is checked from the cursor on, so this page must still end there.
+  AddToDigest(std::to_string(count_) + " " + result_.cursor);
   return 0;
 }
 

@@ -155,8 +155,6 @@ class Model:
 
     def _get_row(self, table, id, fields=None):  # pylint: disable=redefined-builtin
         key = self.key_of(table, id)
-        if is_reference(self.show_id(key)) and not is_reference(id):  # Only its reference finds a pending insert.
-            return None
         return self._get(key) and self._show_row(key, fields)
 
     def _query(self, table, equal, limit, reverse, order_by="", fields=None):

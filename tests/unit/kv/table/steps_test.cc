@@ -105,8 +105,56 @@ TEST_F(StepsTest, ANumberThatTheProgramNamesIsNeverAReference) {
   txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .references = {{"a", 0}}});
   txn.Write(UpdateOp{.table = "t", .id = PendingId(1), .remove = {"a"}, .add = {{"a", 1}}});
   EXPECT_EQ(txn.Read(Get("t/" + PendingId(1))).rows.at(0).value, R"({"a":1})");
-  EXPECT_TRUE(txn.Read(Get("t/" + IdOfNumber(1))).rows.empty());
+  EXPECT_EQ(txn.Read(Get("t/" + IdOfNumber(1))).rows.at(0).key, "t/" + PendingId(0));
   EXPECT_EQ(txn.Commit(), "ok");
+}
+
+TEST_F(StepsTest, NeitherAPendingIdNorACursorWidensARange) {
+  world_.Put("t/bob", "{}");
+  StepSender txn(&world_);
+  txn.Write(InsertOp{.table = "t", .id = "shared", .value = "{}"});
+  EXPECT_TRUE(txn.Read({.keys = {"t/ann", "t/" + PendingId(0)}}).rows.empty());
+  EXPECT_EQ(
+      txn.TryRead({.reverse = true, .cursor = "00", .keys = {std::string(1, '\0'), "b"}}).error,
+      KvError::kBadTableRequest);
+}
+
+TEST_F(StepsTest, AReferenceIsNoIdInAnotherTable) {
+  world_.Apply(TableOp{.name = "u"});
+  StepSender txn(&world_);
+  txn.Write(InsertOp{.table = "t", .value = "{}"});
+  txn.Write(InsertOp{.table = "u", .id = PendingId(0), .value = "{}"});
+  EXPECT_EQ(txn.Commit(), KvErrorText(KvError::kBadTableRequest));
+}
+
+TEST_F(StepsTest, ARowBetweenTwoPagesIsAConflict) {
+  world_.Put("t/x", R"({"a":10})");
+  world_.Put("t/z", R"({"a":20})");
+  StepSender txn(&world_);
+  QueryOp page{.table = "t", .order_by = "a", .limit = 1, .fields = {"n"}};
+  page.cursor = txn.Read(page).cursor;
+  txn.Read(page);
+  txn.Write(PutOp{.key = "sum"});
+  world_.Put("t/x", R"({"a":5})");
+  world_.Put("t/y", R"({"a":7})");
+  EXPECT_EQ(txn.Commit(), "conflict");
+}
+
+TEST_F(StepsTest, AConflictComesBeforeTheLeaseThatItHasEnded) {
+  StepSender txn(&world_);
+  txn.Read(Get("owner"));
+  txn.Write(PutOp{.key = "x", .lease = LeaseId(7)});
+  EXPECT_EQ(txn.Commit(), KvErrorText(KvError::kLeaseNotFound));
+  world_.Put("owner", "8");
+  EXPECT_EQ(txn.Commit(), "conflict");
+}
+
+TEST_F(StepsTest, AWriteElsewhereDoesNotMakeACountReadItsRows) {
+  for (int i = 0; i < 2'000; ++i) world_.Put("t/" + std::to_string(i), "{}");
+  const Steps steps = {PutOp{.key = "x"}, QueryOp{.table = "t", .count_only = true}};
+  const Command command{.operation = TxnOp{.success = steps, .mode = TxnMode::kSteps},
+                        .budget_bytes = 100'000};
+  EXPECT_EQ(LastQuery(world_.ApplyBytes(EncodeCommand(command))).count, 2'000U);
 }
 
 TEST_F(StepsTest, AReadOfFieldsOrACountConflictsOnlyIfItsResultChanges) {

@@ -100,7 +100,7 @@ func (w *worker[T]) settle(loop context.Context, task *Task[T], err error) {
 	if err == nil {
 		return
 	}
-	if strings.Contains(err.Error(), "mvcc: database space exceeded") {
+	if errors.Is(err, ErrUnavailable) && strings.Contains(err.Error(), "mvcc: database space exceeded") {
 		_, failure := w.client.commitOne(ctx, task.opSettle(actionRelease, nil, nil))
 		slog.Warn("keel: a task waits for space", "queue", task.queue, "error", errors.Join(err, failure))
 		w.client.tasks.sleep(loop, time.Second)

@@ -145,8 +145,8 @@ def make_modify(table: Table[T], id: Id, row: T, change: Callable[[T], T | None]
         changed = {name: each for name, each in after.items() if (name, each) not in before.items()}
         check_values(table._full_type, json.dumps(changed))
         check_missing(table._full_type, before.keys() - after)
-    if pending:  # Any number that replaces a reference must differ from the base.
-        base = encode_json({**json.loads(base), **dict.fromkeys(pending)})
+    if pending:  # Whatever replaces a reference must differ from the base.
+        base = encode_json({**json.loads(base), **dict.fromkeys(pending, -1)})
     return row, _make_update(table, id, found, base=base, set=values)
 
 

@@ -324,6 +324,18 @@ def test_modify_stores_a_field_that_is_set_to_its_default(client, orders):
     assert client.count(orders.where(user="ann", total=0)) == 1
 
 
+def test_modify_can_clear_a_pending_reference(client, orders):
+    table = keel.Table(orders.name)
+    client.insert(table, {"cart": None})
+
+    def function(txn):
+        txn.update(table, 1, set={"cart": txn.insert(table, {})})
+        txn.modify(table, 1, lambda row: row.update(cart=None))
+
+    client.transact(function)
+    assert client.get_row(table, 1) == {"cart": None}
+
+
 def test_each_id_has_one_text_form(client, orders):
     ids = {keel.pad(7): 7, "42": "=42", "=42": "==42", "042": "042", "=": "=", "=x": "=x"}
     ids |= {str(BIG): f"={BIG}", str(BIG + 1): str(BIG + 1), "9" * 20: "9" * 20}

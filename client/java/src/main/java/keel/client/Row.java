@@ -1,6 +1,5 @@
 package keel.client;
 
-import java.util.Map;
 import java.util.function.Supplier;
 import keel.client.errors.KeelException;
 
@@ -11,13 +10,11 @@ import keel.client.errors.KeelException;
  */
 public final class Row<T> {
   private final Object id;
-  private final Map<String, Reference> pendingFields;
   private final Supplier<T> decode;
   private T value;
 
-  Row(Object id, Map<String, Reference> pendingFields, Supplier<T> decode) {
+  Row(Object id, Supplier<T> decode) {
     this.id = id;
-    this.pendingFields = Map.copyOf(pendingFields);
     this.decode = decode;
   }
 
@@ -47,13 +44,5 @@ public final class Row<T> {
       value = decode.get();
     }
     return value;
-  }
-
-  /**
-   * Returns the fields that refer to inserts of this transaction. The value has the reference in
-   * such a field if the field's type can hold it, and otherwise 0.
-   */
-  public Map<String, Reference> pendingFields() {
-    return pendingFields;
   }
 }

@@ -98,18 +98,19 @@ final class RowType {
     }
   }
 
-  /** Decodes a row, and puts the references into those of their fields that can hold them. */
+  /** Decodes a row, and puts the references into their fields, which must be able to hold them. */
   Object decode(ByteString json, Map<String, Reference> pendingFields) throws IOException {
     if (pendingFields.isEmpty()) {
       return mapper.readValue(json.toByteArray(), type);
     }
     var row = (ObjectNode) mapper.readTree(json.toByteArray());
-    pendingFields.forEach(
-        (field, reference) -> {
-          if (heldTypeOf(field).isAssignableFrom(Reference.class)) {
-            row.putPOJO(field, reference);
-          }
-        });
+    for (String field : pendingFields.keySet()) {
+      if (!heldTypeOf(field).isAssignableFrom(Reference.class)) {
+        throw new IOException(
+            "the field " + field + " has no number before the commit: give it the type Reference");
+      }
+      row.putPOJO(field, pendingFields.get(field));
+    }
     return mapper.treeToValue(row, type);
   }
 

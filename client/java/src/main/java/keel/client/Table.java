@@ -120,7 +120,6 @@ public final class Table<T> {
       Values values, Object id, Supplier<ByteString> json, Map<String, Reference> pendingFields) {
     return new Row<>(
         id,
-        pendingFields,
         () -> {
           try {
             return type.cast(typeIn(values).decode(json.get(), pendingFields));

@@ -9,7 +9,6 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
@@ -133,13 +132,11 @@ class StepsIT {
           Reference line = txn.insert(lines, new Line(order, 1));
           assertSame(order, txn.get(lines, line).orElseThrow().order());
           Row<PlainLine> row = txn.query(plain, ofOrder).rows().get(0);
-          assertEquals(new PlainLine(0, 1), row.value());
-          assertEquals(Map.of("order", order), row.pendingFields());
+          assertThrows(KeelException.InvalidArgument.class, row::value);
           txn.modify(lines, line, old -> new Line(old.order(), old.count() + 1));
-          txn.modify(plain, line, old -> new PlainLine(old.order(), old.count() + 1));
           txn.modify(Table.of("lines", JsonNode.class), line, old -> old);
         });
-    assertEquals(Optional.of(new PlainLine(2, 3)), keel.get(plain, 1));
+    assertEquals(Optional.of(new PlainLine(2, 2)), keel.get(plain, 1));
   }
 
   @Test

@@ -100,6 +100,7 @@ nav:
       - Setting up a cluster: docs/design/cluster_setup.md
       - Failover: docs/design/failover.md
       - Tables and queues: docs/design/tables.md
+      - Transactions: docs/design/transactions.md
       - The archive: docs/design/archive.md
       - Time: docs/design/time.md
       - Releases and services: docs/design/config_and_services.md

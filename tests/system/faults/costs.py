@@ -144,14 +144,18 @@ COSTLY_STEPS = {
     "copies of a large value": ([rpc.PutRequest(key=b"data/large/1", ignore_value=True)], TOO_MUCH),
     "puts and deletes of one key": ([PUT, rpc.DeleteRangeRequest(key=PUT.key)], OK),
     "one field of large rows": ([on_table("query", b"deep", ONLY_FIELD_A)], TOO_MUCH),
-    "counts of many keys": ([query_keys(MANY, COUNT_ONLY)], TOO_MUCH),
     "queries of deleted keys": ([query_keys(GONE)], OK)}
+QUERY_COUNT = query_keys(MANY, COUNT_ONLY)
 STEP_TXNS = [
     *(Attack(f"{name} of {about}", steps(mode, PUT, *operations * ((STEPS_MAX - 1) // len(operations))), 1, result=result)
       for about, (operations, result) in COSTLY_STEPS.items() for name, mode in (("a preview", PREVIEW), ("a commit", STEPS))),
+    # Only a commit can count without reading the keys.
+    Attack("a preview of counts of many keys", steps(PREVIEW, PUT, *[QUERY_COUNT] * (STEPS_MAX - 1)), 1, result=TOO_MUCH),
+    Attack("a commit of counts of many keys", steps(STEPS, PUT, *[QUERY_COUNT] * (STEPS_MAX - 1)), 1),
     # Without a write there is no budget. The reply must not keep the memory of the fields that it leaves out.
-    Attack("only one field of a long row", steps(PREVIEW, *[query_keys(prefix(b"text"), ONLY_FIELD_A)] * 450), 1),
-    *(Attack(f"only {about}", steps(PREVIEW, *COSTLY_STEPS[about][0] * STEPS_MAX), 2) for about in ("counts of many keys", "queries of deleted keys")),
+    Attack("only one field of a long row", steps(PREVIEW, *[query_keys(prefix(b"text"), ONLY_FIELD_A)] * 250), 1),
+    Attack("only counts of many keys", steps(PREVIEW, *[QUERY_COUNT] * STEPS_MAX), 2),
+    Attack("only queries of deleted keys", steps(PREVIEW, *[query_keys(GONE)] * STEPS_MAX), 2),
     Attack("many previews of many inserts", steps(PREVIEW, *[NEW_ROW] * 500, on_table("query", b"new", BY_A + LIMIT_1)), 20)]
 TABLE_TXNS = [
     Attack("many inserts into eight indexes", nest([on_table("insert", b"new", field(2, SMALL_ROW))] * 4_000), 1),

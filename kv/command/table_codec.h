@@ -24,7 +24,9 @@ void Visit(auto& a, Is<InsertOp> auto& v) {
   a.Many(v.references);
 }
 
-void Visit(auto& a, Is<FieldAdd> auto& v) { VisitAll(a, v.field, v.delta, v.min, v.max); }
+void Visit(auto& a, Is<FieldAdd> auto& v) {
+  VisitAll(a, v.field, v.delta, v.min, v.max, v.initial);
+}
 
 void Visit(auto& a, Is<UpdateOp> auto& v) {
   VisitAll(a, v.table, v.id, v.expected, v.set, v.base, v.returns_row);

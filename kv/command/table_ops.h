@@ -71,6 +71,7 @@ struct FieldAdd {
   int64_t delta = 0;
   int64_t min = INT64_MIN;
   int64_t max = INT64_MAX;
+  int64_t initial = 0;  // of a missing field
   friend bool operator==(const FieldAdd&, const FieldAdd&) = default;
 };
 

@@ -93,7 +93,8 @@ Result<Outcome> TableApplier::Drop(const TableOp& op) {
     return Outcome();
   if (!op.indexes.empty() && (old->is_queue || std::ranges::none_of(old->indexes, is_dropped))) {
     return RefuseForKey(KvError::kBadTableRequest, op.name,
-                        old->is_queue ? "a queue needs its indexes" : "it has no such index");
+                        old->is_queue ? "a queue needs its indexes"
+                                      : "it has no such index: say whether it is unique");
   }
   Table table = *old;
   for (const TableIndex& index : table.indexes) {

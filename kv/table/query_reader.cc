@@ -63,8 +63,10 @@ MaybeRefusal QueryReader::FindEntries(const JsonFields& equal, KeyRange* keys) {
       index_ = &index;
     }
   }
-  if (index_ == nullptr)
-    return RowRefusal{KvError::kNoIndex, "add one on " + NameWantedIndex(equal, query_.order_by)};
+  if (index_ == nullptr) {
+    return RowRefusal{KvError::kNoIndex, "add one on " + NameWantedIndex(equal, query_.order_by) +
+                                             "; a dropped one needs keelctl table create --revive"};
+  }
   if (index_->state != IndexState::kReady) {
     return RowRefusal{KvError::kNoIndex,
                       "its index is still being built, or has failed: see keelctl table list"};

@@ -30,7 +30,7 @@ MaybeRefusal CheckExpected(const JsonFields& expected, const JsonFields& row) {
 
 MaybeRefusal AddToField(const FieldAdd& add, JsonFields* row) {
   const std::string_view text = row->Get(add.field);
-  const std::optional<int64_t> old = text == "null" ? 0 : JsonInteger(text);
+  const std::optional<int64_t> old = text == "null" ? add.initial : JsonInteger(text);
   int64_t sum = 0;
   if (!old.has_value()) return RowRefusal{KvError::kNotANumber, NameField(add.field)};
   if (__builtin_add_overflow(*old, add.delta, &sum))

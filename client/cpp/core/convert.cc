@@ -218,6 +218,7 @@ struct StepEncoder {
       api::UpdateRequest::Add* const add = message->add_add();
       add->set_field(each.field);
       add->set_delta(each.delta);
+      add->set_initial(each.initial);
       if (each.min.has_value()) add->set_min(*each.min);
       if (each.max.has_value()) add->set_max(*each.max);
     }

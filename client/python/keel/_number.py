@@ -75,6 +75,13 @@ class Reference(Number):
         self._insert = insert  # counts the inserts of the transaction, from 0
         self._own_id = id  # empty if the cluster numbers the row
 
+    @property
+    def value(self) -> int:
+        """The row's number. It is known only after the commit."""
+        if self._own_id:
+            raise InvalidArgumentError("the row has no number: use the id that you have given it")
+        return super().value
+
     def _receive(self, response: pb.ResponseOp) -> None:
         self._value = response.response_insert.number
 

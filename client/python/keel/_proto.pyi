@@ -367,6 +367,7 @@ class Add(Message):
     delta: int
     min: int
     max: int
+    initial: int
 
 class UpdateResponse(Message):
     value: str

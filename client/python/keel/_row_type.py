@@ -84,6 +84,16 @@ def narrow_type(row_type: Any, fields: tuple[str, ...]) -> Any:
     return dataclasses.make_dataclass(kind.__name__, copies)
 
 
+@functools.lru_cache(maxsize=1024)
+def find_default(row_type: Any, field: str) -> int:
+    """Returns the integer that a row without this field is read as, or else 0."""
+    try:
+        value = json.loads(encode_json(from_json({}, narrow_type(row_type, (field,))))).get(field)
+    except (TypeError, ValueError):
+        return 0
+    return value if isinstance(value, int) else 0
+
+
 def check_values(row_type: Any, text: str, is_written: bool = True) -> None:
     """Refuses the fields of a JSON object that the type lacks, or could not read."""
     document = json.loads(text) if find_attributes(row_type) is not None else None

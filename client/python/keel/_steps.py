@@ -13,7 +13,14 @@ from ._errors import InvalidArgumentError
 from ._keys import Range, check_integer, prefix
 from ._number import Reference, find_pending
 from ._operations import to_ttl
-from ._row_type import check_compared, check_missing, check_values, find_attributes, set_field
+from ._row_type import (
+    check_compared,
+    check_missing,
+    check_values,
+    find_attributes,
+    find_default,
+    set_field,
+)
 from ._settings import Duration, to_ms
 from ._tables import Fields, Id, Index, Query, Queue, Table, Task, UpdatedRow, encode_id, to_names
 
@@ -120,6 +127,8 @@ def make_update(
     check_compared(table._full_type, expect)
     check_compared(table._full_type, dict.fromkeys(sums, 1))
     check_missing(table._full_type, remove)
+    for name, each in sums.items():
+        each.initial = find_default(table._full_type, name)
     changes = {"set": values, "remove": remove, "add": sums.values(), "returns_row": returns_row}
     step = _make_update(table, id, found, expected=encode_json(expect), **changes)
     row = UpdatedRow(table, id)

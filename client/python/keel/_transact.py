@@ -72,6 +72,8 @@ def refuse_coroutine(result: T) -> T:
     if inspect.iscoroutine(result):
         result.close()
         raise InvalidArgumentError("the function is async: use keel.AsyncClient")
+    if inspect.isgenerator(result):
+        raise InvalidArgumentError("the function returns a generator, whose code would never run")
     return result
 
 

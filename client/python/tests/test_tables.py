@@ -324,6 +324,21 @@ def test_modify_stores_a_field_that_is_set_to_its_default(client, orders):
     assert client.count(orders.where(user="ann", total=0)) == 1
 
 
+def test_an_addition_begins_at_the_default_of_a_missing_field(client, orders):
+    account = dataclasses.make_dataclass("Account", [("credit", int, 100)])
+    table = keel.Table(orders.name, account)
+    client.insert(keel.Table(orders.name), {})
+    assert client.update(table, 1, add={"credit": 10}, returns_row=True).value == account(110)
+
+
+def test_a_named_row_has_no_number_and_a_generator_is_no_function(client, orders):
+    named = client.transact(lambda txn: txn.insert(orders, Order("ann"), id="ann"))
+    with pytest.raises(keel.InvalidArgumentError, match="has no number"):
+        client.insert(keel.Table(orders.name), {"order": named})
+    with pytest.raises(keel.InvalidArgumentError, match="generator"):
+        client.transact(lambda txn: (txn.put(key, "") for key in "ab"))
+
+
 def test_modify_can_clear_a_pending_reference(client, orders):
     table = keel.Table(orders.name)
     client.insert(table, {"cart": None})

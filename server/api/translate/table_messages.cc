@@ -71,7 +71,8 @@ kv::UpdateOp ToUpdate(api::UpdateRequest* from) {
     to.add.push_back({.field = add.field(),
                       .delta = add.delta(),
                       .min = add.has_min() ? add.min() : INT64_MIN,
-                      .max = add.has_max() ? add.max() : INT64_MAX});
+                      .max = add.has_max() ? add.max() : INT64_MAX,
+                      .initial = add.initial()});
   }
   return to;
 }

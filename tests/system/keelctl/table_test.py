@@ -159,6 +159,14 @@ def test_a_query_prints_csv(cluster):
     assert verify(cluster) == 2
 
 
+def test_history_and_undo_name_the_key_of_a_deleted_row(cluster):
+    run(cluster, *CREATE_ORDERS)
+    insert(cluster, {"user": "ann"})
+    run(cluster, "table", "delete", "orders", "1")
+    for command in ("history", "orders/1"), ("undo", "orders/1", "--to-revision", "1"):
+        assert f"orders/{1:020}" in keelctl(cluster, *command).stderr
+
+
 def test_lists_for_people_have_keels_own_keys_only_on_request(cluster):
     create_orders(cluster)
     for command in (["tree"], ["history"], ["diff", "--from=1"]):

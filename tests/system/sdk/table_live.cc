@@ -33,6 +33,10 @@ struct Parcel {
   int64_t order = 0;
 };
 KEEL_JSON(Parcel, order)
+struct Account {
+  int64_t credit = 100;
+};
+KEEL_JSON(Account, credit)
 
 constexpr std::chrono::minutes kLongWait{10};
 
@@ -168,6 +172,7 @@ TEST_F(Tables, ReadsSeeTheUpdatesOfTheirTransaction) {
   ASSERT_EQ(txn.Commit(), Status());
   EXPECT_EQ(first.value()->user + std::to_string(first.value()->cents), "bob0");
   EXPECT_EQ(orders_.UpdateAndGet(kv_, 1, {.add = {{"cents"}}})->cents, 3);
+  EXPECT_EQ(Table<Account>("orders").UpdateAndGet(kv_, 1, {.add = {{"credit"}}})->credit, 101);
 }
 
 TEST_F(Tables, ARefusedWriteFailsTheReadAfterItWithoutAnotherRun) {

@@ -310,12 +310,14 @@ class Table {
     for (const auto& [name, value] : from.set)
       KEEL_RETURN_IF_ERROR(internal::CheckField<T>(name, value));
     KEEL_RETURN_IF_ERROR(CheckNames(from.remove));
-    for (const FieldAdd& add : from.add)
+    update.add = from.add;
+    for (FieldAdd& add : update.add) {
       KEEL_RETURN_IF_ERROR(internal::CheckField<T>(add.field, 1));
+      add.initial = internal::FindDefault<T>(add.field).value_or(add.initial);
+    }
     KEEL_RETURN_IF_ERROR(internal::CheckReferences<T>(from.references));
     update.table = name_;
     update.remove = from.remove;
-    update.add = from.add;
     KEEL_ASSIGN_OR_RETURN(update.id, ToKeyPart(txn, id));
     KEEL_ASSIGN_OR_RETURN(update.references, txn.FindInserts(from.references));
     KEEL_RETURN_IF_ERROR(internal::EncodeIfGiven(from.expected, &update.expected));

@@ -73,6 +73,7 @@ struct FieldAdd {
   int64_t delta = 1;
   std::optional<int64_t> min;
   std::optional<int64_t> max;
+  int64_t initial = 0;  // of a missing field; a typed Table takes the default of its member
 };
 struct UpdateRequest {
   std::string table;

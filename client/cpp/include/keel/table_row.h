@@ -104,6 +104,18 @@ Status CheckField(const std::string& name, const nlohmann::json& value) {
   return {};
 }
 
+// Returns the integer that a row without this field is read as.
+template <class T>
+std::optional<int64_t> FindDefault(const std::string& name) {
+  if constexpr (ListsFields<T>) {
+    static const nlohmann::json defaults =
+        nlohmann::json::parse(Codec<T>::Encode(T()).value_or("{}"), nullptr, false);
+    if (defaults.contains(name) && defaults[name].is_number_integer())
+      return defaults[name].template get<int64_t>();
+  }
+  return std::nullopt;
+}
+
 // In a condition, null stands for a missing field.
 template <class T>
 Status CheckConditions(const Fields& fields) {

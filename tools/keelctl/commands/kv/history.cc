@@ -10,6 +10,7 @@
 #include "base/timestamp.h"
 #include "tools/keelctl/cli/command.h"
 #include "tools/keelctl/commands/own_keys.h"
+#include "tools/keelctl/commands/table/common.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -120,7 +121,10 @@ ExitCode ShowHistory(CommandContext& context, HistoryAccess& access) {
     context.Out(JsonObject().Raw("changes", changes.End()).Raw("start", start_json).End() + "\n");
     return ExitCode::kSuccess;
   }
-  if (count == 0) context.terminal().Note("No changes were found.");
+  if (count == 0) {
+    context.terminal().Note("No changes were found.");
+    HintAtRow(context, context.words().front());
+  }
   const bool is_cut = start->revision > std::max(request->revision_min.Prev(), Revision(1));
   if (is_cut && (count != limit || limit == 0) && std::ferror(stdout) == 0) {
     context.terminal().Note("The history begins after " + DescribeOrigin(*start) + "." +

@@ -8,6 +8,7 @@
 #include "keel/kv.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/cli/command.h"
+#include "tools/keelctl/commands/table/common.h"
 #include "tools/keelctl/history/history_access.h"
 #include "tools/keelctl/history/moment.h"
 #include "tools/keelctl/output/print_changes.h"
@@ -244,6 +245,7 @@ ExitCode Undo(CommandContext& context, HistoryAccess& access) {
     if (warning.empty()) continue;
     is_json ? terminal.Note(warning) : context.Out(terminal.Paint(Colour::kYellow, warning) + "\n");
   }
+  if (plan->changes.empty() && request->range.IsOne()) HintAtRow(context, request->range.begin);
   if (!plan->changes.empty()) WarnOfRelease(context, plan->changes.front().key);
   if (const ExitCode answer = asks ? Confirm(context, "Write these changes?") : ExitCode::kSuccess;
       answer != ExitCode::kSuccess) {

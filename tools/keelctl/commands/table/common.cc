@@ -207,11 +207,16 @@ void HintAtRow(CommandContext& context, const std::string& key) {
   if (!ParseRowNumber(id).has_value()) return;
   pb::RangeRequest request;
   request.set_key(table + "/" + EncodeRowId(id));
+  const std::string_view command = context.command().name;
+  if (command != "get" && command != "del") {  // the row may be gone
+    return context.terminal().Note("If " + Quote(table) + " is a table, name the row by its key " +
+                                   Quote(request.key()) + ".");
+  }
   request.set_keys_only(true);
   request.set_serializable(true);  // a hint must not wait for a leader
   const auto reply = context.calls().Any<pb::RangeResponse>(method::kRange, request);
   if (!reply.ok() || reply->kvs().empty()) return;
-  const std::string verb = context.command().name == "del" ? "delete" : "get";
+  const std::string verb = command == "del" ? "delete" : "get";
   context.terminal().Note("There is no key " + Quote(key) + ", but a row " + Quote(request.key()) +
                           ". Use: keelctl table " + verb + " " + Printable(table) + " " + id);
 }
@@ -262,7 +267,9 @@ ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
     return context.Fail(ExitCode::kBadFeature, "invalid --cursor: use that of the previous page");
   }
   query.set_cursor(flags.Text("cursor"));
-  if (!query.count_only() || flags.IsSet("limit")) query.set_limit(flags.Integer("limit"));
+  const bool is_csv = context.style().format == Format::kCsv;
+  if (flags.IsSet("limit") || !(query.count_only() || is_csv))
+    query.set_limit(flags.Integer("limit"));
   const Result<RowPage> page = QueryRows(context, query);
   if (!page.ok()) return context.Fail(page.status());
   const bool is_json = context.style().format == Format::kJson;
@@ -271,7 +278,6 @@ ExitCode PrintQuery(CommandContext& context, api::QueryRequest query,
     return context.Print((is_json ? json : std::to_string(page->count)) + "\n");
   }
   if (is_json) return context.Print(RowPageJson(*page) + "\n");
-  const bool is_csv = context.style().format == Format::kCsv;
   if (page->rows.empty() && !is_csv) {
     context.terminal().Note("Nothing was found.");
     return ExitCode::kSuccess;

@@ -59,7 +59,7 @@ inline constexpr Flag kDropYesFlag = {"yes", 'y', FlagKind::kSwitch, "false",
 [[nodiscard]] std::string EncodeRowId(const std::string& id);
 
 // `get` and `del` call it for a key that does not exist. If the key is like orders/1, and that row
-// exists, it names the command for the row on standard error.
+// exists, it names the command for the row on standard error. `history` and `undo` name its key.
 void HintAtRow(CommandContext& context, const std::string& key);
 
 struct TableRow {

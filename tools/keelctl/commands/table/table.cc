@@ -290,7 +290,7 @@ constexpr std::string_view kTableQueryDetails =
     "<=, > or >=. Without a condition, the command lists the rows by their ids.\n"
     "A value is JSON if it is valid as such, and otherwise a string. So double quotes make a\n"
     "number a string: 'zip=\"10115\"'. The value null finds the rows that lack the field.\n"
-    "With -w csv --limit 0, the command prints all rows for a spreadsheet.\n"
+    "With -w csv, the command prints all rows for a spreadsheet.\n"
     "\n"
     "Example:\n"
     "  keelctl table query orders user=ann 'total>=5' --reverse --limit 20\n";

@@ -37,6 +37,7 @@ final class RowType {
 
   private final Class<?> type;
   private final ObjectMapper mapper;
+  private final JsonNode defaults;
   // This is empty if the fields are not fixed.
   private final Map<String, BeanPropertyWriter> writers = new TreeMap<>();
   private final Map<String, SettableBeanProperty> readers = new HashMap<>();
@@ -45,6 +46,7 @@ final class RowType {
     this.type = type;
     this.mapper = codec.mapper();
     this.complete = new Values(codec.withEmptyValues());
+    this.defaults = readDefaults();
     try {
       findFields(mapper.constructType(type));
     } catch (JsonMappingException e) {
@@ -90,6 +92,11 @@ final class RowType {
     check(field, value, owner);
   }
 
+  /** Returns the integer that a row without this field is read as, or else 0. */
+  long defaultOf(String field) {
+    return defaults.path(field).longValue();
+  }
+
   /** Checks a value that an update stores. */
   void checkStored(String field, Object value, Object owner) {
     check(field, value, owner);
@@ -119,6 +126,14 @@ final class RowType {
     BeanProperty field = readers.containsKey(name) ? readers.get(name) : writers.get(name);
     JavaType declared = field == null ? TypeFactory.unknownType() : field.getType();
     return (declared.isReferenceType() ? declared.getReferencedType() : declared).getRawClass();
+  }
+
+  private JsonNode readDefaults() {
+    try {
+      return mapper.readTree(complete.toJson(mapper.readValue("{}", type), null).text());
+    } catch (IOException | KeelException e) {
+      return mapper.createObjectNode(); // The type requires some fields.
+    }
   }
 
   private void findFields(JavaType row) throws JsonMappingException {

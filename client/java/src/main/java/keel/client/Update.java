@@ -69,9 +69,13 @@ public final class Update {
     expected.forEach((field, value) -> type.check(field, value, null));
     set.forEach((field, value) -> type.checkStored(field, value, owner));
     request.getRemoveList().forEach(type::checkName);
-    request.getAddList().forEach(add -> type.check(add.getField(), 0, null));
+    UpdateRequest.Builder update = request.toBuilder();
+    for (UpdateRequest.Add.Builder add : update.getAddBuilderList()) {
+      type.check(add.getField(), 0, null);
+      add.setInitial(type.defaultOf(add.getField()));
+    }
     Values.Json fields = type.complete.toJson(set, owner);
-    return request.toBuilder()
+    return update
         .setExpected(type.complete.toJson(expected, null).text())
         .setSet(fields.text())
         .addAllReferences(fields.references());

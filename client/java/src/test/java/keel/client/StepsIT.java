@@ -35,6 +35,10 @@ class StepsIT {
 
   record PlainLine(long order, long count) {}
 
+  static final class Account {
+    public long credit = 100;
+  }
+
   @BeforeAll
   static void start(@TempDir Path folder) throws IOException {
     member = new RealMember(folder, "http");
@@ -137,6 +141,14 @@ class StepsIT {
           txn.modify(Table.of("lines", JsonNode.class), line, old -> old);
         });
     assertEquals(Optional.of(new PlainLine(2, 2)), keel.get(plain, 1));
+  }
+
+  @Test
+  void anAdditionBeginsAtTheDefaultOfAMissingField() {
+    createWithTea("defaults");
+    Table<Account> accounts = Table.of("defaults", Account.class);
+    keel.update(accounts, 1, new Update().add("credit", 10));
+    assertEquals(110, keel.get(accounts, 1).orElseThrow().credit);
   }
 
   @Test

@@ -4,6 +4,12 @@ cmake_minimum_required(VERSION 3.25)
 # `./run version NEW` changes the version, here and in the files that must repeat it.
 project(keel VERSION 0.1.0 LANGUAGES CXX)
 
+# Another project that includes this one gets only the C++ SDK, as Keel::keel.
+if(NOT PROJECT_IS_TOP_LEVEL)
+  add_subdirectory(client/cpp)
+  return()
+endif()
+
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
 include(keel_toolchain)
 include(keel_pch)

@@ -1,7 +1,6 @@
 #include "keel/client.h"
 
 #include "client/cpp/core/dispatcher.h"
-#include "net/io/asio_io.h"
 #include "net/transport/grpc_wire.h"
 
 namespace keel::client {
@@ -15,10 +14,6 @@ Client::~Client() = default;
 Status Client::status() const { return core_->status(); }
 
 std::vector<Client::Endpoint> Client::Endpoints() const { return core_->Endpoints(); }
-
-boost::asio::any_io_executor Client::get_executor() const {
-  return core_->executor().io().context.get_executor();
-}
 
 void Client::Run() { core_->executor().Run(); }
 

@@ -2,8 +2,8 @@
 
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "client/cpp/core/convert.h"
+#include "client/cpp/core/raw.h"
 #include "client/cpp/core/view_call.h"
-#include "keel/raw.h"
 
 namespace keel::client {
 

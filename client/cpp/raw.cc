@@ -1,4 +1,4 @@
-#include "keel/raw.h"
+#include "client/cpp/core/raw.h"
 
 #include "client/cpp/core/dispatcher.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/mutex.h"
 #include "client/cpp/core/dispatcher.h"
-#include "keel/raw.h"
+#include "client/cpp/core/raw.h"
 
 namespace keel::client {
 

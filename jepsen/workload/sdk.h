@@ -12,10 +12,10 @@
 #include <string_view>
 
 #include "base/result.h"
+#include "client/cpp/core/raw.h"
 #include "jepsen/network/network.h"
 #include "keel/client.h"
 #include "keel/kv.h"
-#include "keel/raw.h"
 
 namespace keel::jepsen {
 

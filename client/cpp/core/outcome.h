@@ -8,7 +8,7 @@
 #include <cstdint>
 
 #include "base/status.h"
-#include "keel/raw.h"
+#include "client/cpp/core/raw.h"
 #include "net/rpc/metadata.h"
 
 namespace keel::client {

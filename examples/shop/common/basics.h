@@ -6,6 +6,7 @@
 // that of Kv's constructor. So the shop gives such a value a name first, and passes the name.
 #pragma once
 
+#include <keel/asio.h>
 #include <keel/json.h>
 
 #include <boost/asio/awaitable.hpp>

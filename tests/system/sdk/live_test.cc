@@ -19,8 +19,9 @@
 #include <vector>
 
 #include "api/etcdserverpb/maintenance.pb.h"
+#include "client/cpp/core/raw.h"
+#include "keel/asio.h"
 #include "keel/keel.h"
-#include "keel/raw.h"
 #include "tests/system/sdk/live_options.h"
 
 namespace keel::client {
@@ -422,14 +423,12 @@ boost::asio::awaitable<void> CountUp(Kv kv, int* done) {
   }
 }
 
-TEST_F(Live, CoroutinesCanRunOnTheirOwnContextOrTheClients) {
+TEST_F(Live, CoroutinesRunOnTheirOwnContext) {
   int done = 0;
   boost::asio::io_context context;
   co_spawn(context, CountUp(MakeKv(), &done), boost::asio::detached);
   context.run();
   EXPECT_EQ(done, 20);
-  co_spawn(client_.get_executor(), CountUp(MakeKv(), &done), boost::asio::use_future).get();
-  EXPECT_EQ(done, 40);
 }
 
 boost::asio::awaitable<Status> WatchOrTimeOut(Watcher* watcher, boost::asio::io_context* context) {
@@ -469,12 +468,14 @@ TEST_F(Live, AClientWithoutAThreadWorksInsideRun) {
   Options options = LiveOptions();
   options.own_thread = false;
   Client client(options);
-  int done = 0;
-  co_spawn(client.get_executor(), CountUp(Kv(&client, {.prefix = prefix_}), &done),
-           [&](const std::exception_ptr& /*failed*/) { client.Stop(); });
-  EXPECT_EQ(done, 0);
+  bool is_done = false;
+  Kv(&client, {.prefix = prefix_}).Put("a", "1", [&](const Result<PutResult>& put) {
+    is_done = put.ok();
+    client.Stop();
+  });
+  EXPECT_FALSE(is_done);
   client.Run();
-  EXPECT_EQ(done, 20);
+  EXPECT_TRUE(is_done);
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 #include <atomic>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/thread_pool.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/use_future.hpp>
 #include <chrono>
@@ -11,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "keel/asio.h"
 #include "keel/kv.h"
 #include "tests/system/sdk/load.h"
 
@@ -96,9 +98,10 @@ bool LoadCoroutines(const LoadOptions& options) {
   const Kv kv(&client, {.prefix = "coroutines/"});
   Allowance allowance(options);
   std::vector<Tally> tallies(options.in_flight);
+  boost::asio::thread_pool thread(1);
   std::vector<std::future<void>> running;
   for (uint64_t i = 0; i < options.in_flight; ++i) {
-    running.push_back(co_spawn(client.get_executor(),
+    running.push_back(co_spawn(thread,
                                Count(kv, "key" + std::to_string(i), &allowance, &tallies[i]),
                                boost::asio::use_future));
   }

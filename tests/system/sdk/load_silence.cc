@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "keel/asio.h"
 #include "keel/election.h"
 #include "keel/kv.h"
 #include "keel/lease.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/mutex.h"
-#include "keel/raw.h"
+#include "client/cpp/core/raw.h"
 #include "keel/types.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/transactions.h"

@@ -7,7 +7,7 @@
 
 #include "api/etcdserverpb/maintenance.pb.h"
 #include "base/mutex.h"
-#include "keel/raw.h"
+#include "client/cpp/core/raw.h"
 #include "net/io/url.h"
 #include "net/transport/grpc_wire.h"
 #include "tools/keelctl/calls/interrupt.h"

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <utility>
 
-#include "keel/raw.h"
+#include "client/cpp/core/raw.h"
 #include "server/backup/etcd/bolt_reader.h"
 #include "tools/keelctl/calls/interrupt.h"
 #include "tools/keelctl/calls/methods.h"

@@ -1,29 +1,21 @@
 // Asynchronous operations: the caller waits for the result or passes an Asio completion token.
 //
 // Every operation has two forms. `kv.Put(request)` waits and returns the result; on the client's
-// I/O thread it fails with FAILED_PRECONDITION. `kv.Put(request, token)` takes a completion token:
-// a callback, boost::asio::use_future, use_awaitable, deferred, ... The handler gets one argument,
-// a Result<T> or a Status; operations throw no exceptions. A handler runs on its associated
-// executor or, if it has none, on the I/O thread, where it must not block. The caller can cancel an
-// operation through the handler's cancellation slot. The operation then ends with CANCELLED, but a
-// write that was already sent may still take effect.
+// I/O thread it fails with FAILED_PRECONDITION. With keel/asio.h, `kv.Put(request, token)` takes a
+// completion token: a callback, boost::asio::use_future, use_awaitable, deferred, ... The handler
+// gets one argument, a Result<T> or a Status; operations throw no exceptions. A handler runs on its
+// associated executor or, if it has none, on the I/O thread, where it must not block. The caller
+// can cancel an operation through the handler's cancellation slot. The operation then ends with
+// CANCELLED, but a write that was already sent may still take effect.
 //
 // g++ 12 has a bug: it destroys the members of a braced request twice if the request is written
 // inside a co_await expression. Store such a request in a variable first, or use the overloads that
 // take strings.
 #pragma once
 
-#include <boost/asio/associated_cancellation_slot.hpp>
-#include <boost/asio/associated_executor.hpp>
-#include <boost/asio/async_result.hpp>
-#include <boost/asio/dispatch.hpp>
-#include <boost/asio/execution/outstanding_work.hpp>
-#include <boost/asio/prefer.hpp>
-#include <boost/asio/system_executor.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <type_traits>
 #include <utility>
 
 #include "base/mutex.h"
@@ -75,62 +67,17 @@ struct Waiting {
   std::optional<Answer> answer KEEL_GUARDED_BY(mutex);
 };
 
-// Calls an Asio handler on the handler's associated executor.
-template <class Answer, class Handler>
-class OnItsExecutor {
- public:
-  using Executor = boost::asio::associated_executor_t<Handler>;
-
-  explicit OnItsExecutor(Handler handler)
-      : handler_(std::move(handler)),
-        executor_(Track(boost::asio::get_associated_executor(handler_))) {}
-
-  void operator()(Answer answer) {
-    if constexpr (std::is_same_v<Executor, boost::asio::system_executor>) {
-      Finish(std::move(handler_), std::move(answer));
-    } else {
-      auto executor = std::move(executor_);
-      boost::asio::dispatch(executor,
-                            [handler = std::move(handler_), answer = std::move(answer)]() mutable {
-                              Finish(std::move(handler), std::move(answer));
-                            });
-    }
-  }
-
- private:
-  static auto Track(const Executor& executor) {
-    return boost::asio::prefer(executor, boost::asio::execution::outstanding_work.tracked);
-  }
-  static void Finish(Handler handler, Answer answer) {
-    auto slot = boost::asio::get_associated_cancellation_slot(handler);
-    if (slot.is_connected()) slot.clear();
-    std::move(handler)(std::move(answer));
-  }
-
-  Handler handler_;
-  decltype(Track(std::declval<const Executor&>())) executor_;
-};
+template <class Answer>
+struct AsioInitiator;
 
 // Starts an operation with a completion token. `start` takes a Done<Answer> and returns an
 // Operation.
 template <class Answer, class Start, class Token>
 auto Initiate(Start start, Token&& token) {
-  return boost::asio::async_initiate<Token, void(Answer)>(
-      [](auto handler, Start begin) {
-        using Handler = std::decay_t<decltype(handler)>;
-        auto slot = boost::asio::get_associated_cancellation_slot(handler);
-        if (!slot.is_connected()) {
-          begin(Done<Answer>(OnItsExecutor<Answer, Handler>(std::move(handler))));
-          return;
-        }
-        // The operation may end before `running` is set; cancelling it is then a no-op.
-        auto running = std::make_shared<std::optional<Operation>>();
-        slot.assign([running](boost::asio::cancellation_type /*type*/) {
-          if (running->has_value()) (*running)->Cancel();
-        });
-        *running = begin(Done<Answer>(OnItsExecutor<Answer, Handler>(std::move(handler))));
-      },
-      token, std::move(start));
+  static_assert(
+      requires { sizeof(AsioInitiator<Answer>); },
+      "include <keel/asio.h> to pass a callback or another completion token");
+  return AsioInitiator<Answer>::Initiate(std::move(start), std::forward<Token>(token));
 }
 
 // Starts an operation and waits for its result.

@@ -19,6 +19,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "keel/asio.h"
 #include "keel/transaction.h"
 
 namespace keel::client {

@@ -15,7 +15,6 @@
 // not run on that thread, nor while another thread uses the client.
 #pragma once
 
-#include <boost/asio/any_io_executor.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -79,9 +78,6 @@ class Client {
     Milliseconds latency{0};
   };
   [[nodiscard]] std::vector<Endpoint> Endpoints() const;
-
-  // The executor of the I/O thread. Coroutines that are spawned on it run without changing threads.
-  [[nodiscard]] boost::asio::any_io_executor get_executor() const;
 
   // Only for Options::own_thread = false. Run() works until Stop() is called; RunReady() runs the
   // tasks that are ready and returns.

@@ -1,6 +1,6 @@
 // Includes the headers of libkeel's typed interface, which docs/reference/sdk.md explains. Those
 // that take long to compile are left out: keel/json.h, keel/table.h, keel/queue.h,
-// keel/live_config.h and keel/async_transact.h.
+// keel/live_config.h, keel/asio.h and keel/async_transact.h.
 #pragma once
 
 #include "keel/acquire_options.h"  // IWYU pragma: export

@@ -10,9 +10,10 @@
 #include <thread>
 
 #include "api/etcdserverpb/kv.pb.h"
+#include "client/cpp/core/raw.h"
+#include "keel/asio.h"
 #include "keel/kv.h"
 #include "keel/maintenance.h"
-#include "keel/raw.h"
 #include "tests/unit/client/cpp/fake_members.h"
 
 namespace keel::client {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "api/etcdserverpb/watch.pb.h"
+#include "keel/asio.h"
 #include "keel/kv.h"
 #include "keel/lease.h"
 #include "keel/maintenance.h"

@@ -1,7 +1,8 @@
 // Calls any method of any service by its path and its Protobuf messages.
 //
-// For methods that the typed views do not cover, and for tools that talk to one given member. The
-// client's connection pool, retries, deadlines and credentials apply; its prefix does not.
+// It is for this tree's own programs, because the installed library has its Protobuf messages to
+// itself. The client's connection pool, retries, deadlines and credentials apply; its prefix does
+// not.
 #pragma once
 
 #include <google/protobuf/message_lite.h>

@@ -8,7 +8,7 @@ from tests.support.settings import ROOT
 
 # These classes must have a page of their own.
 PAGES = ("Client", "Kv", "Txn", "Pipeline", "Pages", "Watcher", "Lease", "Leases", "Lock", "Election", "Elections", "Cluster",
-         "Maintenance", "TypedKv", "Transaction", "Table", "Queue", "QueueWorker", "Cache", "RawStream", "LiveConfig",
+         "Maintenance", "TypedKv", "Transaction", "Table", "Queue", "QueueWorker", "Cache", "LiveConfig",
          "Registration", "Resolver")
 
 

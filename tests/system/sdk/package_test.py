@@ -108,7 +108,8 @@ def fetch_and_install(folder, prefix, launcher):
     run("cmake", "--install", folder / "out", "--component", "sdk", "--prefix", prefix)
     # If a program shared a symbol of Boost with the library, another version of Boost could crash it.
     symbols = run("nm", "--defined-only", "--extern-only", "--demangle", prefix / "lib" / "libkeel.a")
-    assert "libkeel_boost::asio::" in symbols and not re.findall(r".*\bboost(?:::|_).*", symbols)[:5]
+    names = set(re.findall(r"\w*boost::", symbols))
+    assert names == {"libkeel_boost::"}
     return folder / "out" / "host"
 
 

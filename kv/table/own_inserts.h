@@ -37,7 +37,7 @@ class OwnInserts {
  private:
   std::vector<uint64_t> numbers_;
   std::map<std::string, std::string> keys_;  // by their pending keys
-  // Of the numbered rows and tasks, by their keys.
+  // Maps the key of each numbered row and task to its pending key.
   std::map<std::string, std::string> pending_keys_;
   std::map<std::string, std::map<std::string, uint64_t>> references_;  // by key and field
   std::set<std::string> tasks_;

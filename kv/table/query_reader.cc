@@ -114,7 +114,7 @@ MaybeRefusal QueryReader::FindKeys(KeyRange* keys) {
   }
   if (query_.cursor.empty()) return std::nullopt;
   const std::string last = KeyOfCursor(query_.cursor);
-  // As the end of a range, a zero byte would mean that there is none.
+  // A reverse query must not take the cursor 00, because a range that ends there has no end.
   if (keys->IsSingle() || !keys->Contains(last) || (query_.reverse && query_.cursor == "00"))
     return RowRefusal{KvError::kBadTableRequest, "the cursor belongs to another query or index"};
   (query_.reverse ? keys->end : keys->begin) = query_.reverse ? last : last + '\0';

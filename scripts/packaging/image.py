@@ -123,7 +123,7 @@ def make_config(layer_tar, architecture, time_s):
         "os": "linux",
         "config": {
             "User": f"{USER_ID}:{USER_ID}",
-            # As in etcd's image, there is no entrypoint, so a command begins with its program.
+            # The image has no entrypoint, so that a compose file can name `etcd` as its command.
             "Cmd": ["/usr/bin/keeld"],
             "WorkingDir": f"/{DATA_DIRECTORY}",
             "Env": ["PATH=/usr/local/bin:/usr/bin"],

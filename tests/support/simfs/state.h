@@ -40,7 +40,7 @@ struct SimulatedFileSystem::State {
     return called ? called(operation) : Fault{};
   }
 
-  // Both require the mutex.
+  // The caller of the next two functions must hold the mutex.
   [[nodiscard]] uint64_t AvailableBytes();
   // Returns an error if the files may not grow by this many bytes.
   [[nodiscard]] Status CheckRoom(uint64_t more_bytes, const std::string& path);

@@ -25,7 +25,7 @@ class DiskCluster final : private sim::PhaseListener {
 
   // Starts all members, and adds the learner. Returns false if a check failed.
   [[nodiscard]] bool Found();
-  // Both do nothing if the member is already up, or down.
+  // Start ignores a member that is running, and Kill ignores one that is not.
   void Start(DiskMember* member);
   void Kill(DiskMember* member);
 
